@@ -30,7 +30,7 @@ impl Shard {
     pub fn consider<'a>(&self, attempt: impl Into<Attempt<'a>>, has_key: bool) -> Result<Room, Refusal> {
         let attempt = attempt.into();
         let secret = self.secret.as_ref().ok_or(Refusal::NotReady)?;
-        let buyer = attempt::find_buyer(self, secret, attempt.reserve);
+        let buyer = attempt::find_buyer(self, secret, attempt.reserve, None);
         self.key_fits_buyer(has_key, buyer.slot)?;
         let product = attempt::find_product(self, secret, &attempt)?;
         attempt::admit(self, &attempt, product, buyer)

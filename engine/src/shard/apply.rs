@@ -34,15 +34,23 @@ impl Shard {
         mut events: Option<&mut Vec<Event>>,
     ) {
         self.advance(batch.now, events.as_deref_mut());
+        outcomes.reserve(batch.proposals.len());
         for proposals in batch.proposals.chunks(AHEAD) {
-            self.read_ahead(proposals.iter().map(|proposal| (&proposal.command, proposal.key.as_ref())));
-            let outcome = |proposal| self.outcome(proposal, batch.rules, events.as_deref_mut());
-            outcomes.extend(proposals.iter().map(outcome));
+            let commands = proposals.iter().map(|proposal| (&proposal.command, proposal.key.as_ref()));
+            let hashes = self.warm_commands(commands);
+            let outcome = |(proposal, hash)| self.outcome(proposal, hash, batch.rules, events.as_deref_mut());
+            outcomes.extend(proposals.iter().zip(hashes).map(outcome));
         }
         self.products.settle(&mut self.digest);
     }
 
-    fn outcome(&mut self, proposal: &Proposal, rules: u16, events: Option<&mut Vec<Event>>) -> Outcome {
+    fn outcome(
+        &mut self,
+        proposal: &Proposal,
+        buyer_hash: Option<u64>,
+        rules: u16,
+        events: Option<&mut Vec<Event>>,
+    ) -> Outcome {
         if !self.is_ready(&proposal.command, rules) {
             return Outcome::Refused(Refusal::NotReady);
         }
@@ -54,7 +62,7 @@ impl Shard {
             return Outcome::Refused(Refusal::TooLate);
         }
         let key_is_taken = remembered.is_some();
-        let mut step = Step { key: proposal.key, key_is_taken, ..Step::new(self, events) };
+        let mut step = Step { key: proposal.key, key_is_taken, buyer_hash, ..Step::new(self, events) };
         match commands::run(&mut step, &proposal.command) {
             Ok((done, about)) => {
                 step.remember(&done, about);

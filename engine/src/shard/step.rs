@@ -18,6 +18,8 @@ pub(crate) struct Step<'a> {
     pub(crate) key: Option<Fingerprint>,
     /// Whether another request came with the same key before.
     pub(crate) key_is_taken: bool,
+    /// The keyed hash of the buyer of an attempt, if reading ahead has made it already.
+    pub(crate) buyer_hash: Option<u64>,
     /// How many facts about reservations there were.
     pub(crate) told_of_reservations: u32,
 }
@@ -39,7 +41,7 @@ pub(crate) type Effect = Result<(Done, About), Refusal>;
 impl<'a> Step<'a> {
     /// Before anything has happened.
     pub(crate) fn new(shard: &'a mut Shard, events: Option<&'a mut Vec<Event>>) -> Step<'a> {
-        Step { shard, events, key: None, key_is_taken: false, told_of_reservations: 0 }
+        Step { shard, events, key: None, key_is_taken: false, buyer_hash: None, told_of_reservations: 0 }
     }
 
     pub(crate) fn now(&self) -> LogTime {

@@ -4,57 +4,57 @@
 //! many commands need not: to read all their places first, and do nothing with what is there, makes the processor wait
 //! for many of them at once. Nothing here changes anything, or decides anything.
 
+use smallvec::SmallVec;
+
 use super::Shard;
+pub use crate::state::table::AHEAD;
 use crate::state::{Slot, keyed};
 use crate::vocabulary::command::Command;
 use crate::vocabulary::id::ReservationId;
 use crate::vocabulary::idempotency::Fingerprint;
 use crate::vocabulary::outcome::{Done, Outcome};
 
-/// For how many commands is read ahead. What they need should fit into the processor's first cache together.
-pub const AHEAD: usize = 32;
 /// Of how many buyers on is read ahead. What is known of fewer stays in the processor's caches, where reading twice only
 /// costs.
 const CROWD: usize = 16_384;
 
-/// Where a command is going to look.
-#[derive(Clone, Copy, Default)]
-enum Target {
-    #[default]
-    Nothing,
-    /// For the buyer with this hash.
-    Buyer(u64),
-    Reservation(ReservationId),
-    FoundBuyer(Slot),
-    FoundReservation(Slot),
-}
-
-/// All that one command is going to look up in an index.
-#[derive(Clone, Copy, Default)]
-struct Ahead {
-    target: Target,
-    /// The reservation that it would make.
-    made: Option<ReservationId>,
-    scope: Option<[u8; 16]>,
-}
+type Slots = SmallVec<[Slot; AHEAD]>;
+/// The keyed hash of the buyer of each attempt that was read ahead for, in the order of the commands.
+pub(super) type BuyerHashes = [Option<u64>; AHEAD];
 
 impl Shard {
-    /// Reads ahead for up to [`AHEAD`] commands that are about to be applied or considered: the places in the indexes,
-    /// then the records that are named there, then what those name. Changes nothing.
-    pub fn read_ahead<'a>(&self, commands: impl Iterator<Item = (&'a Command, Option<&'a Fingerprint>)>) {
-        let Some(secret) = self.secret.as_ref().filter(|_| self.buyers.len() >= CROWD) else { return };
-        let (mut ahead, mut count) = ([Ahead::default(); AHEAD], 0);
-        for (ahead, (command, key)) in ahead.iter_mut().zip(commands) {
-            *ahead = Ahead { scope: key.map(|key| key.scope), ..Ahead::of(secret, command) };
-            count += 1;
+    /// Reads ahead for up to [`AHEAD`] commands that are about to be considered: the places in the indexes, then the records
+    /// that are named there, then what those name. Changes nothing.
+    pub fn read_ahead<'a>(
+        &self,
+        commands: impl Iterator<Item = (&'a Command, Option<&'a Fingerprint>)> + Clone,
+    ) {
+        self.warm_commands(commands);
+    }
+
+    /// The same for those that are about to be applied, whose buyers need not be hashed again then.
+    pub(super) fn warm_commands<'a>(
+        &self,
+        commands: impl Iterator<Item = (&'a Command, Option<&'a Fingerprint>)> + Clone,
+    ) -> BuyerHashes {
+        let mut hashes = [None; AHEAD];
+        let Some(secret) = self.secret.as_ref().filter(|_| self.buyers.len() >= CROWD) else { return hashes };
+        let scopes = commands.clone().filter_map(|(_, key)| Some(&key?.scope));
+        let commands = commands.take(AHEAD).map(|(command, _)| command);
+        for (hash, command) in hashes.iter_mut().zip(commands.clone()) {
+            *hash = command.attempt().map(|attempt| keyed::of_text(secret, &attempt.reserve.buyer));
         }
         // Each pass does little but read, so that the processor gets far enough ahead to wait for many places at once.
-        let ahead = &mut ahead[..count];
-        ahead.iter().for_each(|ahead| self.warm_index(ahead.target));
-        ahead.iter().filter_map(|ahead| ahead.made).for_each(|made| self.reservations.warm(made));
-        ahead.iter().filter_map(|ahead| ahead.scope.as_ref()).for_each(|scope| self.memory.warm(scope));
-        ahead.iter_mut().for_each(|ahead| ahead.target = self.warm_record(ahead.target));
-        ahead.iter().for_each(|ahead| self.warm_rest(ahead.target));
+        let buyers = hashes.iter().flatten().copied();
+        self.buyers.warm(buyers.clone());
+        self.reservations.warm(commands.clone().filter_map(|command| made(command).or(named(command))));
+        self.memory.warm(scopes);
+        let buyers: Slots = buyers.filter_map(|hash| self.buyers.warm_record(hash)).collect();
+        let reservations: Slots =
+            commands.filter_map(|command| self.reservations.warm_record(named(command)?)).collect();
+        buyers.iter().for_each(|&buyer| self.buyers.warm_rest(buyer));
+        reservations.iter().for_each(|&slot| self.warm_rest(slot));
+        hashes
     }
 
     /// Reads ahead for the answers to up to [`AHEAD`] `outcomes`, whose commands were applied together with so many others that what they
@@ -66,75 +66,47 @@ impl Shard {
                 _ => None,
             })
         };
-        made().for_each(|made| self.reservations.warm(made));
+        self.reservations.warm(made());
         made().for_each(|made| _ = self.reservations.warm_record(made));
     }
 
     /// Reads ahead for up to [`AHEAD`] reservations that are about to end.
     pub(super) fn warm_ends(&self, slots: impl Iterator<Item = Slot> + Clone) {
         slots.clone().for_each(|slot| self.buyers.warm_counts(self.reservations.at(slot).buyer));
-        slots.for_each(|slot| self.warm_rest(Target::FoundReservation(slot)));
+        slots.for_each(|slot| self.warm_rest(slot));
     }
 
     /// Reads ahead for as many that are about to be forgotten, maybe with their buyers.
     pub(super) fn warm_removals(&self, slots: &[Slot]) {
-        for &slot in slots {
-            let reservation = self.reservations.at(slot);
-            self.reservations.warm(reservation.id);
-            self.buyers.warm_counts(reservation.buyer);
-        }
-        for &slot in slots {
-            let buyer = self.reservations.at(slot).buyer;
-            self.buyers.warm(self.buyers.hash(buyer));
-            self.buyers.warm_rest(buyer);
-        }
+        let reservations = slots.iter().map(|&slot| self.reservations.at(slot));
+        let buyers = reservations.clone().map(|reservation| reservation.buyer);
+        self.reservations.warm(reservations.map(|reservation| reservation.id));
+        buyers.clone().for_each(|buyer| self.buyers.warm_counts(buyer));
+        self.buyers.warm(buyers.clone().map(|buyer| self.buyers.hash(buyer)));
+        buyers.for_each(|buyer| self.buyers.warm_rest(buyer));
     }
 
-    fn warm_index(&self, target: Target) {
-        match target {
-            Target::Buyer(hash) => self.buyers.warm(hash),
-            Target::Reservation(id) => self.reservations.warm(id),
-            _ => {}
-        }
-    }
-
-    fn warm_record(&self, target: Target) -> Target {
-        match target {
-            Target::Buyer(hash) => self.buyers.warm_record(hash).map_or(Target::Nothing, Target::FoundBuyer),
-            Target::Reservation(id) => {
-                self.reservations.warm_record(id).map_or(Target::Nothing, Target::FoundReservation)
-            }
-            found => found,
-        }
-    }
-
-    fn warm_rest(&self, target: Target) {
-        match target {
-            Target::FoundBuyer(buyer) => self.buyers.warm_rest(buyer),
-            Target::FoundReservation(slot) => {
-                self.timers.warm(slot);
-                self.buyers.warm_rest(self.reservations.at(slot).buyer);
-            }
-            _ => {}
-        }
+    /// Reads ahead what a reservation's record names.
+    fn warm_rest(&self, slot: Slot) {
+        self.timers.warm(slot);
+        self.buyers.warm_rest(self.reservations.at(slot).buyer);
     }
 }
 
-impl Ahead {
-    fn of(secret: &[u8; 16], command: &Command) -> Ahead {
-        if let Some(attempt) = command.attempt() {
-            let target = Target::Buyer(keyed::of_text(secret, &attempt.reserve.buyer));
-            return Ahead { target, made: Some(attempt.reserve.reservation), scope: None };
-        }
-        let reservation = match command {
-            Command::Cancel(cancel) => cancel.reservation,
-            Command::Checkout(checkout) => checkout.reservation,
-            Command::Confirm(confirm) => confirm.reservation,
-            Command::Release(release) => release.reservation,
-            Command::Pay(pay) => pay.reservation,
-            Command::Report(report) => report.reservation,
-            _ => return Ahead::default(),
-        };
-        Ahead { target: Target::Reservation(reservation), ..Ahead::default() }
+/// The reservation that a command would make.
+fn made(command: &Command) -> Option<ReservationId> {
+    command.attempt().map(|attempt| attempt.reserve.reservation)
+}
+
+/// The reservation that a command expects to find.
+fn named(command: &Command) -> Option<ReservationId> {
+    match command {
+        Command::Cancel(cancel) => Some(cancel.reservation),
+        Command::Checkout(checkout) => Some(checkout.reservation),
+        Command::Confirm(confirm) => Some(confirm.reservation),
+        Command::Release(release) => Some(release.reservation),
+        Command::Pay(pay) => Some(pay.reservation),
+        Command::Report(report) => Some(report.reservation),
+        _ => None,
     }
 }

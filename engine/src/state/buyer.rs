@@ -37,8 +37,8 @@ impl Buyers {
     }
 
     /// Reads ahead for [`Buyers::find`].
-    pub(crate) fn warm(&self, hash: u64) {
-        self.index.warm(hash);
+    pub(crate) fn warm(&self, hashes: impl Iterator<Item = u64>) {
+        self.index.warm(hashes);
     }
 
     /// Reads ahead what is likely the buyer with this hash.

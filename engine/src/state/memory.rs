@@ -125,8 +125,8 @@ impl Memory {
     }
 
     /// Reads ahead for [`Memory::find`].
-    pub(crate) fn warm(&self, scope: &[u8; 16]) {
-        self.index.warm(keyed::of_scope(scope));
+    pub(crate) fn warm<'a>(&self, scopes: impl Iterator<Item = &'a [u8; 16]>) {
+        self.index.warm(scopes.map(keyed::of_scope));
     }
 
     /// Remembers an answer in a scope of which nothing is remembered, not older than any that is.

@@ -150,6 +150,8 @@ pub(crate) struct Products {
     windows: BTreeSet<(LogTime, ProductId)>,
     dirty: Vec<Slot>,
     touched: Vec<Slot>,
+    /// The one that changed last, which is the one that a crowd wants.
+    latest: Option<Slot>,
 }
 
 impl Products {
@@ -157,9 +159,10 @@ impl Products {
         self.pages.len()
     }
 
-    /// Cost: one keyed hash and one look-up.
+    /// Cost: one keyed hash and one look-up; neither for the product that changed last.
     pub(crate) fn find(&self, secret: &[u8; 16], id: &str) -> Option<Slot> {
-        self.index.find(keyed::of_text(secret, id), |slot| &*self.pages.at(slot).id == id)
+        let is_it = |slot| &*self.pages.at(slot).id == id;
+        self.latest.filter(|&slot| is_it(slot)).or_else(|| self.index.find(keyed::of_text(secret, id), is_it))
     }
 
     pub(crate) fn at(&self, slot: Slot) -> &Product {
@@ -168,6 +171,7 @@ impl Products {
 
     /// A product to change its books or its state, which gives it a new version.
     pub(crate) fn change(&mut self, slot: Slot) -> &mut Product {
+        self.latest = Some(slot);
         let product = self.pages.at_mut(slot);
         product.stock.version = product.stock.version.saturating_add(1);
         if !std::mem::replace(&mut product.marks.dirty, true) {

@@ -120,8 +120,8 @@ impl Reservations {
     }
 
     /// Reads ahead for [`Reservations::find`].
-    pub(crate) fn warm(&self, id: ReservationId) {
-        self.index.warm(keyed::of_random(id.random()));
+    pub(crate) fn warm(&self, ids: impl Iterator<Item = ReservationId>) {
+        self.index.warm(ids.map(|id| keyed::of_random(id.random())));
     }
 
     /// Reads ahead what is likely the reservation with this id.

@@ -4,8 +4,12 @@
 //! a cache line and keeps sixteen bits of each hash beside the slot: they tell most entries apart without a look at the
 //! record, and say in which bucket an entry belongs, so a part can grow without any record as well.
 
+use std::hint::black_box;
+
 use super::Slot;
 
+/// For how many commands is read ahead. What they need should fit into the processor's first cache together.
+pub const AHEAD: usize = 32;
 /// Into how many parts an index is cut. At ten million entries a growing one moves about five thousand.
 const PARTS: usize = 1 << 11;
 /// How many entries a bucket takes: as many as a line of 64 bytes.
@@ -30,10 +34,26 @@ impl Table {
         self.parts[part(hash)].find(tag(hash), is_it)
     }
 
-    /// Reads the line in which a slot with this hash would lie, so that it is near when it is looked for.
-    pub(crate) fn warm(&self, hash: u64) {
-        let part = &self.parts[part(hash)];
-        std::hint::black_box(part.buckets.get(part.home(tag(hash))).map(|bucket| bucket.len));
+    /// Reads the lines in which slots with the first [`AHEAD`] of `hashes` would lie, so that they are near when those are
+    /// looked for or added: of each its own bucket, and then those that it spills into.
+    pub(crate) fn warm(&self, hashes: impl Iterator<Item = u64>) {
+        let (mut runs, mut count): ([&[Bucket]; AHEAD], _) = ([&[]; AHEAD], 0);
+        for (run, hash) in runs.iter_mut().zip(hashes) {
+            let part = &self.parts[part(hash)];
+            *run = &part.buckets[part.home(tag(hash))..];
+            count += 1;
+        }
+        while count > 0 {
+            // Nothing but reads: a processor waits for as many lines at once as its next two hundred instructions ask for.
+            black_box(
+                runs[..count].iter().filter_map(|run| run.first()).fold(0, |all, bucket| all | bucket.len),
+            );
+            for index in 0..std::mem::take(&mut count) {
+                let [bucket, behind @ ..] = runs[index] else { continue };
+                runs[count] = behind;
+                count += usize::from(bucket.spills());
+            }
+        }
     }
 
     /// The slot whose hash is this one as far as it is kept: most likely the one that is looked for, if it is there.
@@ -70,15 +90,14 @@ struct Part {
 
 impl Part {
     fn find(&self, tag: u16, mut is_it: impl FnMut(Slot) -> bool) -> Option<Slot> {
-        for bucket in self.starting_at(tag) {
-            if let Some(slot) =
-                bucket.with_tag(tag).map(|place| bucket.slots[place]).find(|&slot| is_it(slot))
-            {
-                return Some(slot);
+        let mut number = self.home(tag);
+        for _ in 0..self.buckets.len() {
+            let bucket = &self.buckets[number];
+            let found = bucket.with_tag(tag).map(|place| bucket.slots[place]).find(|&slot| is_it(slot));
+            if found.is_some() || bucket.passed == 0 {
+                return found;
             }
-            if bucket.passed == 0 {
-                return None;
-            }
+            number = self.behind(number);
         }
         None
     }
@@ -120,8 +139,13 @@ impl Part {
     fn put(&mut self, tag: u16, slot: Slot) {
         let mut number = self.home(tag);
         while !self.buckets[number].put(tag, slot) {
-            number = if number + 1 == self.buckets.len() { 0 } else { number + 1 };
+            number = self.behind(number);
         }
+    }
+
+    /// The next bucket; behind the last comes the first.
+    fn behind(&self, number: usize) -> usize {
+        if number + 1 == self.buckets.len() { 0 } else { number + 1 }
     }
 
     /// All buckets, from the one in which the tag belongs on and round.
@@ -151,13 +175,20 @@ impl Bucket {
     /// The places of the entries with this tag.
     fn with_tag(&self, tag: u16) -> impl Iterator<Item = usize> + use<> {
         let equal =
-            (0..WIDTH).fold(0_u32, |equal, place| equal | u32::from(self.tags[place] == tag) << place);
-        let mut left = equal & ((1 << self.len) - 1);
+            || (0..WIDTH).fold(0_u32, |equal, place| equal | u32::from(self.tags[place] == tag) << place);
+        // Of a new buyer, key or id there is none, and that is told by a few vector instructions.
+        let is_any = self.tags.iter().fold(false, |is_any, &other| is_any | (other == tag));
+        let mut left = if is_any { equal() & ((1 << self.len) - 1) } else { 0 };
         std::iter::from_fn(move || {
             let place = left.trailing_zeros() as usize;
             left &= left.wrapping_sub(1);
             (place < WIDTH).then_some(place)
         })
+    }
+
+    /// Whether a look-up that finds nothing here, or a new entry, goes on to the next bucket.
+    fn spills(&self) -> bool {
+        (self.passed > 0) | (usize::from(self.len) == WIDTH)
     }
 
     /// Whether there was room.

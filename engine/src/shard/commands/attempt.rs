@@ -16,8 +16,16 @@ pub(in crate::shard) struct Buyer {
     pub(in crate::shard) slot: Option<Slot>,
 }
 
-pub(in crate::shard) fn find_buyer(shard: &Shard, secret: &[u8; 16], command: &Reserve) -> Buyer {
-    let hash = keyed::of_text(secret, &command.buyer);
+/// `hash` is that of the buyer's id, if it is at hand.
+pub(in crate::shard) fn find_buyer(
+    shard: &Shard,
+    secret: &[u8; 16],
+    command: &Reserve,
+    hash: Option<u64>,
+) -> Buyer {
+    let anew = || keyed::of_text(secret, &command.buyer);
+    debug_assert!(hash.is_none_or(|hash| hash == anew()), "a hash that is at hand is this buyer's");
+    let hash = hash.unwrap_or_else(anew);
     Buyer { hash, slot: shard.buyers.find(hash, &command.buyer) }
 }
 

@@ -10,7 +10,7 @@ use crate::vocabulary::refusal::Refusal;
 pub(super) fn run(step: &mut Step<'_>, command: &Purchase) -> Effect {
     let secret = step.shard.secret.ok_or(Refusal::NotReady)?;
     let attempt = Attempt { reserve: &command.reserve, has_means: true };
-    let buyer = attempt::find_buyer(step.shard, &secret, attempt.reserve);
+    let buyer = attempt::find_buyer(step.shard, &secret, attempt.reserve, step.buyer_hash);
     step.key_fits_buyer(buyer.slot)?;
     let product = attempt::find_product(step.shard, &secret, &attempt)?;
     step.key_is_free()?;

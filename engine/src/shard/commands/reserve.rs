@@ -14,7 +14,7 @@ use crate::vocabulary::view::ReservationStatus;
 
 pub(super) fn run(step: &mut Step<'_>, command: &Reserve) -> Effect {
     let secret = step.shard.secret.ok_or(Refusal::NotReady)?;
-    let buyer = attempt::find_buyer(step.shard, &secret, command);
+    let buyer = attempt::find_buyer(step.shard, &secret, command, step.buyer_hash);
     step.key_fits_buyer(buyer.slot)?;
     let attempt = Attempt::from(command);
     let product = attempt::find_product(step.shard, &secret, &attempt)?;
