@@ -159,9 +159,9 @@ fn forwarded(replica: &Replica, from: NodeId, body: &[u8], answer: Answer) {
         Err(error) => return answer.send_now(Err(Refusal::failed(error))),
     };
     let standing = replica.standing.clone();
-    let reply = move |replies| {
+    let reply = move |replies: Vec<Reply>| {
         let reply = ForwardReply { told: told(&standing), replies };
-        answer.send_now(Ok(codec::encode(&reply).into()));
+        answer.send_now(Ok(reply.encoded()));
     };
     let Some(leadership) = requests.first().map(|request| request.leadership) else {
         return reply(Vec::new());
@@ -174,7 +174,7 @@ fn forwarded(replica: &Replica, from: NodeId, body: &[u8], answer: Answer) {
         reply(replies);
     });
     let confirmed = vouched && replica.rounds.is_confirmed_by(from, leadership);
-    for (_, target) in replica.inbox.request_all(requests.into_iter().zip(targets).collect(), confirmed) {
+    for (_, target) in replica.inbox.request_all(requests.into_iter().zip(targets), confirmed) {
         target.send(Reply::NotDone(Obstacle::Overloaded));
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
+use bytes::Bytes;
 use engine::{ShardId, codec};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -23,6 +24,8 @@ use crate::types::NodeId;
 const WAITING_MAX: usize = 20_000;
 /// How many requests go in one call.
 const REQUESTS_PER_CALL: usize = 512;
+/// About how many bytes an attempt takes, or the reply to one. Room is made at once, lest a call be moved while it grows.
+const BYTES_EACH: usize = 128;
 /// How many calls may be unanswered: one alone would make a refusal wait for a neighbour's fsync.
 const CALLS_MAX: usize = 8;
 /// How long a call is waited for beyond the last deadline in it: the leader answers by then.
@@ -47,6 +50,20 @@ pub struct ForwardReply {
     pub told: Option<Told>,
     /// A reply to each request, in their order.
     pub replies: Vec<Reply>,
+}
+
+impl Forward {
+    /// As the body of a call.
+    pub fn encoded(&self) -> Bytes {
+        codec::encode_with_room(self, (self.requests.len() + 1) * BYTES_EACH).into()
+    }
+}
+
+impl ForwardReply {
+    /// As the body of an answer.
+    pub fn encoded(&self) -> Bytes {
+        codec::encode_with_room(self, (self.replies.len() + 1) * BYTES_EACH).into()
+    }
 }
 
 /// What became of a forwarded request.
@@ -142,6 +159,9 @@ impl Forwarding {
 
 /// Requests are addressed to one leadership, and in one call to one node.
 fn by_leadership(gathered: Vec<Outgoing>) -> Vec<Vec<Outgoing>> {
+    if gathered.windows(2).all(|pair| pair[0].request.leadership == pair[1].request.leadership) {
+        return vec![gathered];
+    }
     let mut batches: Vec<Vec<Outgoing>> = Vec::new();
     for outgoing in gathered {
         let same = |batch: &&mut Vec<Outgoing>| batch[0].request.leadership == outgoing.request.leadership;
@@ -173,7 +193,7 @@ impl Call {
         let Some(leadership) = requests.first().map(|request| request.leadership) else { return };
         let last = waiters.iter().map(|(wait_until, _)| *wait_until).max().unwrap_or_else(Instant::now);
         let (count, vouched) = (requests.len(), self.rounds.votes_for(leadership));
-        let body = codec::encode(&Forward { requests, traces, vouched }).into();
+        let body = Forward { requests, traces, vouched }.encoded();
         let began = Instant::now();
         let call = self.peers.call(leadership.node, self.shard.0, call::FORWARD, body, last + GRACE);
         let answer = tokio::select! {

@@ -1,6 +1,7 @@
 //! The two inboxes of a shard's actor: what was decided elsewhere, first and never dropped, and what people want.
 
 use std::collections::VecDeque;
+use std::iter;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -18,7 +19,7 @@ use crate::types::LogId;
 const REQUESTS_MAX: usize = 100_000;
 /// After how many requests the actor lets others on its thread have their turn: heartbeats must not wait for a crowd.
 pub(super) const REQUESTS_AT_ONCE: usize = 4_096;
-/// How many requests that came alone go together.
+/// Up to how many requests that came apart go together: the actor reads ahead, and looks at the clock, once for all of them.
 const LOT: usize = 1_024;
 
 /// What must be looked at before any request.
@@ -78,6 +79,28 @@ struct Waiting {
     count: usize,
 }
 
+impl Waiting {
+    /// Takes as many of `requests` as there is room for.
+    fn take_in(&mut self, requests: impl ExactSizeIterator<Item = (Request, ReplyTo)>, confirmed: bool) {
+        let count = requests.len().min(REQUESTS_MAX - self.count);
+        if count == 0 {
+            return;
+        }
+        self.count += count;
+        let requests = requests.take(count);
+        match self
+            .lots
+            .back_mut()
+            .filter(|lot| lot.confirmed == confirmed && lot.requests.len() + count <= LOT)
+        {
+            Some(lot) => lot.requests.extend(requests),
+            None => {
+                self.lots.push_back(Arrivals { since: micros(), confirmed, requests: requests.collect() })
+            }
+        }
+    }
+}
+
 impl Default for Inbox {
     fn default() -> Inbox {
         Inbox {
@@ -119,43 +142,18 @@ impl Inbox {
     /// # Errors
     /// The reply handle, when the inbox is full.
     pub fn request(&self, request: Request, reply: ReplyTo) -> Result<(), ReplyTo> {
-        {
-            let mut waiting = locked(&self.requests);
-            if waiting.count >= REQUESTS_MAX {
-                return Err(reply);
-            }
-            waiting.count += 1;
-            match waiting.lots.back_mut().filter(|lot| !lot.confirmed && lot.requests.len() < LOT) {
-                Some(lot) => lot.requests.push((request, reply)),
-                None => {
-                    let requests = vec![(request, reply)];
-                    waiting.lots.push_back(Arrivals { since: micros(), confirmed: false, requests });
-                }
-            }
-        }
-        self.wake();
-        Ok(())
+        self.request_all(iter::once((request, reply)), false).next().map_or(Ok(()), |(_, reply)| Err(reply))
     }
 
     /// Hands over requests that came together, and gives back those for which there is no room. `confirmed` says that this node was
     /// the leader they are for at some moment since they were asked.
-    pub fn request_all(
-        &self,
-        mut requests: Vec<(Request, ReplyTo)>,
-        confirmed: bool,
-    ) -> Vec<(Request, ReplyTo)> {
-        let rest = {
-            let mut waiting = locked(&self.requests);
-            let room = REQUESTS_MAX.saturating_sub(waiting.count);
-            let rest = requests.split_off(room.min(requests.len()));
-            if !requests.is_empty() {
-                waiting.count += requests.len();
-                waiting.lots.push_back(Arrivals { since: micros(), confirmed, requests });
-            }
-            rest
-        };
+    pub fn request_all<I>(&self, mut requests: I, confirmed: bool) -> I
+    where
+        I: ExactSizeIterator<Item = (Request, ReplyTo)>,
+    {
+        locked(&self.requests).take_in(&mut requests, confirmed);
         self.wake();
-        rest
+        requests
     }
 
     fn wake(&self) {
@@ -215,13 +213,24 @@ mod tests {
     }
 
     #[test]
+    fn small_calls_go_together_but_never_the_confirmed_with_others() {
+        let inbox = Inbox::default();
+        for (call, confirmed) in [(0..2, true), (2..3, true), (3..4, false), (4..6, false), (6..7, true)] {
+            assert_eq!(inbox.request_all(call.map(request), confirmed).len(), 0);
+        }
+        let (lots, _) = inbox.take_requests(REQUESTS_AT_ONCE);
+        let lots: Vec<_> = lots.iter().map(|lot| (numbers(&lot.requests).collect(), lot.confirmed)).collect();
+        assert_eq!(lots, [(vec![0, 1, 2], true), (vec![3, 4, 5], false), (vec![6], true)]);
+    }
+
+    #[test]
     fn a_crowd_is_taken_in_turns_in_the_order_in_which_it_came_and_up_to_a_bound() {
         let inbox = Inbox::default();
         for number in 0..3_000 {
             let (request, reply) = request(number);
             assert!(inbox.request(request, reply).is_ok());
         }
-        let rest = inbox.request_all((3_000..REQUESTS_MAX + 5).map(request).collect(), false);
+        let rest: Vec<_> = inbox.request_all((3_000..REQUESTS_MAX + 5).map(request), false).collect();
         assert_eq!(numbers(&rest).collect::<Vec<_>>(), (REQUESTS_MAX..REQUESTS_MAX + 5).collect::<Vec<_>>());
         let (one_more, reply) = request(0);
         assert!(inbox.request(one_more, reply).is_err());

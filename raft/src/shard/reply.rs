@@ -40,7 +40,7 @@ impl ReplyTo {
     pub fn frame(
         count: usize,
         done: impl FnOnce(Vec<Reply>) + Send + 'static,
-    ) -> impl Iterator<Item = ReplyTo> {
+    ) -> impl ExactSizeIterator<Item = ReplyTo> {
         let slots =
             Slots { replies: vec![Reply::Unknown; count], missing: count, done: Some(Box::new(done)) };
         let frame = Arc::new(Frame(Mutex::new(slots)));
