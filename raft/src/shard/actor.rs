@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use actix::fut::wrap_future;
 use actix::{Actor, ActorContext, ActorFutureExt, AsyncContext, Context, Handler, SpawnHandle};
+use engine::limits::COMMANDS_PER_BATCH;
 use engine::saga::SagaTasks;
 use engine::{ProductId, ShardId};
 use tokio::sync::{oneshot, watch};
@@ -31,6 +32,8 @@ const TICK: Duration = Duration::from_millis(10);
 const IDLE_TICK: Duration = Duration::from_millis(100);
 /// After a round that failed, how long until its end is told: so that a failing one is not repeated in a tight loop.
 const ROUND_PAUSE: Duration = Duration::from_millis(10);
+/// For how many actions there stays room: for the replies to a full batch, and what goes with them.
+const ACTIONS_KEPT: usize = 2 * COMMANDS_PER_BATCH;
 
 /// What a shard's actor is tied to.
 pub struct Surroundings {
@@ -172,9 +175,11 @@ impl ShardActor {
         self.core.flush(at, &mut self.actions);
         // First, lest those who are told of the end of a leadership hear that it goes on, or look for what they did in vain.
         self.show();
-        for action in std::mem::take(&mut self.actions) {
-            self.act(ctx, action);
-        }
+        let mut actions = std::mem::take(&mut self.actions);
+        actions.drain(..).for_each(|action| self.act(ctx, action));
+        // The room is kept for the next turn, but not that of a burst.
+        actions.shrink_to(ACTIONS_KEPT);
+        self.actions = actions;
         self.keep_time(ctx, at);
         self.around.stats.events(self.core.engine().event_sequence());
         self.around.stats.goes_by(self.core.engine().rules());
@@ -199,7 +204,7 @@ impl ShardActor {
         }
     }
 
-    fn act(&mut self, ctx: &mut Context<ShardActor>, action: Action<ReplyTo>) {
+    fn act(&self, ctx: &mut Context<ShardActor>, action: Action<ReplyTo>) {
         match action {
             Action::Reply(to, reply) => to.send(reply),
             Action::Propose { nonce, leadership, entry, commands } => {

@@ -1,5 +1,7 @@
 //! What came of proposals: everybody who waits for one is told.
 
+use std::hint::black_box;
+
 use engine::{AHEAD, Outcome, Refusal, Shard};
 
 use super::flights::Flight;
@@ -20,13 +22,17 @@ impl<R> Lead<R> {
         outcomes: &[Outcome],
     ) {
         let proposals = &flight.batch.batch.proposals;
+        // In a pass of its own, in which the processor waits for many places at once.
+        flight.stakes.iter().for_each(|stake| self.give_back(stake));
         for (index, ((proposal, stake), outcome)) in
             proposals.iter().zip(flight.stakes).zip(outcomes).enumerate()
         {
             if outcomes.len() >= MANY && index.is_multiple_of(AHEAD) {
-                engine.read_ahead_answers(&outcomes[index..outcomes.len().min(index + AHEAD)]);
+                let next = index..outcomes.len().min(index + AHEAD);
+                engine.read_ahead_answers(&outcomes[next.clone()]);
+                let keys = proposals[next].iter().filter_map(|proposal| proposal.key.as_ref());
+                keys.for_each(|key| _ = black_box(self.twins.knows(key)));
             }
-            self.give_back(&stake);
             if !matches!(outcome, Outcome::Done(_)) {
                 self.forgo(proposal, &stake);
             }

@@ -40,7 +40,10 @@ impl Settled {
 
     /// All that is forgotten here was refused before the generation that becomes the older one began.
     fn turn(&mut self, now: LogTime) {
-        self.old = std::mem::take(&mut self.young);
+        // The room is used again: a table that grows moves all that it has, time and again.
+        std::mem::swap(&mut self.old, &mut self.young);
+        self.young.clear();
+        self.young.shrink_to(self.old.len());
         self.forgotten_before = self.turned_at;
         self.turned_at = now;
     }
@@ -57,7 +60,9 @@ impl Settled {
         if engine::planted::has(engine::planted::Bug::LateTwin) {
             return false;
         }
-        let refused_at = self.young.get(scope).or_else(|| self.old.get(scope));
+        // All of the older generation was refused by when the younger began, and nearly all sends are from after that.
+        let old = (sent_at <= self.turned_at).then_some(&self.old);
+        let refused_at = self.young.get(scope).or_else(|| old?.get(scope));
         sent_at < self.forgotten_before || refused_at.is_some_and(|&refused_at| sent_at <= refused_at)
     }
 }
@@ -80,6 +85,16 @@ mod tests {
         assert!(!settled.covers(&[2; 16], LogTime(1)));
         settled.refused([2; 16], LogTime(100_000 + SEND_LIFETIME.0));
         assert!(settled.covers(&[1; 16], LogTime(99_999)));
+    }
+
+    #[test]
+    fn a_send_of_the_millisecond_in_which_generations_turned_is_covered() {
+        let mut settled = Settled::default();
+        settled.begin(LogTime(100_000));
+        settled.refused([1; 16], LogTime(100_005));
+        settled.turn(LogTime(100_005));
+        assert!(settled.covers(&[1; 16], LogTime(100_005)));
+        assert!(!settled.covers(&[1; 16], LogTime(100_006)));
     }
 
     #[test]

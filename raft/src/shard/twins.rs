@@ -39,6 +39,8 @@ pub(super) enum Joined<R> {
 #[derive(Debug)]
 pub(super) struct Twins<R> {
     by_scope: Hashed<[u8; 16], Twin<R>>,
+    /// Nobody's time is up until then, so nobody has to be looked at.
+    patient_until: LogTime,
 }
 
 #[derive(Debug)]
@@ -49,7 +51,7 @@ struct Twin<R> {
 
 impl<R> Default for Twins<R> {
     fn default() -> Twins<R> {
-        Twins { by_scope: Hashed::default() }
+        Twins { by_scope: Hashed::default(), patient_until: LogTime::NEVER }
     }
 }
 
@@ -61,6 +63,7 @@ impl<R> Twins<R> {
 
     /// `waiter` comes with `key`.
     pub(super) fn join(&mut self, key: &Fingerprint, waiter: Waiter<R>) -> Joined<R> {
+        self.patient_until = self.patient_until.min(waiter.not_after);
         match self.by_scope.entry(key.scope) {
             Entry::Vacant(vacant) => {
                 vacant.insert(Twin { request: key.request, waiters: smallvec![waiter] });
@@ -83,10 +86,16 @@ impl<R> Twins<R> {
     /// Takes out everyone whose time is up. The keys stay under way.
     pub(super) fn overdue(&mut self, now: LogTime) -> Vec<Waiter<R>> {
         let mut overdue = Vec::new();
+        if now <= self.patient_until {
+            return overdue;
+        }
+        self.patient_until = LogTime::NEVER;
         for twin in self.by_scope.values_mut() {
             while let Some(late) = twin.waiters.iter().position(|waiter| waiter.not_after < now) {
                 overdue.push(twin.waiters.remove(late));
             }
+            let ends = twin.waiters.iter().map(|waiter| waiter.not_after);
+            self.patient_until = ends.fold(self.patient_until, LogTime::min);
         }
         overdue
     }
@@ -94,5 +103,24 @@ impl<R> Twins<R> {
     /// Takes out everyone.
     pub(super) fn drain(&mut self) -> Vec<Waiter<R>> {
         self.by_scope.drain().flat_map(|(_, twin)| twin.waiters).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn everybody_is_overdue_at_their_own_time_in_whatever_order_they_came() {
+        let mut twins = Twins::default();
+        for (scope, end) in [(1, 30), (2, 40), (1, 10), (3, 20)] {
+            let key = Fingerprint { scope: [scope; 16], request: [0; 16] };
+            twins.join(&key, Waiter { reply: end, not_after: LogTime(end) });
+        }
+        for end in [10, 20, 30, 40] {
+            assert!(twins.overdue(LogTime(end)).is_empty());
+            let overdue: Vec<_> = twins.overdue(LogTime(end + 1)).iter().map(|waiter| waiter.reply).collect();
+            assert_eq!(overdue, [end]);
+        }
     }
 }
