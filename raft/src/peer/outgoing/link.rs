@@ -228,7 +228,10 @@ impl Sent {
 
 impl Drop for Sent {
     fn drop(&mut self) {
-        self.link.pending.forget(self.request);
+        // What was answered is not pending any more.
+        if !self.answer.is_terminated() {
+            self.link.pending.forget(self.request);
+        }
     }
 }
 

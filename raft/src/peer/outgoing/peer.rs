@@ -95,6 +95,9 @@ impl Peer {
     /// # Errors
     /// At once when the node is known to be down.
     pub(super) async fn link(&self, deadline: Instant) -> Result<Arc<Link>, Error> {
+        if let Status::Up(link) = &*self.status.borrow() {
+            return Ok(link.clone());
+        }
         let mut status = self.status.subscribe();
         let known = status.wait_for(|status| !matches!(status, Status::Connecting));
         let why = match timeout_at(deadline, known).await {

@@ -33,12 +33,17 @@ impl Budget {
 
     /// Room for a request of so many bytes, or `None` if there was none before `deadline`. First come, first served.
     pub(crate) async fn take(&self, bytes: usize, deadline: Instant) -> Option<Permit> {
+        // This overtakes nobody: room that is given back goes to those who wait before it is free.
+        if let Some(permit) = self.take_now(bytes) {
+            return Some(permit);
+        }
         let taken = async {
             let request = self.requests.clone().acquire_owned().await.ok()?;
             let bytes = self.bytes.clone().acquire_many_owned(self.share(bytes)).await.ok()?;
             Some(Permit { _request: request, _bytes: bytes })
         };
-        timeout_at(deadline, taken).await.ok().flatten()
+        // On the heap, lest every request have room for what hardly any comes to.
+        Box::pin(timeout_at(deadline, taken)).await.ok().flatten()
     }
 
     /// Room for a request of so many bytes if there is some now.
