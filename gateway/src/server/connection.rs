@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::attentive::{Attentive, Streaming};
 use super::http2::{self, Requests};
+use super::piecemeal::Piecemeal;
 use super::stopped::stopped;
 use super::tls::{Tls, is_http2};
 use super::untaken::Untaken;
@@ -54,6 +55,8 @@ impl Settings {
         // A client that has sent all it will may close its side and still read the answer.
         builder.timer(TokioTimer::new()).half_close(true);
         builder.header_read_timeout(serving.header_read_timeout).max_buf_size(serving.header_bytes_max);
+        // To copy a short body behind its head costs less than to hand over both apart (docs/performance.md).
+        builder.writev(false);
         Settings(builder)
     }
 }
@@ -134,7 +137,7 @@ impl Connection {
                 if !is_sound || self.app.is_crowded() {
                     response.headers_mut().insert(CONNECTION, CLOSE);
                 }
-                Ok::<_, Infallible>(response)
+                Ok::<_, Infallible>(response.map(Piecemeal::new))
             }))
         });
         let connection = self.settings.0.serve_connection(io, service);

@@ -5,6 +5,7 @@ mod attentive;
 mod connection;
 mod head;
 mod http2;
+mod piecemeal;
 mod socket;
 mod stopped;
 mod tls;

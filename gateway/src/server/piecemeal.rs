@@ -1,0 +1,92 @@
+//! Long answers, piece by piece.
+//!
+//! Over HTTP/1.1 a body is copied behind its head, into a buffer that the connection keeps. hyper takes no further frame while
+//! that is full, but takes each frame whole: who asked for one long answer would else have that much memory until they leave.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use axum::body::Body;
+use bytes::Bytes;
+use hyper::body::{Body as HttpBody, Frame, SizeHint};
+
+/// How many bytes a frame has at most.
+const PIECE_BYTES: usize = 8 << 10;
+
+/// A body whose frames are short.
+pub(super) struct Piecemeal {
+    body: Body,
+    /// Of the frame that was taken out of `body` last.
+    rest: Bytes,
+}
+
+impl Piecemeal {
+    pub(super) fn new(body: Body) -> Piecemeal {
+        Piecemeal { body, rest: Bytes::new() }
+    }
+}
+
+impl HttpBody for Piecemeal {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        if self.rest.is_empty() {
+            match ready!(Pin::new(&mut self.body).poll_frame(context)?).map(Frame::into_data) {
+                Some(Ok(data)) => self.rest = data,
+                Some(Err(trailers)) => return Poll::Ready(Some(Ok(trailers))),
+                None => return Poll::Ready(None),
+            }
+        }
+        let length = self.rest.len().min(PIECE_BYTES);
+        Poll::Ready(Some(Ok(Frame::data(self.rest.split_to(length)))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.rest.is_empty() && self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        let (mut hint, rest) = (self.body.size_hint(), self.rest.len() as u64);
+        if let Some(upper) = hint.upper() {
+            hint.set_upper(upper.saturating_add(rest));
+        }
+        hint.set_lower(hint.lower().saturating_add(rest));
+        hint
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use http_body_util::BodyExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn all_of_a_body_comes_in_short_pieces_and_its_length_is_known_throughout() {
+        for length in [0, 1, PIECE_BYTES, PIECE_BYTES + 1, 5 * PIECE_BYTES] {
+            let whole: Vec<u8> = (0..=250).cycle().take(length).collect();
+            let (mut body, mut taken) = (Piecemeal::new(whole.clone().into()), Vec::new());
+            while !body.is_end_stream() {
+                assert_eq!(body.size_hint().exact(), Some((length - taken.len()) as u64));
+                let frame = body.frame().await.expect("it has not ended").expect("memory does not fail");
+                let piece = frame.into_data().expect("there are no trailers");
+                assert!(piece.len() <= PIECE_BYTES, "a piece of {} bytes", piece.len());
+                taken.extend_from_slice(&piece);
+            }
+            assert_eq!(taken, whole);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_stream_that_breaks_off_does_not_seem_whole() {
+        let frames = [Ok(vec![0; PIECE_BYTES + 1]), Err(io::Error::other("broken"))];
+        let body = Piecemeal::new(Body::from_stream(futures_util::stream::iter(frames)));
+        assert!(body.collect().await.is_err());
+    }
+}
