@@ -18,7 +18,7 @@ mod rivals;
 
 use clap::Parser;
 
-use harness::{Against, Contestant, Server, answer_bytes, measured};
+use harness::{Against, Contestant, Detail, Server, answer_bytes, measured};
 use rivals::{Disguise, Rival};
 
 #[derive(Parser)]
@@ -29,6 +29,8 @@ struct Options {
     disguise: Disguise,
     #[command(flatten)]
     against: Against,
+    #[command(flatten)]
+    detail: Detail,
     /// A cluster with every limit on as well.
     #[arg(long)]
     limited: bool,
@@ -60,5 +62,5 @@ fn main() {
     let bare = Rival::Bare.start(answer_bytes(contestants[0].server.doors[0]));
     contestants.extend(bare.map(|bare| Contestant::new("bare axum", bare, REFUSED)));
     contestants.iter().rev().take(1).for_each(|bare| bare.warm_up(&options.common));
-    harness::run("attempts", contestants, &["bare axum", "against"], &options.common);
+    harness::run("attempts", contestants, &["bare axum", "against"], &options.common, &options.detail);
 }

@@ -20,7 +20,7 @@ mod rivals;
 
 use clap::Parser;
 
-use harness::{Against, Contestant, Server, answer_bytes, measured};
+use harness::{Against, Contestant, Detail, Server, answer_bytes, measured};
 use rivals::{Disguise, Rival};
 
 #[derive(Parser)]
@@ -31,6 +31,8 @@ struct Options {
     disguise: Disguise,
     #[command(flatten)]
     against: Against,
+    #[command(flatten)]
+    detail: Detail,
 }
 
 /// More than are bought in a run, and no more than a product may have.
@@ -54,5 +56,5 @@ fn main() {
         }
     }
     contestants.iter().for_each(|contestant| contestant.warm_up(&options.common));
-    harness::run("holds", contestants, &["Redis", "PostgreSQL", "against"], &options.common);
+    harness::run("holds", contestants, &["Redis", "PostgreSQL", "against"], &options.common, &options.detail);
 }

@@ -5,7 +5,7 @@
 //! before its caller hears. All are on this machine, and so is the client, whose CPU time counts as well.
 //!
 //! `cargo bench --bench replicated`. `-- --quick` sees within seconds that it runs, `--json` prints one object, `--callers` and
-//! `--chunks` say which sizes.
+//! `--chunks` say which sizes, `--against PATH` takes another build into the run, and `--stages` tells where the nodes' time goes.
 
 #![allow(
     clippy::print_stdout,
@@ -14,11 +14,15 @@
     reason = "a bench prints, and ends where it cannot go on"
 )]
 
+mod disk;
 mod table;
+
+use std::path::Path;
+use std::time::Duration;
 
 use clap::Parser;
 
-use harness::{Insider, Pace, Server, Then, counters, measured, spent};
+use harness::{Against, Detail, Insider, Pace, Profile, Server, Then, counters, measured, spent};
 use table::{Round, Row};
 
 /// A node's: the client stands for one.
@@ -29,6 +33,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 struct Options {
     #[command(flatten)]
     pace: Pace,
+    #[command(flatten)]
+    against: Against,
+    #[command(flatten)]
+    detail: Detail,
     /// How many callers wait for an answer at once.
     #[arg(long, value_delimiter = ',', default_value = "1,8,256")]
     callers: Vec<usize>,
@@ -48,30 +56,53 @@ const COUNTED: [&str; 3] = [
     "flashsale_batch_commands_count",
 ];
 
+/// A build of flashsale that runs, and its client.
+struct Build {
+    client: Insider,
+    cluster: Server,
+}
+
 fn main() {
     let options = Options::parse();
-    let own = measured(env!("CARGO_BIN_EXE_flashsale"));
-    let cluster = Server::cluster(&own, &[]);
-    cluster.stock(&own, UNITS);
-    let client = Insider::of(&cluster, &["sample"], 3);
+    let (time, sync_micros) = (options.pace.round(), disk::sync_micros());
+    let own = start(&measured(env!("CARGO_BIN_EXE_flashsale")), time);
+    let other = options.against.against.as_deref().map(|binary| start(binary, time));
     let sizes =
         options.callers.iter().flat_map(|&callers| options.chunks.iter().map(move |&chunk| (callers, chunk)));
     let sizes = sizes.filter(|(callers, chunk)| callers * chunk <= AT_ONCE);
     let mut rows: Vec<Row> = sizes.map(|(callers, chunk)| Row::new(callers, chunk)).collect();
-    client.press(8, 100, options.pace.round(), Then::Keep);
     for _ in 0..options.pace.rounds() {
         for row in &mut rows {
-            row.rounds.push(measure(&cluster, &client, row, &options.pace));
+            row.rounds.push(measure(&own, row, time));
+            row.others.extend(other.as_ref().map(|other| measure(other, row, time)));
         }
     }
-    table::print(&rows, options.pace.json);
+    for row in &mut rows {
+        row.profile = options.detail.sampling().map(|time| sample(&own, row, time));
+    }
+    table::print(&rows, sync_micros, options.pace.json);
 }
 
-fn measure(cluster: &Server, client: &Insider, row: &Row, pace: &Pace) -> Round {
-    let spent = || cluster.cpu() + spent::total(std::process::id().try_into().unwrap());
+/// Starts a cluster, and warms it up for `time`.
+fn start(binary: &Path, time: Duration) -> Build {
+    let cluster = Server::cluster(binary, &[]);
+    cluster.stock(binary, UNITS);
+    let client = Insider::of(&cluster, &["sample"], 3);
+    client.press(8, 100, time, Then::Keep);
+    Build { client, cluster }
+}
+
+fn sample(Build { client, cluster }: &Build, row: &Row, time: Duration) -> Profile {
+    let load = || drop(client.press(row.callers, row.chunk, time, Then::Keep));
+    Profile::of(&cluster.processes, row.median(|round| round.cpu - round.client), time, load)
+}
+
+fn measure(Build { client, cluster }: &Build, row: &Row, time: Duration) -> Round {
+    let spent = || [cluster.cpu(), spent::total(std::process::id().try_into().unwrap())];
     let (counted, before) = (counters(cluster, COUNTED), spent());
-    let load = client.press(row.callers, row.chunk, pace.round(), Then::Keep);
-    let cpu = spent() - before;
+    let load = client.press(row.callers, row.chunk, time, Then::Keep);
+    let after = spent();
+    let [nodes, client] = [0, 1].map(|at| (after[at] as f64 - before[at] as f64) / 1e3);
     let counts = counters(cluster, COUNTED);
     let [bytes, syncs, entries] = std::array::from_fn(|at| counts[at] - counted[at]);
     assert!(load.held > 0, "nothing was held, and {} holds were turned away", load.turned_away);
@@ -82,7 +113,8 @@ fn measure(cluster: &Server, client: &Insider, row: &Row, pace: &Pace) -> Round 
         turned_away: load.turned_away as f64 / (held + load.turned_away as f64),
         p50: waited(0.5),
         p99: waited(0.99),
-        cpu: cpu as f64 / 1e3 / held,
+        cpu: (nodes + client) / held,
+        client: client / held,
         bytes: bytes / held,
         entries: entries / seconds,
         syncs: syncs / seconds,

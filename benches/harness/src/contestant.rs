@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::load::Load;
 use super::options::Options;
+use super::profile::Profile;
 use super::server::Server;
 use super::spent;
 
@@ -17,6 +18,7 @@ pub struct Contestant {
     /// The status that it answers with.
     answers: u16,
     rounds: Vec<Round>,
+    pub(crate) profile: Option<Profile>,
 }
 
 /// A round: attempts a second, microseconds that clients waited, and microseconds of CPU time an attempt.
@@ -38,7 +40,7 @@ impl Round {
 
 impl Contestant {
     pub fn new(name: &'static str, server: Server, answers: u16) -> Contestant {
-        Contestant { name, server, answers, rounds: Vec::new() }
+        Contestant { name, server, answers, rounds: Vec::new(), profile: None }
     }
 
     /// Puts it under load without measuring, whatever it answers, and for long enough to buy what it has to begin with.
@@ -78,6 +80,12 @@ impl Contestant {
         });
     }
 
+    /// Finds out where the CPU time goes that was measured.
+    pub(crate) fn sample(&mut self, options: &Options, time: Duration) {
+        let load = || drop(Load::press(&self.server.doors, options.connections, time, self.answers));
+        self.profile = Some(Profile::of(&self.server.processes, self.median(Round::cpu), time, load));
+    }
+
     /// The least, the median and the most of a figure.
     pub fn spread(&self, figure: impl Fn(&Round) -> f64) -> [f64; 3] {
         crate::spread(&self.rounds, figure)
@@ -87,10 +95,9 @@ impl Contestant {
         self.spread(figure)[1]
     }
 
-    /// How a figure compares to that of `other`: the median of what each round says, since the machine's speed changes with time.
+    /// How a figure compares to that of `other`, round by round.
     pub fn beside(&self, other: &Contestant, figure: impl Fn(&Round) -> f64) -> f64 {
-        let pairs: Vec<_> = self.rounds.iter().zip(&other.rounds).collect();
-        crate::spread(&pairs, |(own, others)| figure(own) / figure(others))[1]
+        crate::ratio(&self.rounds, &other.rounds, figure)
     }
 
     /// The CPU time of each process.
@@ -118,6 +125,7 @@ impl Contestant {
             "cpu_us": self.spread(Round::cpu),
             "cpu_us_by_process": self.by_process(),
             "cpu_us_by_part": self.by_part(),
+            "profile": self.profile.as_ref().map(Profile::json),
             "client_cpu_us": self.median(|round| round.client),
             "p50_us": self.median(|round| round.p50),
             "p99_us": self.median(|round| round.p99),

@@ -2,10 +2,12 @@
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use engine::command::{Cancel, Reserve};
-use engine::{Command, LogTime, OrderId, ProductId, ReservationId, Scope, ShardId, codec};
+use engine::{Command, Fingerprint, LogTime, OrderId, ProductId, ReservationId, Scope, ShardId, codec};
 use hdrhistogram::Histogram;
 use raft::call;
 use raft::peer::{self, Peers};
@@ -13,7 +15,9 @@ use raft::route::{Forward, ForwardReply};
 use raft::shard::request::{Ask, Reply, Request};
 use raft::shard::standing::Told;
 use tokio::runtime::Runtime;
+use tokio::task::{JoinSet, LocalSet};
 
+use crate::load::digits;
 use crate::server::Server;
 
 /// No node has this id.
@@ -27,10 +31,16 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// A client of the leader of one shard, which holds units of products there.
 pub struct Insider {
+    caller: Rc<Caller>,
     runtime: Runtime,
+}
+
+/// What all of its callers go by.
+struct Caller {
     peers: Peers,
     shard: ShardId,
-    products: Vec<ProductId>,
+    /// Each with the scope of the last attempt at it, whose texts are written over for the next.
+    products: Vec<(ProductId, RefCell<Scope>)>,
     /// What the leader said last of its leadership, with what time it was there at least.
     told: Cell<Told>,
     /// Every hold has a number of its own.
@@ -65,35 +75,27 @@ impl Insider {
             let addresses = (1..).zip(addresses.iter().map(SocketAddr::to_string));
             Peers::new(peer::Options::new(CLUSTER, ID), addresses)
         };
-        let products: Vec<ProductId> = products.iter().map(|id| id.parse().unwrap()).collect();
-        let shard = ShardId::of_product(&products[0], shards);
+        let products: Vec<_> = products.iter().map(|id| (id.parse().unwrap(), scope(id).into())).collect();
+        let shard = ShardId::of_product(&products[0].0, shards);
         let told = Cell::new(runtime.block_on(leader(&peers, shard)));
-        Insider { runtime, peers, shard, products, told, next: Cell::new(0) }
+        Insider { caller: Rc::new(Caller { peers, shard, products, told, next: Cell::new(0) }), runtime }
     }
 
     /// Lets so many callers hand over chunks of holds for as long as `time`, and do that `then` with each.
     pub fn press(&self, callers: usize, chunk: usize, time: Duration, then: Then) -> Held {
+        // What was told before a pause is of a time that is long past, and so would the deadlines be.
+        self.caller.told.set(self.runtime.block_on(leader(&self.caller.peers, self.caller.shard)));
         let began = Instant::now();
         let load = Held { held: 0, turned_away: 0, took: time, waited: Histogram::new(3).unwrap() };
-        let load = RefCell::new(load);
-        let calling = (0..callers).map(|_| async {
-            while began.elapsed() < time {
-                let asked = Instant::now();
-                let (first, held) = self.hold(chunk).await;
-                let waited = u64::try_from(asked.elapsed().as_micros()).unwrap();
-                {
-                    let mut load = load.borrow_mut();
-                    load.held += held as u64;
-                    load.turned_away += (chunk - held) as u64;
-                    load.waited.record(waited).unwrap();
-                }
-                if then == Then::GiveBack {
-                    self.give_back(first, chunk).await;
-                }
-            }
-        });
-        self.runtime.block_on(futures_util::future::join_all(calling));
-        Held { took: began.elapsed(), ..load.into_inner() }
+        let (load, local) = (Rc::new(RefCell::new(load)), LocalSet::new());
+        let mut calling = JoinSet::new();
+        for _ in 0..callers {
+            let (caller, load) = (Rc::clone(&self.caller), Rc::clone(&load));
+            calling
+                .spawn_local_on(async move { caller.press(chunk, began + time, then, &load).await }, &local);
+        }
+        local.block_on(&self.runtime, calling.join_all());
+        Held { took: began.elapsed(), ..Rc::into_inner(load).unwrap().into_inner() }
     }
 
     /// Holds at least so many units, in chunks of `chunk`, and leaves them held. What is turned away, as by a leader that has just
@@ -102,13 +104,34 @@ impl Insider {
         let mut missing = count;
         self.runtime.block_on(async {
             for _ in 0..2 * count.div_ceil(chunk) {
-                missing = missing.saturating_sub(self.hold(chunk).await.1);
+                missing = missing.saturating_sub(self.caller.hold(chunk).await.1);
                 if missing == 0 {
                     return;
                 }
             }
             panic!("of {count} units {missing} could not be held");
         });
+    }
+}
+
+impl Caller {
+    /// Hands over one chunk after the other until `end`, and notes in `load` what became of them.
+    async fn press(&self, chunk: usize, end: Instant, then: Then, load: &RefCell<Held>) {
+        while let asked = Instant::now()
+            && asked < end
+        {
+            let (first, held) = self.hold(chunk).await;
+            let waited = u64::try_from(asked.elapsed().as_micros()).unwrap();
+            {
+                let mut load = load.borrow_mut();
+                load.held += held as u64;
+                load.turned_away += (chunk - held) as u64;
+                load.waited.record(waited).unwrap();
+            }
+            if then == Then::GiveBack {
+                self.give_back(first, chunk).await;
+            }
+        }
     }
 
     /// Holds a chunk, the first of which has the number that this gives, with how many were held.
@@ -127,12 +150,12 @@ impl Insider {
     }
 
     /// How many of `asks` were done.
-    async fn ask(&self, asks: impl Iterator<Item = Ask>) -> usize {
-        let Told { leadership, now, secret } = self.told.get();
+    async fn ask(&self, asks: impl Iterator<Item = Ask<Fingerprint>>) -> usize {
+        let Told { leadership, now, .. } = self.told.get();
         let not_after = LogTime(now.0 + 10_000);
-        let request = |ask: Ask| Request { ask: ask.sealed(secret), leadership, sent_at: now, not_after };
+        let request = |ask| Request { ask, leadership, sent_at: now, not_after };
         let requests: Vec<Request> = asks.map(request).collect();
-        let body = codec::encode(&Forward { requests, traces: Vec::new(), vouched: false });
+        let body = Forward { requests, traces: Vec::new(), vouched: false }.encoded();
         let answer = call(&self.peers, leadership.node, self.shard, call::FORWARD, body).await;
         let ForwardReply { told, replies } = codec::decode(&answer).unwrap();
         let told = match told {
@@ -144,32 +167,41 @@ impl Insider {
         replies.iter().filter(|reply| matches!(reply, Reply::Done { .. })).count()
     }
 
-    fn reserve(&self, number: u64) -> Ask {
-        let buyer = format!("b{number:012}");
-        let product = &self.products[usize::try_from(number).unwrap() % self.products.len()];
-        let scope = Scope {
-            principal: buyer.clone(),
-            route: format!("POST /v1/products/{product}/reservations"),
-            key: format!("k{number:012}"),
-        };
+    fn reserve(&self, number: u64) -> Ask<Fingerprint> {
+        let (product, scope) = &self.products[usize::try_from(number).unwrap() % self.products.len()];
+        let (mut scope, digits) = (scope.borrow_mut(), digits(number));
+        let Scope { principal, key, .. } = &mut *scope;
+        let digits = str::from_utf8(&digits).unwrap();
+        for text in [principal, key] {
+            text.truncate(1);
+            text.push_str(digits);
+        }
         let reserve = Reserve {
             reservation: ReservationId::new(self.shard, MILLIS, number),
             order: OrderId::new(self.shard, MILLIS, number),
             product: product.clone(),
-            buyer: buyer.parse().unwrap(),
+            buyer: scope.principal.parse().unwrap(),
             quantity: 1,
             reference: None,
             purchase: false,
         };
-        Ask::Command(Command::Reserve(reserve), Some(scope))
+        let command = Command::Reserve(reserve);
+        let key = Fingerprint::of(&self.told.get().secret.0, &scope, &command);
+        Ask::Command(command, Some(key))
     }
+}
+
+/// That of attempts at a product, with only the first letter of buyer and key.
+fn scope(product: &str) -> Scope {
+    let route = format!("POST /v1/products/{product}/reservations");
+    Scope { principal: "b".to_owned(), route, key: "k".to_owned() }
 }
 
 /// What the leader of a shard tells.
 async fn leader(peers: &Peers, shard: ShardId) -> Told {
     loop {
         for node in 1..=3 {
-            let asked = call(peers, node, shard, call::STANDING, Vec::new()).await;
+            let asked = call(peers, node, shard, call::STANDING, Bytes::new()).await;
             if let Some(told) = codec::decode::<Option<Told>>(&asked).unwrap() {
                 return told;
             }
@@ -177,7 +209,7 @@ async fn leader(peers: &Peers, shard: ShardId) -> Told {
     }
 }
 
-async fn call(peers: &Peers, node: u64, shard: ShardId, kind: peer::CallKind, body: Vec<u8>) -> bytes::Bytes {
+async fn call(peers: &Peers, node: u64, shard: ShardId, kind: peer::CallKind, body: Bytes) -> Bytes {
     let deadline = tokio::time::Instant::now() + PATIENCE;
-    peers.call(node, shard.0, kind, body.into(), deadline).await.unwrap()
+    peers.call(node, shard.0, kind, body, deadline).await.unwrap()
 }

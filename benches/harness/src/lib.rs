@@ -12,16 +12,19 @@ mod insider;
 mod load;
 mod options;
 mod products;
+mod profile;
 mod report;
 mod server;
 pub mod spent;
+mod stage;
 
 pub use contestant::Contestant;
 pub use counters::counters;
 pub use insider::{Held, Insider, Then};
 pub use load::{Load, PLENTY, answer_bytes};
-pub use options::{Against, Options, Pace};
+pub use options::{Against, Detail, Options, Pace};
 pub use products::{id_on, put_on_sale};
+pub use profile::Profile;
 pub use server::{Server, Store, measured};
 
 /// The least, the median and the most of a figure over all rounds.
@@ -31,8 +34,20 @@ pub fn spread<R>(rounds: &[R], figure: impl Fn(&R) -> f64) -> [f64; 3] {
     [figures[0], figures[figures.len() / 2], figures[figures.len() - 1]]
 }
 
+/// How a figure compares to that of `others`: the median of what each round says, since the machine's speed changes with time.
+pub fn ratio<R>(rounds: &[R], others: &[R], figure: impl Fn(&R) -> f64) -> f64 {
+    let pairs: Vec<_> = rounds.iter().zip(others).collect();
+    spread(&pairs, |(own, others)| figure(own) / figure(others))[1]
+}
+
 /// Measures all in turns, and prints what came of it, beside those that are named.
-pub fn run(bench: &str, mut contestants: Vec<Contestant>, beside: &[&str], options: &Options) {
+pub fn run(
+    bench: &str,
+    mut contestants: Vec<Contestant>,
+    beside: &[&str],
+    options: &Options,
+    detail: &Detail,
+) {
     for _ in 0..options.pace.rounds() {
         contestants.iter_mut().for_each(|contestant| contestant.measure(options));
         // Back and forth, so that what one leaves to be done does not always fall on the same other.
@@ -40,6 +55,9 @@ pub fn run(bench: &str, mut contestants: Vec<Contestant>, beside: &[&str], optio
     }
     if options.pace.rounds() % 2 == 1 {
         contestants.reverse();
+    }
+    if let Some(time) = detail.sampling() {
+        contestants.iter_mut().for_each(|contestant| contestant.sample(options, time));
     }
     report::print(bench, &contestants, beside, options.pace.json);
 }

@@ -131,11 +131,21 @@ async fn ask(door: SocketAddr, crowd: Rc<Crowd>) {
 
 /// Writes a number into the buyer's id and the key.
 fn number(attempt: &mut [u8], number: u64) {
-    let digits = format!("{number:0DIGITS$}");
+    let digits = digits(number);
     for name in ["buyer-id: b", "idempotency-key: k"] {
         let at = ATTEMPT.find(name).unwrap() + name.len();
-        attempt[at..at + DIGITS].copy_from_slice(digits.as_bytes());
+        attempt[at..at + DIGITS].copy_from_slice(&digits);
     }
+}
+
+/// A number with zeros before it, as it stands in a buyer's id and in a key.
+pub(crate) fn digits(mut number: u64) -> [u8; DIGITS] {
+    let mut digits = [b'0'; DIGITS];
+    for digit in digits.iter_mut().rev() {
+        *digit += (number % 10) as u8;
+        number /= 10;
+    }
+    digits
 }
 
 /// Receives an answer to its end.

@@ -59,12 +59,27 @@ pub struct Options {
     pub connections: usize,
 }
 
+/// How much is told of CPU time.
+#[derive(Args)]
+pub struct Detail {
+    /// CPU time by stage and by function as well, from one more round in which `perf` takes samples.
+    #[arg(long)]
+    stages: bool,
+}
+
+impl Detail {
+    /// For how long samples are taken, if they are.
+    pub fn sampling(&self) -> Option<Duration> {
+        self.stages.then_some(Duration::from_secs(5))
+    }
+}
+
 /// What else is measured beside this build.
 #[derive(Args)]
 pub struct Against {
     /// Another build of flashsale.
     #[arg(long, value_name = "PATH")]
-    against: Option<PathBuf>,
+    pub against: Option<PathBuf>,
 }
 
 impl Against {

@@ -46,6 +46,7 @@ pub(crate) fn print(bench: &str, contestants: &[Contestant], beside: &[&str], as
             processes.join(", "),
             one.median(|round| round.client)
         );
+        one.profile.iter().for_each(|profile| println!("{}: {profile}", one.name));
     }
 }
 

@@ -1,0 +1,98 @@
+//! Where the CPU time of processes goes, stage by stage and function by function, as `perf` samples it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::stage;
+
+/// Samples a second: a prime, so that they do not fall in step with a timer.
+const FREQUENCY: &str = "4999";
+/// How many functions are named.
+const FUNCTIONS: usize = 20;
+
+/// Microseconds of CPU time an attempt, the largest first.
+pub struct Profile {
+    stages: Vec<(String, f64)>,
+    functions: Vec<(String, f64)>,
+}
+
+impl Profile {
+    /// Samples `processes` while `load` presses them for `time`. Sampling takes CPU time itself, so it only tells how the `micros`
+    /// are shared out that an attempt took without it.
+    pub fn of(processes: &[i32], micros: f64, time: Duration, load: impl FnOnce()) -> Profile {
+        let home = tempfile::tempdir().unwrap();
+        let perf = |arguments: &[&str]| {
+            let mut perf = Command::new("perf");
+            perf.args(arguments).current_dir(home.path()).stdin(Stdio::null());
+            perf
+        };
+        let processes = processes.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
+        let mut recording =
+            perf(&["record", "-q", "-N", "-o", "samples", "-e", "cpu-clock", "-F", FREQUENCY])
+                .args(["-p", &processes, "--", "sleep", &time.as_secs_f64().to_string()])
+                .spawn()
+                .expect("--stages takes perf, which is Debian's linux-perf");
+        load();
+        assert!(recording.wait().unwrap().success(), "perf may not sample: see kernel.perf_event_paranoid");
+        let report =
+            perf(&["report", "-i", "samples", "--stdio", "--fields", "sample,sym"]).output().unwrap();
+        Profile::read(&String::from_utf8_lossy(&report.stdout), micros)
+    }
+
+    /// Reads lines like `12  [k] tcp_ack`.
+    fn read(report: &str, micros: f64) -> Profile {
+        let rows = report.lines().filter_map(|line| {
+            let (samples, rest) = line.split_once('[')?;
+            let (place, function) = rest.trim_end().split_once("] ")?;
+            let stage = if place == "k" { "kernel" } else { stage::of(function) };
+            Some((stage, function, samples.trim().parse::<f64>().ok()?))
+        });
+        let all: f64 = rows.clone().map(|(_, _, samples)| samples).sum();
+        assert!(all > 0.0, "perf took no samples");
+        let stages = summed(rows.clone().map(|(stage, _, samples)| (stage, samples / all * micros)));
+        let mut functions = summed(rows.map(|(_, function, samples)| (function, samples / all * micros)));
+        functions.truncate(FUNCTIONS);
+        Profile { stages, functions }
+    }
+
+    pub fn json(&self) -> Value {
+        json!({"cpu_us_by_stage": self.stages, "cpu_us_by_function": self.functions})
+    }
+}
+
+/// The sum for each name, the largest first.
+fn summed<'a>(figures: impl Iterator<Item = (&'a str, f64)>) -> Vec<(String, f64)> {
+    let mut sums = BTreeMap::<String, f64>::new();
+    figures.for_each(|(name, figure)| *sums.entry(name.to_owned()).or_default() += figure);
+    let mut sums: Vec<_> = sums.into_iter().collect();
+    sums.sort_by(|(_, one), (_, other)| other.total_cmp(one));
+    sums
+}
+
+impl fmt::Display for Profile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let stages: Vec<_> =
+            self.stages.iter().map(|(stage, micros)| format!("{stage} {micros:.2}")).collect();
+        write!(f, "by stages {}", stages.join(", "))?;
+        self.functions.iter().try_for_each(|(function, micros)| write!(f, "\n{micros:>8.2} {function}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_of_an_attempt_is_shared_out_as_the_samples_are() {
+        let report = "# Samples: 8\n\n  3  [k] tcp_ack  \n  2  [.] engine::find\n  2  [.] engine::find\n  1  [.] engine::add\n";
+        let expected = json!({
+            "cpu_us_by_stage": [["engine", 10.0], ["kernel", 6.0]],
+            "cpu_us_by_function": [["engine::find", 8.0], ["tcp_ack", 6.0], ["engine::add", 2.0]],
+        });
+        assert_eq!(Profile::read(report, 16.0).json(), expected);
+    }
+}
