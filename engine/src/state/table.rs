@@ -8,7 +8,7 @@ use std::hint::black_box;
 
 use super::Slot;
 
-/// For how many commands is read ahead. What they need should fit into the processor's first cache together.
+/// For how many look-ups, and so commands, is read ahead. What they need should fit into the processor's first cache together.
 pub const AHEAD: usize = 32;
 /// Into how many parts an index is cut. At ten million entries a growing one moves about five thousand.
 const PARTS: usize = 1 << 11;

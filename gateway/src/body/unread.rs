@@ -69,7 +69,7 @@ impl<B: Coming> HttpBody for Lent<B> {
     ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
         let mut body = locked(&self.0);
         let (frame, connection) = echo::take(|| Pin::new(&mut *body).poll_frame(context));
-        // Unless it is to read on, it has no need to be.
+        // Unless it is to read on, it has no need to be woken.
         if let Some(connection) = connection.filter(|_| !body.is_end_stream()) {
             connection.wake();
         }

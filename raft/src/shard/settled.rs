@@ -30,7 +30,7 @@ pub(super) struct Settled {
 }
 
 impl Settled {
-    /// `scope` was refused at `now`.
+    /// `scope` was refused at `now`, by a leader's clock, which never goes back.
     pub(super) fn refused(&mut self, scope: [u8; 16], now: LogTime) {
         if self.young.len() >= KEYS_MAX || now.since(self.turned_at) > SEND_LIFETIME {
             self.turn(now);
