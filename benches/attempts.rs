@@ -5,7 +5,7 @@
 //! answer of the same length. All are on this machine, and so is the client; what counts is the servers' CPU time.
 //!
 //! `cargo bench --bench attempts`. `-- --quick` sees within seconds that it runs, `--json` prints one object, `--against PATH`
-//! takes another build of flashsale into the run, and `--limited` the same one with every limit on.
+//! takes another build of flashsale into the run, and `--limited` the same one with every limit on; `--stages` tells where the time goes.
 
 #![allow(
     clippy::print_stdout,
@@ -62,5 +62,5 @@ fn main() {
     let bare = Rival::Bare.start(answer_bytes(contestants[0].server.doors[0]));
     contestants.extend(bare.map(|bare| Contestant::new("bare axum", bare, REFUSED)));
     contestants.iter().rev().take(1).for_each(|bare| bare.warm_up(&options.common));
-    harness::run("attempts", contestants, &["bare axum", "against"], &options.common, &options.detail);
+    harness::run("attempts", contestants, &["bare axum", "against"], &[], &options.common, &options.detail);
 }

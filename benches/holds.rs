@@ -10,7 +10,6 @@
 
 #![allow(
     clippy::print_stdout,
-    clippy::print_stderr,
     clippy::unwrap_used,
     missing_docs,
     reason = "a bench prints, and ends where it cannot go on"
@@ -49,12 +48,20 @@ fn main() {
     contestants.extend(options.against.start(GRANTED));
     contestants.iter().for_each(|contestant| contestant.server.stock(&own, UNITS));
     let bytes = answer_bytes(contestants[0].server.doors[0]);
+    let mut missing = Vec::new();
     for (name, rival) in [("Redis", Rival::Redis), ("PostgreSQL", Rival::Postgres)] {
         match rival.start(bytes) {
             Some(server) => contestants.push(Contestant::new(name, server, GRANTED)),
-            None => eprintln!("{name} is not installed, or does not start: left out"),
+            None => missing.push(name),
         }
     }
     contestants.iter().for_each(|contestant| contestant.warm_up(&options.common));
-    harness::run("holds", contestants, &["Redis", "PostgreSQL", "against"], &options.common, &options.detail);
+    harness::run(
+        "holds",
+        contestants,
+        &["Redis", "PostgreSQL", "against"],
+        &missing,
+        &options.common,
+        &options.detail,
+    );
 }

@@ -81,7 +81,10 @@ fn tell(all: &[(&str, Vec<Duration>)], as_json: bool) {
     if as_json {
         let all: Vec<Value> = all
             .iter()
-            .map(|(leader, outages)| json!({ "leader": leader, "outages_ms": outages.iter().map(millis).collect::<Vec<f64>>() }))
+            .map(|(leader, outages)| {
+                let each: Vec<f64> = outages.iter().map(millis).collect();
+                json!({ "leader": leader, "outage_ms": harness::spread(outages, millis), "outages_ms": each })
+            })
             .collect();
         return println!("{}", json!({ "failover": all }));
     }

@@ -2,7 +2,8 @@
 //!
 //! A client that the three nodes of a cluster take for one of theirs hands holds to a shard's leader, as nodes do, in chunks of
 //! different sizes and from as many callers at once. Each hold is another buyer's, with another key, and is on a majority's disks
-//! before its caller hears. All are on this machine, and so is the client, whose CPU time counts as well.
+//! before its caller hears. All are on this machine, and so is the client, whose CPU time counts as well. What is more than
+//! may wait for a leader is turned away, and costs time all the same.
 //!
 //! `cargo bench --bench replicated`. `-- --quick` sees within seconds that it runs, `--json` prints one object, `--callers` and
 //! `--chunks` say which sizes, `--against PATH` takes another build into the run, and `--stages` tells where the nodes' time goes.
@@ -14,7 +15,6 @@
     reason = "a bench prints, and ends where it cannot go on"
 )]
 
-mod disk;
 mod table;
 
 use std::path::Path;
@@ -47,8 +47,8 @@ struct Options {
 
 /// More than are held in a run, and no more than a product may have.
 const UNITS: u32 = 999_000_000;
-/// So many may wait for a leader (`raft/src/shard/inbox.rs`): it turns away what is more, so sizes that come to more are left out.
-const AT_ONCE: usize = 100_000;
+/// For how long a new cluster is pressed before it is measured.
+const WARM_UP: Duration = Duration::from_millis(500);
 /// What is read off the nodes: bytes written, syncs and entries of their logs.
 const COUNTED: [&str; 3] = [
     "flashsale_log_written_bytes_total",
@@ -64,31 +64,33 @@ struct Build {
 
 fn main() {
     let options = Options::parse();
-    let (time, sync_micros) = (options.pace.round(), disk::sync_micros());
-    let own = start(&measured(env!("CARGO_BIN_EXE_flashsale")), time);
-    let other = options.against.against.as_deref().map(|binary| start(binary, time));
-    let sizes =
-        options.callers.iter().flat_map(|&callers| options.chunks.iter().map(move |&chunk| (callers, chunk)));
-    let sizes = sizes.filter(|(callers, chunk)| callers * chunk <= AT_ONCE);
-    let mut rows: Vec<Row> = sizes.map(|(callers, chunk)| Row::new(callers, chunk)).collect();
-    for _ in 0..options.pace.rounds() {
-        for row in &mut rows {
-            row.rounds.push(measure(&own, row, time));
-            row.others.extend(other.as_ref().map(|other| measure(other, row, time)));
-        }
-    }
-    for row in &mut rows {
-        row.profile = options.detail.sampling().map(|time| sample(&own, row, time));
-    }
+    let sync_micros = harness::sync_micros();
+    let rows = options
+        .callers
+        .iter()
+        .flat_map(|&callers| options.chunks.iter().map(move |&chunk| Row::new(callers, chunk)));
+    let rows: Vec<Row> = rows.map(|row| filled(row, &options)).collect();
     table::print(&rows, sync_micros, options.pace.json);
 }
 
-/// Starts a cluster, and warms it up for `time`.
-fn start(binary: &Path, time: Duration) -> Build {
+/// Measures a row on clusters of its own, so that it does not carry the holds of the rows before it.
+fn filled(mut row: Row, options: &Options) -> Row {
+    let own = start(&measured(env!("CARGO_BIN_EXE_flashsale")));
+    let other = options.against.against.as_deref().map(start);
+    let time = options.pace.round();
+    for _ in 0..options.pace.rounds() {
+        row.rounds.push(measure(&own, &row, time));
+        row.others.extend(other.as_ref().map(|other| measure(other, &row, time)));
+    }
+    row.profile = options.detail.sampling().map(|time| sample(&own, &row, time));
+    row
+}
+
+fn start(binary: &Path) -> Build {
     let cluster = Server::cluster(binary, &[]);
     cluster.stock(binary, UNITS);
     let client = Insider::of(&cluster, &["sample"], 3);
-    client.press(8, 100, time, Then::Keep);
+    client.press(8, 100, WARM_UP, Then::Keep);
     Build { client, cluster }
 }
 

@@ -12,14 +12,14 @@ pub(crate) enum Dimension {
     Holds,
     /// Products that are bought, all on one shard.
     Products,
-    /// Shards of the cluster, of which one is busy.
+    /// Shards of the cluster, all equally busy.
     Shards,
     /// Clients with a connection each, all of them refused.
     Connections,
 }
 
 /// Who hands holds over, and how many at a time.
-const CALLERS: usize = 8;
+const CALLERS: usize = 16;
 const CHUNK: usize = 100;
 /// How many at a time where only their number is of interest.
 const LARGE: usize = 8_189;
@@ -48,8 +48,11 @@ impl Dimension {
         if self == Dimension::Connections {
             return refused(&cluster, size, pace);
         }
-        let count = if self == Dimension::Products { size } else { 1 };
-        let products: Vec<String> = (0..count).map(|number| id_on(0, shards, number)).collect();
+        let products: Vec<String> = match self {
+            Dimension::Products => (0..size).map(|number| id_on(0, shards, number)).collect(),
+            Dimension::Shards => (0..shards).map(|shard| id_on(shard, shards, 0)).collect(),
+            _ => vec![id_on(0, shards, 0)],
+        };
         put_on_sale(&cluster, &products, UNITS);
         let products: Vec<&str> = products.iter().map(String::as_str).collect();
         let insider = Insider::of(&cluster, &products, shards);
@@ -66,6 +69,7 @@ fn held(cluster: &Server, insider: &Insider, pace: &Pace) -> Round {
     assert_eq!(held.turned_away, 0, "of {count} holds some were turned away");
     Round {
         rate: count / held.took.as_secs_f64(),
+        p50: held.waited.value_at_quantile(0.5) as f64 / 1e3,
         p99: held.waited.value_at_quantile(0.99) as f64 / 1e3,
         cpu: (cluster.cpu() - before) as f64 / 1e3 / count,
     }
@@ -81,6 +85,7 @@ fn refused(cluster: &Server, connections: usize, pace: &Pace) -> Vec<Round> {
         assert_eq!(load.others, 0, "of {count} answers some had another status than {REFUSED}");
         Round {
             rate: count / load.took.as_secs_f64(),
+            p50: load.waited.value_at_quantile(0.5) as f64 / 1e3,
             p99: load.waited.value_at_quantile(0.99) as f64 / 1e3,
             cpu: (cluster.cpu() - before) as f64 / 1e3 / count,
         }

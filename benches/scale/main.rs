@@ -1,7 +1,7 @@
 //! What becomes of speed as everything grows: live holds, products, shards and connections, each by itself.
 //!
-//! Holds are handed to leaders as nodes do it, by eight callers in chunks of a hundred, and given back at once: what is told is of
-//! both together. Connections are those of clients over
+//! Holds are handed to leaders as nodes do it, by sixteen callers in chunks of a hundred, and given back at once: what is told is of
+//! both together. What was given back stays on record, as ever. Connections are those of clients over
 //! HTTP who are all refused. Each size has a cluster of its own, of three nodes; all are on this machine, and so is the client.
 //!
 //! `cargo bench --bench scale`. `-- --quick` sees that it runs, with the least of each only, `--json` prints one object, and

@@ -12,9 +12,10 @@ pub(crate) struct Row {
     pub(crate) rounds: Vec<Round>,
 }
 
-/// Answers a second, how long 99 of 100 waited at most, in milliseconds, and the nodes' CPU microseconds an answer.
+/// Answers a second, how long half and 99 of 100 waited at most, in milliseconds, and the nodes' CPU microseconds an answer.
 pub(crate) struct Round {
     pub(crate) rate: f64,
+    pub(crate) p50: f64,
     pub(crate) p99: f64,
     pub(crate) cpu: f64,
 }
@@ -34,6 +35,7 @@ impl Row {
             "grows": self.name(),
             "size": self.size,
             "answers_per_second": self.spread(|round| round.rate),
+            "p50_ms": self.spread(|round| round.p50),
             "p99_ms": self.spread(|round| round.p99),
             "cpu_us": self.spread(|round| round.cpu),
         })
@@ -47,16 +49,17 @@ pub(crate) fn print(rows: &[Row], as_json: bool) {
         return println!("{}", json!({ "scale": rows }));
     }
     println!(
-        "{:<12} {:>10} {:>10} {:>20} {:>8} {:>8}",
-        "what grows", "to", "answers/s", "(least to most)", "p99 ms", "CPU µs"
+        "{:<12} {:>10} {:>10} {:>20} {:>8} {:>8} {:>8}",
+        "what grows", "to", "answers/s", "(least to most)", "p50 ms", "p99 ms", "CPU µs"
     );
     for row in rows {
         let [least, rate, most] = row.spread(|round| round.rate);
         println!(
-            "{:<12} {:>10} {rate:>10.0} {:>20} {:>8.1} {:>8.2}",
+            "{:<12} {:>10} {rate:>10.0} {:>20} {:>8.1} {:>8.1} {:>8.2}",
             row.name(),
             row.size,
             format!("{least:.0} to {most:.0}"),
+            row.spread(|round| round.p50)[1],
             row.spread(|round| round.p99)[1],
             row.spread(|round| round.cpu)[1],
         );

@@ -127,8 +127,8 @@ impl Contestant {
             "cpu_us_by_part": self.by_part(),
             "profile": self.profile.as_ref().map(Profile::json),
             "client_cpu_us": self.median(|round| round.client),
-            "p50_us": self.median(|round| round.p50),
-            "p99_us": self.median(|round| round.p99),
+            "p50_us": self.spread(|round| round.p50),
+            "p99_us": self.spread(|round| round.p99),
         })
     }
 }

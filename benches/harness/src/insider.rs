@@ -1,6 +1,7 @@
 //! A client that nodes take for one of theirs: it hands holds to a shard's leader as they do, without HTTP.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -26,16 +27,17 @@ const ID: u64 = 1_000;
 const CLUSTER: &str = "local";
 /// When the ids are from that it makes: they are told apart by their numbers.
 const MILLIS: u64 = 1_767_225_600_000;
-/// How long an answer may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// How long an answer may take, with the wait for room on the connection.
+const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A client of the leader of one shard, which holds units of products there.
+/// A client of the leaders of shards, which holds units of products there.
 pub struct Insider {
-    caller: Rc<Caller>,
+    /// One for each shard that has products.
+    callers: Vec<Rc<Caller>>,
     runtime: Runtime,
 }
 
-/// What all of its callers go by.
+/// What all go by who call the leader of one shard.
 struct Caller {
     peers: Peers,
     shard: ShardId,
@@ -66,7 +68,7 @@ pub struct Held {
 }
 
 impl Insider {
-    /// Finds the leader of the shard of `products`, all of which must be on the same of the cluster's `shards`.
+    /// Finds the leaders of those of the cluster's `shards` that `products` are on.
     pub fn of(cluster: &Server, products: &[&str], shards: u16) -> Insider {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let addresses: Vec<SocketAddr> = cluster.peers();
@@ -75,22 +77,33 @@ impl Insider {
             let addresses = (1..).zip(addresses.iter().map(SocketAddr::to_string));
             Peers::new(peer::Options::new(CLUSTER, ID), addresses)
         };
-        let products: Vec<_> = products.iter().map(|id| (id.parse().unwrap(), scope(id).into())).collect();
-        let shard = ShardId::of_product(&products[0].0, shards);
-        let told = Cell::new(runtime.block_on(leader(&peers, shard)));
-        Insider { caller: Rc::new(Caller { peers, shard, products, told, next: Cell::new(0) }), runtime }
+        let mut by_shard = BTreeMap::<ShardId, Vec<_>>::new();
+        for id in products {
+            let product = id.parse().unwrap();
+            by_shard
+                .entry(ShardId::of_product(&product, shards))
+                .or_default()
+                .push((product, scope(id).into()));
+        }
+        let callers = by_shard.into_iter().map(|(shard, products)| {
+            let told = Cell::new(runtime.block_on(leader(&peers, shard)));
+            Rc::new(Caller { peers: peers.clone(), shard, products, told, next: Cell::new(0) })
+        });
+        Insider { callers: callers.collect(), runtime }
     }
 
-    /// Lets so many callers hand over chunks of holds for as long as `time`, and do that `then` with each.
+    /// Lets so many callers, dealt out among the shards, hand over chunks of holds for as long as `time`, and do that `then` with each.
     pub fn press(&self, callers: usize, chunk: usize, time: Duration, then: Then) -> Held {
         // What was told before a pause is of a time that is long past, and so would the deadlines be.
-        self.caller.told.set(self.runtime.block_on(leader(&self.caller.peers, self.caller.shard)));
+        for caller in &self.callers {
+            caller.told.set(self.runtime.block_on(leader(&caller.peers, caller.shard)));
+        }
         let began = Instant::now();
         let load = Held { held: 0, turned_away: 0, took: time, waited: Histogram::new(3).unwrap() };
         let (load, local) = (Rc::new(RefCell::new(load)), LocalSet::new());
         let mut calling = JoinSet::new();
-        for _ in 0..callers {
-            let (caller, load) = (Rc::clone(&self.caller), Rc::clone(&load));
+        for caller in self.callers.iter().cycle().take(callers) {
+            let (caller, load) = (Rc::clone(caller), Rc::clone(&load));
             calling
                 .spawn_local_on(async move { caller.press(chunk, began + time, then, &load).await }, &local);
         }
@@ -103,8 +116,8 @@ impl Insider {
     pub fn hold_all(&self, count: usize, chunk: usize) {
         let mut missing = count;
         self.runtime.block_on(async {
-            for _ in 0..2 * count.div_ceil(chunk) {
-                missing = missing.saturating_sub(self.caller.hold(chunk).await.1);
+            for caller in self.callers.iter().cycle().take(2 * count.div_ceil(chunk)) {
+                missing = missing.saturating_sub(caller.hold(chunk).await.1);
                 if missing == 0 {
                     return;
                 }

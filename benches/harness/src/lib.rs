@@ -8,6 +8,7 @@
 
 mod contestant;
 mod counters;
+mod disk;
 mod insider;
 mod load;
 mod options;
@@ -20,6 +21,7 @@ mod stage;
 
 pub use contestant::Contestant;
 pub use counters::counters;
+pub use disk::sync_micros;
 pub use insider::{Held, Insider, Then};
 pub use load::{Load, PLENTY, answer_bytes};
 pub use options::{Against, Detail, Options, Pace};
@@ -40,14 +42,16 @@ pub fn ratio<R>(rounds: &[R], others: &[R], figure: impl Fn(&R) -> f64) -> f64 {
     spread(&pairs, |(own, others)| figure(own) / figure(others))[1]
 }
 
-/// Measures all in turns, and prints what came of it, beside those that are named.
+/// Measures all in turns, and prints what came of it, beside those that are named. `missing` could not take part.
 pub fn run(
     bench: &str,
     mut contestants: Vec<Contestant>,
     beside: &[&str],
+    missing: &[&str],
     options: &Options,
     detail: &Detail,
 ) {
+    let sync_micros = sync_micros();
     for _ in 0..options.pace.rounds() {
         contestants.iter_mut().for_each(|contestant| contestant.measure(options));
         // Back and forth, so that what one leaves to be done does not always fall on the same other.
@@ -59,5 +63,5 @@ pub fn run(
     if let Some(time) = detail.sampling() {
         contestants.iter_mut().for_each(|contestant| contestant.sample(options, time));
     }
-    report::print(bench, &contestants, beside, options.pace.json);
+    report::print(bench, &contestants, beside, missing, sync_micros, options.pace.json);
 }

@@ -1,4 +1,4 @@
-//! How fast the disk is that the nodes write to: figures of replicated holds mean little without it.
+//! How fast the disk is that the servers write to: figures of holds mean little without it.
 
 use std::os::unix::fs::FileExt;
 use std::time::Instant;
@@ -7,7 +7,7 @@ const PAGE: usize = 4_096;
 const PAGES: usize = 256;
 
 /// The median of the microseconds that it takes to write a page of a file anew and `fdatasync` it.
-pub(crate) fn sync_micros() -> f64 {
+pub fn sync_micros() -> f64 {
     let file = tempfile::tempfile().unwrap();
     let write_all = |byte| {
         let timed = |page| {
@@ -20,5 +20,5 @@ pub(crate) fn sync_micros() -> f64 {
     };
     // As a segment of the log, the file has its blocks before it counts.
     write_all(0);
-    harness::spread(&write_all(1), |took| took.as_secs_f64() * 1e6)[1]
+    crate::spread(&write_all(1), |took| took.as_secs_f64() * 1e6)[1]
 }
