@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use engine::codec;
+use smallvec::smallvec;
 
-use crate::peer::stream::{Frame, Header, Kind, Outgoing};
+use crate::peer::stream::{Body, Frame, Header, Kind, Outgoing};
 use crate::peer::{CallKind, wire};
 
 /// A frame under a name.
@@ -25,7 +26,7 @@ impl Sample {
         kind: Kind,
         name: &'static str,
         message: M,
-        encode: impl Fn(&M) -> Vec<Bytes>,
+        encode: impl Fn(&M) -> Body,
         decode: impl Fn(&Bytes) -> M + 'static,
     ) -> Sample {
         let body = joined(encode(&message));
@@ -47,7 +48,8 @@ impl Sample {
     where
         M: bincode::Encode + bincode::Decode<()> + PartialEq + Debug + 'static,
     {
-        let encode = |message: &M| vec![Bytes::copy_from_slice(&[call.0]), codec::encode(message).into()];
+        let encode =
+            |message: &M| smallvec![Bytes::copy_from_slice(&[call.0]), codec::encode(message).into()];
         let decode = move |bytes: &Bytes| {
             assert_eq!(bytes[0], call.0, "{name}");
             codec::decode::<M>(&bytes[1..]).unwrap()
@@ -57,12 +59,12 @@ impl Sample {
 
     /// A frame without a body, but for `prefix`.
     pub(super) fn bare(kind: Kind, name: &'static str, prefix: &'static [u8]) -> Sample {
-        Sample::of(kind, name, Bytes::from_static(prefix), |body| vec![body.clone()], Bytes::clone)
+        Sample::of(kind, name, Bytes::from_static(prefix), |body| smallvec![body.clone()], Bytes::clone)
     }
 
     /// The whole frame, as it is encoded today.
     pub(super) fn bytes(&self) -> Vec<u8> {
-        let (head, body) = Outgoing::new(self.header, vec![self.body.clone()]).into_parts();
+        let (head, body) = Outgoing::new(self.header, smallvec![self.body.clone()]).into_parts();
         head.into_iter().chain(body.into_iter().flatten()).collect()
     }
 
@@ -82,7 +84,7 @@ fn header(kind: Kind) -> Header {
     }
 }
 
-fn joined(body: Vec<Bytes>) -> Bytes {
+fn joined(body: Body) -> Bytes {
     let mut bytes = BytesMut::new();
     body.iter().for_each(|part| bytes.extend_from_slice(part));
     bytes.freeze()

@@ -8,12 +8,12 @@ use tokio::sync::oneshot;
 use super::request::Reply;
 
 /// How to reply. One that is dropped says "unknown": silence is not an answer.
-#[derive(Debug)]
 pub struct ReplyTo(Option<Target>);
 
-#[derive(Debug)]
 enum Target {
     Caller(oneshot::Sender<Reply>),
+    /// A frame of one request, which has no others to wait for.
+    Alone(Done),
     Frame(Arc<Frame>, usize),
 }
 
@@ -41,10 +41,13 @@ impl ReplyTo {
         count: usize,
         done: impl FnOnce(Vec<Reply>) + Send + 'static,
     ) -> impl ExactSizeIterator<Item = ReplyTo> {
-        let slots =
-            Slots { replies: vec![Reply::Unknown; count], missing: count, done: Some(Box::new(done)) };
-        let frame = Arc::new(Frame(Mutex::new(slots)));
-        (0..count).map(move |place| ReplyTo(Some(Target::Frame(Arc::clone(&frame), place))))
+        let done: Done = Box::new(done);
+        let (mut alone, frame) =
+            if count == 1 { (Some(done), None) } else { (None, Some(Frame::new(count, done))) };
+        (0..count).map(move |place| match &frame {
+            Some(frame) => ReplyTo(Some(Target::Frame(Arc::clone(frame), place))),
+            None => ReplyTo(alone.take().map(Target::Alone)),
+        })
     }
 
     /// Replies.
@@ -57,6 +60,7 @@ impl ReplyTo {
             None => {}
             // A caller that went away does not need its answer any more.
             Some(Target::Caller(sender)) => drop(sender.send(reply)),
+            Some(Target::Alone(done)) => done(vec![reply]),
             Some(Target::Frame(frame, place)) => frame.settle(place, reply),
         }
     }
@@ -69,6 +73,11 @@ impl Drop for ReplyTo {
 }
 
 impl Frame {
+    fn new(count: usize, done: Done) -> Arc<Frame> {
+        let slots = Slots { replies: vec![Reply::Unknown; count], missing: count, done: Some(done) };
+        Arc::new(Frame(Mutex::new(slots)))
+    }
+
     fn settle(&self, place: usize, reply: Reply) {
         let mut slots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         slots.replies[place] = reply;
@@ -83,15 +92,18 @@ impl Frame {
     }
 }
 
-impl fmt::Debug for Frame {
+impl fmt::Debug for ReplyTo {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Frame")
+        f.write_str("ReplyTo")
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shard::request::Obstacle;
+
+    const TOO_LATE: Reply = Reply::NotDone(Obstacle::TooLate);
 
     #[test]
     fn a_dropped_reply_is_unknown_and_a_frame_waits_for_all() {
@@ -100,12 +112,24 @@ mod tests {
         let first = targets.next().expect("two were made");
         drop(targets.next());
         assert!(replies.try_recv().is_err());
-        first.send(Reply::NotDone(super::super::request::Obstacle::TooLate));
+        first.send(TOO_LATE);
         let replies = replies.try_recv().expect("both are there");
         assert!(matches!(replies[..], [Reply::NotDone(_), Reply::Unknown]));
 
         let (target, mut receiver) = ReplyTo::caller();
         drop(target);
         assert_eq!(receiver.try_recv(), Ok(Reply::Unknown));
+    }
+
+    #[test]
+    fn a_frame_of_one_is_answered_once_and_one_of_none_never() {
+        let replies_to = |count, end: fn(ReplyTo)| {
+            let (done, replies) = std::sync::mpsc::channel();
+            ReplyTo::frame(count, move |replies| done.send(replies).expect("somebody waits")).for_each(end);
+            replies.try_iter().collect::<Vec<_>>()
+        };
+        assert_eq!(replies_to(1, |target| target.send(TOO_LATE)), [[TOO_LATE]]);
+        assert_eq!(replies_to(1, drop), [[Reply::Unknown]]);
+        assert!(replies_to(0, drop).is_empty());
     }
 }

@@ -9,7 +9,7 @@ use super::receive_snapshot::{Announced, IncomingSnapshot, Limits, Piece};
 use super::reply::Reply;
 use super::requests::{Asked, Called, ask, call};
 use super::session::{End, Session};
-use crate::peer::stream::{Budget, Class, Frame, Header, Kind, Outgoing, body_bytes_max};
+use crate::peer::stream::{Body, Budget, Class, Frame, Header, Kind, Outgoing, body_bytes_max};
 use crate::peer::wire::{self, Malformed, check_sender};
 use crate::peer::{CallKind, Refusal};
 
@@ -21,9 +21,9 @@ impl<H: Handler> Session<H> {
         let malformed = |error| End::Malformed { kind, error };
         match kind {
             Kind::Ping => {
-                self.outbox.offer(
+                self.way_back.outbox.offer(
                     Class::Urgent,
-                    Outgoing::new(Header::bare(Kind::Pong, header.request), Vec::new()),
+                    Outgoing::new(Header::bare(Kind::Pong, header.request), Body::new()),
                 );
                 Ok(())
             }
@@ -56,7 +56,7 @@ impl<H: Handler> Session<H> {
     fn admit(&self, header: Header, budget: &Budget, class: Class, bytes: usize) -> Option<Reply> {
         let permit = budget.take_now(bytes);
         let has_room = permit.is_some();
-        let reply = Reply::new(self.outbox.clone(), class, header.request, permit, self.counters.clone());
+        let reply = Reply::new(self.way_back.clone(), class, header.request, permit);
         if has_room {
             return Some(reply);
         }
@@ -177,7 +177,7 @@ impl<H: Handler> Session<H> {
     fn call(&mut self, header: Header, mut body: Bytes) -> Result<(), Malformed> {
         let bytes = body.len();
         let kind = CallKind(body.try_get_u8().map_err(|_| Malformed::Short { bytes })?);
-        self.counters.count_call(kind);
+        self.way_back.counters.count_call(kind);
         if let Some(reply) = self.admit(header, &self.calls, Class::Bulk, bytes) {
             let called =
                 Called { from: self.from, shard: header.shard, kind, body, time: header.time_left() };

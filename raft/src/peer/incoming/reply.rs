@@ -5,32 +5,33 @@ use std::sync::Arc;
 use bincode::Encode;
 use bytes::Bytes;
 use engine::codec;
+use smallvec::smallvec;
 
 use crate::peer::counters::count;
-use crate::peer::stream::{Class, Header, Kind, Outbox, Outgoing, Permit};
+use crate::peer::stream::{Body, Class, Header, Kind, Outbox, Outgoing, Permit};
 use crate::peer::{Counters, Refusal, wire};
+
+/// What all answers on a connection share.
+#[derive(Debug)]
+pub(super) struct WayBack {
+    pub(super) outbox: Outbox,
+    pub(super) counters: Arc<Counters>,
+}
 
 /// The obligation to answer a request. Dropping it refuses the request: silence is not an answer.
 #[derive(Debug)]
 pub(super) struct Reply {
-    outbox: Outbox,
+    way_back: Arc<WayBack>,
     class: Class,
     request: u64,
     /// Given back before the answer is sent, so that whoever waits for it finds room here.
     permit: Option<Permit>,
-    counters: Arc<Counters>,
     answered: bool,
 }
 
 impl Reply {
-    pub(super) fn new(
-        outbox: Outbox,
-        class: Class,
-        request: u64,
-        permit: Option<Permit>,
-        counters: Arc<Counters>,
-    ) -> Self {
-        Self { outbox, class, request, permit, counters, answered: false }
+    pub(super) fn new(way_back: Arc<WayBack>, class: Class, request: u64, permit: Option<Permit>) -> Self {
+        Self { way_back, class, request, permit, answered: false }
     }
 
     /// The number of the request.
@@ -50,18 +51,18 @@ impl Reply {
 
     /// Answers with bytes without waiting for room, likewise.
     pub(super) fn answer_bytes_now(self, body: Bytes) {
-        self.offer_answer(vec![body]);
+        self.offer_answer(smallvec![body]);
     }
 
-    fn offer_answer(mut self, body: Vec<Bytes>) {
+    fn offer_answer(mut self, body: Body) {
         self.answered = true;
         self.permit = None;
-        self.outbox.offer(self.class, Outgoing::new(Header::bare(Kind::Answer, self.request), body));
+        self.way_back.outbox.offer(self.class, Outgoing::new(Header::bare(Kind::Answer, self.request), body));
     }
 
     /// Answers with bytes.
     pub(super) async fn answer_bytes(self, body: Bytes) {
-        self.send(Kind::Answer, vec![body]).await;
+        self.send(Kind::Answer, smallvec![body]).await;
     }
 
     /// Answers that it was not done, or not to the end.
@@ -75,19 +76,19 @@ impl Reply {
         self.offer(refusal);
     }
 
-    async fn send(mut self, kind: Kind, body: Vec<Bytes>) {
+    async fn send(mut self, kind: Kind, body: Body) {
         self.answered = true;
         self.permit = None;
         let frame = Outgoing::new(Header::bare(kind, self.request), body);
-        if self.outbox.send(self.class, frame).await.is_err() {
+        if self.way_back.outbox.send(self.class, frame).await.is_err() {
             tracing::trace!(request = self.request, "the connection ended before the answer");
         }
     }
 
     fn count(&self, refusal: &Refusal) {
-        count(&self.counters.refused);
+        count(&self.way_back.counters.refused);
         if *refusal == Refusal::Expired {
-            count(&self.counters.timed_out);
+            count(&self.way_back.counters.timed_out);
         }
     }
 
@@ -95,8 +96,10 @@ impl Reply {
         self.answered = true;
         self.permit = None;
         self.count(refusal);
-        let body = vec![Bytes::from(codec::encode(refusal))];
-        self.outbox.offer(Class::Urgent, Outgoing::new(Header::bare(Kind::Refusal, self.request), body));
+        let body = smallvec![Bytes::from(codec::encode(refusal))];
+        self.way_back
+            .outbox
+            .offer(Class::Urgent, Outgoing::new(Header::bare(Kind::Refusal, self.request), body));
     }
 }
 

@@ -1,10 +1,11 @@
 //! One connection that another node dialled.
 
 use std::collections::HashMap;
+use std::iter;
 use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -12,7 +13,8 @@ use tokio_util::task::TaskTracker;
 use super::Handler;
 use super::append_lane::AppendLane;
 use super::receive_snapshot::IncomingSnapshot;
-use crate::peer::stream::{Budget, FrameReader, Greeted, Kind, Outbox, ReadError, outbox, write_frames};
+use super::reply::WayBack;
+use crate::peer::stream::{Budget, FrameReader, Greeted, Kind, ReadError, outbox, write_frames};
 use crate::peer::wire::Malformed;
 use crate::peer::{Counters, Options};
 use crate::types::NodeId;
@@ -54,8 +56,7 @@ pub(super) struct Session<H> {
     pub(super) handler: Arc<H>,
     pub(super) from: NodeId,
     pub(super) options: Arc<Options>,
-    pub(super) counters: Arc<Counters>,
-    pub(super) outbox: Outbox,
+    pub(super) way_back: Arc<WayBack>,
     pub(super) raft: Budget,
     pub(super) calls: Budget,
     pub(super) urgent: Budget,
@@ -88,8 +89,7 @@ where
     let mut session = Session {
         handler,
         from: greeted.node,
-        counters,
-        outbox,
+        way_back: Arc::new(WayBack { outbox, counters }),
         raft: Budget::new(options.raft_requests_max, options.raft_bytes_max),
         calls: Budget::new(options.calls_max, options.call_bytes_max),
         urgent: Budget::new(options.urgent_max, usize::MAX),
@@ -116,6 +116,22 @@ where
 }
 
 impl<H: Handler> Session<H> {
+    /// Lets go of a task that has ended, and of all others that have: many are begun at once as well.
+    fn reap(&mut self, ended: Result<(), JoinError>) {
+        let others = iter::from_fn(|| self.tasks.try_join_next());
+        for error in iter::once(ended).chain(others).filter_map(Result::err) {
+            tracing::error!(from = self.from, "a request was not carried out to its end: {error}");
+        }
+    }
+
+    /// Sets to work what was read together with the frame before, without a look at timer and tasks for each.
+    fn receive_arrived<R: AsyncRead + Unpin>(&mut self, reader: &mut FrameReader<R>) -> Result<(), End> {
+        while let Some(frame) = reader.next_now()? {
+            self.receive(frame)?;
+        }
+        Ok(())
+    }
+
     async fn receive_all<R: AsyncRead + Unpin>(&mut self, mut reader: FrameReader<R>) -> End {
         let mut ticks = interval(self.options.ping_interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -125,18 +141,14 @@ impl<H: Handler> Session<H> {
                 frame = reader.next() => match frame {
                     Ok(Some(frame)) => {
                         silent_intervals = 0;
-                        if let Err(end) = self.receive(frame) {
+                        if let Err(end) = self.receive(frame).and_then(|()| self.receive_arrived(&mut reader)) {
                             return end;
                         }
                     }
                     Ok(None) => return End::Closed,
                     Err(error) => return error.into(),
                 },
-                Some(ended) = self.tasks.join_next() => {
-                    if let Err(error) = ended {
-                        tracing::error!(from = self.from, "a request was not carried out to its end: {error}");
-                    }
-                }
+                Some(ended) = self.tasks.join_next() => self.reap(ended),
                 _ = ticks.tick() => {
                     // Twice as patient as the one who dialled, who pings and so notices first.
                     if silent_intervals > 2 * self.options.silent_intervals_max {

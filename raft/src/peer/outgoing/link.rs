@@ -1,11 +1,13 @@
 //! One live connection to another node.
 
-use std::sync::Arc;
+use std::slice;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use engine::codec;
+use smallvec::smallvec;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
@@ -13,7 +15,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
 use super::pending::{Answer, Pending};
 use crate::peer::counters::count;
 use crate::peer::stream::{
-    Budget, Class, Frame, FrameReader, Greeted, Header, Kind, Outbox, Outgoing, Permit, body_bytes,
+    Body, Budget, Class, Frame, FrameReader, Greeted, Header, Kind, Outbox, Outgoing, Permit, body_bytes,
     body_bytes_max, outbox, write_frames,
 };
 use crate::peer::{CallKind, Counters, Error, Options, Refusal};
@@ -38,7 +40,7 @@ pub(super) struct Link {
 pub(super) struct Request {
     pub(super) kind: Kind,
     pub(super) shard: u16,
-    pub(super) body: Vec<Bytes>,
+    pub(super) body: Body,
     pub(super) deadline: Instant,
 }
 
@@ -145,7 +147,7 @@ impl Link {
             if silent >= silent_intervals_max {
                 return format!("nothing came for {:?}", every * silent).into();
             }
-            self.outbox.offer(Class::Urgent, Outgoing::new(Header::bare(Kind::Ping, 0), Vec::new()));
+            self.outbox.offer(Class::Urgent, Outgoing::new(Header::bare(Kind::Ping, 0), Body::new()));
         }
     }
 
@@ -160,7 +162,11 @@ impl Link {
         let (number, answer) = self.pending.add(Some(permit)).map_err(|why| self.unreachable(why))?;
         let sent = Sent { link: self.clone(), request: number, answer, sent_at };
         let header = Header::new(kind, shard, number, deadline.saturating_duration_since(sent_at));
-        match timeout_at(deadline, self.outbox.send(class(kind), Outgoing::new(header, body))).await {
+        let Err(frame) = self.outbox.send_now(class(kind), Outgoing::new(header, body)) else {
+            return Ok(sent);
+        };
+        // On the heap, lest every request have room for what hardly any comes to.
+        match Box::pin(timeout_at(deadline, self.outbox.send(class(kind), frame))).await {
             Ok(Ok(())) => Ok(sent),
             Ok(Err(closed)) => Err(self.unreachable(closed.to_string().into())),
             Err(_) => Err(Error::Overloaded { node: self.node }),
@@ -184,7 +190,7 @@ impl Link {
     /// Sends what has no answer, if there is room for it at once.
     pub(super) fn tell(&self, kind: Kind, shard: u16, request: u64) {
         let header = Header { shard, ..Header::bare(kind, request) };
-        self.outbox.offer(Class::Bulk, Outgoing::new(header, Vec::new()));
+        self.outbox.offer(Class::Bulk, Outgoing::new(header, Body::new()));
     }
 
     fn unreachable(&self, why: Arc<str>) -> Error {
@@ -235,7 +241,8 @@ impl Drop for Sent {
     }
 }
 
-/// Marks a call's body with its kind.
-pub(super) fn call_body(kind: CallKind, body: Bytes) -> Vec<Bytes> {
-    vec![Bytes::copy_from_slice(&[kind.0]), body]
+/// Marks a call's body with its kind, without allocating.
+pub(super) fn call_body(kind: CallKind, body: Bytes) -> Body {
+    static MARKS: LazyLock<Vec<u8>> = LazyLock::new(|| (0..=u8::MAX).collect());
+    smallvec![Bytes::from_static(slice::from_ref(&MARKS[usize::from(kind.0)])), body]
 }

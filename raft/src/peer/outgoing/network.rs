@@ -22,6 +22,7 @@ use super::append_stream::{self, Append, Follower};
 use super::link::Request;
 use super::send_snapshot::{Snapshot, send_snapshot};
 use crate::members::Roster;
+use crate::peer::stream::Body;
 use crate::peer::{Error, Kind, Peers, SnapshotSource, wire};
 use crate::types::{NodeId, Types, Vote};
 
@@ -91,7 +92,7 @@ impl<S: SnapshotSource> Network<S> {
         Follower { node: self.target, shard: self.shard, roster: self.roster.clone(), acknowledged }
     }
 
-    async fn request(&self, kind: Kind, body: Vec<Bytes>, time: Duration) -> Result<Bytes, Error> {
+    async fn request(&self, kind: Kind, body: Body, time: Duration) -> Result<Bytes, Error> {
         let deadline = Instant::now() + time;
         let request = Request { kind, shard: self.shard, body, deadline };
         self.peers.send(self.target, request).await?.answer(deadline).await

@@ -83,7 +83,7 @@ impl Peer {
 
     /// `true` to whoever asks first, and has to run [`Peer::keep_connected`].
     pub(super) fn start(&self) -> bool {
-        !self.started.swap(true, Ordering::AcqRel)
+        !self.started.load(Ordering::Acquire) && !self.started.swap(true, Ordering::AcqRel)
     }
 
     pub(super) fn is_up(&self) -> bool {
@@ -98,6 +98,11 @@ impl Peer {
         if let Status::Up(link) = &*self.status.borrow() {
             return Ok(link.clone());
         }
+        // On the heap, lest every request have room for what hardly any comes to.
+        Box::pin(self.link_once_known(deadline)).await
+    }
+
+    async fn link_once_known(&self, deadline: Instant) -> Result<Arc<Link>, Error> {
         let mut status = self.status.subscribe();
         let known = status.wait_for(|status| !matches!(status, Status::Connecting));
         let why = match timeout_at(deadline, known).await {

@@ -17,6 +17,7 @@ use super::answer::read_answer;
 use super::dial::dial;
 use super::link::{Request, Sent, call_body};
 use super::peer::Peer;
+use crate::peer::stream::Body;
 use crate::peer::{CallKind, Counters, Error, Kind, Options, wire};
 use crate::process::vital;
 use crate::types::{NodeId, Vote};
@@ -173,7 +174,7 @@ impl Peers {
         shard: u16,
         deadline: Instant,
     ) -> Result<Option<Vote>, Error> {
-        let request = Request { kind: Kind::ShowVote, shard, body: Vec::new(), deadline };
+        let request = Request { kind: Kind::ShowVote, shard, body: Body::new(), deadline };
         let answer = self.send(node, request).await?.answer(deadline).await?;
         read_answer::<wire::VoteShown>(node, &answer).map(|shown| shown.0.map(Vote::from))
     }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use foldhash::fast::FixedState;
 use tokio::sync::oneshot;
 
 use crate::peer::Refusal;
@@ -20,7 +21,11 @@ pub(super) struct Pending {
 
 #[derive(Debug)]
 enum State {
-    Open { next: u64, waiting: HashMap<u64, Waiting> },
+    /// Those who wait hear of the end in the order of the table, which has to be the same in each run of a simulation's seed.
+    Open {
+        next: u64,
+        waiting: HashMap<u64, Waiting, FixedState>,
+    },
     Closed(Arc<str>),
 }
 
@@ -33,7 +38,7 @@ struct Waiting {
 
 impl Pending {
     pub(super) fn new() -> Self {
-        Self { state: Mutex::new(State::Open { next: 1, waiting: HashMap::new() }) }
+        Self { state: Mutex::new(State::Open { next: 1, waiting: HashMap::default() }) }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::answer::{read_answer, rpc_error};
 use super::link::{Link, Request};
+use crate::peer::stream::Body;
 use crate::peer::{Error, Kind, Peers, SnapshotSource, wire};
 use crate::types::{NodeId, Types, Vote};
 
@@ -85,7 +86,7 @@ impl Transfer {
         Ok(installed.vote.into())
     }
 
-    async fn ask(&self, kind: Kind, body: Vec<Bytes>, time: Duration) -> Result<Bytes, Error> {
+    async fn ask(&self, kind: Kind, body: Body, time: Duration) -> Result<Bytes, Error> {
         let deadline = Instant::now() + time;
         self.link.send(Request { kind, shard: self.shard, body, deadline }).await?.answer(deadline).await
     }

@@ -13,6 +13,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use super::Kind;
 
@@ -78,15 +79,18 @@ pub(crate) struct Frame {
     pub(crate) body: Bytes,
 }
 
-/// A frame that waits to be written. The body is in parts, so that large payloads need not be copied together.
+/// What is sent behind a header: in parts, so that large payloads need not be copied together. Nearly all have one or two.
+pub(crate) type Body = SmallVec<[Bytes; 2]>;
+
+/// A frame that waits to be written.
 #[derive(Debug)]
 pub(crate) struct Outgoing {
     header: Header,
-    body: Vec<Bytes>,
+    body: Body,
 }
 
 impl Outgoing {
-    pub(crate) fn new(header: Header, body: Vec<Bytes>) -> Self {
+    pub(crate) fn new(header: Header, body: Body) -> Self {
         Self { header, body }
     }
 
@@ -98,7 +102,7 @@ impl Outgoing {
     ///
     /// # Panics
     /// If the body has 4 GiB or more. Whoever builds frames keeps them below the frame limit.
-    pub(crate) fn into_parts(self) -> ([u8; LENGTH + HEADER], Vec<Bytes>) {
+    pub(crate) fn into_parts(self) -> ([u8; LENGTH + HEADER], Body) {
         let length = HEADER + body_bytes(&self.body);
         let length =
             u32::try_from(length).expect("bodies are kept below the frame limit, which is far below 4 GiB");

@@ -8,6 +8,7 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::codec;
 use rustls::pki_types::CertificateDer;
+use smallvec::smallvec;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
 use super::{Frame, FrameReader, Header, Kind, Outgoing, ReadError};
@@ -205,7 +206,7 @@ fn turned_away(answer: &Frame, options: &Options) -> HelloError {
 }
 
 async fn write<W: AsyncWrite + Unpin>(writer: &mut W, kind: Kind, body: Vec<u8>) -> std::io::Result<()> {
-    let (head, body) = Outgoing::new(Header::bare(kind, 0), vec![Bytes::from(body)]).into_parts();
+    let (head, body) = Outgoing::new(Header::bare(kind, 0), smallvec![Bytes::from(body)]).into_parts();
     let bytes: Vec<u8> = head.into_iter().chain(body.into_iter().flatten()).collect();
     writer.write_all(&bytes).await?;
     writer.flush().await

@@ -12,7 +12,7 @@ mod tests;
 mod write;
 
 pub(crate) use budget::{Budget, Permit};
-pub(crate) use frame::{Frame, Header, Outgoing, body_bytes, body_bytes_max};
+pub(crate) use frame::{Body, Frame, Header, Outgoing, body_bytes, body_bytes_max};
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) use hello::{Dismissal, Hello};
 pub(crate) use hello::{Greeted, HelloError, admit, greet};

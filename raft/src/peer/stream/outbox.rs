@@ -1,6 +1,6 @@
 //! What waits to be written to a connection.
 
-use tokio::sync::mpsc;
+use tokio::sync::mpsc::{self, error::TrySendError};
 
 use super::Outgoing;
 
@@ -19,7 +19,7 @@ pub(crate) enum Class {
 pub(crate) struct Closed;
 
 /// Puts frames where the connection's writer finds them.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct Outbox {
     urgent: mpsc::Sender<Outgoing>,
     bulk: mpsc::Sender<Outgoing>,
@@ -52,9 +52,14 @@ impl Outbox {
         self.queue(class).send(frame).await.map_err(|_| Closed)
     }
 
+    /// Queues the frame if there is room at once, and gives it back if there is not. This overtakes nobody who waits for room.
+    pub(crate) fn send_now(&self, class: Class, frame: Outgoing) -> Result<(), Outgoing> {
+        self.queue(class).try_send(frame).map_err(TrySendError::into_inner)
+    }
+
     /// Queues the frame if there is room at once, and drops it if there is not.
     pub(crate) fn offer(&self, class: Class, frame: Outgoing) -> bool {
-        self.queue(class).try_send(frame).is_ok()
+        self.send_now(class, frame).is_ok()
     }
 }
 

@@ -74,6 +74,14 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
+    /// The next frame if all of it was read already.
+    ///
+    /// # Errors
+    /// As those of [`FrameReader::next`].
+    pub(crate) fn next_now(&mut self) -> Result<Option<Frame>, ReadError> {
+        (self.missing()? == 0).then(|| self.take()).transpose()
+    }
+
     /// How many bytes of the frame at the front have not arrived.
     fn missing(&self) -> Result<usize, ReadError> {
         let Some(length) = self.buffer.first_chunk::<LENGTH>() else {

@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use smallvec::smallvec;
 use tokio::io::{AsyncWrite, AsyncWriteExt, duplex, split};
 use tokio::time::{Instant, timeout};
 
@@ -17,7 +18,7 @@ const BYTES_MAX: usize = 1 << 20;
 
 fn frame(request: u64, body: &[u8]) -> Outgoing {
     let header = Header::new(Kind::Call, 3, request, Duration::from_millis(250));
-    Outgoing::new(header, vec![Bytes::copy_from_slice(body)])
+    Outgoing::new(header, smallvec![Bytes::copy_from_slice(body)])
 }
 
 /// What `write_frames` makes of these frames, once nobody can send any more.
@@ -102,6 +103,16 @@ async fn frames_make_the_round_trip_and_share_system_calls() {
         assert_eq!(frame.body, body[..]);
     }
     assert!(calls <= 4, "{calls} system calls for 40 frames of 205 KB together");
+}
+
+#[tokio::test]
+async fn frames_that_were_read_together_are_there_at_once_and_half_of_one_is_not() {
+    let (bytes, _) = written((1..=3).map(|request| (Class::Bulk, frame(request, b"body")))).await;
+    let mut reader = reader(&bytes[..bytes.len() - 1]);
+    assert_eq!(reader.next_now().unwrap(), None);
+    assert_eq!(reader.next().await.unwrap().unwrap().header.request, 1);
+    assert_eq!(reader.next_now().unwrap().unwrap().header.request, 2);
+    assert_eq!(reader.next_now().unwrap(), None);
 }
 
 #[tokio::test]

@@ -12,6 +12,7 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult
 
 use super::{Malformed, check_sender};
 use crate::mirror::{LogId, Membership, Vote};
+use crate::peer::stream::Body;
 use crate::types::{self, Payload, Types};
 
 /// The largest head, in bytes. It keeps what a decoder can be told to allocate in proportion.
@@ -77,8 +78,8 @@ pub(crate) fn entries_that_fit(entries: &[types::Entry], bytes_max: usize) -> us
 }
 
 /// An append as the body of a frame. Payloads are neither encoded nor copied.
-pub(crate) fn encode_append(stream: u64, append: AppendEntriesRequest<Types>) -> Vec<Bytes> {
-    let mut body = Vec::with_capacity(1 + append.entries.len());
+pub(crate) fn encode_append(stream: u64, append: AppendEntriesRequest<Types>) -> Body {
+    let mut body = Body::with_capacity(1 + append.entries.len());
     body.push(Bytes::new());
     let mut entries = Vec::with_capacity(append.entries.len());
     for entry in append.entries {

@@ -15,8 +15,10 @@ mod vote;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::codec;
+use smallvec::smallvec;
 
 use crate::mirror::{Contradictory, Vote};
+use crate::peer::stream::Body;
 
 pub(crate) use append::{AppendAnswer, decode_append, encode_append, entries_that_fit};
 pub(crate) use snapshot::{SnapshotBegin, SnapshotChunk, SnapshotInstalled, decode_chunk, encode_chunk};
@@ -47,8 +49,8 @@ pub(crate) enum Malformed {
 }
 
 /// A message as the body of a frame.
-pub(crate) fn encode<T: Encode>(message: &T) -> Vec<Bytes> {
-    vec![Bytes::from(codec::encode(message))]
+pub(crate) fn encode<T: Encode>(message: &T) -> Body {
+    smallvec![Bytes::from(codec::encode(message))]
 }
 
 /// The message that a body is.

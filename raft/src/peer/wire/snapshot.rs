@@ -2,9 +2,11 @@
 
 use bincode::{Decode, Encode};
 use bytes::{Buf, BufMut, Bytes};
+use smallvec::smallvec;
 
 use super::{Malformed, check_sender};
 use crate::mirror::{self, Vote};
+use crate::peer::stream::Body;
 use crate::types::{NodeId, SnapshotMeta};
 
 /// What a snapshot's transfer begins with. Its request number names the transfer from then on.
@@ -40,11 +42,11 @@ pub(crate) struct SnapshotChunk {
     pub(crate) bytes: Bytes,
 }
 
-pub(crate) fn encode_chunk(chunk: SnapshotChunk) -> Vec<Bytes> {
+pub(crate) fn encode_chunk(chunk: SnapshotChunk) -> Body {
     let mut head = Vec::with_capacity(16);
     head.put_u64_le(chunk.transfer);
     head.put_u64_le(chunk.offset);
-    vec![head.into(), chunk.bytes]
+    smallvec![head.into(), chunk.bytes]
 }
 
 pub(crate) fn decode_chunk(mut body: Bytes) -> Result<SnapshotChunk, Malformed> {

@@ -41,7 +41,7 @@ fn append() -> AppendEntriesRequest<Types> {
     }
 }
 
-fn joined(body: Vec<Bytes>) -> Bytes {
+fn joined(body: Body) -> Bytes {
     let mut bytes = BytesMut::new();
     body.iter().for_each(|part| bytes.extend_from_slice(part));
     bytes.freeze()
