@@ -97,7 +97,7 @@ impl App {
             metrics,
             in_flight,
             in_flight_max,
-            backoff: Backoff::new(),
+            backoff: Backoff::sparing(),
             drain,
             cors,
             serving,

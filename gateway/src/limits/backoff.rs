@@ -13,9 +13,11 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Finds a wait at which most of those who come back are served.
 ///
 /// Turning somebody away takes a part of what serving somebody does. If a great crowd came back every second, it would take
-/// everything, and nobody would be served at all. So the wait grows while more than one comes in vain for four who are served,
+/// everything, and nobody would be served at all. So the wait grows while too many come in vain beside those who are served,
 /// and shrinks twice as fast as it could grow once there is room again, lest places stand empty: as TCP finds its rate.
 pub(crate) struct Backoff {
+    /// For so many who are served, one may come in vain.
+    one_for: usize,
     secs: AtomicUsize,
     served: AtomicUsize,
     turned_away: AtomicUsize,
@@ -23,8 +25,20 @@ pub(crate) struct Backoff {
 }
 
 impl Backoff {
+    /// For where turning somebody away takes nothing of what is scarce: seats, connections, a rate, a shard's time.
     pub(crate) fn new() -> Backoff {
+        Backoff::letting_one_come_for(4)
+    }
+
+    /// For where the node's own work is scarce, of which even the plainest answer takes much: it is a connection's work too. With one
+    /// for four, less than four fifths of the peak were sold under overload (docs/performance.md).
+    pub(crate) fn sparing() -> Backoff {
+        Backoff::letting_one_come_for(16)
+    }
+
+    fn letting_one_come_for(served: usize) -> Backoff {
         Backoff {
+            one_for: served,
             secs: AtomicUsize::new(1),
             served: AtomicUsize::new(0),
             turned_away: AtomicUsize::new(0),
@@ -57,8 +71,8 @@ impl Backoff {
         let secs = self.secs.load(Relaxed);
         let next = match turned_away {
             _ if was_quiet => 1,
-            many if many > served / 4 => (secs + 1).min(MOST),
-            few if few < served / 8 => (secs / 2).max(1),
+            many if many > served / self.one_for => (secs + 1).min(MOST),
+            few if few < served / (2 * self.one_for) => (secs / 2).max(1),
             _ => secs,
         };
         self.secs.store(next, Relaxed);
@@ -71,9 +85,9 @@ mod tests {
 
     /// How many are served in a millisecond, how many may be under way at once, and how many are turned away with as much work
     /// as serving one takes.
-    const SERVED: usize = 7;
+    const SERVED: usize = 25;
     const PLACES: usize = 3_000;
-    const TURNED_AWAY: usize = 5;
+    const TURNED_AWAY: usize = 3;
 
     #[derive(Debug)]
     struct Told {
@@ -83,8 +97,7 @@ mod tests {
 
     /// `buyers` come within a second, and whoever is turned away comes back when told to. Those who are served are gone, or
     /// there again at once. Tells what became of them in `secs` seconds.
-    fn run(buyers: usize, are_there_again: bool, secs: usize) -> Told {
-        let backoff = Backoff::new();
+    fn run(backoff: &Backoff, buyers: usize, are_there_again: bool, secs: usize) -> Told {
         let mut coming = vec![0; (secs + 3 * MOST) * 1_000];
         (0..buyers).for_each(|buyer| coming[buyer * 1_000 / buyers] += 1);
         let (mut told, mut places, mut work) = (Told { served: 0, turned_away: 0 }, 0, 0_usize);
@@ -110,16 +123,33 @@ mod tests {
 
     #[test]
     fn a_crowd_that_would_take_everything_by_coming_back_is_served() {
-        let told = run(150_000, false, 90);
-        assert_eq!(told.served, 150_000, "{told:?}");
-        assert!(told.turned_away < 8 * told.served, "{told:?}");
+        for backoff in [Backoff::new(), Backoff::sparing()] {
+            let told = run(&backoff, 150_000, false, 25);
+            assert_eq!(told.served, 150_000, "{told:?}");
+            assert!(told.turned_away < 4 * told.served, "{told:?}");
+        }
     }
 
     #[test]
     fn few_come_in_vain_where_others_take_every_place() {
-        let told = run(10_000, true, 60);
+        let told = run(&Backoff::new(), 10_000, true, 60);
         assert!(told.served > SERVED * 60_000 * 9 / 10, "{told:?}");
         assert!(told.turned_away < told.served / 3, "{told:?}");
+        let told = run(&Backoff::sparing(), 10_000, true, 60);
+        assert!(told.served > SERVED * 60_000 * 97 / 100, "{told:?}");
+        assert!(told.turned_away < told.served / 12, "{told:?}");
+    }
+
+    #[test]
+    fn the_wait_is_halved_each_second_once_there_is_room() {
+        let backoff = Backoff::sparing();
+        let wait_after = |secs, served| {
+            (0..served).for_each(|_| backoff.serve());
+            backoff.turn_away_at(Duration::from_secs(secs));
+            backoff.secs.load(Relaxed)
+        };
+        assert_eq!((0..60).map(|secs| wait_after(secs, 0)).max(), Some(MOST));
+        assert_eq!([60, 61, 62, 63, 64].map(|secs| wait_after(secs, 100)), [10, 5, 2, 1, 1]);
     }
 
     #[test]
