@@ -80,6 +80,14 @@ impl Wire {
         read.expect("an answer").expect("an answer before the end")
     }
 
+    /// So many bytes of what comes, whatever they are.
+    pub(crate) async fn next_bytes(&mut self, count: usize) -> Vec<u8> {
+        let mut bytes = vec![0; count];
+        let read = tokio::time::timeout(PATIENCE, self.stream.read_exact(&mut bytes)).await;
+        read.expect("bytes").expect("so many before the end");
+        bytes
+    }
+
     /// Whether the server closes without another word.
     pub(crate) async fn is_closed(&mut self) -> bool {
         let read = tokio::time::timeout(PATIENCE, self.read_answer()).await.expect("an end");

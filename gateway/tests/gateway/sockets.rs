@@ -5,8 +5,8 @@ use std::time::Duration;
 use gateway::{Buyers, Config, Serving};
 use serde_json::json;
 
-use crate::fixture::{Fixture, VIEWER, config};
-use crate::house::{Fault, Gate};
+use crate::fixture::{ADMIN, Fixture, VIEWER, config};
+use crate::house::{Fault, Gate, LONG_SNAPSHOT};
 use crate::socket::{Server, Wire, attempt, attempt_head};
 
 async fn serving(serving: Serving, deadline: Duration) -> (Fixture, Server) {
@@ -220,5 +220,17 @@ async fn one_connection_more_than_may_be_open_is_told_so() {
         status = next.answer().await.0;
     }
     assert_eq!(status, 200);
+    server.stop().finished().await;
+}
+
+#[tokio::test]
+async fn a_long_answer_is_copied_no_faster_than_its_client_reads() {
+    let (_shop, server) = usual().await;
+    let mut wire = Wire::open(server.address).await;
+    let path = "/v1/cluster/shards/9/snapshot";
+    wire.say(&format!("GET {path} HTTP/1.1\r\nHost: shop\r\nAuthorization: Bearer {ADMIN}\r\n\r\n")).await;
+    assert!(wire.next_bytes(4_096).await.starts_with(b"HTTP/1.1 200"));
+    assert!(!LONG_SNAPSHOT.is_unique(), "the connection let go of it, so it has a copy of all of it");
+    drop(wire);
     server.stop().finished().await;
 }

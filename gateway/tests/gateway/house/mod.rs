@@ -19,6 +19,7 @@ use engine::{
 use tokio::sync::Notify;
 
 pub(crate) use fault::{Fault, Gate};
+pub(crate) use operations::LONG_SNAPSHOT;
 pub(crate) use payments::Till;
 
 /// How many shards the house has.

@@ -1,5 +1,6 @@
 //! What operators look at.
 
+use std::sync::LazyLock;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -12,6 +13,9 @@ use gateway::port::{
 };
 
 use super::{Fault, House};
+
+/// The snapshot of shard 9, in one piece: more than the system keeps for a connection.
+pub(crate) static LONG_SNAPSHOT: LazyLock<Bytes> = LazyLock::new(|| vec![0; 128 << 20].into());
 
 impl Operations for House {
     async fn cluster(&self) -> ClusterStatus {
@@ -52,6 +56,10 @@ impl Operations for House {
                 Ok(ShardSnapshot { index: 7, bytes: 10, content: futures_util::stream::iter(pieces).boxed() })
             }
             1 => Err(NoSnapshot::Unavailable),
+            9 => {
+                let content = futures_util::stream::iter([Ok(LONG_SNAPSHOT.clone())]).boxed();
+                Ok(ShardSnapshot { index: 7, bytes: LONG_SNAPSHOT.len() as u64, content })
+            }
             _ => Err(NoSnapshot::NoShard),
         }
     }
