@@ -7,8 +7,11 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 
+/// So many bytes are written at once: whole blocks. A sync of the log goes to the disk twice, and may find such a piece
+/// before it each time (ADR 32).
+pub(crate) const PIECE_BYTES: u32 = 64 << 10;
 /// For how long there is work between two rests, at least.
-const STINT: Duration = Duration::from_millis(1);
+const STINT: Duration = Duration::from_micros(100);
 /// How many times as long as the work the rest after it is.
 const RESTS: u32 = 3;
 /// How long a rest is at most: where everything is slow, the work has to get done all the same.
@@ -63,9 +66,13 @@ impl Leisure {
         }
     }
 
+    /// Whether nobody waits for the work.
+    pub(crate) fn has_time(&self) -> bool {
+        self.haste.0.load(Relaxed) == 0
+    }
+
     fn rest_after(&self, work: Duration) -> Option<Duration> {
-        let has_time = self.haste.0.load(Relaxed) == 0;
-        (has_time && work >= STINT).then(|| (work * RESTS).min(REST_MAX))
+        (self.has_time() && work >= STINT).then(|| (work * RESTS).min(REST_MAX))
     }
 }
 
@@ -77,8 +84,8 @@ mod tests {
     fn a_rest_is_three_times_as_long_as_the_work_and_never_long() {
         let leisure = Leisure::new(&Haste::default());
         let rests =
-            [0, 999, 1_000, 1_500, 90_000].map(|micros| leisure.rest_after(Duration::from_micros(micros)));
-        let expected = [None, None, Some(3_000), Some(4_500), Some(5_000)];
+            [0, 99, 100, 1_500, 90_000].map(|micros| leisure.rest_after(Duration::from_micros(micros)));
+        let expected = [None, None, Some(300), Some(4_500), Some(5_000)];
         assert_eq!(rests, expected.map(|rest| rest.map(Duration::from_micros)));
     }
 

@@ -9,16 +9,16 @@ use super::error::Error;
 use super::segment::{self, Header, Segment};
 use super::tally::Tally;
 use crate::disk::{Disk, File};
-use crate::leisure::{Haste, Leisure};
+use crate::leisure::{Haste, Leisure, PIECE_BYTES};
 
 /// The name of a segment in the making; there is at most one.
 const UNFINISHED: &str = "unfinished";
 /// The name of a freed segment that waits to be used again; there is at most one.
 const SPARE: &str = "spare";
 
-/// So many zeros are written at once.
+/// So many zeros are written at once while somebody waits for them.
 const STEP_BYTES: u32 = 256 << 10;
-/// And so many are synced.
+/// So many are synced at once.
 const SYNC_EVERY_BYTES: u32 = 4 << 20;
 
 /// Makes and removes segment files. All of its calls block, some for as long as it takes to write a segment at leisure.
@@ -117,7 +117,7 @@ impl Preparer {
         let mut leisure = Leisure::new(&self.haste);
         let mut written = 0;
         while written < self.segment_bytes {
-            let bytes = STEP_BYTES.min(self.segment_bytes - written);
+            let bytes = step(written, leisure.has_time()).min(self.segment_bytes - written);
             let mut done = file.prewrite(written.into(), bytes.into());
             written += bytes;
             if written.is_multiple_of(SYNC_EVERY_BYTES) || written == self.segment_bytes {
@@ -147,5 +147,39 @@ impl Preparer {
 
     fn sync_dir(&self) -> Result<(), Error> {
         self.disk.sync_dir(&self.dir).map_err(Error::sync(&self.dir))
+    }
+}
+
+/// How many zeros follow those that are `written`: up to a multiple of the step, so that no sync is stepped over when haste begins.
+fn step(written: u32, has_time: bool) -> u32 {
+    let step = if has_time { PIECE_BYTES } else { STEP_BYTES };
+    step - written % step
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::disk::SimDisk;
+
+    /// Of segments of 5 MiB.
+    pub(in crate::log) fn preparer(disk: &SimDisk) -> Preparer {
+        let dir = Path::new("/log");
+        disk.create_dir(dir).expect("the disk works");
+        let tally = Tally::open(disk, dir, 0).expect("the disk works");
+        Preparer::open(disk.process(), dir, 5 << 20, 1, tally).expect("the disk works")
+    }
+
+    #[test]
+    fn zeros_go_in_small_pieces_unless_somebody_waits() {
+        let writes_and_syncs = |is_waited_for: bool| {
+            let disk = SimDisk::new();
+            let mut preparer = preparer(&disk);
+            let _waits = is_waited_for.then(|| preparer.haste().wait());
+            let (writes, syncs) = (disk.writes(), disk.syncs());
+            preparer.make_file().expect("the disk works");
+            (disk.writes() - writes, disk.syncs() - syncs)
+        };
+        assert_eq!([false, true].map(writes_and_syncs), [(80, 2), (20, 2)]);
+        assert_eq!(step(SYNC_EVERY_BYTES - PIECE_BYTES, false), PIECE_BYTES, "a sync is stepped over");
     }
 }

@@ -15,7 +15,7 @@ use super::options::Drive;
 use super::preparer::Preparer;
 use super::segment::Segment;
 use super::shared::Shared;
-use crate::leisure::Haste;
+use crate::leisure::{Haste, Waiting};
 
 /// How often preparing is tried again while there is no room.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
@@ -27,6 +27,8 @@ pub(super) struct Supply {
     dir: PathBuf,
     /// Of the preparer, who need not hurry but for this.
     haste: Haste,
+    /// While the next segment will soon be needed.
+    urging: Option<Waiting>,
     source: Source,
 }
 
@@ -55,7 +57,13 @@ impl Supply {
     ) -> Result<Supply, Error> {
         let (dir, haste) = (preparer.dir().to_owned(), preparer.haste().clone());
         if shared.options.drive != Drive::Threads {
-            return Ok(Supply { left_over, dir, haste, source: Source::Caller(Box::new(preparer)) });
+            return Ok(Supply {
+                left_over,
+                dir,
+                haste,
+                urging: None,
+                source: Source::Caller(Box::new(preparer)),
+            });
         }
         let (orders, order_receiver) = channel();
         let (prepared_sender, prepared) = channel();
@@ -67,11 +75,19 @@ impl Supply {
             })
             .map_err(|source| Error::Thread { source })?;
         let source = Source::Thread { orders: Some(orders), prepared, thread: Some(thread) };
-        let supply = Supply { left_over, dir, haste, source };
+        let supply = Supply { left_over, dir, haste, urging: None, source };
         if supply.left_over.is_empty() {
             supply.order(Order::Prepare);
         }
         Ok(supply)
+    }
+
+    /// Takes into account that `left` bytes are free of the `all` of the segment that is being written. With the last quarter there is no
+    /// more leisure for the next one: on a slow disk the writer would else stand still for it.
+    pub(super) fn foresee(&mut self, left: u32, all: u32) {
+        if left < all / 4 {
+            self.urging.get_or_insert_with(|| self.haste.wait());
+        }
     }
 
     /// The next segment. Waits if it is not prepared yet.
@@ -83,6 +99,7 @@ impl Supply {
             Some(segment) => segment,
             None => self.receive()?,
         };
+        self.urging = None;
         if self.left_over.is_empty() {
             self.order(Order::Prepare);
         }
@@ -200,5 +217,30 @@ impl Serving {
                 Ok(())
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::disk::SimDisk;
+    use crate::leisure::Leisure;
+    use crate::log::Options;
+    use crate::log::preparer::tests::preparer;
+
+    #[test]
+    fn there_is_no_leisure_from_the_last_quarter_of_a_segment_to_the_next_one() {
+        let preparer = preparer(&SimDisk::new());
+        let leisure = Leisure::new(preparer.haste());
+        let shared = Shared::new(Options { drive: Drive::Caller, ..Options::default() }, BTreeMap::new());
+        let mut supply = Supply::start(preparer, VecDeque::new(), shared).expect("it takes no thread");
+        supply.foresee(25, 100);
+        assert!(leisure.has_time());
+        supply.foresee(24, 100);
+        assert!(!leisure.has_time());
+        supply.next().expect("the disk works");
+        assert!(leisure.has_time());
     }
 }

@@ -202,6 +202,7 @@ impl Writer {
             Some(End { segment: segment.number, offset: self.offset, sequence: self.sequence, checksum });
         self.sequence += 1;
         self.publish(&segment);
+        self.supply.foresee(segment.bytes - self.offset, segment.bytes);
         if self.draft.frees {
             self.free_segments()?;
         }

@@ -292,6 +292,9 @@ fn write(
         let length = u32::try_from(chunk.len()).expect("a chunk has about 64 KiB");
         writer.write(&length.to_le_bytes())?;
         writer.write(&chunk)?;
+        if leisure.has_time() {
+            writer.write_pieces()?;
+        }
         leisure.rest();
     }
     writer.finish().map(Some)

@@ -10,9 +10,12 @@ use super::error::Error;
 use super::file::{Inner, SnapshotFile};
 use super::layout::{self, CHUNK_BYTES};
 use crate::disk::File;
+use crate::leisure;
 use crate::types::SnapshotMeta;
 
-/// So many bytes are written at once: whole blocks, which need not go through the system's cache.
+/// What is written at once is a multiple of this: whole blocks, which need not go through the system's cache.
+const PIECE_BYTES: usize = leisure::PIECE_BYTES as usize;
+/// So many bytes are gathered before they are written, unless that is asked for earlier.
 const WRITE_BYTES: usize = 256 << 10;
 /// So many bytes are synced at a time, so that the log's small syncs never queue behind a whole snapshot.
 const SYNC_EVERY_BYTES: u64 = 8 << 20;
@@ -80,7 +83,7 @@ impl SnapshotWriter {
                 self.end_chunk();
             }
             if self.buffer.len() >= WRITE_BYTES {
-                self.write_piece()?;
+                self.write_pieces()?;
             }
         }
         Ok(())
@@ -124,12 +127,20 @@ impl SnapshotWriter {
         self.checksum = layout::chunk_checksum(self.header_crc, chunks, &[]);
     }
 
-    /// Writes the front of the buffer.
-    fn write_piece(&mut self) -> Result<(), Error> {
-        self.write_at(self.written, &self.buffer[..WRITE_BYTES])?;
-        self.buffer.drain(..WRITE_BYTES);
-        self.written += WRITE_BYTES as u64;
-        self.unsynced_bytes += WRITE_BYTES as u64;
+    /// Writes what is gathered, as far as it is whole pieces of 64 KiB. Small writes take longer together, and keep others from the disk
+    /// for less time each.
+    ///
+    /// # Errors
+    /// As those of [`SnapshotWriter::write`].
+    pub fn write_pieces(&mut self) -> Result<(), Error> {
+        let bytes = self.buffer.len() / PIECE_BYTES * PIECE_BYTES;
+        if bytes == 0 {
+            return Ok(());
+        }
+        self.write_at(self.written, &self.buffer[..bytes])?;
+        self.buffer.drain(..bytes);
+        self.written += bytes as u64;
+        self.unsynced_bytes += bytes as u64;
         if self.unsynced_bytes >= SYNC_EVERY_BYTES {
             self.file.sync().map_err(Error::sync(&self.path))?;
             self.unsynced_bytes = 0;

@@ -10,13 +10,13 @@ use raft::types::SnapshotMeta;
 use crate::support::*;
 
 const CHUNK: usize = 64 << 10;
-/// So much is written at once.
-const PIECE: usize = 256 << 10;
+/// So much is written at once at most.
+const WRITE: usize = 256 << 10;
 
 #[test]
 fn content_of_any_length_reads_back() {
     for bytes in
-        [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 3 * CHUNK + 17, PIECE - 1, PIECE, 3 * PIECE + 17, 40 * PIECE]
+        [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 3 * CHUNK + 17, WRITE - 1, WRITE, 3 * WRITE + 17, 40 * WRITE]
     {
         let disk = SimDisk::new();
         let written = write(&open(&disk), 9, &content(1, bytes)).unwrap();
@@ -27,6 +27,25 @@ fn content_of_any_length_reads_back() {
             assert_eq!(read(&file), content(1, bytes), "{bytes}");
         }
     }
+}
+
+#[test]
+fn small_pieces_are_written_only_on_demand_and_read_back_the_same() {
+    let writes = |is_asked| {
+        let (disk, all) = (SimDisk::new(), content(1, 4 * WRITE));
+        let mut writer = open(&disk).create(SHARD, meta(9)).unwrap();
+        let before = disk.writes();
+        for bytes in all.chunks(1_000) {
+            writer.write(bytes).unwrap();
+            if is_asked {
+                writer.write_pieces().unwrap();
+            }
+        }
+        let writes = disk.writes() - before;
+        assert_eq!(read(&writer.finish().unwrap()), all);
+        writes
+    };
+    assert_eq!([false, true].map(writes), [4, 16]);
 }
 
 #[test]
