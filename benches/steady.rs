@@ -15,7 +15,7 @@
 )]
 
 use clap::Parser;
-use harness::{Load, Options, PLENTY, Server, measured, put_on_sale, spread};
+use harness::{Clients, Options, PLENTY, Server, measured, put_on_sale, spread};
 use serde_json::{Map, Value, json};
 
 /// As a bench is called by cargo.
@@ -40,7 +40,7 @@ fn main() {
     let cluster = Server::cluster(&measured(env!("CARGO_BIN_EXE_flashsale")), &[]);
     put_on_sale(&cluster, &[PLENTY.to_owned()], UNITS);
     // What a cluster has to begin with is sold in this.
-    Load::press(&cluster.doors, common.connections, common.pace.round(), REFUSED);
+    Clients::connect(&cluster.doors, common.connections).press(common.pace.round(), REFUSED);
     let rounds: Vec<Round> = (0..common.pace.rounds()).map(|_| measure(&cluster, &common)).collect();
     let figures = FIGURES.iter().enumerate().map(|(at, name)| (*name, spread(&rounds, |round| round[at])));
     if common.pace.json {
@@ -54,10 +54,11 @@ fn main() {
 }
 
 fn measure(cluster: &Server, common: &Options) -> Round {
-    let peak = Load::press(&cluster.doors, common.connections, common.pace.round() / 2, REFUSED);
+    let mut clients = Clients::connect(&cluster.doors, common.connections);
+    let peak = clients.press(common.pace.round() / 2, REFUSED);
     let peak = peak.answered as f64 / peak.took.as_secs_f64();
     let before = cluster.cpu();
-    let load = Load::steady(&cluster.doors, common.connections, common.pace.round(), SHARE * peak);
+    let load = clients.steady(common.pace.round(), SHARE * peak);
     assert_eq!(load.others, 0, "of {} answers some had another status than was expected", load.answered);
     let answered = load.answered as f64;
     let waited = |quantile| load.waited.value_at_quantile(quantile) as f64 / 1e3;

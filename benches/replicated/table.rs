@@ -46,7 +46,7 @@ impl Row {
     fn against(&self) -> Option<[f64; 3]> {
         let figures: [fn(&Round) -> f64; 3] = [|round| round.rate, |round| round.cpu, |round| round.p99];
         (!self.others.is_empty())
-            .then(|| figures.map(|figure| harness::ratio(&self.rounds, &self.others, figure)))
+            .then(|| figures.map(|figure| harness::ratio(&self.rounds, &self.others, figure)[1]))
     }
 
     fn print_details(&self) {

@@ -1,7 +1,7 @@
 //! What grows, and how that is measured.
 
 use clap::ValueEnum;
-use harness::{Insider, Load, Pace, Server, Then, id_on, measured, put_on_sale};
+use harness::{Clients, Insider, Pace, Server, Then, id_on, measured, put_on_sale};
 
 use crate::row::Round;
 
@@ -76,11 +76,12 @@ fn held(cluster: &Server, insider: &Insider, pace: &Pace) -> Round {
 }
 
 fn refused(cluster: &Server, connections: usize, pace: &Pace) -> Vec<Round> {
+    let mut clients = Clients::connect(&cluster.doors, connections);
     // What a cluster has to begin with is sold in this.
-    Load::press(&cluster.doors, connections, pace.round(), REFUSED);
+    clients.press(pace.round(), REFUSED);
     let round = |_| {
         let before = cluster.cpu();
-        let load = Load::press(&cluster.doors, connections, pace.round(), REFUSED);
+        let load = clients.press(pace.round(), REFUSED);
         let count = load.answered as f64;
         assert_eq!(load.others, 0, "of {count} answers some had another status than {REFUSED}");
         Round {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::load::Load;
+use super::load::Clients;
 use super::options::Options;
 use super::profile::Profile;
 use super::server::Server;
@@ -46,14 +46,19 @@ impl Contestant {
     /// Puts it under load without measuring, whatever it answers, and for long enough to buy what it has to begin with.
     pub fn warm_up(&self, options: &Options) {
         let time = options.pace.round().max(Duration::from_secs(1));
-        Load::press(&self.server.doors, options.connections, time, self.answers);
+        self.clients(options).press(time, self.answers);
+    }
+
+    fn clients(&self, options: &Options) -> Clients {
+        Clients::connect(&self.server.doors, options.connections)
     }
 
     /// Measures a round.
     pub fn measure(&mut self, options: &Options) {
         let spent = || self.server.processes.iter().map(|&process| spent::by(process)).collect::<Vec<_>>();
+        let mut clients = self.clients(options);
         let before = spent();
-        let load = Load::press(&self.server.doors, options.connections, options.pace.round(), self.answers);
+        let load = clients.press(options.pace.round(), self.answers);
         let after = spent();
         assert_eq!(load.others, 0, "{}: answers other than {}", self.name, self.answers);
         let attempts = load.answered as f64;
@@ -82,7 +87,8 @@ impl Contestant {
 
     /// Finds out where the CPU time goes that was measured.
     pub(crate) fn sample(&mut self, options: &Options, time: Duration) {
-        let load = || drop(Load::press(&self.server.doors, options.connections, time, self.answers));
+        let mut clients = self.clients(options);
+        let load = || drop(clients.press(time, self.answers));
         self.profile = Some(Profile::of(&self.server.processes, self.median(Round::cpu), time, load));
     }
 
@@ -95,8 +101,8 @@ impl Contestant {
         self.spread(figure)[1]
     }
 
-    /// How a figure compares to that of `other`, round by round.
-    pub fn beside(&self, other: &Contestant, figure: impl Fn(&Round) -> f64) -> f64 {
+    /// How a figure compares to that of `other`, round by round: the least, the median and the most.
+    pub fn beside(&self, other: &Contestant, figure: impl Fn(&Round) -> f64) -> [f64; 3] {
         crate::ratio(&self.rounds, &other.rounds, figure)
     }
 

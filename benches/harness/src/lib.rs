@@ -23,7 +23,7 @@ pub use contestant::Contestant;
 pub use counters::counters;
 pub use disk::sync_micros;
 pub use insider::{Held, Insider, Then};
-pub use load::{Load, PLENTY, answer_bytes};
+pub use load::{Clients, Load, PLENTY, answer_bytes};
 pub use options::{Against, Detail, Options, Pace};
 pub use products::{id_on, put_on_sale};
 pub use profile::Profile;
@@ -36,10 +36,10 @@ pub fn spread<R>(rounds: &[R], figure: impl Fn(&R) -> f64) -> [f64; 3] {
     [figures[0], figures[figures.len() / 2], figures[figures.len() - 1]]
 }
 
-/// How a figure compares to that of `others`: the median of what each round says, since the machine's speed changes with time.
-pub fn ratio<R>(rounds: &[R], others: &[R], figure: impl Fn(&R) -> f64) -> f64 {
+/// How a figure compares to that of `others`: the least, the median and the most of what each round says, since the machine's speed changes with time.
+pub fn ratio<R>(rounds: &[R], others: &[R], figure: impl Fn(&R) -> f64) -> [f64; 3] {
     let pairs: Vec<_> = rounds.iter().zip(others).collect();
-    spread(&pairs, |(own, others)| figure(own) / figure(others))[1]
+    spread(&pairs, |(own, others)| figure(own) / figure(others))
 }
 
 /// Measures all in turns, and prints what came of it, beside those that are named. `missing` could not take part.

@@ -11,7 +11,8 @@ use hdrhistogram::Histogram;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::task::LocalSet;
+use tokio::runtime::Runtime;
+use tokio::task::{JoinSet, LocalSet};
 
 /// What came of a load.
 pub struct Load {
@@ -52,34 +53,43 @@ struct Crowd {
     load: RefCell<Load>,
 }
 
-impl Load {
-    /// Lets so many clients ask for as long as `time`, at all doors alike, and expect this status.
-    pub fn press(doors: &[SocketAddr], clients: usize, time: Duration, status: u16) -> Load {
-        Load::of(doors, clients, time, status, None)
-    }
+/// Connections that are open before a load and after it, so that making and ending them is no part of what is measured.
+pub struct Clients {
+    streams: Vec<TcpStream>,
+    runtime: Runtime,
+}
 
-    /// Lets so many attempts a second come for as long as `time`, over so many connections. What one waits counts from when it
-    /// was to come, to a millisecond. One of a thousand is granted, the others are refused.
-    pub fn steady(doors: &[SocketAddr], connections: usize, time: Duration, rate: f64) -> Load {
-        Load::of(doors, connections, time, REFUSED, Some(rate))
-    }
-
-    fn of(doors: &[SocketAddr], clients: usize, time: Duration, status: u16, rate: Option<f64>) -> Load {
+impl Clients {
+    /// So many, at all doors alike. Each has had an answer, and so was taken on.
+    pub fn connect(doors: &[SocketAddr], count: usize) -> Clients {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let connecting = doors.iter().copied().cycle().take(count).map(connect);
+        let streams = runtime.block_on(async { connecting.collect::<JoinSet<_>>().join_all().await });
+        Clients { streams, runtime }
+    }
+
+    /// Lets all ask for as long as `time`, and expect this status.
+    pub fn press(&mut self, time: Duration, status: u16) -> Load {
+        self.load(time, status, None)
+    }
+
+    /// Lets so many attempts a second come for as long as `time`. What one waits counts from when it was to come, to a millisecond.
+    /// One of a thousand is granted, the others are refused.
+    pub fn steady(&mut self, time: Duration, rate: f64) -> Load {
+        self.load(time, REFUSED, Some(rate))
+    }
+
+    fn load(&mut self, time: Duration, status: u16, rate: Option<f64>) -> Load {
         let (cpu, began) = (cpu(), Instant::now());
         let load =
             Load { answered: 0, others: 0, took: time, client_cpu: 0, waited: Histogram::new(3).unwrap() };
         let (come, load) = (Cell::new(0), RefCell::new(load));
         let crowd = Rc::new(Crowd { began, time, status, rate, come, load });
-        LocalSet::new().block_on(&runtime, async {
-            let asking = (0..clients).map(|client| {
-                let door = doors[client % doors.len()];
-                tokio::task::spawn_local(ask(door, Rc::clone(&crowd)))
-            });
-            for client in asking.collect::<Vec<_>>() {
-                client.await.unwrap();
-            }
-        });
+        let (local, mut asking) = (LocalSet::new(), JoinSet::new());
+        for stream in self.streams.drain(..) {
+            asking.spawn_local_on(ask(stream, Rc::clone(&crowd)), &local);
+        }
+        self.streams = local.block_on(&self.runtime, asking.join_all());
         let load = Rc::into_inner(crowd).unwrap().load.into_inner();
         Load { took: began.elapsed(), client_cpu: self::cpu() - cpu, ..load }
     }
@@ -111,9 +121,17 @@ impl Crowd {
     }
 }
 
-async fn ask(door: SocketAddr, crowd: Rc<Crowd>) {
+async fn connect(door: SocketAddr) -> TcpStream {
     let mut stream = TcpStream::connect(door).await.unwrap();
     stream.set_nodelay(true).unwrap();
+    let mut attempt = ATTEMPT.as_bytes().to_vec();
+    number(&mut attempt, NEXT.fetch_add(1, Ordering::Relaxed));
+    stream.write_all(&attempt).await.unwrap();
+    receive(&mut stream, &mut Vec::new()).await;
+    stream
+}
+
+async fn ask(mut stream: TcpStream, crowd: Rc<Crowd>) -> TcpStream {
     let (mut attempt, mut answer) = (ATTEMPT.as_bytes().to_vec(), Vec::with_capacity(4_096));
     let mut for_plenty = ATTEMPT.replace("sample", PLENTY).into_bytes();
     let [expected, granted] = [crowd.status, GRANTED].map(|status| format!("HTTP/1.1 {status}"));
@@ -127,6 +145,7 @@ async fn ask(door: SocketAddr, crowd: Rc<Crowd>) {
         receive(&mut stream, &mut answer).await;
         crowd.note(due, answer.starts_with(expected.as_bytes()));
     }
+    stream
 }
 
 /// Writes a number into the buyer's id and the key.

@@ -21,6 +21,9 @@ pub(crate) fn print(
     }
     print_table(contestants, &beside);
     missing.iter().for_each(|name| println!("{name:<12} is missing: not installed, or does not start"));
+    if let Some(own) = contestants.first() {
+        beside.iter().for_each(|other| print_spread(own, other));
+    }
     contestants.iter().for_each(print_details);
     println!("fdatasync of 4 KiB: {sync_micros:.0} µs");
 }
@@ -43,14 +46,25 @@ fn print_table(contestants: &[Contestant], beside: &[&Contestant]) {
         println!(
             "{:<12} {rate:>10.0}{} {:>16} {cpu:>9.2}{} {:>16} {:>8.0} {:>8.0}",
             one.name,
-            ratios(&|other| one.beside(other, |round| round.rate)),
+            ratios(&|other| one.beside(other, |round| round.rate)[1]),
             format!("{slowest:.0} to {fastest:.0}"),
-            ratios(&|other| one.beside(other, Round::cpu)),
+            ratios(&|other| one.beside(other, Round::cpu)[1]),
             format!("{least:.2} to {most:.2}"),
             one.median(|round| round.p50),
             one.median(|round| round.p99),
         );
     }
+}
+
+/// How far the ratios of single rounds lie apart.
+fn print_spread(one: &Contestant, other: &Contestant) {
+    let ([slowest, _, fastest], [least, _, most]) =
+        (one.beside(other, |round| round.rate), one.beside(other, Round::cpu));
+    println!(
+        "{} {}: attempts/s {slowest:.2} to {fastest:.2}, CPU {least:.2} to {most:.2}",
+        one.name,
+        title(other)
+    );
 }
 
 fn print_details(one: &Contestant) {
