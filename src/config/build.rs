@@ -62,8 +62,13 @@ fn node(settings: &Settings, id: u64) -> Result<Node, Error> {
 
 fn storage(settings: &Settings) -> Result<Storage, Error> {
     let bytes = |key, most| settings.number(key, 1 << 20..=most);
+    let segment_bytes = bytes("storage.segment_bytes", 1 << 30)?;
+    // The log is written in whole pages.
+    if !segment_bytes.is_multiple_of(4096) {
+        return Err(settings.wrong("storage.segment_bytes"));
+    }
     Ok(Storage {
-        segment_bytes: bytes("storage.segment_bytes", 1 << 30)?,
+        segment_bytes,
         cache_bytes: bytes("storage.cache_bytes", 64 << 30)?,
         snapshot_log_bytes: bytes("storage.snapshot_log_bytes", 64 << 30)?,
     })

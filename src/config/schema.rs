@@ -143,7 +143,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("node.*.admin.advertise", Kind::Text, Fallback::Derived(AS_LISTEN), ADVERTISE),
     setting("node.*.data", Kind::Text, Fallback::Derived("node-ID in `storage.data`"), "a directory"),
     setting("storage.data", Kind::Text, Fallback::Required, "a directory, relative to the configuration's own"),
-    setting("storage.segment_bytes", Kind::Integer, Fallback::Integer(64 << 20), "a number of bytes from 1048576 to 1073741824"),
+    setting("storage.segment_bytes", Kind::Integer, Fallback::Integer(64 << 20), "a multiple of 4096 bytes from 1048576 to 1073741824"),
     setting("storage.cache_bytes", Kind::Integer, Fallback::Integer(64 << 20), "a number of bytes from 1048576 to 68719476736"),
     setting("storage.snapshot_log_bytes", Kind::Integer, Fallback::Integer(64 << 20), "a number of bytes from 1048576 to 68719476736"),
     setting("auth.buyers", Kind::Text, Fallback::Text("service"), "\"service\", \"jwt\" or \"open\""),

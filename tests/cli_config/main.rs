@@ -262,6 +262,13 @@ fn off_loopback_tokens_are_there_and_long() {
 }
 
 #[test]
+fn a_segment_is_whole_pages() {
+    let of = |bytes: u32| check(&with("[storage]", &format!("[storage]\nsegment_bytes = {bytes}")), &[]);
+    assert_misuse(&of(1_100_001), &["`storage.segment_bytes`", "a multiple of 4096"]);
+    assert_eq!(of(257 * 4096).status, 0);
+}
+
+#[test]
 fn what_could_be_better_is_warned_of() {
     let short = with("\"open\"", "\"open\"\ntokens.admin = [\"four\"]");
     let run = check(&short, &[]);
