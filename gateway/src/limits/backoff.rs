@@ -30,8 +30,8 @@ impl Backoff {
         Backoff::letting_one_come_for(4)
     }
 
-    /// For where the node's own work is scarce, of which even the plainest answer takes much: it is a connection's work too. With one
-    /// for four, less than four fifths of the peak were sold under overload (docs/performance.md).
+    /// For where the node's own work is scarce, of which even the plainest answer takes much: it is a connection's work too.
+    /// What that gains under overload, and what is still lost, is in docs/performance.md.
     pub(crate) fn sparing() -> Backoff {
         Backoff::letting_one_come_for(16)
     }

@@ -1,7 +1,7 @@
 //! The next segment, when the writer needs it: prepared by a thread of its own, or on the spot.
 //!
-//! It is prepared while the one before is being written. So when the disk is full, nearly a whole segment is left to write
-//! into: the node is told, and the thread goes on trying.
+//! It is prepared while the one before is being written. So when the disk is full, a part of a segment is left to write
+//! into, the more the faster the disk is beside the log: the node is told, and the thread goes on trying.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
