@@ -3,8 +3,10 @@
 mod absent;
 pub(crate) mod acknowledged;
 mod answer;
+mod append;
 mod append_stream;
 mod dial;
+mod kept_back;
 mod link;
 mod network;
 mod outage;

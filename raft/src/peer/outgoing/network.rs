@@ -18,7 +18,8 @@ use openraft::{BasicNode, OptionalSend, RPCTypes};
 use tokio::time::Instant;
 
 use super::answer::{read_answer, rpc_error};
-use super::append_stream::{self, Append, Follower};
+use super::append::{Append, Follower};
+use super::append_stream;
 use super::link::Request;
 use super::send_snapshot::{Snapshot, send_snapshot};
 use crate::members::Roster;
