@@ -248,3 +248,30 @@ fn must_sync() -> bool {
     }
     true
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::SimDisk;
+    use crate::leisure::Leisure;
+    use crate::log::preparer::tests::preparer;
+    use crate::log::{Drive, Options};
+
+    #[test]
+    fn the_frame_that_reaches_into_the_last_quarter_urges_the_next_segment_on() {
+        let disk = SimDisk::new();
+        let mut preparer = preparer(&disk);
+        let (leisure, mark) = (Leisure::new(preparer.haste()), Mark::new(disk.process(), preparer.dir()));
+        let segment = Arc::new(preparer.prepare().expect("the disk works"));
+        let shared = Shared::new(Options { drive: Drive::Caller, ..Options::default() }, BTreeMap::new());
+        let supply =
+            Supply::start(preparer, VecDeque::new(), Arc::clone(&shared)).expect("it takes no thread");
+        let (offset, segments) = (segment.bytes / 4 * 3 - PAGE_BYTES, [segment].into());
+        let position = Position { segments, offset, sequence: 1, end: None, views: BTreeMap::new() };
+        let mut writer = Writer::new(shared, supply, mark, position);
+        for has_time in [true, false] {
+            writer.begin_frame().and_then(|()| writer.finish_frame()).expect("the disk works");
+            assert_eq!(leisure.has_time(), has_time);
+        }
+    }
+}

@@ -261,7 +261,7 @@ impl Builder {
     async fn write(&self, capture: Capture) -> io::Result<Result<Snapshot, snapshot::Error>> {
         let (snapshots, shard, meta) = (self.snapshots.clone(), self.shard, self.meta.clone());
         let ended = self.ended.clone();
-        let written = blocking::run(move || write(&snapshots, shard, meta, capture, &ended)).await?;
+        let written = blocking::run(move || write(&snapshots, shard, meta, capture.chunks(), &ended)).await?;
         match written {
             Ok(None) => Err(stopped()),
             Ok(Some(snapshot)) => {
@@ -279,12 +279,12 @@ fn write(
     snapshots: &SnapshotStore,
     shard: ShardId,
     meta: SnapshotMeta,
-    capture: Capture,
+    chunks: impl Iterator<Item = Vec<u8>>,
     ended: &CancellationToken,
 ) -> Result<Option<SnapshotFile>, snapshot::Error> {
     let mut writer = snapshots.create(shard, meta)?;
     let mut leisure = Leisure::new(snapshots.haste());
-    for chunk in capture.chunks() {
+    for chunk in chunks {
         if ended.is_cancelled() {
             return Ok(None);
         }
@@ -352,7 +352,7 @@ mod tests {
         let snapshots = SnapshotStore::open(Arc::new(disk.clone()), dir).expect("a directory");
         let write = |ended: &CancellationToken| {
             let (shard, meta) = (ShardId(0), SnapshotMeta::default());
-            let written = write(&snapshots, shard, meta, engine::Shard::new(shard).capture(), ended);
+            let written = write(&snapshots, shard, meta, engine::Shard::new(shard).capture().chunks(), ended);
             written.expect("a disk that works").is_some()
         };
         let ended = CancellationToken::new();
@@ -360,5 +360,20 @@ mod tests {
         assert!(!write(&ended));
         assert_eq!(disk.list(dir).expect("a directory"), Vec::<String>::new());
         assert!(write(&CancellationToken::new()));
+    }
+
+    #[test]
+    fn a_snapshot_goes_in_small_pieces_unless_somebody_waits() {
+        let [at_leisure, in_haste] = [false, true].map(|is_waited_for| {
+            let disk = SimDisk::new();
+            let snapshots =
+                SnapshotStore::open(disk.process(), Path::new("/snapshots")).expect("a directory");
+            let _waits = is_waited_for.then(|| snapshots.haste().wait());
+            let (chunks, ended) = (std::iter::repeat_n(vec![7; 64 << 10], 16), CancellationToken::new());
+            write(&snapshots, ShardId(0), SnapshotMeta::default(), chunks, &ended)
+                .expect("a disk that works");
+            disk.writes()
+        });
+        assert_eq!(at_leisure - in_haste, 16 - 4);
     }
 }
