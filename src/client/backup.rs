@@ -26,9 +26,9 @@ pub(crate) struct Args {
 /// Takes a backup.
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let Args { out, target } = args;
-    begin(&out)?;
     let api = target.api()?;
     let status: ClusterStatus = api.call(Call::get("/v1/cluster")).await?.read()?;
+    begin(&out)?;
     let shards = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
     for shard in 0..shards {
         fetch(&api, shard, &out).await?;

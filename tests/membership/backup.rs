@@ -40,6 +40,13 @@ async fn broken_off(cluster: &Cluster) {
     assert!(run.status == Some(2) && run.stderr.contains("was broken off"), "{}", run.stderr);
 }
 
+/// Where no node answers, nothing is made.
+async fn unanswered(cluster: &Cluster) {
+    let (out, spare) = (cluster.file("unanswered"), 4);
+    let run = begin(cluster, &[spare], &["backup", "--out", out.to_str().expect("text")]).ended().await;
+    assert!(run.status == Some(1) && !out.exists(), "{run:?}");
+}
+
 /// Where no file may be as long as it takes, that is said.
 async fn too_long(cluster: &Cluster) {
     let mut command = Command::new("/bin/sh");
@@ -73,6 +80,7 @@ async fn a_backup_under_load_becomes_a_new_cluster_with_all_that_was_acknowledge
     is_private(&out);
     is_private(&cluster.data(1));
     broken_off(&cluster).await;
+    unanswered(&cluster).await;
     too_long(&cluster).await;
 
     refused(&cluster, &out, &cluster.config(), 2, &["takes another name"]).await;
