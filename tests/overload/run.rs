@@ -1,8 +1,12 @@
-//! A run: what the machine can carry, before and after ten times as many buyers, and what was seen meanwhile.
+//! A run: ten times as many buyers as before, without a break, and what was seen meanwhile; then the few and the many in turns.
+//!
+//! A virtual machine does not always do as much, so that spans which lie a minute apart differ by a tenth and more under the same
+//! load. Short turns have the same machine, the same state and the same snapshots (ADR 33).
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::buyer::PRODUCT;
+use crate::crowd::Crowd;
 use crate::load::Load;
 use crate::operator::{Looks, Operator};
 use cluster::{Cluster, NODES, Product, Settings};
@@ -15,17 +19,39 @@ const BYTES_PER_GRANT: u64 = 1 << 10;
 const BYTES_MORE: u64 = 256 << 20;
 /// How long an operator may wait.
 const OPERATOR_WAITS: Duration = Duration::from_secs(4);
-/// What part of the peak is still sold.
+/// What part of the peak is still sold, in turns.
 const KEPT: f64 = 0.8;
+/// The same without a break, where only a collapse can be told from the machine's changes.
+const KEPT_UNBROKEN: f64 = 0.6;
+/// A turn of the few: too short for a node to forget how long it told the many to wait.
+const TURN_OF_FEW: Duration = Duration::from_millis(500);
+/// A turn of the many: they are served a dozen times over.
+const TURN_OF_MANY: Duration = Duration::from_millis(1_500);
 /// How long the slowest of a hundred waits, of those who are let in.
 const SERVED_WITHIN: Duration = Duration::from_secs(4);
+
+/// What a run is to be like.
+pub(crate) struct Plan {
+    /// How many the few are.
+    pub(crate) buyers: usize,
+    /// That part of the configuration: as many may be under way at one node as the few are at all three.
+    pub(crate) limits: &'static str,
+    /// For how long the few buy at first.
+    pub(crate) before: Duration,
+    /// For how long the many do then.
+    pub(crate) overload: Duration,
+    /// How many turns each have after that.
+    pub(crate) turns: usize,
+}
 
 /// What a run was like.
 pub(crate) struct Run {
     _cluster: Cluster,
-    /// What `buyers` bought, before and after: the machine does not always do as much, nor with more that is held.
-    peaks: [Load; 2],
+    buyers: usize,
+    before: Load,
     pub(crate) overload: Load,
+    /// All turns of the few, and all of the many.
+    turns: [Load; 2],
     looks: Looks,
     terms: [Vec<u64>; 2],
     /// The memory of each node before and after, in bytes.
@@ -33,52 +59,53 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    /// Measures what `buyers` buy, then sends ten times as many. `limits` is that part of the configuration: as many may be
-    /// under way at one node as buy at all three at first.
-    pub(crate) async fn make(buyers: usize, limits: &'static str, peak: Duration, overload: Duration) -> Run {
+    pub(crate) async fn make(plan: Plan) -> Run {
+        let Plan { buyers, limits, .. } = plan;
         let mut cluster = Cluster::start(Settings { limits, ..Settings::alone() }).await;
-        let product = Product::new("shoe", 100_000_000);
-        cluster.api.put(&product).await;
-        let doors: Vec<SocketAddr> = NODES.iter().map(|&node| cluster.ports.http(node)).collect();
-        let first = Load::press(&product.id, &doors, buyers, peak).await;
-        let before = terms(&cluster).await;
-        let memory: Vec<u64> = NODES.iter().map(|&node| cluster.node(node).memory_bytes()).collect();
+        cluster.api.put(&Product::new(PRODUCT, 100_000_000)).await;
+        let doors = NODES.map(|node| cluster.ports.http(node));
+        let before = Crowd::new(&doors, buyers).press(plan.before).await;
+        let first_terms = terms(&cluster).await;
+        let memory = NODES.map(|node| cluster.node(node).memory_bytes());
         let operator = Operator::begin(cluster.api.clone());
-        let overload = Load::press(&product.id, &doors, TIMES * buyers, overload).await;
-        let looks = operator.end().await;
+        let mut many = Crowd::new(&doors, TIMES * buyers);
+        let overload = many.press(plan.overload).await;
         let memory = memory.into_iter().zip(NODES.map(|node| cluster.node(node).memory_bytes())).collect();
-        let terms = [before, terms(&cluster).await];
-        let peaks = [first, Load::press(&product.id, &doors, buyers, peak).await];
-        let run = Run { _cluster: cluster, peaks, overload, looks, terms, memory };
+        let turns = in_turns(Crowd::new(&doors, buyers), many, plan.turns).await;
+        let looks = operator.end().await;
+        let terms = [first_terms, terms(&cluster).await];
+        let run = Run { _cluster: cluster, buyers, before, overload, turns, looks, terms, memory };
         run.tell();
         run
     }
 
     fn tell(&self) {
-        let [before, after] = &self.peaks;
-        for (name, load) in [("before", before), ("overload", &self.overload), ("after", after)] {
-            eprintln!(
-                "{name}: {} buyers, {:.0} granted a second, median {:?}, p99 {:?}; {} granted, {} turned away, {:?} other",
-                load.buyers,
-                load.goodput(),
-                load.waited(500),
-                load.waited(10),
-                load.granted,
-                load.turned_away,
-                load.other
-            );
-        }
+        let (few, many) = (self.buyers, TIMES * self.buyers);
+        eprintln!("{few} buyers before: {}", self.before);
+        eprintln!("{many} without a break: {}", self.overload);
+        eprintln!("{few} in turns: {}", self.turns[0]);
+        eprintln!("{many} in turns: {}", self.turns[1]);
+        let (kept, unbroken) = (100.0 * self.kept(), 100.0 * self.kept_unbroken());
+        eprintln!("kept of the peak: {kept:.1} % in turns, {unbroken:.1} % without a break");
         let memory =
             self.memory.iter().map(|(before, after)| format!("{} to {} MiB", before >> 20, after >> 20));
         eprintln!("terms {:?}; {:?}; memory {:?}", self.terms, self.looks, memory.collect::<Vec<_>>());
     }
 
+    fn kept(&self) -> f64 {
+        let [few, many] = &self.turns;
+        many.goodput() / few.goodput()
+    }
+
+    fn kept_unbroken(&self) -> f64 {
+        self.overload.goodput() / self.before.goodput().midpoint(self.turns[0].goodput())
+    }
+
     pub(crate) fn most_were_turned_away(&self) {
-        let (at_first, then) = (self.peaks[0].turned_away, self.overload.turned_away);
-        assert!(
-            at_first == 0 && then > self.overload.buyers as u64 / 2,
-            "{at_first} and {then} were turned away"
-        );
+        let of_few = self.before.turned_away + self.turns[0].turned_away;
+        assert_eq!(of_few, 0, "of the few nobody is turned away");
+        let half = (TIMES * self.buyers / 2) as u64;
+        assert!(self.overload.turned_away > half, "{}", self.overload);
     }
 
     pub(crate) fn nobody_was_elected(&self) {
@@ -93,7 +120,7 @@ impl Run {
 
     pub(crate) fn memory_stayed(&self) {
         for &(before, after) in &self.memory {
-            let allowed = before + self.overload.granted * BYTES_PER_GRANT + BYTES_MORE;
+            let allowed = before + self.overload.granted() * BYTES_PER_GRANT + BYTES_MORE;
             assert!(
                 after <= allowed,
                 "{before} bytes became {after}, and {allowed} were expected at the most"
@@ -102,15 +129,29 @@ impl Run {
     }
 
     pub(crate) fn most_was_sold_all_the_same(&self) {
-        let peak = self.peaks.iter().map(Load::goodput).sum::<f64>() / 2.0;
-        let overload = self.overload.goodput();
-        assert!(overload >= KEPT * peak, "{overload:.0} a second instead of {peak:.0}");
+        let (kept, unbroken) = (self.kept(), self.kept_unbroken());
+        let many = &self.turns[1];
+        assert!(many.turned_away > (TIMES * self.buyers) as u64, "in turns they are too many still: {many}");
+        assert!(kept >= KEPT, "{kept:.2} of the peak in turns");
+        assert!(unbroken >= KEPT_UNBROKEN, "{unbroken:.2} of the peak without a break");
     }
 
     pub(crate) fn who_was_let_in_was_served_in_time(&self) {
         let waited = self.overload.waited(10);
         assert!(waited <= SERVED_WITHIN, "the slowest of a hundred waited {waited:?}");
     }
+}
+
+/// What the `few` and the `many` buy in so many `turns` each.
+async fn in_turns(mut few: Crowd, mut many: Crowd, turns: usize) -> [Load; 2] {
+    // Connecting is not to lower the peak.
+    few.press(TURN_OF_FEW).await;
+    let (mut of_few, mut of_many) = (Load::default(), Load::default());
+    for _ in 0..turns {
+        of_many += many.press(TURN_OF_MANY).await;
+        of_few += few.press(TURN_OF_FEW).await;
+    }
+    [of_few, of_many]
 }
 
 /// The term of each shard.

@@ -1,0 +1,116 @@
+//! A buyer who asks, and asks again, as fast as it is answered, by a connection that stays open. Who is turned away waits for as long
+//! as the answer says.
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use crate::load::Load;
+
+/// What all buyers ask for.
+pub(crate) const PRODUCT: &str = "shoe";
+/// Attempts are numbered over all loads of a test: each is in another name.
+static NEXT: AtomicU64 = AtomicU64::new(0);
+/// How long a buyer waits before connecting again.
+const RECONNECT_AFTER: Duration = Duration::from_millis(100);
+
+/// A buyer, whose time stands still between two calls of [`Buyer::ask`].
+pub(crate) struct Buyer {
+    door: SocketAddr,
+    stream: Option<TcpStream>,
+    buffer: Vec<u8>,
+    /// How long it is yet to wait.
+    pause: Duration,
+}
+
+impl Buyer {
+    pub(crate) fn new(door: SocketAddr) -> Buyer {
+        Buyer { door, stream: None, buffer: Vec::new(), pause: Duration::ZERO }
+    }
+
+    /// Asks `until` then, and waits for the last answer.
+    pub(crate) async fn ask(&mut self, until: Instant) -> Load {
+        let mut load = Load::default();
+        loop {
+            let left = until.saturating_duration_since(Instant::now());
+            if let Some(beyond) = self.pause.checked_sub(left) {
+                self.pause = beyond;
+                return load;
+            }
+            if !self.pause.is_zero() {
+                tokio::time::sleep(self.pause).await;
+            }
+            self.pause = self.attempt(&mut load).await.unwrap_or_else(|lost| {
+                *load.other.entry(lost.to_string()).or_default() += 1;
+                self.stream = None;
+                RECONNECT_AFTER
+            });
+        }
+    }
+
+    /// Gives how long to wait before the next one.
+    async fn attempt(&mut self, load: &mut Load) -> std::io::Result<Duration> {
+        let stream = match &mut self.stream {
+            Some(stream) => stream,
+            None => {
+                let stream = TcpStream::connect(self.door).await?;
+                stream.set_nodelay(true)?;
+                self.stream.insert(stream)
+            }
+        };
+        let number = NEXT.fetch_add(1, Relaxed);
+        let body = r#"{"quantity":1}"#;
+        let request = format!(
+            "POST /v1/products/{PRODUCT}/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: b{number}\r\n\
+             Idempotency-Key: k{number}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        let asked = Instant::now();
+        stream.write_all(request.as_bytes()).await?;
+        let answer = read(stream, &mut self.buffer).await?;
+        match answer.status {
+            200..300 => load.grant(asked.elapsed()),
+            _ if answer.code == "overloaded" => load.turned_away += 1,
+            // Among others `unavailable`, of a node that was not run for moments while a leader was elected.
+            status => *load.other.entry(format!("{status} {}", answer.code)).or_default() += 1,
+        }
+        Ok(answer.retry_after.unwrap_or_default())
+    }
+}
+
+struct Answer {
+    status: u16,
+    retry_after: Option<Duration>,
+    /// The code of the problem, if it is one.
+    code: String,
+}
+
+/// Reads an answer to its end.
+async fn read(stream: &mut TcpStream, buffer: &mut Vec<u8>) -> std::io::Result<Answer> {
+    buffer.clear();
+    loop {
+        let mut headers = [httparse::EMPTY_HEADER; 32];
+        let mut response = httparse::Response::new(&mut headers);
+        let parsed = response.parse(buffer).map_err(std::io::Error::other)?;
+        if let httparse::Status::Complete(head) = parsed {
+            let number = |name: &str| {
+                let header = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
+                str::from_utf8(header.value).ok()?.parse::<u32>().ok()
+            };
+            let end = head + number("content-length").unwrap_or(0) as usize;
+            if buffer.len() >= end {
+                let retry_after = number("retry-after").map(|seconds| Duration::from_secs(seconds.into()));
+                let status = response.code.ok_or_else(|| std::io::Error::other("no status"))?;
+                let body: serde_json::Value = serde_json::from_slice(&buffer[head..end]).unwrap_or_default();
+                let code = body["code"].as_str().unwrap_or_default().to_owned();
+                return Ok(Answer { status, retry_after, code });
+            }
+        }
+        if stream.read_buf(buffer).await? == 0 {
+            return Err(std::io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+}
