@@ -41,5 +41,6 @@ pub use log::Log;
 pub use options::{Drive, OnFatal, Options};
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) use record::is_body as is_record_body;
+pub use segment::PAGE_BYTES;
 pub use shard_log::ShardLog;
 pub use stats::Stats;

@@ -8,7 +8,7 @@ use crate::disk::{Disk, File};
 
 /// Frames begin at multiples of this, so that no page or sector that holds an acknowledged frame is written again,
 /// and none has to be read before it is written.
-pub(super) const PAGE_BYTES: u32 = 4096;
+pub const PAGE_BYTES: u32 = 4096;
 
 /// The format that is written; also the newest that is read.
 pub(super) const FORMAT: u32 = 1;
