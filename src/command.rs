@@ -135,6 +135,9 @@ impl CommandLine {
 fn run_node(args: &ServeArgs) -> Result<(), Failure> {
     let config = Config::load(&args.config)?;
     config.node(args.node)?;
+    if config.storage.prefault_bytes > 0 {
+        serve::prefault::prepare(&args.config);
+    }
     for warning in config.warnings(args.node) {
         tracing::warn!("{warning}");
     }

@@ -70,6 +70,7 @@ fn storage(settings: &Settings) -> Result<Storage, Error> {
         segment_bytes,
         cache_bytes: bytes("storage.cache_bytes", 64 << 30)?,
         snapshot_log_bytes: bytes("storage.snapshot_log_bytes", 64 << 30)?,
+        prefault_bytes: settings.number("storage.prefault_bytes", 0..=64 << 30)?,
     })
 }
 

@@ -85,6 +85,8 @@ pub(crate) struct Storage {
     pub(crate) cache_bytes: u64,
     /// How much log is written between two snapshots at least.
     pub(crate) snapshot_log_bytes: u64,
+    /// How much memory is taken from the system at the start, if any.
+    pub(crate) prefault_bytes: u64,
 }
 
 /// Who may do what.

@@ -146,6 +146,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("storage.segment_bytes", Kind::Integer, Fallback::Integer(64 << 20), "a multiple of 4096 bytes from 1048576 to 1073741824"),
     setting("storage.cache_bytes", Kind::Integer, Fallback::Integer(64 << 20), "a number of bytes from 1048576 to 68719476736"),
     setting("storage.snapshot_log_bytes", Kind::Integer, Fallback::Integer(64 << 20), "a number of bytes from 1048576 to 68719476736"),
+    setting("storage.prefault_bytes", Kind::Integer, Fallback::Integer(0), "a number of bytes from 0 to 68719476736"),
     setting("auth.buyers", Kind::Text, Fallback::Text("service"), "\"service\", \"jwt\" or \"open\""),
     setting("tls.directory", Kind::Text, Fallback::Derived("none: nothing is encrypted"), "a directory, relative to the configuration's own"),
     setting("tls.ca", Kind::Text, Fallback::Text(tls::CA), FILE),

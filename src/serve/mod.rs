@@ -8,12 +8,14 @@ mod events;
 mod gateway_config;
 mod huge_pages;
 mod lists;
+mod memory_limit;
 mod metrics;
 mod node_config;
 mod open_files;
 mod operations;
 mod panics;
 mod payments;
+pub(crate) mod prefault;
 mod replacement;
 mod sale;
 mod signals;
@@ -57,7 +59,6 @@ const HELD_FOR: Duration = Duration::from_millis(5);
 /// Runs node `id` of the cluster until a signal comes, then stops it in order.
 pub(crate) fn run(config: Config, id: u64) -> Result<(), Error> {
     panics::end_the_process_where_half_a_node_would_run_on();
-    huge_pages::do_without();
     open_files::allow_the_most();
     let workers = Workers::start(config.limits.threads - 1).map_err(Error::Runtime)?;
     let mut runtime = runtime::Builder::new_current_thread();
@@ -75,6 +76,9 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let stop = signals::stop().map_err(Error::Signals)?;
     let certificates = Certificates::open(config, id).map_err(config::Error::from)?;
     let listeners = Listeners::bind(settings).await?;
+    // Behind the sockets, lest a node that is started twice take the memory of the one that runs; before the state, which goes into it.
+    prefault::take(config.storage.prefault_bytes);
+    huge_pages::do_without();
     let collector = Collector::begin(config, id).map_err(Error::Collector)?;
     let till = config.payment.as_ref().map(Till::open).transpose().map_err(Error::Provider)?;
     let verifier =

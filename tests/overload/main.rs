@@ -6,6 +6,7 @@
 
 mod buyer;
 mod crowd;
+mod growth;
 mod load;
 mod operator;
 mod run;

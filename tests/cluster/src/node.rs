@@ -113,13 +113,22 @@ impl Node {
 
     /// How long it has kept processors busy.
     pub fn cpu_time(&self) -> Duration {
+        let (own, kernel) = (self.stat(14), self.stat(15));
+        Duration::from_millis((own + kernel) * MILLIS_PER_TICK)
+    }
+
+    /// How often it touched a page that it had yet to be given, and that did not have to be read from a disk.
+    pub fn page_faults(&self) -> u64 {
+        self.stat(10)
+    }
+
+    /// A field by its number in `proc_pid_stat(5)`.
+    fn stat(&self, field: usize) -> u64 {
         let (child, _) = self.child.as_ref().expect("the node runs");
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", child.id())).expect("it runs");
-        // Behind the name, which is in brackets, the 12th and 13th field: in its own code, and in the kernel's.
+        // The second is the name, which is in brackets and may have spaces.
         let (_, fields) = stat.rsplit_once(')').expect("a process has a name");
-        let ticks =
-            fields.split_whitespace().skip(11).take(2).map(|ticks| ticks.parse::<u64>().expect("a number"));
-        Duration::from_millis(ticks.sum::<u64>() * MILLIS_PER_TICK)
+        fields.split_whitespace().nth(field - 3).and_then(|text| text.parse().ok()).expect("a number")
     }
 
     /// Waits until it has ended.

@@ -1,0 +1,60 @@
+//! How much memory this process may have before it is killed or held up.
+
+use std::fs::read_to_string;
+use std::path::Path;
+
+/// That of the machine, or less if a container or a service is given less. What others use of it is not known.
+pub(super) fn bytes() -> u64 {
+    // Not from `/proc/meminfo`, which a service may be kept from seeing.
+    let system = rustix::system::sysinfo();
+    let machine = system.totalram.saturating_mul(system.mem_unit.into());
+    let groups = read_to_string("/proc/self/cgroup").unwrap_or_default();
+    of_groups(&groups, Path::new("/sys/fs/cgroup")).map_or(machine, |limit| limit.min(machine))
+}
+
+/// The lowest limit of the control groups that `groups` names as cgroups(7) says, and of those above them.
+fn of_groups(groups: &str, root: &Path) -> Option<u64> {
+    let of_line = |line: &str| {
+        let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
+        let names: &[&str] = match controllers {
+            "" => &["memory.max", "memory.high"],
+            "memory" => &["memory.limit_in_bytes"],
+            _ => return None,
+        };
+        let directories = Path::new(group).ancestors().map(|group| root.join(controllers).join(group));
+        let files = directories.flat_map(|directory| names.iter().map(move |name| directory.join(name)));
+        // Where there is no limit, it says "max".
+        files.filter_map(|file| read_to_string(file).ok()?.trim().parse::<u64>().ok()).min()
+    };
+    groups.lines().filter_map(of_line).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn limit(groups: &str, files: &[(&str, &str)]) -> Option<u64> {
+        let root = tempfile::tempdir().expect("a directory");
+        for (name, text) in files {
+            let file = root.path().join(name);
+            std::fs::create_dir_all(file.parent().expect("it is in one")).expect("made");
+            std::fs::write(file, text).expect("written");
+        }
+        of_groups(groups, root.path())
+    }
+
+    #[test]
+    fn the_lowest_limit_counts_of_a_group_and_those_above_it() {
+        let files = [("a/b/memory.max", "max\n"), ("a/memory.max", "700\n"), ("a/c/memory.high", "500\n")];
+        assert_eq!(limit("0::/a/b\n", &files), Some(700));
+        assert_eq!(limit("0::/a/c\n", &files), Some(500));
+        assert_eq!(limit("0::/d\n", &files), None);
+    }
+
+    #[test]
+    fn a_container_sees_its_own_group_as_the_root() {
+        assert_eq!(limit("0::/\n", &[("memory.max", "900\n")]), Some(900));
+        let first_version = "5:cpu,cpuacct:/pod\n4:memory:/pod\n";
+        assert_eq!(limit(first_version, &[("memory/memory.limit_in_bytes", "800\n")]), Some(800));
+    }
+}
