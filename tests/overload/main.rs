@@ -22,7 +22,7 @@ const MOST: usize = 1_024;
 async fn too_many_buyers_unseat_nobody() {
     let (before, overload) = (Duration::from_secs(2), Duration::from_secs(6));
     let run = Run::make(Plan { buyers: 128, limits: "in_flight = 128\n", before, overload, turns: 1 }).await;
-    run.most_were_turned_away();
+    run.only_of_the_many_some_were_turned_away();
     run.nobody_was_elected();
     run.operators_were_answered();
     run.memory_stayed();
@@ -35,7 +35,7 @@ async fn a_minute_of_ten_times_too_many_buyers() {
     let (before, overload) = (Duration::from_secs(10), Duration::from_secs(60));
     let run =
         Run::make(Plan { buyers: MOST, limits: "in_flight = 1024\n", before, overload, turns: 30 }).await;
-    run.most_were_turned_away();
+    run.only_of_the_many_some_were_turned_away();
     run.nobody_was_elected();
     run.operators_were_answered();
     run.memory_stayed();

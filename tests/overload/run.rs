@@ -21,8 +21,8 @@ const BYTES_MORE: u64 = 256 << 20;
 const OPERATOR_WAITS: Duration = Duration::from_secs(4);
 /// What part of the peak is still sold, in turns.
 const KEPT: f64 = 0.8;
-/// The same without a break, where only a collapse can be told from the machine's changes.
-const KEPT_UNBROKEN: f64 = 0.6;
+/// The same of spans that lie apart, where only a collapse can be told from the machine's changes.
+const KEPT_APART: f64 = 0.6;
 /// A turn of the few: too short for a node to forget how long it told the many to wait.
 const TURN_OF_FEW: Duration = Duration::from_millis(500);
 /// A turn of the many: they are served a dozen times over.
@@ -70,8 +70,8 @@ impl Run {
         let operator = Operator::begin(cluster.api.clone());
         let mut many = Crowd::new(&doors, TIMES * buyers);
         let overload = many.press(plan.overload).await;
-        let memory = memory.into_iter().zip(NODES.map(|node| cluster.node(node).memory_bytes())).collect();
         let turns = in_turns(Crowd::new(&doors, buyers), many, plan.turns).await;
+        let memory = memory.into_iter().zip(NODES.map(|node| cluster.node(node).memory_bytes())).collect();
         let looks = operator.end().await;
         let terms = [first_terms, terms(&cluster).await];
         let run = Run { _cluster: cluster, buyers, before, overload, turns, looks, terms, memory };
@@ -101,7 +101,7 @@ impl Run {
         self.overload.goodput() / self.before.goodput().midpoint(self.turns[0].goodput())
     }
 
-    pub(crate) fn most_were_turned_away(&self) {
+    pub(crate) fn only_of_the_many_some_were_turned_away(&self) {
         let of_few = self.before.turned_away + self.turns[0].turned_away;
         assert_eq!(of_few, 0, "of the few nobody is turned away");
         let half = (TIMES * self.buyers / 2) as u64;
@@ -119,8 +119,9 @@ impl Run {
     }
 
     pub(crate) fn memory_stayed(&self) {
+        let granted = self.overload.granted() + self.turns.iter().map(Load::granted).sum::<u64>();
         for &(before, after) in &self.memory {
-            let allowed = before + self.overload.granted() * BYTES_PER_GRANT + BYTES_MORE;
+            let allowed = before + granted * BYTES_PER_GRANT + BYTES_MORE;
             assert!(
                 after <= allowed,
                 "{before} bytes became {after}, and {allowed} were expected at the most"
@@ -133,7 +134,9 @@ impl Run {
         let many = &self.turns[1];
         assert!(many.turned_away > (TIMES * self.buyers) as u64, "in turns they are too many still: {many}");
         assert!(kept >= KEPT, "{kept:.2} of the peak in turns");
-        assert!(unbroken >= KEPT_UNBROKEN, "{unbroken:.2} of the peak without a break");
+        assert!(unbroken >= KEPT_APART, "{unbroken:.2} of the peak without a break");
+        let after = self.turns[0].goodput() / self.before.goodput();
+        assert!(after >= KEPT_APART, "the few buy {after:.2} of what they did before");
     }
 
     pub(crate) fn who_was_let_in_was_served_in_time(&self) {
