@@ -133,11 +133,9 @@ impl CommandLine {
 }
 
 fn run_node(args: &ServeArgs) -> Result<(), Failure> {
+    serve::prefault::prepare(&args.config);
     let config = Config::load(&args.config)?;
     config.node(args.node)?;
-    if config.storage.prefault_bytes > 0 {
-        serve::prefault::prepare(&args.config);
-    }
     for warning in config.warnings(args.node) {
         tracing::warn!("{warning}");
     }

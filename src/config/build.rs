@@ -60,7 +60,7 @@ fn node(settings: &Settings, id: u64) -> Result<Node, Error> {
     })
 }
 
-fn storage(settings: &Settings) -> Result<Storage, Error> {
+pub(super) fn storage(settings: &Settings) -> Result<Storage, Error> {
     let bytes = |key, most| settings.number(key, 1 << 20..=most);
     let segment_bytes = bytes("storage.segment_bytes", 1 << 30)?;
     if !segment_bytes.is_multiple_of(raft::log::PAGE_BYTES.into()) {

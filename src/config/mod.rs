@@ -26,7 +26,7 @@ mod webhook;
 pub(crate) use self::traces::Traces;
 pub(crate) use error::Error;
 pub(crate) use jwt::Jwt;
-pub(crate) use model::{Buyers, Config, Node, Outline, Verifier};
+pub(crate) use model::{Buyers, Config, Node, Outline, Storage, Verifier};
 pub(crate) use secret::{Error as SecretError, Secret};
 pub(crate) use tls::{Files, Pair, Tls};
 pub(crate) use webhook::Webhook;

@@ -195,6 +195,13 @@ impl Outline {
     }
 }
 
+impl Storage {
+    /// Reads the file at `path`, with the process's environment over it, and resolves no secret.
+    pub(crate) fn load(path: &Path) -> Result<Storage, Error> {
+        build::storage(&Settings::load(path, std::env::vars_os())?)
+    }
+}
+
 impl Node {
     /// Every endpoint that it has, with the name of its section.
     pub(crate) fn endpoints(&self) -> impl Iterator<Item = (&'static str, &Endpoint)> {

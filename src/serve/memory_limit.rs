@@ -3,13 +3,23 @@
 use std::fs::read_to_string;
 use std::path::Path;
 
-/// That of the machine, or less if a container or a service is given less. What others use of it is not known.
+use rustix::process::{Resource, getrlimit};
+
+/// The limits of a process count addresses, used or not, and the allocator asks for so many at a time.
+const UNUSED_ADDRESSES: u64 = 1 << 30;
+
+/// That of the machine, or less if a container, a service or the process is given less. What others use of it is not known.
 pub(super) fn bytes() -> u64 {
     // Not from `/proc/meminfo`, which a service may be kept from seeing.
     let system = rustix::system::sysinfo();
     let machine = system.totalram.saturating_mul(system.mem_unit.into());
     let groups = read_to_string("/proc/self/cgroup").unwrap_or_default();
-    of_groups(&groups, Path::new("/sys/fs/cgroup")).map_or(machine, |limit| limit.min(machine))
+    let [space, data] = [Resource::As, Resource::Data]
+        .map(|resource| Some(getrlimit(resource).current?.saturating_sub(UNUSED_ADDRESSES)));
+    [of_groups(&groups, Path::new("/sys/fs/cgroup")), space, data]
+        .into_iter()
+        .flatten()
+        .fold(machine, u64::min)
 }
 
 /// The lowest limit of the control groups that `groups` names as cgroups(7) says, and of those above them.

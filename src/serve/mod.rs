@@ -27,6 +27,7 @@ mod workers;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -73,11 +74,14 @@ pub(crate) fn run(config: Config, id: u64) -> Result<(), Error> {
 
 async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Error> {
     let settings = config.node(id)?;
-    let stop = signals::stop().map_err(Error::Signals)?;
+    let mut stop = pin!(signals::stop().map_err(Error::Signals)?);
     let certificates = Certificates::open(config, id).map_err(config::Error::from)?;
     let listeners = Listeners::bind(settings).await?;
     // Behind the sockets, lest a node that is started twice take the memory of the one that runs; before the state, which goes into it.
-    prefault::take(config.storage.prefault_bytes);
+    tokio::select! {
+        () = prefault::take(config.storage.prefault_bytes) => {}
+        () = &mut stop => return Ok(()),
+    }
     huge_pages::do_without();
     let collector = Collector::begin(config, id).map_err(Error::Collector)?;
     let till = config.payment.as_ref().map(Till::open).transpose().map_err(Error::Provider)?;

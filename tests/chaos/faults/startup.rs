@@ -40,6 +40,24 @@ async fn a_node_that_cannot_start_says_why_in_one_line() {
     serves(&cluster, 2).await;
 }
 
+#[tokio::test]
+async fn memory_that_cannot_be_taken_ahead_keeps_no_node_from_starting() {
+    let mut cluster = Cluster::prepare(Settings::default());
+    cluster.node(1).told(vec![("FLASHSALE__STORAGE__PREFAULT_BYTES".to_owned(), (1_u64 << 30).to_string())]);
+    let cases = [
+        // In KiB: a gigabyte and a quarter, of which three quarters of the quarter can be counted on.
+        (r#"ulimit -d 1310720 && exec "$@""#, "only 201326592 bytes are taken ahead"),
+        (r#"MIMALLOC_PURGE_DELAY=10 exec "$@""#, "start the node with MIMALLOC_PURGE_DELAY=-1"),
+    ];
+    for (time, (script, warning)) in (1..).zip(cases) {
+        cluster.node(1).launched_by(["/bin/sh", "-c", script, "sh"].map(str::to_owned).into());
+        cluster.start_node(1);
+        serves(&cluster, time).await;
+        assert_eq!(cluster.node(1).said(warning), 1, "{script}");
+        cluster.kill(&[1]);
+    }
+}
+
 /// Waits until node 1 has said for the `time`-th time that it serves.
 async fn serves(cluster: &Cluster, time: usize) {
     until("node 1 serves", Duration::from_secs(20), || ready(cluster.nodes[0].said("serves") == time)).await;
