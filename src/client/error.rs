@@ -31,6 +31,12 @@ pub(crate) enum Error {
         "node {new} has not taken the place of node {old} yet ({why}); the same command again goes on from there"
     )]
     Unfinished { old: u64, new: u64, why: String },
+    #[error("{0}")]
+    Usage(String),
+    #[error("cannot write to stdout: {source}")]
+    Output { source: std::io::Error },
+    #[error("no quorum for {shards}; restart the stopped nodes or restore the network between them")]
+    NoQuorum { shards: String },
     #[error("the audit found {count} violations")]
     Violations { count: usize },
     #[error(transparent)]
@@ -54,7 +60,7 @@ impl Error {
     pub(crate) fn is_misuse(&self) -> bool {
         match self {
             Error::Url { .. } | Error::Token { .. } | Error::ProductFile { .. } | Error::Ca { .. } => true,
-            Error::Config(_) | Error::NoProvider { .. } => true,
+            Error::Usage(_) | Error::Config(_) | Error::NoProvider { .. } => true,
             Error::Backup(error) => error.is_misuse(),
             Error::Refused { code, .. } => code == "invalid_request",
             _ => false,
