@@ -1,4 +1,7 @@
 //! What people and programs get to read: results on stdout, everything else on stderr.
+//!
+//! Buyers and catalog files supply much of the text, so characters that a terminal would act on are escaped here. The
+//! escapes are JSON's, so printed JSON keeps its values.
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};
@@ -7,6 +10,7 @@ use serde::Serialize;
 
 /// Prints a line of a result. Whoever reads it may stop reading, as `head` does: then there is nothing more to say.
 pub(crate) fn line(text: impl Display) {
+    let text = escape_lines(&text.to_string());
     if let Err(error) = writeln!(std::io::stdout().lock(), "{text}")
         && error.kind() == ErrorKind::BrokenPipe
     {
@@ -22,10 +26,57 @@ pub(crate) fn json(value: &impl Serialize) {
 /// Tells what goes on.
 pub(crate) fn note(text: impl Display) {
     // If nobody can read notes any more, nobody can be told so.
-    let _ = writeln!(std::io::stderr().lock(), "{text}");
+    let _ = writeln!(std::io::stderr().lock(), "{}", escape_lines(&text.to_string()));
 }
 
 /// Tells what is wrong, in one line.
 pub(crate) fn complain(error: &dyn Display) {
     note(format_args!("flashsale: {}", error.to_string().replace('\n', " ")));
+}
+
+/// Escapes control and bidirectional formatting characters in one value. Newlines are escaped too, so the value cannot
+/// forge a line of output.
+pub(crate) fn escape(value: &str) -> String {
+    let mut escaped = String::with_capacity(value.len());
+    for character in value.chars() {
+        match character {
+            '\n' => escaped.push_str("\\n"),
+            '\r' => escaped.push_str("\\r"),
+            '\t' => escaped.push_str("\\t"),
+            _ if affects_terminal(character) => escaped += &format!("\\u{:04x}", u32::from(character)),
+            _ => escaped.push(character),
+        }
+    }
+    escaped
+}
+
+fn escape_lines(text: &str) -> String {
+    text.split('\n').map(escape).collect::<Vec<_>>().join("\n")
+}
+
+/// C0 and C1 controls, Unicode's `Bidi_Control` characters, and the line and paragraph separators.
+fn affects_terminal(character: char) -> bool {
+    character.is_control()
+        || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn controls_are_escaped_and_other_text_is_kept() {
+        assert_eq!(escape("a\x1b[2J\u{9b}\u{202e}\r\n"), r"a\u001b[2J\u009b\u202e\r\n");
+        assert_eq!(escape_lines("a\x07\nb"), "a\\u0007\nb");
+        let plain = "Größe שלום 👩\u{200d}🚀 C:\\shop";
+        assert_eq!(escape(plain), plain);
+    }
+
+    #[test]
+    fn escaped_json_keeps_its_values() {
+        let value: String = ('\0'..='\u{3000}').flat_map(|character| ['\\', character]).collect();
+        let printed = escape_lines(&serde_json::to_string(&value).expect("a string serializes"));
+        assert!(!printed.contains(affects_terminal));
+        assert_eq!(serde_json::from_str::<String>(&printed).expect("valid JSON"), value);
+    }
 }

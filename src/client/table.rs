@@ -1,5 +1,7 @@
 //! Tables for people.
 
+use crate::output::escape;
+
 /// A table: headings, and rows of as many cells.
 pub(super) struct Table<const COLUMNS: usize> {
     rows: Vec<[String; COLUMNS]>,
@@ -11,9 +13,9 @@ impl<const COLUMNS: usize> Table<COLUMNS> {
         Table { rows: vec![headings.map(str::to_owned)] }
     }
 
-    /// The same with more rows.
+    /// The same with more rows. Cells are escaped here so that column widths match what is printed.
     pub(super) fn rows(mut self, rows: impl IntoIterator<Item = [String; COLUMNS]>) -> Table<COLUMNS> {
-        self.rows.extend(rows);
+        self.rows.extend(rows.into_iter().map(|row| row.map(|cell| escape(&cell))));
         self
     }
 
@@ -55,6 +57,12 @@ mod tests {
         let rows = [["a", "7"], ["longer", "1234"]].map(|row| row.map(str::to_owned));
         let table = Table::new(["id", "sold"]).rows(rows);
         assert_eq!(table.render(), "id      sold\na          7\nlonger  1234");
+    }
+
+    #[test]
+    fn a_cell_cannot_add_a_row() {
+        let table = Table::new(["id", "n"]).rows([["a\nb", "7"].map(str::to_owned)]);
+        assert_eq!(table.render(), "id    n\na\\nb  7");
     }
 
     #[test]
