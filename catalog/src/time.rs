@@ -1,0 +1,136 @@
+//! Parses times, time zones and durations. Input with two possible meanings is an error.
+
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::fmt::strtime;
+use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
+
+/// Why a time, time zone or duration was rejected.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// Not a date in any supported format.
+    #[error("{0:?} is not a valid time; write it like 2030-11-27T10:00:00+01:00 or 2030-11-27 10:00")]
+    Invalid(String),
+    /// Day and month could be swapped.
+    #[error("{0:?} is ambiguous: the day or the month could be first; write the date as YYYY-MM-DD")]
+    DayOrMonth(String),
+    /// A local time without a time zone.
+    #[error("{0:?} has no UTC offset; add one (Z, +01:00) or pass --timezone, such as Europe/Berlin")]
+    NoZone(String),
+    /// A local time that a clock change skips.
+    #[error("{0:?} does not exist in this time zone because the clocks go forward; choose another time")]
+    Gap(String),
+    /// A local time that a clock change repeats.
+    #[error("{0:?} occurs twice in this time zone because the clocks go back; add the offset {1} or {2}")]
+    Fold(String, Offset, Offset),
+    /// Not in the time zone database.
+    #[error("unknown time zone {0:?}; use an IANA name such as Europe/Berlin or UTC")]
+    Zone(String),
+    /// Not a whole number of seconds.
+    #[error("{0:?} is not a duration in whole seconds; write it like 600, 10m or 1h 30m")]
+    Duration(String),
+}
+
+/// Every format is tried, so `01/02/2030` matches twice and is reported as ambiguous.
+const DATE_FORMATS: [&str; 13] = [
+    "%Y-%m-%d", "%Y/%m/%d", "%Y.%m.%d", "%d.%m.%Y", "%d/%m/%Y", "%m/%d/%Y", "%d-%m-%Y", "%m-%d-%Y",
+    "%d %b %Y", "%d %B %Y", "%d-%b-%Y", "%b %d %Y", "%B %d %Y",
+];
+const TIME_FORMATS: [&str; 6] = ["", " %H:%M", " %H:%M:%S", " %I:%M %p", " %I:%M:%S %p", " %I %p"];
+
+/// Looks up a time zone by its IANA name.
+pub fn zone(name: &str) -> Result<TimeZone, Error> {
+    TimeZone::get(name.trim()).map_err(|_| Error::Zone(name.to_owned()))
+}
+
+/// Parses a time with a UTC offset, or a local time in `zone`. A date alone means the start of that day.
+pub fn parse(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, Error> {
+    let text = text.trim();
+    // Shop exports put a space before the offset.
+    if let Ok(exact) = text.replace(" +", "+").replace(" -", "-").parse() {
+        return Ok(exact);
+    }
+    let utc = TimeZone::UTC;
+    let (local, zone) = match text.strip_suffix("UTC").or_else(|| text.strip_suffix("GMT")) {
+        Some(rest) => (local(rest.trim_end())?, &utc),
+        None => (local(text)?, zone.ok_or_else(|| Error::NoZone(text.to_owned()))?),
+    };
+    let time = zone.to_ambiguous_timestamp(local);
+    match time.offset() {
+        AmbiguousOffset::Gap { .. } => Err(Error::Gap(text.to_owned())),
+        AmbiguousOffset::Fold { before, after } => Err(Error::Fold(text.to_owned(), before, after)),
+        AmbiguousOffset::Unambiguous { .. } => {
+            time.unambiguous().map_err(|_| Error::Invalid(text.to_owned()))
+        }
+    }
+}
+
+fn local(text: &str) -> Result<DateTime, Error> {
+    // jiff would ignore a zone in brackets.
+    if !text.contains('[')
+        && let Ok(iso) = text.parse()
+    {
+        return Ok(iso);
+    }
+    let words = text.replace(|c: char| c == ',' || c.is_whitespace(), " ");
+    let mut readings = DATE_FORMATS
+        .iter()
+        .flat_map(|date| TIME_FORMATS.map(|time| format!("{date}{time}")))
+        .filter_map(|format| strtime::parse(format, &words).ok()?.to_datetime().ok())
+        // `%Y` also matches two digits, which could be a day.
+        .filter(|time| time.year() >= 1000);
+    let first = readings.next().ok_or_else(|| Error::Invalid(text.to_owned()))?;
+    if readings.any(|other| other != first) { Err(Error::DayOrMonth(text.to_owned())) } else { Ok(first) }
+}
+
+/// Parses a number of seconds (`600`) or a duration with units (`10m`, `1h 30m`).
+pub fn seconds(text: &str) -> Result<u64, Error> {
+    let text = text.trim();
+    text.parse().or_else(|_| match humantime::parse_duration(text) {
+        Ok(duration) if duration.subsec_nanos() == 0 => Ok(duration.as_secs()),
+        _ => Err(Error::Duration(text.to_owned())),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn berlin(text: &str) -> Result<String, Error> {
+        parse(text, Some(&zone("europe/berlin")?)).map(|time| time.to_string())
+    }
+
+    #[test]
+    fn common_spellings_give_the_same_instant() {
+        for text in [
+            "2030-01-31T14:00:00Z",
+            "2030-01-31T09:00:00-05:00",
+            "2030-01-31 16:00:00 +0200",
+            "2030-01-31 14:00 UTC",
+            "2030-01-31 15:00",
+            "31.1.2030 15:00",
+            "31/01/2030 15:00:00",
+            "1/31/2030 3:00 PM",
+            "January 31, 2030, 3pm",
+        ] {
+            assert_eq!(berlin(text).as_deref(), Ok("2030-01-31T14:00:00Z"), "{text}");
+        }
+        assert_eq!(berlin("1.7.2030").as_deref(), Ok("2030-06-30T22:00:00Z"));
+    }
+
+    #[test]
+    fn ambiguous_times_are_errors() {
+        assert!(matches!(berlin("01/02/2030"), Err(Error::DayOrMonth(_))));
+        assert!(matches!(berlin("13/01/30"), Err(Error::Invalid(_))));
+        assert!(matches!(berlin("2030-01-01T10:00[Asia/Tokyo]"), Err(Error::Invalid(_))));
+        assert!(matches!(berlin("2030-03-31 02:30"), Err(Error::Gap(_))));
+        assert!(matches!(berlin("2030-10-27 02:30"), Err(Error::Fold(..))));
+        assert!(matches!(parse("2030-01-01 10:00", None), Err(Error::NoZone(_))));
+    }
+
+    #[test]
+    fn durations_are_whole_seconds() {
+        assert_eq!(["600", "10m", "1h 30m"].map(seconds), [Ok(600), Ok(600), Ok(5400)]);
+        assert!(seconds("1500ms").is_err() && seconds("-1").is_err());
+    }
+}
