@@ -80,7 +80,8 @@ fn one(what: &Campaign, seed: u64) -> Result<Report, Broken> {
     let program = std::env::current_exe().map_err(|error| broken(error.to_string()))?;
     let bug = what.bug.map(|bug| ["--bug", bug.name()]);
     let mut run = Command::new(program);
-    run.args(["replay", &seed.to_string(), "--json"]).args(bug.into_iter().flatten());
+    run.args(["replay", &seed.to_string(), "--nodes", &what.nodes.to_string(), "--json"])
+        .args(bug.into_iter().flatten());
     let run = run.output().map_err(|error| broken(error.to_string()))?;
     serde_json::from_slice(&run.stdout).map_err(|_| {
         let said = String::from_utf8_lossy(&run.stderr);
@@ -103,7 +104,8 @@ fn take_in(what: &Campaign, figures: &mut Figures, result: Result<Report, Broken
     if let Some(violation) = violation {
         let bug = what.bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
         let told = format!(
-            "seed {seed}: {violation}\n    again: cargo run --release -p simulation -- replay {seed}{bug} --story"
+            "seed {seed}: {violation}\n    again: cargo run --release -p simulation -- replay {seed} --nodes {}{bug} --story",
+            what.nodes
         );
         bar.suspend(|| eprintln!("{told}"));
         figures.violations.insert(seed, violation);

@@ -34,6 +34,9 @@ pub(crate) struct Campaign {
     /// The first seed
     #[arg(long, default_value_t = 1)]
     pub(crate) from: u64,
+    /// Number of nodes: 1, 3, 5 or 7
+    #[arg(long, default_value_t = 3, value_parser = size)]
+    pub(crate) nodes: u64,
     /// How many runs at once; as many as there are cores by default
     #[arg(long)]
     pub(crate) jobs: Option<usize>,
@@ -52,6 +55,9 @@ pub(crate) struct Campaign {
 struct Replay {
     /// The seed
     seed: u64,
+    /// Number of nodes: 1, 3, 5 or 7
+    #[arg(long, default_value_t = 3, value_parser = size)]
+    nodes: u64,
     /// Plant a bug, which the run may find
     #[arg(long, value_parser = bug)]
     bug: Option<Bug>,
@@ -64,6 +70,10 @@ struct Replay {
     /// Print the report as JSON, one object
     #[arg(long)]
     json: bool,
+}
+
+fn size(text: &str) -> Result<u64, &'static str> {
+    text.parse().ok().filter(|nodes| [1, 3, 5, 7].contains(nodes)).ok_or("a cluster has 1, 3, 5 or 7 nodes")
 }
 
 fn bug(name: &str) -> Result<Bug, String> {
@@ -88,7 +98,7 @@ fn replay(what: &Replay) -> ExitCode {
     if let Some(filter) = &what.log {
         tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).without_time().init();
     }
-    let report = world_of(what.seed, what.story);
+    let report = world_of(what.seed, what.nodes, what.story);
     if what.json {
         println!("{}", serde_json::to_string(&report).expect("a report is plain data"));
     } else {
@@ -99,9 +109,9 @@ fn replay(what: &Replay) -> ExitCode {
 
 /// The world of a seed, in a thread of its own: hash maps are seeded by thread, one after the other, and what the command
 /// line and the log made of them before is not to make the run another.
-fn world_of(seed: u64, aloud: bool) -> Report {
+fn world_of(seed: u64, nodes: u64, aloud: bool) -> Report {
     entropy::begin(seed);
-    let run = move || World::of(seed, aloud).run(seed);
+    let run = move || World::of(seed, nodes, aloud).run(seed);
     let world = std::thread::Builder::new().name("world".to_owned()).stack_size(STACK).spawn(run);
     let report = world.expect("the system that runs this gives it one more thread").join();
     report.expect("panics of the world are violations, and are caught where they happen")

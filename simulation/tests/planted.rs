@@ -12,9 +12,10 @@ struct Figures {
 }
 
 /// Runs seeds until one shows a violation, and gives the violations that were seen.
-fn found(bug: &str, seeds: u64) -> Vec<String> {
+fn found(nodes: u64, bug: &str, seeds: u64) -> Vec<String> {
     let run = Command::new(env!("CARGO_BIN_EXE_simulation"))
         .args(["run", "--bug", bug, "--until-found", "--json", "--seeds", &seeds.to_string()])
+        .args(["--nodes", &nodes.to_string()])
         .output();
     let figures: Figures = serde_json::from_slice(&run.expect("the program runs").stdout).expect("figures");
     assert!(!figures.violations.is_empty(), "{bug} was not found in {} seeds", figures.seeds);
@@ -23,7 +24,11 @@ fn found(bug: &str, seeds: u64) -> Vec<String> {
 
 /// Finds the bug, by violations of which each begins like one of these, but for the node that it names.
 fn is_found(bug: &str, seeds: u64, by: &[&str]) {
-    let violations = found(bug, seeds);
+    is_found_with(3, bug, seeds, by);
+}
+
+fn is_found_with(nodes: u64, bug: &str, seeds: u64, by: &[&str]) {
+    let violations = found(nodes, bug, seeds);
     let is_known = |violation: &String| by.iter().any(|begin| without_node(violation).starts_with(begin));
     assert!(violations.iter().all(is_known), "{bug}: {violations:#?}");
 }
@@ -88,4 +93,14 @@ fn a_key_for_each_call_to_the_bank_is_found() {
 #[test]
 fn a_charge_that_is_taken_again_since_no_answer_came_is_found() {
     is_found("charged-at-once", 40, &["I4: "]);
+}
+
+#[test]
+fn a_missing_sync_is_found_with_one_node() {
+    is_found_with(1, "ack-before-sync", 40, &["I3/I8: ", "I3: ", "does not start: "]);
+}
+
+#[test]
+fn a_missing_confirmation_is_found_with_five_nodes() {
+    is_found_with(5, "no-confirmation", 100, &["I9: ", "I7: "]);
 }

@@ -61,6 +61,15 @@ fn two_hundred_seeds_show_no_violation_and_every_kind_of_fault() {
     }
 }
 
+#[test]
+fn one_five_and_seven_nodes_show_no_violation() {
+    for (nodes, seeds) in [(1, 20), (5, 12), (7, 6)] {
+        let figures = campaign(&["--nodes", &nodes.to_string(), "--seeds", &seeds.to_string()]);
+        assert!(figures.violations.is_empty(), "{nodes} nodes: {:#?}", figures.violations);
+        assert!(figures.counts["starts"] > nodes * seeds, "no node restarted: {:#?}", figures.counts);
+    }
+}
+
 /// Seeds that once showed something, among those of the first test or beyond. What they showed has tests of its own: a
 /// seed is another run in another build.
 const ONCE_FOUND: [&str; 11] =

@@ -1,8 +1,10 @@
 //! What goes wrong, when, and until when.
 
+use std::collections::BTreeSet;
+
 use raft::disk::SimDisk;
 
-use super::plan::{Fault, NODES, Plan};
+use super::plan::{Fault, Plan};
 use super::world::{Ward, World};
 use crate::bank::Weather;
 use crate::chance::Chance;
@@ -132,7 +134,7 @@ impl Nemesis {
     }
 
     fn strike(&mut self, world: &mut World, fault: Fault, strike: Strike) {
-        let node = *self.chance.pick(&NODES);
+        let node = *self.chance.pick(&world.plan.nodes);
         world.story.tell(format_args!("{fault:?}, of node {node}"));
         match fault {
             Fault::Kill => {
@@ -170,15 +172,18 @@ impl Nemesis {
                 let until = world.clock.now() + self.chance.within(100..=4_000 * self.lasting);
                 self.machine(world, node).pause(until, strike);
             }
-            Fault::Isolate => self.cut(world, &strike, |from, to| (from == node) != (to == node)),
+            Fault::Isolate => {
+                let side = self.minority(world, node);
+                self.cut(world, &strike, |from, to| side.contains(&from) != side.contains(&to));
+            }
             Fault::OneWay => {
                 let hears = self.chance.percent(50);
-                self.cut(world, &strike, |from, to| if hears { from == node } else { to == node });
+                let side = self.minority(world, node);
+                self.cut(world, &strike, |from, to| {
+                    side.contains(&from) == hears && side.contains(&to) != hears
+                });
             }
-            Fault::Bridge => {
-                let third = node;
-                self.cut(world, &strike, |from, to| from != third && to != third);
-            }
+            Fault::Bridge => self.cut(world, &strike, |from, to| from != node && to != node),
             Fault::Delay => {
                 let most = self.chance.within(5..=200);
                 self.slow(world, most);
@@ -272,11 +277,20 @@ impl Nemesis {
         }
     }
 
+    /// A random minority that includes `node`. From five nodes on, a deposed leader can keep followers on its side.
+    fn minority(&self, world: &World, node: u64) -> BTreeSet<u64> {
+        let nodes = &world.plan.nodes;
+        let side = (1..nodes.len() / 2).map(|_| *self.chance.pick(nodes)).chain([node]).collect();
+        world.story.tell(format_args!("the minority is {side:?}"));
+        side
+    }
+
     fn several(&mut self, world: &mut World, spared: u64, strike: &Strike) {
         let all = self.chance.percent(50);
         let power = self.chance.percent(50);
         let mut ended = 0;
-        for node in NODES.into_iter().filter(|node| all || *node != spared) {
+        let spared = self.minority(world, spared);
+        for node in world.plan.nodes.clone().into_iter().filter(|node| all || !spared.contains(node)) {
             let seed = self.chance.next();
             ended += u32::from(self.end(world, node, if power { End::Power(seed) } else { End::Kill }));
         }
@@ -286,7 +300,7 @@ impl Nemesis {
     }
 
     fn cut(&mut self, world: &World, strike: &Strike, cuts: impl Fn(u64, u64) -> bool) {
-        for (from, to) in pairs().filter(|&(from, to)| cuts(from, to)) {
+        for (from, to) in pairs(&world.plan.nodes).filter(|&(from, to)| cuts(from, to)) {
             world.network.change(from, to, |weather| weather.cut = Some(strike.clone()));
         }
         self.later(world, 200, 6_000, Lift::Links);
@@ -294,16 +308,15 @@ impl Nemesis {
 
     fn weather(&mut self, world: &World, node: u64, change: impl Fn(&mut network::Weather)) {
         let everywhere = self.chance.percent(40);
-        for (from, to) in pairs().filter(|&(from, to)| everywhere || from == node || to == node) {
+        for (from, to) in
+            pairs(&world.plan.nodes).filter(|&(from, to)| everywhere || from == node || to == node)
+        {
             world.network.change(from, to, &change);
         }
         self.later(world, 500, 6_000, Lift::Links);
     }
 }
 
-fn pairs() -> impl Iterator<Item = (u64, u64)> {
-    NODES
-        .into_iter()
-        .flat_map(|from| NODES.into_iter().map(move |to| (from, to)))
-        .filter(|(from, to)| from != to)
+fn pairs(nodes: &[u64]) -> impl Iterator<Item = (u64, u64)> {
+    nodes.iter().flat_map(|&from| nodes.iter().map(move |&to| (from, to))).filter(|(from, to)| from != to)
 }

@@ -21,17 +21,17 @@ pub(crate) enum Fault {
     KillAtAct,
     /// A machine loses power, before one of its next writes or at once.
     Power,
-    /// Two nodes, or all, end at the same time.
+    /// A majority of the nodes, or all, end at the same time.
     Several,
     /// A node is stopped in order and started again.
     Restart,
     /// A node does not run for a while.
     Pause,
-    /// A node is cut off from all others.
+    /// A minority is cut off from all others.
     Isolate,
-    /// A node hears and is not heard, or the other way round.
+    /// A minority hears and is not heard, or the other way round.
     OneWay,
-    /// Two nodes do not reach each other, and both reach the third.
+    /// One node reaches all others, which do not reach each other.
     Bridge,
     /// A link is slow.
     Delay,
@@ -75,6 +75,19 @@ const ALL: [Fault; 17] = [
     Fault::WallClock,
 ];
 
+/// A single node has no links. It must also trust its wall clock after a restart, because it has no other.
+const SINGLE_NODE: [Fault; 9] = [
+    Fault::Kill,
+    Fault::KillAtDisk,
+    Fault::KillAtAct,
+    Fault::Power,
+    Fault::Restart,
+    Fault::Pause,
+    Fault::Stall,
+    Fault::SyncFails,
+    Fault::Full,
+];
+
 /// What may go wrong where there is a bank.
 const AT_THE_BANK: [Fault; 3] = [Fault::BankAway, Fault::BankSlow, Fault::BankLoses];
 
@@ -109,6 +122,7 @@ impl Fault {
 /// What a seed decides before the world begins.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
+    pub(crate) nodes: Vec<u64>,
     pub(crate) shards: u16,
     pub(crate) buyers: u64,
     /// How long there are faults, in milliseconds.
@@ -144,15 +158,13 @@ impl BankPlan {
 const LASTING_PERCENT: u64 = 10;
 const LASTING: u64 = 8;
 
-/// The nodes.
-pub(crate) const NODES: [u64; 3] = [1, 2, 3];
-
 impl Plan {
-    pub(crate) fn of(chance: &Chance) -> Plan {
+    pub(crate) fn of(chance: &Chance, nodes: u64) -> Plan {
+        let possible: &[Fault] = if nodes == 1 { &SINGLE_NODE } else { &ALL };
         let mut faults: BTreeSet<Fault> = BTreeSet::new();
         let kinds = chance.within(2..=7);
         while (faults.len() as u64) < kinds {
-            faults.insert(*chance.pick(&ALL));
+            faults.insert(*chance.pick(possible));
         }
         let bank = chance.percent(50).then(|| BankPlan::of(chance));
         if bank.is_some() {
@@ -161,6 +173,7 @@ impl Plan {
         let shortest = *chance.pick(&[150, 400, 1_000]);
         let lasting = if chance.percent(LASTING_PERCENT) { LASTING } else { 1 };
         Plan {
+            nodes: (1..=nodes).collect(),
             shards: u16::try_from(chance.within(1..=3)).expect("a small number"),
             buyers: chance.within(10..=40),
             stormy_for: chance.within(8_000..=20_000) * lasting.min(3),
@@ -182,7 +195,7 @@ impl Plan {
             cluster: "simulated".to_owned(),
             node,
             http: String::new(),
-            members: NODES.iter().map(|&node| (node, address(node).to_string())).collect(),
+            members: self.nodes.iter().map(|&node| (node, address(node).to_string())).collect(),
             shards: self.shards,
             data: "/data".into(),
             timing: Timing { heartbeat: millis(50), election_min: millis(150), election_max: millis(300) },

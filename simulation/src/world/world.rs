@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::calm;
 use super::nemesis::Nemesis;
-use super::plan::{NODES, Plan};
+use super::plan::Plan;
 use crate::bank::Bank;
 use crate::chance::Chance;
 use crate::check::{History, Watch, charged_twice};
@@ -97,9 +97,9 @@ pub(crate) struct Report {
 
 impl World {
     /// The world that `seed` makes, told aloud or not.
-    pub(crate) fn of(seed: u64, aloud: bool) -> World {
+    pub(crate) fn of(seed: u64, nodes: u64, aloud: bool) -> World {
         let (chance, clock) = (Chance::new(seed), Clock::default());
-        let plan = Plan::of(&chance.fork("plan"));
+        let plan = Plan::of(&chance.fork("plan"), nodes);
         let story = Rc::new(Story::new(clock.clone(), aloud));
         let watch = Rc::new(RefCell::new(Watch::new(clock.clone(), Rc::clone(&story), plan.shards)));
         let history = History::new(clock.clone(), Rc::clone(&story), Rc::clone(&watch));
@@ -131,13 +131,13 @@ impl World {
             refuses: None,
             start_at: Some(0),
         };
-        let wards = NODES.into_iter().map(ward).collect();
+        let wards = plan.nodes.iter().copied().map(ward).collect();
         let town = Town {
             clock: clock.clone(),
             door: Door(Rc::clone(&mail)),
             history: Rc::clone(&history),
             shelf: Rc::new(Shelf::of(&chance.fork("shelf"), plan.shards, bank.is_some())),
-            nodes: NODES.to_vec(),
+            nodes: plan.nodes.clone(),
             bank: bank.clone(),
             orders: RefCell::default(),
         };
