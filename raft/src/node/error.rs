@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use engine::ShardId;
 
 use crate::remedy;
+use crate::types::NodeId;
 
 /// Why a node cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -39,6 +40,22 @@ pub enum Error {
         purged: u64,
         /// Where snapshots are.
         path: PathBuf,
+    },
+    /// The configuration has a different number of nodes than the stored membership.
+    #[error(
+        "{path} belongs to a {size}-node cluster (ids {stored:?}), but the configuration lists {configured}; start it with \
+         the previous [[node]] sections; {remedy}",
+        path = .path.display(),
+        size = .stored.len(),
+        remedy = remedy::RESIZE
+    )]
+    Resized {
+        /// The data directory.
+        path: PathBuf,
+        /// The voters in the stored membership.
+        stored: Vec<NodeId>,
+        /// The number of configured nodes.
+        configured: usize,
     },
     /// openraft does not take the settings.
     #[error("the election times do not go together: {0}")]

@@ -12,12 +12,13 @@ use std::time::Duration;
 use openraft::BasicNode;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 
 use super::Config;
 use super::about::{self, About, AboutRequest};
 use super::replica::Replica;
 use crate::peer::Peers;
+use crate::remedy;
 
 /// How long a node that is not to lead a new shard waits before it founds the shard's group all the same.
 const FOUND_AFTER: Duration = Duration::from_secs(3);
@@ -82,6 +83,15 @@ async fn found(config: &Config, replicas: &[Replica], peers: &Peers) {
 /// Says what this node waits for.
 fn tell(config: &Config, answers: &[About], all_there: bool) {
     let node = config.node;
+    let configured = config.members.len();
+    let groups = answers.iter().flat_map(|about| &about.shards).filter_map(|shard| shard.members.as_ref());
+    if let Some(size) = groups.map(|members| members.goal().len()).find(|&size| size != configured) {
+        return warn!(
+            node,
+            "the running cluster has {size} nodes, but the configuration lists {configured}; {}",
+            remedy::RESIZE
+        );
+    }
     if all_there {
         return info!(
             node,

@@ -119,7 +119,10 @@ pub(super) fn standing(raft: &Raft, acked_within: Duration) -> GroupStanding {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let acked = metrics.last_quorum_acked.as_ref().is_some_and(|acked| acked.elapsed() <= acked_within);
-    GroupStanding { term: metrics.current_term, leads: metrics.state == ServerState::Leader && acked }
+    // openraft records an acknowledgement only when a follower responds, and a single node has none.
+    let is_sole_voter = metrics.membership_config.membership().voter_ids().eq([metrics.id]);
+    let leads = metrics.state == ServerState::Leader && (acked || is_sole_voter);
+    GroupStanding { term: metrics.current_term, leads }
 }
 
 /// How many entries `node` is behind, as the leader knows.
@@ -164,13 +167,14 @@ pub(super) async fn transfer(raft: &Raft, to: NodeId) {
     }
 }
 
-/// Hands every shard that this node leads to the fittest other member, and waits until it leads none.
-pub(super) async fn hand_over(replicas: &[Replica]) {
+/// Hands every shard that this node leads to the fittest connected voter, and waits until it leads none.
+pub(super) async fn hand_over(replicas: &[Replica], peers: &Peers) {
     let deadline = Instant::now() + HAND_OVER_WITHIN;
     for replica in replicas {
-        let own = *replica.raft.node_id();
-        let others = replica.roster.get().all_voters().into_iter().filter(|&node| node != own);
-        let fittest = fittest(&replica.raft, others);
+        let members = replica.roster.get();
+        // On an idle shard a dead node shows no lag, so lag alone could select it.
+        let fittest =
+            fittest(&replica.raft, peers.connected().into_iter().filter(|&node| members.is_voter(node)));
         if let Some(node) = fittest.filter(|_| replica.raft.is_leader()) {
             transfer(&replica.raft, node).await;
         }

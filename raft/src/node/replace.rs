@@ -70,6 +70,12 @@ impl Node {
     pub async fn replace(&self, replacement: &Replacement) -> Result<Progress, Irreplaceable> {
         let deadline = Instant::now() + WITHIN;
         let Replacement { old, new, .. } = *replacement;
+        if self.config.members.len() == 1 {
+            return Err(Irreplaceable::Refused(
+                "a single node cannot be replaced while it runs; stop it and move its data directory, or use \
+                 `flashsale backup` and `flashsale restore`".to_owned(),
+            ));
+        }
         if old == new {
             return Err(Irreplaceable::Refused(format!(
                 "node {new} cannot take its own place: what comes needs an id that no node had"
@@ -244,7 +250,8 @@ impl Node {
         }
     }
 
-    /// Tells every member that those of `going` are retired. What is waited for, if not all have noted it down.
+    /// Tells every member that those of `going` are retired. Returns the reason to wait until the new node and a
+    /// majority without it have stored that. The remaining members may be lost and awaiting their own replacement.
     async fn retire(
         &self,
         survey: &Survey,
@@ -259,8 +266,13 @@ impl Node {
         others.retain(|node| !going.contains(node) && *node != self.config.node);
         let known = survey.turnover.clone().and(&self.acquaintances.turnover());
         let notice = Notice { news: known.and(&Turnover::of_retired(going.clone())), begins: None };
-        let told = others.into_iter().map(|node| self.tell(node, &notice, deadline));
-        let failed = futures_util::future::join_all(told).await.into_iter().find_map(Result::err);
+        let told =
+            futures_util::future::join_all(others.iter().map(|&node| self.tell(node, &notice, deadline)))
+                .await;
+        let stored = others.iter().zip(&told).filter(|(_, told)| told.is_ok()).map(|(&node, _)| node);
+        let mut stored: BTreeSet<NodeId> = stored.chain([self.config.node]).collect();
+        let is_enough = stored.remove(&new) && stored.len() * 2 > others.len() + 1;
+        let failed = told.into_iter().find_map(Result::err).filter(|_| !is_enough);
         let own = self.tell(self.config.node, &notice, deadline).await;
         let failed = failed.or(own.err());
         failed.map(|why| format!("not every node has noted down that {} retired: {why}", are(&going)))

@@ -7,9 +7,31 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio_util::sync::CancellationToken;
 
 use super::replica::Replica;
+use super::{Config, Error};
 use crate::members::Members;
 use crate::peer::Peers;
 use crate::types::NodeId;
+
+/// Rejects a configuration with more or fewer nodes than the stored membership. The stored one would stay in effect, and the
+/// cluster would not tolerate the failures that the operator expects. Ids may differ, because a replacement changes them.
+pub(super) async fn check_size(config: &Config, replicas: &[Replica]) -> Result<(), Error> {
+    let configured = config.members.len();
+    for replica in replicas {
+        let voters = replica.raft.with_raft_state(|state| {
+            state.membership_state.effective().membership().get_joint_config().last().cloned()
+        });
+        let voters =
+            voters.await.map_err(|fatal| Error::Raft { shard: replica.shard, why: fatal.to_string() })?;
+        if let Some(stored) = voters.filter(|voters| !voters.is_empty() && voters.len() != configured) {
+            return Err(Error::Resized {
+                path: config.data.clone(),
+                stored: Vec::from_iter(stored),
+                configured,
+            });
+        }
+    }
+    Ok(())
+}
 
 /// Keeps the roster of one shard up to date until `stop`, and connects to those who come in. `named` are the nodes whose
 /// address the configuration says.

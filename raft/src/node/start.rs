@@ -41,6 +41,8 @@ use crate::types::NodeId;
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// How long a peer may take to report, a recount included.
 const REPORT_WITHIN: Duration = Duration::from_secs(10);
+/// The same without a recount. Well below a client's timeout, so that a hung peer shows as unreachable.
+const STATUS_WITHIN: Duration = Duration::from_secs(2);
 
 /// A running node.
 pub struct Node {
@@ -148,6 +150,12 @@ impl Node {
         let mut replicas = Vec::new();
         for shard in 0..config.shards {
             replicas.push(Replica::start(&shared, ShardId(shard)).await?);
+        }
+        if let Err(error) = roster::check_size(&config, &replicas).await {
+            futures_util::future::join_all(replicas.iter().map(Replica::stop)).await;
+            peers.shutdown().await;
+            log.close().await;
+            return Err(error);
         }
         let replicas: Arc<[Replica]> = replicas.into();
         let room = Room { log: log.shortage(), told: watch::Sender::new(None) };
@@ -335,7 +343,7 @@ impl Node {
         product: Option<engine::ProductId>,
     ) -> Vec<Report> {
         let request = ReportRequest { audit, product };
-        let deadline = Instant::now() + REPORT_WITHIN;
+        let deadline = Instant::now() + if audit { REPORT_WITHIN } else { STATUS_WITHIN };
         let Some(replica) = self.replicas.get(usize::from(shard.0)) else { return Vec::new() };
         let own = self.config.node;
         let others: Vec<NodeId> = replica.roster.get().nodes().filter(|&node| node != own).collect();
@@ -350,7 +358,7 @@ impl Node {
     pub async fn hand_over(&self) {
         self.leaving.cancel();
         tokio::select! {
-            () = leadership::hand_over(&self.replicas) => {}
+            () = leadership::hand_over(&self.replicas, &self.peers) => {}
             () = self.is_alone() => tracing::info!("no other node is connected, to hand shards over to"),
         }
     }

@@ -113,8 +113,9 @@ impl Survey {
         self.members.iter().all(|members| is_through(members, going, new))
     }
 
-    /// What each shard waits for, in their order; nothing where it can go on. Every voter that stays must be there: with
-    /// one that goes, a shard lives by each of the others. What began to change is brought to its end in any case.
+    /// What each shard waits for, in their order; nothing where it can go on. The voters that stay and answer must be
+    /// a majority, so that the shard depends on neither the old node nor the new one.
+    /// What began to change is brought to its end in any case.
     pub(super) fn obstacles(&self, going: &BTreeSet<NodeId>, new: NodeId) -> Vec<Option<String>> {
         let obstacle = |members: &Members| {
             if members.is_changing() || is_through(members, going, new) {
@@ -123,6 +124,10 @@ impl Survey {
             let votes = members.all_voters();
             let goes = votes.intersection(going).next();
             let mut staying = votes.iter().filter(|node| !going.contains(node) && **node != new);
+            let answered = staying.clone().copied().filter(|node| matches!(self.said.get(node), Some(Ok(_))));
+            if members.is_majority(&answered.collect()) {
+                return None;
+            }
             staying.find_map(|node| {
                 let why = match self.said.get(node) {
                     Some(Ok(_)) => return None,
@@ -267,5 +272,15 @@ mod tests {
         assert_eq!(survey.members, [newer]);
         assert_eq!(survey.reaching(5), [1, 4].into());
         assert_eq!(survey.reaching(6), [].into());
+    }
+
+    #[test]
+    fn five_nodes_need_three_remaining_voters() {
+        let deadlock = |up: &[NodeId], down: &[NodeId]| {
+            survey(vec![members(&[&[1, 2, 3, 4, 5]], &[])], Turnover::default(), up, down)
+                .deadlock(&[5].into(), 6)
+        };
+        assert_eq!(deadlock(&[1, 2, 3], &[4]), None);
+        assert!(deadlock(&[1, 2, 5], &[3, 4]).is_some());
     }
 }

@@ -93,8 +93,7 @@ pub(super) async fn step(replica: &Replica, peers: &Peers, request: &SwapRequest
         }
         Next::HandOver => {
             let others = members.all_voters().into_iter().filter(|node| !request.going.contains(node));
-            let fittest = others.filter_map(|node| Some((leadership::lag(raft, node)?, node))).min();
-            if let Some((_, node)) = fittest {
+            if let Some(node) = leadership::fittest(raft, others.filter(|node| connected.contains(node))) {
                 leadership::transfer(raft, node).await;
             }
             Stage::HandingOver
@@ -212,11 +211,14 @@ fn next(
     }
     let mut goal = voters;
     goal.remove(&old);
-    if let Some(missing) = goal.iter().find(|node| !reaching.contains(node)) {
-        return Next::Is(Stage::Waiting(format!("node {missing} does not reach node {new} yet")));
-    }
-    if let Some(missing) = goal.iter().find(|node| !connected.contains(node)) {
-        return Next::Is(Stage::Waiting(format!("node {missing} is not connected to node {leader}")));
+    // Five or seven nodes can lose several for good, so a replacement cannot wait for every voter.
+    if !members.is_majority(&(&(&goal & reaching) & connected)) {
+        if let Some(missing) = goal.difference(reaching).next() {
+            return Next::Is(Stage::Waiting(format!("node {missing} does not reach node {new} yet")));
+        }
+        if let Some(missing) = goal.difference(connected).next() {
+            return Next::Is(Stage::Waiting(format!("node {missing} is not connected to node {leader}")));
+        }
     }
     if leader == old {
         return Next::HandOver;

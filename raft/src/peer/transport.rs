@@ -57,6 +57,20 @@ impl Listener for TcpListener {
     }
 }
 
+/// `None` accepts no connections: a single node has no peers.
+impl<L: Listener> Listener for Option<L> {
+    fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>> {
+        match self {
+            Some(listener) => listener.accept(),
+            None => Box::pin(std::future::pending()),
+        }
+    }
+
+    fn address(&self) -> io::Result<SocketAddr> {
+        self.as_ref().map_or(Ok(([0, 0, 0, 0], 0).into()), L::address)
+    }
+}
+
 /// Frames are written whole, so nothing is gained by waiting for more.
 fn halves(stream: TcpStream) -> io::Result<Stream> {
     stream.set_nodelay(true)?;
