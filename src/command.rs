@@ -12,7 +12,7 @@ use crate::{backup, certs, client, demo, file_size_limit, logging, output, rehea
 
 /// Sells limited stock to a crowd: exactly what there is, never more, to each buyer once, whatever fails.
 ///
-/// See it work: `flashsale demo`. Try it by hand: `flashsale up`. Run it: `flashsale serve` on three machines.
+/// See it work: `flashsale demo`. Try it by hand: `flashsale up`. Run it: `flashsale serve` on 1, 3, 5 or 7 machines.
 #[derive(Debug, Parser)]
 #[command(name = "flashsale", version, max_term_width = 100, disable_help_subcommand = true)]
 pub(crate) struct CommandLine {

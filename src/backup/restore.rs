@@ -15,7 +15,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
 /// Makes data directories for a new cluster of a backup.
 ///
-/// The new cluster has a name of its own, the same number of shards, and any three nodes. Each node's directory is made on
+/// The new cluster has a name of its own, the same number of shards, and 1, 3, 5 or 7 nodes. Each node's directory is made on
 /// its machine (`--node`), all of the same backup; then the nodes are started as always. What was acknowledged after the
 /// backup is not in it. Holds whose time went by meanwhile end at once, and payments that were under way are taken up again,
 /// under the same keys at the payment provider: so the old cluster must never run beside the new one.
@@ -53,7 +53,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     if config.payment.is_some() {
         expect_silence(&manifest)?;
     }
-    let members = config.nodes.iter().map(|node| (node.id, node.peer.advertise.clone())).collect();
+    let members = config.members();
     for node in &nodes {
         let owner =
             Owner { cluster: config.cluster.name.clone(), node: node.id, shards: config.cluster.shards };

@@ -1,16 +1,32 @@
 //! `flashsale cluster`: how the cluster is, and who belongs to it.
 
+use std::time::Duration;
+
 use clap::Subcommand;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::shape::{ClusterStatus, Member, Replica, Shard};
 use super::table::Table;
-use super::{Call, Error, Target, replace};
+use super::{Api, Call, Error, Target, replace};
+use crate::config::NO_FAILOVER;
+use crate::output;
+
+/// How long `--check` waits for an election in a shard whose majority is reachable.
+const ELECTION_WAIT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long `--check` waits for each node in total.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// What can be asked about a cluster.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Shows nodes, shards, leaders, and how far each replica is.
     Status {
+        /// Exit with status 1 unless every shard has a leader and a reachable majority.
+        #[arg(long)]
+        check: bool,
         #[command(flatten)]
         target: Target,
     },
@@ -20,12 +36,67 @@ pub(crate) enum Command {
 /// Does what a command asks for.
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::Status { target } => target.ask(Call::get("/v1/cluster"), show).await,
+        Command::Status { check: true, target } => check(&target).await,
+        Command::Status { check: false, target } => target.ask(Call::get("/v1/cluster"), show).await,
         Command::Replace(args) => replace::run(args).await,
     }
 }
 
+/// Prints the status, and fails if a shard has no quorum.
+async fn check(target: &Target) -> Result<(), Error> {
+    let (json, status) = best_view(target).await?;
+    let shards: Vec<String> = leaderless(&status).map(|shard| format!("shard {}", shard.id)).collect();
+    output::line(if target.json { json } else { show(status) });
+    if shards.is_empty() { Ok(()) } else { Err(Error::NoQuorum { shards: shards.join(", ") }) }
+}
+
+/// Queries all nodes and prefers one that sees every quorum: an isolated node sees none, even while the others serve.
+async fn best_view(target: &Target) -> Result<(String, ClusterStatus), Error> {
+    let nodes = target.nodes()?;
+    let mut views: FuturesUnordered<_> = nodes
+        .iter()
+        .map(|(url, api)| async move { (url, timeout(CHECK_TIMEOUT, view(api)).await) })
+        .collect();
+    let (mut degraded, mut failures) = (None, Vec::new());
+    while let Some((url, view)) = views.next().await {
+        match view {
+            Ok(Ok(view)) if leaderless(&view.1).next().is_none() => return Ok(view),
+            Ok(Ok(view)) => degraded = Some(view),
+            Ok(Err(Error::Unanswered { tried })) => failures.push(tried),
+            Ok(Err(error)) => failures.push(format!("{url}: {error}")),
+            Err(_) => failures.push(format!("{url}: no answer within {} s", CHECK_TIMEOUT.as_secs())),
+        }
+    }
+    degraded.ok_or_else(|| Error::Unanswered { tried: failures.join("; ") })
+}
+
+/// One node's status, raw and parsed, after any election in progress.
+async fn view(api: &Api) -> Result<(String, ClusterStatus), Error> {
+    let deadline = Instant::now() + ELECTION_WAIT;
+    loop {
+        let reply = api.call(Call::get("/v1/cluster")).await?;
+        let (json, status) = (reply.text.clone(), reply.read()?);
+        if !leaderless(&status).any(has_majority) || Instant::now() >= deadline {
+            return Ok((json, status));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// A node reports a leader only if that leader and a majority responded during the request, so this is never stale.
+fn leaderless(status: &ClusterStatus) -> impl Iterator<Item = &Shard> {
+    status.shards.iter().filter(|shard| shard.leader.is_none())
+}
+
+fn has_majority(shard: &Shard) -> bool {
+    let voters = || shard.members.iter().filter(|member| member.role != "learner");
+    let reached = |member: &&Member| shard.replicas.iter().any(|replica| replica.node == member.node);
+    voters().filter(reached).count() * 2 > voters().count()
+}
+
 fn show(cluster: ClusterStatus) -> String {
+    let warning =
+        if cluster.nodes.len() == 1 { format!("\n\nwarning: {NO_FAILOVER}") } else { String::new() };
     let nodes = cluster.nodes.into_iter().map(|node| {
         let reachable = if node.reachable { "reachable" } else { "not reachable" };
         [node.id.to_string(), reachable.to_owned(), node.http, node.peer]
@@ -35,7 +106,10 @@ fn show(cluster: ClusterStatus) -> String {
         [shard.id.to_string(), members(shard), leader(shard), shard.term.to_string(), replicas(shard)]
     });
     let shards = Table::new(["shard", "members", "leader", "term", "applied by node"]).rows(shards).render();
-    format!("cluster {}, as node {} sees it\n\n{nodes}\n\n{shards}", cluster.name, cluster.answered_by)
+    format!(
+        "cluster {}, as node {} sees it\n\n{nodes}\n\n{shards}{warning}",
+        cluster.name, cluster.answered_by
+    )
 }
 
 /// Who belongs to a shard's group, and what whoever does not simply vote is.
@@ -49,11 +123,9 @@ fn members(shard: &Shard) -> String {
 
 /// Who leads a shard, or why nobody is known to.
 fn leader(shard: &Shard) -> String {
-    let voters = || shard.members.iter().filter(|member| member.role != "learner");
-    let reached = |member: &&Member| shard.replicas.iter().any(|replica| replica.node == member.node);
     match shard.leader {
         Some(leader) => leader.to_string(),
-        None if voters().filter(reached).count() * 2 <= voters().count() => "no majority".to_owned(),
+        None if !has_majority(shard) => "no majority".to_owned(),
         None => "none".to_owned(),
     }
 }

@@ -51,10 +51,11 @@ fn cluster(settings: &Settings) -> Result<Cluster, Error> {
 
 fn node(settings: &Settings, id: u64) -> Result<Node, Error> {
     let admin = format!("node.{id}.admin");
+    let has_peers = settings.items(&NODES).len() > 1;
     Ok(Node {
         id,
         http: settings.endpoint(&format!("node.{id}.http"))?,
-        peer: settings.endpoint(&format!("node.{id}.peer"))?,
+        peer: has_peers.then(|| settings.endpoint(&format!("node.{id}.peer"))).transpose()?,
         admin: settings.has_section(&admin).then(|| settings.endpoint(&admin)).transpose()?,
         data: settings.data(id)?,
     })

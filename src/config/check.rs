@@ -112,7 +112,7 @@ fn derived(setting: &Setting, node: &Node) -> Option<String> {
     let endpoint = match setting.key {
         "node.*.data" => return Some(node.data.display().to_string()),
         "node.*.http.advertise" => &node.http,
-        "node.*.peer.advertise" => &node.peer,
+        "node.*.peer.advertise" => node.peer.as_ref()?,
         "node.*.admin.advertise" => node.admin.as_ref()?,
         _ => return None,
     };

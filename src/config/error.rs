@@ -22,7 +22,7 @@ pub(crate) enum Error {
     Secret { origin: Origin, key: String, source: secret::Error, takes: String },
     #[error("{origin}: {list} {name} is there twice; every [[{list}]] takes its own `{key}`")]
     TwiceItem { origin: Origin, list: &'static str, name: String, key: &'static str },
-    #[error("{path}: it has {count} [[node]] sections; this version takes exactly 3", path = .path.display())]
+    #[error("{path}: it has {count} [[node]] sections; a cluster has 1, 3, 5 or 7 nodes", path = .path.display())]
     NodeCount { path: PathBuf, count: usize },
     #[error("{origin}: `{key}` is {address} like `{other}`; every listener takes an address of its own")]
     TwiceAddress { origin: Origin, key: String, other: String, address: String },

@@ -27,6 +27,8 @@ pub(crate) use self::traces::Traces;
 pub(crate) use error::Error;
 pub(crate) use jwt::Jwt;
 pub(crate) use model::{Buyers, Config, Node, Outline, Storage, Verifier};
+pub(crate) use rules::SIZES;
 pub(crate) use secret::{Error as SecretError, Secret};
 pub(crate) use tls::{Files, Pair, Tls};
+pub(crate) use warnings::NO_FAILOVER;
 pub(crate) use webhook::Webhook;

@@ -1,5 +1,6 @@
 //! What a configuration says, in types. Whatever exists of these was checked.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -61,7 +62,8 @@ pub(crate) struct Cluster {
 pub(crate) struct Node {
     pub(crate) id: u64,
     pub(crate) http: Endpoint,
-    pub(crate) peer: Endpoint,
+    /// `None` for a single node, which opens no peer port.
+    pub(crate) peer: Option<Endpoint>,
     /// Where operator routes and metrics answer; with the others if there is none.
     pub(crate) admin: Option<Endpoint>,
     /// The node's own directory.
@@ -167,6 +169,12 @@ impl Config {
         warnings::of(self, &nodes)
     }
 
+    /// The peer address of every node. That of a single node is empty.
+    pub(crate) fn members(&self) -> BTreeMap<u64, String> {
+        let address = |node: &Node| node.peer.as_ref().map(|peer| peer.advertise.clone()).unwrap_or_default();
+        self.nodes.iter().map(|node| (node.id, address(node))).collect()
+    }
+
     /// The node with this id.
     pub(crate) fn node(&self, id: u64) -> Result<&Node, Error> {
         find(&self.nodes, id)
@@ -206,7 +214,8 @@ impl Node {
     /// Every endpoint that it has, with the name of its section.
     pub(crate) fn endpoints(&self) -> impl Iterator<Item = (&'static str, &Endpoint)> {
         let admin = self.admin.as_ref().map(|admin| ("admin", admin));
-        [("http", &self.http), ("peer", &self.peer)].into_iter().chain(admin)
+        let peer = self.peer.as_ref().map(|peer| ("peer", peer));
+        [("http", &self.http)].into_iter().chain(peer).chain(admin)
     }
 }
 

@@ -4,14 +4,14 @@ use super::model::{Buyers, Config, Node};
 use super::settings::Settings;
 use super::{Error, Secret};
 
-/// How many nodes a cluster has.
-const NODES: usize = 3;
+/// Supported cluster sizes. An even size tolerates no more failures than the odd size below it.
+pub(crate) const SIZES: [u64; 4] = [1, 3, 5, 7];
 /// The shortest token off loopback; on loopback, a shorter one is warned of.
 pub(super) const TOKEN_MIN: usize = 16;
 
 /// Checks a configuration as a whole.
 pub(super) fn check(config: &Config, settings: &Settings) -> Result<(), Error> {
-    if config.nodes.len() != NODES {
+    if !SIZES.contains(&(config.nodes.len() as u64)) {
         return Err(Error::NodeCount { path: settings.path.clone(), count: config.nodes.len() });
     }
     check_times(config, settings)?;
@@ -77,10 +77,10 @@ fn claim(
 
 fn check_peers(config: &Config, settings: &Settings) -> Result<(), Error> {
     let is_right = config.cluster.insecure || config.tls.is_some();
-    let plain = |node: &&Node| !is_right && !node.peer.is_loopback();
-    config.nodes.iter().find(plain).map_or(Ok(()), |node| {
+    let mut peers = config.nodes.iter().filter_map(|node| Some((node, node.peer.as_ref()?)));
+    peers.find(|(_, peer)| !is_right && !peer.is_loopback()).map_or(Ok(()), |(node, peer)| {
         let key = format!("node.{}.peer.listen", node.id);
-        Err(Error::PlainPeers { origin: settings.origin(&key), listen: node.peer.listen.to_string(), key })
+        Err(Error::PlainPeers { origin: settings.origin(&key), listen: peer.listen.to_string(), key })
     })
 }
 

@@ -89,7 +89,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
         config.limits.verifier.as_ref().map(SiteVerify::open).transpose().map_err(Error::Verifier)?;
     let client = events::client(config)?;
     let gate = till.as_ref().map_or_else(|| Arc::new(Open) as SharedGate, Till::gate);
-    let ground = Ground { tls: certificates.as_ref().map(Certificates::peer), ..Ground::machine() };
+    let ground = Ground { tls: certificates.as_ref().and_then(Certificates::peer), ..Ground::machine() };
     let node = Node::start_on(ground, node_config::of(config, settings), listeners.peer, gate)
         .await
         .map_err(|why| Error::Node { node: id, why })?;
@@ -103,7 +103,8 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let (tls, apart) = (certificates.as_ref().and_then(Certificates::http), settings.admin.is_some());
     let told = gateway_config::of(config, apart, tls, workers, verifier);
     let gateway = build_gateway(registry, config, told, &node, lists, &draining, cashier.as_ref());
-    info!(node = id, http = %settings.http.listen, peer = %settings.peer.listen, "serves");
+    let peer = settings.peer.as_ref().map(|peer| tracing::field::display(peer.listen));
+    info!(node = id, http = %settings.http.listen, peer, "serves");
 
     let ending = CancellationToken::new();
     let public = gateway::serve(listeners.http, gateway.app(), ending.clone().cancelled_owned());
@@ -201,7 +202,7 @@ fn build_gateway(
 /// The sockets of a node, bound before anything else is touched: a port in use is told at once.
 struct Listeners {
     http: TcpListener,
-    peer: TcpListener,
+    peer: Option<TcpListener>,
     admin: Option<TcpListener>,
 }
 
@@ -213,7 +214,10 @@ impl Listeners {
         };
         Ok(Listeners {
             http: listen("http", node.id, node.http.listen).await?,
-            peer: listen("peer", node.id, node.peer.listen).await?,
+            peer: match &node.peer {
+                Some(peer) => Some(listen("peer", node.id, peer.listen).await?),
+                None => None,
+            },
             admin,
         })
     }

@@ -24,7 +24,7 @@ const WARN_EVERY: Duration = Duration::from_secs(86_400);
 
 /// The certificates of a node that runs.
 pub(crate) struct Certificates {
-    peer: Kept<Arc<Credentials>>,
+    peer: Option<Kept<Arc<Credentials>>>,
     http: Option<Kept<Arc<CertifiedKey>>>,
     expiry: Expiry,
 }
@@ -46,11 +46,13 @@ impl Certificates {
         let (expiry, cluster) = (Expiry::default(), config.cluster.name.clone());
         let Files { ca, own: Pair { certificate, key }, http } = files.clone();
         let noted = expiry.clone();
-        let peer = Kept::open("the certificates for other nodes", vec![ca, certificate, key], move || {
-            let (credentials, certificate) = credentials(&files, &cluster, id)?;
-            noted.note("nodes", &certificate);
-            Ok(Arc::new(credentials))
-        })?;
+        let peer = (config.nodes.len() > 1).then(|| {
+            Kept::open("the certificates for other nodes", vec![ca, certificate, key], move || {
+                let (credentials, certificate) = credentials(&files, &cluster, id)?;
+                noted.note("nodes", &certificate);
+                Ok(Arc::new(credentials))
+            })
+        });
         let noted = expiry.clone();
         let http = http.map(|pair| {
             let files = vec![pair.certificate.clone(), pair.key.clone()];
@@ -60,12 +62,12 @@ impl Certificates {
                 Ok(Arc::new(shown))
             })
         });
-        Ok(Some(Certificates { peer, http: http.transpose()?, expiry }))
+        Ok(Some(Certificates { peer: peer.transpose()?, http: http.transpose()?, expiry }))
     }
 
-    /// What nodes prove to each other who they are with.
-    pub(crate) fn peer(&self) -> raft::peer::Tls {
-        raft::peer::Tls::new(self.peer.subscribe())
+    /// What nodes prove to each other who they are with. `None` for a single node.
+    pub(crate) fn peer(&self) -> Option<raft::peer::Tls> {
+        self.peer.as_ref().map(|kept| raft::peer::Tls::new(kept.subscribe()))
     }
 
     /// What connections of clients are encrypted with, if they are.
@@ -93,7 +95,7 @@ impl Certificates {
                 () = stop.cancelled() => return,
             }
             let looked = tokio::task::spawn_blocking(move || {
-                self.peer.look();
+                self.peer.iter_mut().for_each(Kept::look);
                 self.http.iter_mut().for_each(Kept::look);
                 self
             });

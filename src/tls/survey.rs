@@ -31,18 +31,18 @@ pub(crate) fn look(
     let Some(tls) = &config.tls else { return Ok((found, warnings)) };
     for node in nodes {
         let files = tls.files(node.id);
-        if !all_here && !files.own.certificate.exists() {
+        let own = node.peer.as_ref().map(|_| &files.own);
+        if !all_here && own.or(files.http.as_ref()).is_some_and(|pair| !pair.certificate.exists()) {
             continue;
         }
-        let (_, certificate) = credentials(&files, &config.cluster.name, node.id)?;
-        warnings.extend(warning(&certificate, &files.own.certificate));
-        let clients = files.http.as_ref().filter(|http| **http != files.own);
-        found.push(Found::new(
-            node.id,
-            if files.http.is_some() && clients.is_none() { "nodes and clients" } else { "nodes" },
-            &files.own.certificate,
-            certificate,
-        ));
+        let clients = files.http.as_ref().filter(|&http| Some(http) != own);
+        if let Some(own) = own {
+            let (_, certificate) = credentials(&files, &config.cluster.name, node.id)?;
+            warnings.extend(warning(&certificate, &own.certificate));
+            let shown_to =
+                if files.http.is_some() && clients.is_none() { "nodes and clients" } else { "nodes" };
+            found.push(Found::new(node.id, shown_to, &own.certificate, certificate));
+        }
         if let Some(pair) = clients {
             let (_, certificate) = shown_to_clients(pair)?;
             warnings.extend(warning(&certificate, &pair.certificate));

@@ -4,6 +4,7 @@
 mod cli_runner;
 mod environment;
 mod jwt;
+mod single_node;
 mod webhooks;
 
 use std::path::PathBuf;
@@ -170,7 +171,10 @@ fn what_a_configuration_gets_wrong_is_named_with_its_line_and_what_it_takes() {
         (with("id = 2", "id = 0"), &["cluster.toml:12", "`node.id` cannot be 0"]),
         (with("id = 2\n", ""), &["cluster.toml:11", "`node.id` is missing"]),
         (with("[[node]]\nid = 3", "#\n[not]"), &["`not` is not a setting"]),
-        (GOOD.split("[[node]]\nid = 3").next().unwrap_or_default().to_owned(), &["2 [[node]]", "exactly 3"]),
+        (
+            GOOD.split("[[node]]\nid = 3").next().unwrap_or_default().to_owned(),
+            &["2 [[node]]", "1, 3, 5 or 7"],
+        ),
         (
             with("127.0.0.1:9081", "127.0.0.1:8080"),
             &["`node.2.peer.listen` is 127.0.0.1:8080", "`node.1.http.listen`"],

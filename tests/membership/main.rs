@@ -10,4 +10,5 @@ mod operator;
 mod refused;
 mod replaced;
 mod rolling;
+mod sizes;
 mod unfounded;

@@ -18,6 +18,7 @@ mod lost_directory;
 mod older_copy;
 mod readiness;
 mod same_key;
+mod sizes;
 mod startup;
 mod stopping;
 mod succession;

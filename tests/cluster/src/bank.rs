@@ -40,9 +40,9 @@ impl Bank {
             ..Options::new(cluster.file("bank"))
         };
         let running = Simulator::start(options).await.expect("its port is free");
-        let mut secrets = BTreeMap::new();
+        let (members, mut secrets) = (cluster.api.door.members(), BTreeMap::new());
         for (number, account) in (1..).zip(running.accounts()) {
-            let node = u64::from((number - 1) % 3 + 1);
+            let node = members[usize::from(number - 1) % members.len()];
             let url = format!("http://{}{WEBHOOKS}", cluster.ports.http(node));
             let secret = running.subscribe(account, url).expect("the account is its own");
             std::fs::write(cluster.file(&secret_file(number)), &secret).expect("written");

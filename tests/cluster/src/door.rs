@@ -114,9 +114,9 @@ impl Answer {
 }
 
 impl Door {
-    /// The doors of `nodes`, of which the first three are the cluster's; fewer, for who knows no others.
+    /// The doors of `nodes`, all of which are members until [`Door::set_members`] is called.
     pub fn new(nodes: Vec<(u64, SocketAddr)>) -> Door {
-        let members = Arc::new(Mutex::new(nodes.iter().take(3).map(|&(node, _)| node).collect()));
+        let members = Arc::new(Mutex::new(nodes.iter().map(|&(node, _)| node).collect()));
         let http = reqwest::Client::builder().no_proxy().timeout(ANSWER_WITHIN).build().expect("a client");
         Door { nodes, members, http }
     }
@@ -130,6 +130,11 @@ impl Door {
     /// The nodes that are the cluster's.
     pub fn members(&self) -> Vec<u64> {
         self.members.lock().expect("unbroken").clone()
+    }
+
+    /// Sets which nodes are members of the cluster.
+    pub fn set_members(&self, nodes: impl IntoIterator<Item = u64>) {
+        *self.members.lock().expect("unbroken") = nodes.into_iter().collect();
     }
 
     /// From now on, `new` is one of the cluster's in the place of `old`.

@@ -1,4 +1,4 @@
-//! A cluster of three nodes on this machine.
+//! A cluster of real processes on this machine.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ use crate::turn::Turn;
 use crate::wait::until;
 use crate::wires::Wires;
 
-/// The nodes.
+/// The nodes of a cluster of the default size.
 pub const NODES: [u64; 3] = [1, 2, 3];
 
 /// How long a cluster or a node may take to be ready, on a machine that builds something else as well.
@@ -28,7 +28,7 @@ pub(crate) const READY_WITHIN: Duration = Duration::from_secs(30);
 /// How much of each node's log is shown when a test fails.
 const LOG_LINES: usize = 40;
 
-/// A cluster of three nodes. When it is dropped they are killed; if that is because the test fails, it tells the seed,
+/// A cluster of real processes. When it is dropped they are killed; if that is because the test fails, it tells the seed,
 /// what was done when, how the nodes' logs end, and last the reason again.
 #[derive(Debug)]
 pub struct Cluster {
@@ -71,7 +71,7 @@ impl Cluster {
 
     /// Starts all nodes, of which none was started yet, and waits until they are ready.
     pub async fn begin(&mut self) {
-        NODES.into_iter().for_each(|node| self.start_node(node));
+        (1..=self.settings.nodes).for_each(|node| self.start_node(node));
         self.ready().await;
     }
 
@@ -83,8 +83,8 @@ impl Cluster {
         let directory = tempfile::tempdir_in(built::scratch()).expect("a directory");
         let ports = Ports::free(turn.place);
         std::fs::write(directory.path().join("cluster.toml"), settings.text(ports)).expect("written");
-        let ids = NODES.iter().chain(settings.spares);
-        let nodes = ids.map(|&id| Node::new(id, ports.http(id), directory.path(), settings.also_logs));
+        let ids = (1..=settings.nodes).chain(settings.spares.iter().copied());
+        let nodes = ids.map(|id| Node::new(id, ports.http(id), directory.path(), settings.also_logs));
         let nodes: Vec<Node> = nodes.collect();
         let mut doors: Vec<(u64, SocketAddr)> = nodes.iter().map(|node| (node.id, node.http)).collect();
         let mut tunnels = Vec::new();
@@ -96,9 +96,11 @@ impl Cluster {
                 tunnels.push(tunnel);
             }
         }
+        let door = Door::new(doors);
+        door.set_members(1..=settings.nodes);
         Cluster {
             seed,
-            api: Api { door: Door::new(doors) },
+            api: Api { door },
             story: Story::begin(seed),
             nodes,
             ports,

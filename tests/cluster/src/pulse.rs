@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use crate::api::{Api, Placing};
-use crate::local::NODES;
 use crate::metronome::Metronome;
 use crate::shelf::{Product, SHARDS};
 
@@ -54,7 +53,7 @@ async fn probe(api: &Api, product: &str, beat: u64, within: Duration) -> Result<
         key: format!("beat-{beat}"),
     };
     let errand = placing.errand();
-    let at_nodes = NODES.map(|node| {
+    let at_nodes = api.door.members().into_iter().map(|node| {
         let errand = errand.clone();
         Box::pin(async move {
             let sent = api.door.settle(node, &errand, within).await;

@@ -9,6 +9,8 @@ use crate::{bank, certificates};
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub name: &'static str,
+    /// The cluster's size. Its nodes have the ids 1 to `nodes`. Wires and random strikes need three.
+    pub nodes: u64,
     pub segment_bytes: u32,
     pub snapshot_log_bytes: u32,
     /// What nodes log beside what an operator sees by default, for a test to wait for.
@@ -37,6 +39,7 @@ impl Default for Settings {
         // Segments are written in full when they are made: small ones start quickly.
         Settings {
             name: "test",
+            nodes: 3,
             segment_bytes: 4 << 20,
             snapshot_log_bytes: 64 << 20,
             also_logs: None,
@@ -70,7 +73,7 @@ impl Settings {
 
     /// The text of `cluster.toml`.
     pub fn text(&self, ports: Ports) -> String {
-        self.text_of(ports, &[1, 2, 3])
+        self.text_of(ports, &Vec::from_iter(1..=self.nodes))
     }
 
     /// The same, with these nodes in it.
@@ -111,7 +114,7 @@ fn section(ports: Ports, node: u64) -> String {
 /// How many ports a cluster has: two of each node, those that may come in later included, and the payment provider's.
 const PORTS: u64 = 2 * NODES_MAX + 1;
 /// The highest id of a node.
-const NODES_MAX: u64 = 6;
+const NODES_MAX: u64 = 7;
 
 /// The ports of a cluster.
 #[derive(Clone, Copy, Debug)]

@@ -12,7 +12,7 @@ use crate::api::Api;
 use crate::chance::Chance;
 use crate::deal::{Deal, Fate};
 use crate::door::Errand;
-use crate::local::{Cluster, NODES};
+use crate::local::Cluster;
 use crate::order::moment;
 use crate::story::Story;
 use crate::visit;
@@ -184,7 +184,7 @@ impl Till {
     /// Serves a customer; `number` is what their dice are thrown by.
     pub async fn serve(&self, customer: &Customer, number: u64) -> Deal {
         let mut chance = Chance::new(self.seed, number);
-        let sent = self.api.settle(chance.pick(&NODES), &customer.attempt()).await;
+        let sent = self.api.settle(chance.pick(&self.api.door.members()), &customer.attempt()).await;
         let mut deal = Deal {
             product: customer.product.clone(),
             buyer: customer.buyer.clone(),
@@ -207,7 +207,7 @@ impl Till {
         for (number, &card) in customer.cards.iter().enumerate() {
             if number > 0 || !customer.at_once {
                 let errand = customer.pay(reservation, number, card);
-                let sent = self.api.settle(chance.pick(&NODES), &errand).await;
+                let sent = self.api.settle(chance.pick(&self.api.door.members()), &errand).await;
                 let status = sent.answer.as_ref().map(|answer| answer.status);
                 if status == Some(410) {
                     return Fate::Expired;
@@ -248,7 +248,7 @@ impl Till {
         let mut seen = Value::Null;
         while began.elapsed() < self.patience {
             tokio::time::sleep(LOOK_EVERY).await;
-            let sent = self.api.settle(chance.pick(&NODES), &look).await;
+            let sent = self.api.settle(chance.pick(&self.api.door.members()), &look).await;
             let Some(answer) = sent.answer else { continue };
             let action = &answer.body["payment"]["next_action"]["redirect_to_url"]["url"];
             match (answer.text("status"), action.as_str()) {

@@ -5,11 +5,10 @@ use crate::chance::Chance;
 use crate::crowd::Manners;
 use crate::deal::{Deal, Fate, Outcome};
 use crate::door::{Answer, Sent};
-use crate::local::NODES;
 
 /// Makes a visit to its end.
 pub async fn make(api: &Api, placing: Placing, manners: Manners, chance: &mut Chance) -> Deal {
-    let sent = api.settle(chance.pick(&NODES), &placing.errand()).await;
+    let sent = api.settle(chance.pick(&api.door.members()), &placing.errand()).await;
     let outcome = outcome(&sent);
     let mut deal = Deal {
         product: placing.product,
@@ -54,7 +53,7 @@ fn code(answer: &Answer) -> String {
 }
 
 async fn cancel(api: &Api, reservation: &str, buyer: &str, chance: &mut Chance) -> Fate {
-    let sent = api.settle(chance.pick(&NODES), &api::cancel(reservation, buyer)).await;
+    let sent = api.settle(chance.pick(&api.door.members()), &api::cancel(reservation, buyer)).await;
     let Some(answer) = sent.answer else { return Fate::Unknown };
     assert_eq!(
         (answer.status, answer.text("status")),
@@ -66,7 +65,7 @@ async fn cancel(api: &Api, reservation: &str, buyer: &str, chance: &mut Chance) 
 }
 
 async fn pay(api: &Api, reservation: &str, buyer: &str, chance: &mut Chance) -> Fate {
-    let sent = api.settle(chance.pick(&NODES), &api::confirm(reservation, buyer)).await;
+    let sent = api.settle(chance.pick(&api.door.members()), &api::confirm(reservation, buyer)).await;
     let Some(answer) = sent.answer else { return Fate::Unknown };
     assert_eq!(
         (answer.status, answer.text("status")),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{Verdict, charged_once, check_books, decided, durable, paid_for};
 use crate::bank::Bank;
 use crate::deal::{Deal, Fate};
-use crate::local::{Cluster, NODES};
+use crate::local::Cluster;
 use crate::order::{Order, orders};
 use crate::wait::until_some;
 
@@ -28,7 +28,7 @@ pub async fn check_settled(cluster: &Cluster, bank: &Bank, products: &[&str], de
     let finds = durable::look(&cluster.api, deals).await;
     let mut wrong = decided::violations(deals, &finds);
     let mut all = Vec::new();
-    for node in NODES {
+    for node in cluster.api.door.members() {
         let mut orders = Vec::new();
         for product in products {
             let sold = deals.iter().filter(|deal| deal.product == *product && deal.order().is_some()).count();
