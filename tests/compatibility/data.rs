@@ -1,0 +1,158 @@
+//! Data directories and a backup written by the released build open with nothing lost.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use cluster::invariants::{caught_up, check_books};
+use cluster::{Api, Bank, Cluster, NODES, Placing, Product, Settings, until};
+use serde_json::Value;
+
+use crate::exchange::{Exchange, get, items, send, text};
+use crate::sale::{self, Receiver, by_id, poll_events};
+use crate::upgrade::{await_current_rules, take_snapshots};
+use crate::{TIMEOUT, cli, fixture};
+
+fn settings(name: &'static str, receiver: &Receiver) -> Settings {
+    Settings { name, webhook: Some(receiver.url.clone()), segment_bytes: 1 << 20, ..Settings::banked() }
+}
+
+#[tokio::test]
+async fn released_data_directories_open_whole() {
+    let receiver = Receiver::start().await;
+    let mut cluster = Cluster::prepare(settings("released", &receiver));
+    let _bank = Bank::open(&cluster, "").await;
+    fixture::unpack(&cluster.file(""), "nodes");
+    start(&mut cluster, Duration::ZERO).await;
+    verify(&cluster, "nodes-responses.jsonl").await;
+
+    let pending = by_id(&fixture::read_jsonl::<Value>("undelivered-events.jsonl"));
+    receiver.await_events(&pending).await;
+    let count = |events: &Value| events.as_object().expect("an object").len();
+    assert_eq!(count(&receiver.events()), count(&pending), "the webhook resumes at its stored cursor");
+
+    // The same state must survive being rewritten in the current format.
+    await_current_rules(&cluster).await;
+    take_snapshots(&cluster, &[1, 3]).await;
+    cluster.kill(&NODES);
+    start(&mut cluster, Duration::from_secs(3_600)).await;
+    verify(&cluster, "nodes-responses.jsonl").await;
+    verify_limits(&cluster).await;
+
+    cluster.kill(&NODES);
+    start(&mut cluster, Duration::from_secs(3 * 86_400)).await;
+    until("the stored holds expire", TIMEOUT, || async {
+        cluster.api.stock(1, &shoe()).await.is_some_and(|stock| stock["held"] == 0 && stock["sold"] == 4)
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_released_backup_restores_whole() {
+    let receiver = Receiver::start().await;
+    let mut cluster = Cluster::prepare(settings("restored", &receiver));
+    let _bank = Bank::open(&cluster, "").await;
+    fixture::unpack(&cluster.file(""), "backup");
+    // With a provider configured, `restore` would probe the recorded cluster's ports, which are not this test's.
+    cluster.config_of_another("restored", &NODES, false);
+    cli::run(&cluster, "restore --from backup --config restored.toml").await;
+    std::fs::rename(cluster.file("restored"), cluster.file("nodes")).expect("restored data");
+    start(&mut cluster, Duration::ZERO).await;
+    verify(&cluster, "backup-responses.jsonl").await;
+    verify_limits(&cluster).await;
+}
+
+/// Starts the nodes with their clocks set to `later` after the recording, so that the test does not depend on the date.
+async fn start(cluster: &mut Cluster, later: Duration) {
+    let recorded = humantime::parse_rfc3339(fixture::read("recorded-at.txt").trim()).expect("a time");
+    let millis = |time: SystemTime| {
+        i64::try_from(time.duration_since(UNIX_EPOCH).expect("after 1970").as_millis()).expect("in range")
+    };
+    for node in NODES {
+        cluster.clocked(node).set(millis(recorded + later) - millis(SystemTime::now()));
+    }
+    cluster.begin().await;
+}
+
+async fn verify(cluster: &Cluster, responses: &str) {
+    check_books(cluster, &[]).await;
+    let mut found = Vec::new();
+    for exchange in fixture::read_jsonl::<Exchange>(responses) {
+        for node in NODES {
+            found.extend(exchange.verify(&cluster.api, node).await);
+        }
+    }
+    assert!(found.is_empty(), "{found:#?}");
+}
+
+fn shoe() -> String {
+    format!("{}.shoe", Product::on_shard(0, "snapshot", 0).id)
+}
+
+/// Stored holds and orders still count against their buyers' limits, and the product still sells.
+async fn verify_limits(cluster: &Cluster) {
+    for (buyer, status, code) in
+        [("holds", 403, "limit_reached"), ("keeps", 403, "limit_reached"), ("new", 201, "")]
+    {
+        let placing = Placing { product: shoe(), buyer: buyer.to_owned(), key: "another".to_owned() };
+        let answer = send(&cluster.api, 1, placing.errand()).await;
+        assert_eq!((answer.status, answer.text("code")), (status, code), "{buyer}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "writes fixtures; run `.ci/extended record`"]
+async fn record() {
+    let receiver = Receiver::start().await;
+    let mut cluster = Cluster::prepare(settings("released", &receiver));
+    let _bank = Bank::open(&cluster, "").await;
+    cluster.begin().await;
+    let api = cluster.api.clone();
+    let mut cursor = sale::await_subscription(&cluster, &receiver).await;
+
+    let mut writes = sale::run(&api, 1, "snapshot").await;
+    caught_up(&cluster).await;
+    let events = by_id(&poll_events(&api, 1, &mut cursor).await);
+    receiver.await_events(&events).await;
+    receiver.refuse();
+    cli::run(&cluster, "backup --out backup").await;
+    fixture::pack(&cluster.file(""), "backup");
+    // A restored cluster keeps the events, but rejects the original cluster's event cursors by design.
+    let mut reads = read_all(&api).await;
+    reads.retain(|read| !read.path.starts_with("/v1/events"));
+    let mut events = get(&api, 1, "/v1/events?limit=100").await;
+    events.response.as_object_mut().expect("a page").remove("next_cursor");
+    fixture::write_jsonl("backup-responses.jsonl", &[writes.clone(), reads, vec![events]].concat());
+
+    // Node 3 has no snapshot, so the state hashes compare a full log replay with the loaded snapshots.
+    take_snapshots(&cluster, &[1, 2]).await;
+    writes.extend(sale::run(&api, 1, "tail").await);
+    caught_up(&cluster).await;
+    fixture::write_jsonl("undelivered-events.jsonl", &poll_events(&api, 1, &mut cursor).await);
+    fixture::write_jsonl("nodes-responses.jsonl", &[writes, read_all(&api).await].concat());
+    cluster.stop(1).await;
+    cluster.kill(&[2, 3]);
+    fixture::pack(&cluster.file(""), "nodes");
+    fixture::write("recorded-at.txt", format!("{}\n", humantime::format_rfc3339_millis(SystemTime::now())));
+}
+
+/// Reads every list, in pages so that cursors are recorded, and every record by its id.
+async fn read_all(api: &Api) -> Vec<Exchange> {
+    let mut reads = Vec::new();
+    for list in ["products", "reservations", "orders", "events"] {
+        let mut next = Some(format!("/v1/{list}?limit=8"));
+        while let Some(path) = next {
+            let exchange = get(api, 1, &path).await;
+            let page = &exchange.response;
+            for item in items(&page["data"]) {
+                if list != "events" {
+                    reads.push(get(api, 1, &format!("/v1/{list}/{}", text(&item["id"]))).await);
+                } else if item["type"] == "refund" {
+                    reads.push(get(api, 1, &format!("/v1/refunds/{}", text(&item["data"]["id"]))).await);
+                }
+            }
+            next = (page["has_more"] == true)
+                .then(|| format!("/v1/{list}?limit=8&after={}", text(&page["next_cursor"])));
+            reads.push(exchange);
+        }
+    }
+    reads
+}

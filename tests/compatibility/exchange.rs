@@ -1,0 +1,90 @@
+//! Recorded API calls, and the additive comparison of their responses.
+
+use cluster::{ADMIN, Answer, Api, Errand};
+use reqwest::Method;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// A request and its response.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(crate) struct Exchange {
+    method: String,
+    pub(crate) path: String,
+    buyer: Option<String>,
+    key: Option<String>,
+    body: Option<Value>,
+    status: u16,
+    pub(crate) response: Value,
+}
+
+impl Exchange {
+    /// Sends a request with the admin token.
+    pub(crate) async fn record(api: &Api, node: u64, request: Errand) -> Exchange {
+        let Answer { status, body: response, .. } = send(api, node, request.clone()).await;
+        let Errand { method, path, buyer, key, body, .. } = request;
+        assert!(status < 300, "{method} {path}: {response}");
+        Exchange { method: method.to_string(), path, buyer, key, body, status, response }
+    }
+
+    /// Repeats the request and returns the differences. A request with an idempotency key must be replayed.
+    pub(crate) async fn verify(&self, api: &Api, node: u64) -> Vec<String> {
+        let Exchange { method, path, buyer, key, body, status, response } = self.clone();
+        let at = format!("node {node}: {method} {path} ");
+        let request = Errand { buyer, key, body, ..Errand::new(method.parse().expect("a method"), path) };
+        let answer = send(api, node, request).await;
+        if (answer.status, answer.replayed) != (status, self.key.is_some()) {
+            return vec![format!("{at}returned {answer:?}")];
+        }
+        differences(&at, &response, &answer.body)
+    }
+}
+
+/// Sends a request with the admin token until the response is definite.
+pub(crate) async fn send(api: &Api, node: u64, request: Errand) -> Answer {
+    let sent = api.settle(node, &request.token(ADMIN)).await;
+    sent.answer.unwrap_or_else(|| panic!("no definite response: {:?}", sent.heard))
+}
+
+pub(crate) async fn get(api: &Api, node: u64, path: &str) -> Exchange {
+    Exchange::record(api, node, Errand::new(Method::GET, path)).await
+}
+
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_else(|| panic!("not a string: {value}"))
+}
+
+pub(crate) fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Lists what `actual` removed or changed. Added object members are allowed.
+pub(crate) fn differences(at: &str, expected: &Value, actual: &Value) -> Vec<String> {
+    match (expected, actual) {
+        (Value::Object(expected), Value::Object(actual)) => expected
+            .iter()
+            .flat_map(|(name, expected)| match actual.get(name) {
+                Some(actual) => differences(&format!("{at}.{name}"), expected, actual),
+                None => vec![format!("{at}.{name} is missing")],
+            })
+            .collect(),
+        (Value::Array(expected), Value::Array(actual)) if expected.len() == actual.len() => (0..actual.len())
+            .flat_map(|index| differences(&format!("{at}[{index}]"), &expected[index], &actual[index]))
+            .collect(),
+        // The ticket in the query string depends on the time of the request.
+        (Value::String(expected), Value::String(actual))
+            if at.ends_with(".stream_url") && expected.split('=').next() == actual.split('=').next() =>
+        {
+            Vec::new()
+        }
+        _ if expected == actual => Vec::new(),
+        _ => vec![format!("{at} was {expected} and is {actual}")],
+    }
+}
+
+#[test]
+fn only_added_members_are_compatible() {
+    use serde_json::json;
+    let count = |actual| differences("", &json!([{"a": 1, "b": null}]), &actual).len();
+    assert_eq!(count(json!([{"a": 1, "b": null, "c": 2}])), 0);
+    assert_eq!([json!([{"a": 1}]), json!([{"a": 2, "b": null}]), json!([])].map(count), [1; 3]);
+}

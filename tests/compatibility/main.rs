@@ -1,0 +1,17 @@
+//! Tests this build against the data and interfaces of the released build. See `docs/compatibility.md`.
+
+mod cli;
+mod data;
+mod exchange;
+mod fixture;
+mod names;
+mod openapi;
+mod sale;
+mod upgrade;
+
+use std::time::Duration;
+
+/// The commit of the released build.
+const RELEASE: &str = "6b473bf";
+/// Limit for every wait. Only a failing test reaches it.
+const TIMEOUT: Duration = Duration::from_secs(60);

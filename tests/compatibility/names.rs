@@ -1,0 +1,207 @@
+//! Every name that the released build exposes still exists. The same code collects the names from both builds.
+
+use std::collections::BTreeSet;
+use std::process::Stdio;
+
+use cluster::invariants::caught_up;
+use cluster::{ADMIN, Bank, Cluster, Errand, NODES, Settings};
+use reqwest::Method;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt, BufReader};
+
+use crate::exchange::{get, items, text};
+use crate::sale::{self, Receiver, by_id, poll_events};
+use crate::{RELEASE, cli, fixture, openapi};
+
+#[tokio::test]
+async fn released_names_still_exist() {
+    let (names, document) = collect(include_str!("../../docs/metrics.md")).await;
+    let mut broken = openapi::breaking_changes(&document);
+    let released = fixture::read("names.txt");
+    broken.extend(
+        released.lines().filter(|name| !names.0.contains(*name)).map(|name| format!("removed: {name}")),
+    );
+    assert!(broken.is_empty(), "{broken:#?}");
+}
+
+#[tokio::test]
+#[ignore = "writes fixtures; run `.ci/extended record`"]
+async fn record() {
+    let mut git = std::process::Command::new("git");
+    let shown = git.args(["show", &format!("{RELEASE}:docs/metrics.md")]).output().expect("git runs");
+    assert!(shown.status.success(), "{shown:?}");
+    let (names, document) = collect(&String::from_utf8_lossy(&shown.stdout)).await;
+    fixture::write("names.txt", names.0.into_iter().map(|name| name + "\n").collect::<String>());
+    fixture::write("openapi.json", format!("{document}\n"));
+}
+
+/// Returns the binary's names and its OpenAPI document.
+async fn collect(metrics_reference: &str) -> (Names, Value) {
+    // Some metrics exist only with TLS, a provider and a webhook, and only after a sale.
+    let receiver = Receiver::start().await;
+    let mut cluster =
+        Cluster::prepare(Settings { tls: true, webhook: Some(receiver.url.clone()), ..Settings::banked() });
+    let _bank = Bank::open(&cluster, "").await;
+    cluster.begin().await;
+    let mut cursor = sale::await_subscription(&cluster, &receiver).await;
+    sale::run(&cluster.api, 1, "sale").await;
+    caught_up(&cluster).await;
+    let events = by_id(&poll_events(&cluster.api, 1, &mut cursor).await);
+    receiver.await_events(&events).await;
+
+    let mut names = Names::default();
+    receiver.deliveries().iter().for_each(|delivery| names.fields("webhook ", delivery));
+    names.flags(&cluster).await;
+    names.json_output(&cluster).await;
+    names.exit_codes(&cluster).await;
+    names.label_values(metrics_reference);
+    for node in NODES {
+        names.metrics(&page(&cluster, node, "/metrics").await);
+    }
+    for link in page(&cluster, 1, "/problems").await.split('"') {
+        names.0.extend(link.strip_prefix("/problems/").map(|code| format!("problem {code}")));
+    }
+    let document = get(&cluster.api, 1, "/openapi.json").await.response;
+    cluster.kill(&NODES);
+    names.ready_line(&cluster, "simulator", "--port 0 --virtual-clock").await;
+    // `--port` is an alias that the help does not list.
+    names.ready_line(&cluster, "up", "--port 0").await;
+    (names, document)
+}
+
+async fn page(cluster: &Cluster, node: u64, path: &str) -> String {
+    cluster.api.door.text(node, &Errand::new(Method::GET, path).token(ADMIN)).await.expect("a response")
+}
+
+#[derive(Default)]
+struct Names(BTreeSet<String>);
+
+impl Names {
+    /// Subcommands, flags, their environment variables and their possible values.
+    async fn flags(&mut self, cluster: &Cluster) {
+        let mut pending = vec![String::new()];
+        while let Some(command) = pending.pop() {
+            let help = cli::run(cluster, &format!("{command} -h")).await;
+            let subcommands = help.lines().skip_while(|line| *line != "Commands:").skip(1);
+            for line in
+                subcommands.take_while(|line| !line.is_empty()).filter(|line| !line.starts_with("   "))
+            {
+                pending.extend(line.split_whitespace().next().map(|name| format!("{command} {name}")));
+            }
+            for line in help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --")) {
+                let flags = line.split([' ', ',', '[']).filter(|word| !word.is_empty());
+                self.0.extend(
+                    flags.take_while(|word| word.starts_with('-')).map(|flag| format!("cli{command} {flag}")),
+                );
+            }
+            let unwrapped = help.split_whitespace().collect::<Vec<_>>().join(" ");
+            for (kind, opening) in [("env", "[env: "), ("value", "[possible values: ")] {
+                let lists = unwrapped.split(opening).skip(1).filter_map(|rest| rest.split(['=', ']']).next());
+                self.0.extend(
+                    lists.flat_map(|list| list.split(", ")).map(|name| format!("cli{command} {kind} {name}")),
+                );
+            }
+        }
+    }
+
+    /// The fields of `--json` output, and the configuration keys that `config check` lists.
+    async fn json_output(&mut self, cluster: &Cluster) {
+        let orders = get(&cluster.api, 1, "/v1/orders?status=confirmed").await.response;
+        let order =
+            items(&orders["data"]).iter().find(|order| order["buyer_id"] == "keeps").expect("an order");
+        cluster.config_of_another("restored", &NODES, false);
+        for (command, args) in [
+            ("product put", "cap --name Cap --price 900 --currency usd --stock 50"),
+            ("product show", "cap"),
+            ("product list", ""),
+            ("product adjust", "cap --delta -1 --reason damaged"),
+            ("product pause", "cap"),
+            ("product resume", "cap"),
+            // `demo` prints the same report.
+            ("rehearse", "--product cap --rate 10 --duration 1"),
+            ("product archive", "cap"),
+            ("order list", &format!("--product {}", text(&order["product_id"]))),
+            ("order refund", &format!("{} --amount 1", text(&order["id"]))),
+            ("audit", ""),
+            ("reconcile", "--config cluster.toml"),
+            ("cluster status", ""),
+            ("backup", "--out backup"),
+            ("restore", "--from backup --config restored.toml"),
+            ("certs", "--config cluster.toml --out more-certificates"),
+            ("config check", "--config cluster.toml"),
+        ] {
+            let output = cli::run(cluster, &format!("{command} {args} --json")).await;
+            let output: Value = serde_json::from_str(&output).expect("one JSON value");
+            self.fields(&format!("json {command} "), &output);
+            self.0.extend(
+                items(&output["settings"]).iter().map(|setting| format!("config {}", text(&setting["key"]))),
+            );
+        }
+    }
+
+    async fn exit_codes(&mut self, cluster: &Cluster) {
+        for args in ["product show missing", "product show a/b", "product", "config check --config missing"] {
+            let output = cli::command(cluster, args).output().await.expect("the binary runs");
+            self.0.insert(format!("exit {args}: {}", output.status.code().expect("an exit code")));
+        }
+    }
+
+    /// The `--json` line of a command that keeps running.
+    async fn ready_line(&mut self, cluster: &Cluster, name: &str, args: &str) {
+        let mut command = cli::command(cluster, &format!("{name} {args} --json"));
+        command.env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576").stdout(Stdio::piped());
+        let mut child = command.spawn().expect("the binary runs");
+        let mut lines = BufReader::new(child.stdout.take().expect("piped")).lines();
+        let line = lines.next_line().await.expect("UTF-8").expect("the command starts");
+        self.fields(&format!("json {name} "), &serde_json::from_str(&line).expect("valid JSON"));
+        let pid = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("a process id");
+        kill_process(pid, Signal::TERM).expect("the command is running");
+        child.wait().await.expect("the command exits");
+    }
+
+    /// The path and type of every value.
+    fn fields(&mut self, at: &str, value: &Value) {
+        let kind = match value {
+            Value::Object(members) => {
+                members.iter().for_each(|(name, member)| self.fields(&format!("{at}.{name}"), member));
+                "object"
+            }
+            Value::Array(items) => {
+                items.iter().for_each(|item| self.fields(&format!("{at}[]"), item));
+                "array"
+            }
+            Value::String(_) => "string",
+            Value::Number(_) => "number",
+            Value::Bool(_) => "boolean",
+            Value::Null => "null",
+        };
+        self.0.insert(format!("{at}: {kind}"));
+    }
+
+    /// Metric names, types and label names.
+    fn metrics(&mut self, exposition: &str) {
+        let mut family = "";
+        for line in exposition.lines() {
+            if let Some(declared) = line.strip_prefix("# TYPE ") {
+                family = declared;
+                self.0.insert(format!("metric {family}"));
+            } else if let Some((_, labels)) = line.split_once('{').filter(|_| !line.starts_with('#')) {
+                let labels = labels.split("\",").filter_map(|label| label.split_once('='));
+                self.0.extend(labels.map(|(label, _)| format!("metric {family} {label}")));
+            }
+        }
+    }
+
+    /// One run produces only some label values, so they come from the reference, which `tests/metrics` checks.
+    fn label_values(&mut self, reference: &str) {
+        for row in reference.lines().filter_map(|line| line.strip_prefix("| `")) {
+            let [metric, _, labels, ..] = row.split(" | ").collect::<Vec<_>>()[..] else { continue };
+            for (label, values) in labels.split("; ").filter_map(|label| label.split_once(": ")) {
+                let values =
+                    values.split(", ").filter(|value| value.starts_with('`') && value.ends_with('`'));
+                self.0.extend(values.map(|value| format!("label {metric} {label}={value}").replace('`', "")));
+            }
+        }
+    }
+}

@@ -1,0 +1,213 @@
+//! A small sale that uses every released write route for products, reservations and orders, and a webhook receiver.
+
+use std::future::{IntoFuture, ready};
+use std::sync::{Arc, Mutex};
+
+use axum::http::{HeaderMap, StatusCode};
+use axum::{Json, Router};
+use cluster::invariants::caught_up;
+use cluster::{Api, Card, Cluster, Errand, Product, until_none, until_some};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::TIMEOUT;
+use crate::exchange::{Exchange, differences, get, items, text};
+
+struct Sale<'a> {
+    api: &'a Api,
+    node: u64,
+    name: &'a str,
+    exchanges: Vec<Exchange>,
+}
+
+/// Runs the sale through `node`, with one product group on each shard. Returns the calls that have an idempotency key.
+pub(crate) async fn run(api: &Api, node: u64, name: &str) -> Vec<Exchange> {
+    let [first, second, third] = [0, 1, 2].map(|shard| Product::on_shard(shard, name, 0).id);
+    let mut sale = Sale { api, node, name, exchanges: Vec::new() };
+    sale.external_payments(&first).await;
+    sale.provider_payments(&second).await;
+    sale.product_states(&third).await;
+    sale.exchanges
+}
+
+impl Sale<'_> {
+    async fn external_payments(&mut self, group: &str) {
+        let product = self.put(group, "shoe", json!({"max_per_buyer_in_group": 3})).await;
+        self.reserve(&product, "holds").await;
+        let cancelled = self.reserve(&product, "cancels").await;
+        Exchange::record(self.api, self.node, Errand::new(Method::DELETE, cancelled)).await;
+        for (buyer, steps) in [("pays", &["checkout"][..]), ("fails", &["checkout", "release"])] {
+            let reservation = self.reserve(&product, buyer).await;
+            for step in steps {
+                self.post(format!("{reservation}/{step}"), None, None).await;
+            }
+        }
+        let (partial, full) = (json!({"amount": 500}), json!({"restock": true}));
+        for (buyer, refund) in [("keeps", None), ("complains", Some(partial)), ("returns", Some(full))] {
+            let reservation = self.reserve(&product, buyer).await;
+            let payment = json!({"payment_reference": buyer, "amount": 3998, "currency": "eur"});
+            let paid = self.post(format!("{reservation}/confirm"), None, Some(payment)).await;
+            if refund.is_some() {
+                self.post(format!("/v1/orders/{}/refunds", text(&paid["order_id"])), None, refund).await;
+            }
+        }
+        for delta in [7, -2] {
+            let adjustment = json!({"delta": delta, "reason": "recount"});
+            self.post(format!("{product}/stock-adjustments"), None, Some(adjustment)).await;
+        }
+    }
+
+    async fn provider_payments(&mut self, group: &str) {
+        let product = self.put(group, "phone", json!({"payment": "provider"})).await;
+        let declined = self.reserve(&product, "declined").await;
+        let card = json!({"payment_method": Card::EMPTY.method, "return_url": "https://shop.example/done"});
+        self.post(format!("{declined}/payment"), Some("declined"), Some(card)).await;
+        self.wait(&declined, "/payment/status", "declined").await;
+
+        let purchase = json!({"quantity": 1, "payment_method": Card::GOOD.method});
+        let paying = self.post(format!("{product}/purchases"), Some("charged"), Some(purchase)).await;
+        let paid = self.wait(&format!("/v1/reservations/{}", text(&paying["id"])), "/status", "paid").await;
+        let order = format!("/v1/orders/{}", text(&paid["order_id"]));
+        self.wait(&order, "/capture", "captured").await;
+        let refund = self.post(format!("{order}/refunds"), None, Some(json!({"amount": 300}))).await;
+        self.wait(&format!("/v1/refunds/{}", text(&refund["id"])), "/status", "succeeded").await;
+    }
+
+    async fn product_states(&mut self, group: &str) {
+        self.put(group, "scheduled", json!({})).await;
+        let schedule = json!({"opens_at": "2200-01-01T09:00:00Z", "closes_at": "2200-01-02T09:00:00Z"});
+        self.put(group, "scheduled", schedule).await;
+        for (name, steps) in [("paused", &["pause", "resume", "pause"][..]), ("archived", &["archive"])] {
+            let product = self.put(group, name, json!({})).await;
+            for step in steps {
+                self.post(format!("{product}/{step}"), None, None).await;
+            }
+        }
+        let free = self.put(group, "free", json!({"payment": "none", "stock": 1})).await;
+        self.post(format!("{free}/purchases"), Some(&"b".repeat(64)), Some(json!({"quantity": 1}))).await;
+        let brief = self.put(group, "brief", json!({"hold_seconds": 1})).await;
+        let expiring = self.reserve(&brief, "leaves").await;
+        self.wait(&expiring, "/status", "expired").await;
+    }
+
+    /// Returns the product's path.
+    async fn put(&self, group: &str, name: &str, fields: Value) -> String {
+        let mut body = json!({
+            "name": format!("Größe 42, \"{name}\""), "price": {"amount": 1999, "currency": "eur"}, "stock": 20,
+            "max_per_buyer": 2, "hold_seconds": 86_400, "payment": "external",
+        });
+        for (field, value) in fields.as_object().expect("an object") {
+            body[field] = value.clone();
+        }
+        let path = format!("/v1/products/{group}.{name}");
+        Exchange::record(self.api, self.node, Errand::new(Method::PUT, &path).body(body)).await;
+        path
+    }
+
+    /// Returns the reservation's path.
+    async fn reserve(&mut self, product: &str, buyer: &str) -> String {
+        let body = json!({"quantity": 2, "reference": format!("cart-{buyer}")});
+        let held = self.post(format!("{product}/reservations"), Some(buyer), Some(body)).await;
+        format!("/v1/reservations/{}", text(&held["id"]))
+    }
+
+    async fn post(&mut self, path: String, buyer: Option<&str>, body: Option<Value>) -> Value {
+        let request = Errand { buyer: buyer.map(str::to_owned), body, ..Errand::new(Method::POST, path) };
+        let key = format!("{}-{}", self.name, self.exchanges.len());
+        let exchange = Exchange::record(self.api, self.node, request.key(key)).await;
+        self.exchanges.push(exchange.clone());
+        exchange.response
+    }
+
+    async fn wait(&self, path: &str, pointer: &str, expected: &str) -> Value {
+        until_some(&format!("{path} is {expected}"), TIMEOUT, || async {
+            let response = get(self.api, self.node, path).await.response;
+            (response.pointer(pointer)? == expected).then_some(response)
+        })
+        .await
+    }
+}
+
+/// A webhook endpoint that keeps the deliveries it accepts.
+pub(crate) struct Receiver {
+    pub(crate) url: String,
+    /// `None` once it refuses deliveries.
+    deliveries: Arc<Mutex<Option<Vec<Value>>>>,
+}
+
+impl Receiver {
+    pub(crate) async fn start() -> Receiver {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let url = format!("http://{}/", listener.local_addr().expect("an address"));
+        let deliveries = Arc::new(Mutex::new(Some(Vec::new())));
+        let shared = Arc::clone(&deliveries);
+        let app = Router::new().fallback(move |headers: HeaderMap, Json(body): Json<Value>| async move {
+            let headers: Value =
+                headers.iter().map(|(name, value)| (name.as_str(), value.to_str().ok())).collect();
+            let mut shared = shared.lock().expect("not poisoned");
+            let Some(deliveries) = shared.as_mut() else { return StatusCode::SERVICE_UNAVAILABLE };
+            deliveries.push(json!({"headers": headers, "body": body}));
+            StatusCode::NO_CONTENT
+        });
+        tokio::spawn(axum::serve(listener, app).into_future());
+        Receiver { url, deliveries }
+    }
+
+    pub(crate) fn refuse(&self) {
+        *self.deliveries.lock().expect("not poisoned") = None;
+    }
+
+    pub(crate) fn deliveries(&self) -> Vec<Value> {
+        self.deliveries.lock().expect("not poisoned").clone().unwrap_or_default()
+    }
+
+    /// Waits until every member of `expected`, an object keyed by event id, has been delivered.
+    pub(crate) async fn await_events(&self, expected: &Value) {
+        until_none("the webhook receives every event", TIMEOUT, || {
+            ready(differences("", expected, &self.events()))
+        })
+        .await;
+    }
+
+    /// The delivered events, as an object keyed by event id.
+    pub(crate) fn events(&self) -> Value {
+        by_id(self.deliveries().iter().flat_map(|delivery| items(&delivery["body"]["data"])))
+    }
+}
+
+pub(crate) fn by_id<'a>(events: impl IntoIterator<Item = &'a Value>) -> Value {
+    events.into_iter().map(|event| (text(&event["id"]), event.clone())).collect()
+}
+
+/// Reads `GET /v1/events` from `cursor` to the end and advances the cursor.
+pub(crate) async fn poll_events(api: &Api, node: u64, cursor: &mut Option<String>) -> Vec<Value> {
+    let mut events = Vec::new();
+    loop {
+        let after = cursor.as_ref().map(|cursor| format!("&after={cursor}")).unwrap_or_default();
+        let page = get(api, node, &format!("/v1/events?limit=100{after}")).await.response;
+        events.extend_from_slice(items(&page["data"]));
+        *cursor = Some(text(&page["next_cursor"]).to_owned());
+        if page["has_more"] == false {
+            return events;
+        }
+    }
+}
+
+/// Waits until the webhook is subscribed on every shard. Returns an event cursor from which it receives everything.
+pub(crate) async fn await_subscription(cluster: &Cluster, receiver: &Receiver) -> Option<String> {
+    let api = &cluster.api;
+    for shard in 0..3 {
+        let mut product = Product::on_shard(shard, "probe", 1);
+        until_some("the webhook receives an event", TIMEOUT, || {
+            product.hold_seconds += 1;
+            let product = product.clone();
+            async move {
+                api.put(&product).await;
+                receiver.events().to_string().contains(&format!("\"{}\"", product.id)).then_some(())
+            }
+        })
+        .await;
+    }
+    caught_up(cluster).await;
+    Some(text(&get(api, 1, "/v1/events?after=now").await.response["next_cursor"]).to_owned())
+}

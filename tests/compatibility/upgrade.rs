@@ -1,0 +1,237 @@
+//! A rolling upgrade from the released binary, under purchases and with both kinds of event consumer.
+
+use std::collections::BTreeSet;
+use std::future::ready;
+use std::time::Duration;
+
+use cluster::invariants::{agreed, check_answers, check_books};
+use cluster::{
+    ADMIN, Api, Bank, Cluster, Crowd, Deal, Errand, Manners, NODES, Product, Settings, until, until_none,
+};
+use reqwest::Method;
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+
+use crate::TIMEOUT;
+use crate::exchange::{Exchange, differences, get, send, text};
+use crate::sale::{self, Receiver, by_id, poll_events};
+
+const SHARDS: [u16; 3] = [0, 1, 2];
+
+#[derive(Clone, Copy, Debug)]
+enum Build {
+    Released,
+    Current,
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released binary; run `.ci/extended upgrade`"]
+async fn a_rolling_upgrade_loses_nothing() {
+    let receiver = Receiver::start().await;
+    let (webhook, also_logs) = (Some(receiver.url.clone()), Settings::small().also_logs);
+    let mut cluster = Cluster::prepare(Settings { webhook, also_logs, ..Settings::banked() });
+    let _bank = Bank::open(&cluster, "").await;
+    NODES.into_iter().for_each(|node| install(&mut cluster, node, Build::Released));
+    cluster.begin().await;
+    let api = cluster.api.clone();
+    let mut start = sale::await_subscription(&cluster, &receiver).await;
+    let stop = CancellationToken::new();
+    let consumer = tokio::spawn(consume(api.clone(), start.clone(), stop.clone()));
+    let mut crowds = Vec::new();
+    for shard in SHARDS {
+        let manners = Manners { buyers: 3, pay_percent: 60, ..Manners::default() };
+        crowds.push(Crowd::enter(&cluster, Product::on_shard(shard, "load", 1_000_000), manners).await);
+    }
+    api.put(&Product::new("plain", 10)).await;
+    let mut writes = sale::run(&api, 1, "released").await;
+
+    restart(&mut cluster, 1, Build::Current).await;
+    verify_mixed(&cluster, "one-upgraded", &mut writes).await;
+    restart(&mut cluster, 2, Build::Current).await;
+    install_snapshots_on_released_node(&mut cluster).await;
+    verify_mixed(&cluster, "two-upgraded", &mut writes).await;
+    // The released build must read the snapshots and the log that the current build wrote.
+    restart(&mut cluster, 2, Build::Released).await;
+    verify_mixed(&cluster, "rolled-back", &mut writes).await;
+    restart(&mut cluster, 2, Build::Current).await;
+    restart(&mut cluster, 3, Build::Current).await;
+    await_current_rules(&cluster).await;
+    for (request, expected) in new_features() {
+        let answer = send(&api, 1, request).await;
+        assert!(answer.status == 201 && differences("", &expected, &answer.body).is_empty(), "{answer:?}");
+    }
+    verify_replays(&api, &writes).await;
+
+    cluster.stop(3).await;
+    install(&mut cluster, 3, Build::Released);
+    let exit = cluster.start_in_vain(3).await;
+    assert!(exit.status != Some(0) && exit.stderr.contains("newer flashsale"), "{exit:?}");
+    install(&mut cluster, 3, Build::Current);
+    cluster.start_node(3);
+    cluster.ready().await;
+
+    let mut deals = Vec::new();
+    for crowd in crowds {
+        crowd.buys(20).await;
+        deals.extend(crowd.leave().await);
+    }
+    check_books(&cluster, &deals).await;
+    stop.cancel();
+    let polled = consumer.await.expect("the consumer's cursor stays valid");
+    let stored = poll_events(&api, 3, &mut start).await;
+    verify_events(&stored, &polled, &receiver, &deals).await;
+    check_answers(&cluster, &deals).await;
+    eprintln!("verified {} reservations and {} events", deals.len(), stored.len());
+}
+
+/// Selects the binary for a node's next start.
+fn install(cluster: &mut Cluster, node: u64, build: Build) {
+    cluster.story.tell(format!("node {node} gets the {build:?} build"));
+    let released = std::env::var("FLASHSALE_RELEASED_BIN").expect("FLASHSALE_RELEASED_BIN is set");
+    cluster.node(node).launched_by(match build {
+        // A launcher's first argument is the current binary; `shift` drops it.
+        Build::Released => ["/bin/sh", "-c", r#"shift; exec "$0" "$@""#, &released].map(String::from).into(),
+        Build::Current => Vec::new(),
+    });
+}
+
+async fn restart(cluster: &mut Cluster, node: u64, build: Build) {
+    assert!(cluster.stop(node).await.success());
+    install(cluster, node, build);
+    cluster.start_node(node);
+    cluster.ready().await;
+}
+
+/// Keeps node 3 down until the upgraded nodes have compacted the entries it needs.
+async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
+    let replica = async |api: &Api, node, shard| api.shard(node, shard).await?.replica(node);
+    let api = &cluster.api.clone();
+    for shard in SHARDS {
+        assert_eq!(replica(api, 3, shard).await.expect("a status").snapshot_index, 0);
+    }
+    cluster.kill(&[3]);
+    for shard in SHARDS {
+        let behind = replica(api, 1, shard).await.expect("a status").last_log_index;
+        let needed = behind + 2 * raft::node::Config::KEPT_ENTRIES;
+        until("the log grows", TIMEOUT, || async {
+            replica(api, 1, shard).await.is_some_and(|replica| replica.applied_index > needed)
+        })
+        .await;
+    }
+    take_snapshots(cluster, &[1, 2]).await;
+    for node in [1, 2] {
+        until("the logs are compacted", TIMEOUT, || {
+            ready(cluster.node(node).said("purge log") >= SHARDS.len())
+        })
+        .await;
+    }
+    cluster.start_node(3);
+    cluster.ready().await;
+    // Node 3's log is far below the size at which it would take a snapshot itself.
+    for shard in SHARDS {
+        until("the released node installs an upgraded leader's snapshot", TIMEOUT, || async {
+            let index =
+                async |node| replica(api, node, shard).await.map_or(0, |replica| replica.snapshot_index);
+            let installed = index(3).await;
+            installed > 0 && [index(1).await, index(2).await].contains(&installed)
+        })
+        .await;
+    }
+}
+
+/// Node 1 runs the current build and node 3 the released one.
+async fn verify_mixed(cluster: &Cluster, name: &str, writes: &mut Vec<Exchange>) {
+    let api = &cluster.api;
+    for (request, _) in new_features() {
+        for (node, status) in [(1, 503), (3, 400)] {
+            let answer = api.door.send(node, &request.clone().token(ADMIN)).await.expect("a response");
+            assert_eq!(answer.status, status, "{request:?}: {answer:?}");
+        }
+    }
+    writes.extend(sale::run(api, 1, &format!("{name}-current")).await);
+    let released = sale::run(api, 3, &format!("{name}-released")).await;
+    verify_replays(api, &released).await;
+    writes.extend(released);
+    for node in [1, 3] {
+        until_none("all state hashes agree", TIMEOUT, || async {
+            agreed::violations(&api.audit(node).await.unwrap_or_default(), SHARDS.len(), NODES.len())
+        })
+        .await;
+        assert!(has_rules(api, node, 1).await, "new rules are active in a mixed cluster");
+    }
+    assert_eq!(send(api, 1, Errand::new(Method::GET, "/v1/products/with-sku")).await.status, 404);
+    assert_eq!(get(api, 1, "/v1/products/plain").await.response["current_stock"]["held"], 0);
+}
+
+async fn verify_replays(api: &Api, writes: &[Exchange]) {
+    for write in writes {
+        for node in NODES {
+            assert_eq!(write.verify(api, node).await, [""; 0]);
+        }
+    }
+}
+
+/// Requests that need the current rules, each with a part of its expected response.
+fn new_features() -> [(Errand, Value); 3] {
+    let mut product = Product::new("with-sku", 10).form();
+    product["sku"] = json!("Größe-M");
+    let reserve = Errand::new(Method::POST, "/v1/products/plain/reservations").key("new");
+    let (metadata, buyer) = (json!({"quantity": 1, "metadata": {"city": "Köln"}}), "b".repeat(70));
+    [
+        (Errand::new(Method::PUT, "/v1/products/with-sku").body(product.clone()), product),
+        (reserve.clone().by("buyer").body(metadata.clone()), metadata),
+        (reserve.by(&buyer).body(json!({"quantity": 1})), json!({"buyer_id": buyer})),
+    ]
+}
+
+/// Polls the nodes in turn with one cursor, so that each build reads the other's cursors.
+async fn consume(api: Api, mut cursor: Option<String>, stop: CancellationToken) -> Vec<Value> {
+    let (mut events, mut interval) = (Vec::new(), tokio::time::interval(Duration::from_millis(50)));
+    for node in NODES.into_iter().cycle() {
+        interval.tick().await;
+        let is_last = stop.is_cancelled();
+        events.extend(poll_events(&api, node, &mut cursor).await);
+        if is_last {
+            break;
+        }
+    }
+    events
+}
+
+/// Every granted reservation has an event, and both consumers received every event.
+async fn verify_events(stored: &[Value], polled: &[Value], receiver: &Receiver, deals: &[Deal]) {
+    let subjects: BTreeSet<&str> = stored.iter().map(|event| text(&event["data"]["id"])).collect();
+    assert!(deals.iter().filter_map(Deal::reservation).all(|id| subjects.contains(id)));
+    let ids: Value = stored.iter().map(|event| (text(&event["id"]), json!({}))).collect();
+    receiver.await_events(&ids).await;
+    assert_eq!(differences("", &ids, &by_id(polled)), [""; 0]);
+    assert_eq!(differences("", &by_id(polled), &by_id(stored)), [""; 0]);
+}
+
+async fn has_rules(api: &Api, node: u64, rules: u64) -> bool {
+    // The metric is summed over the shards.
+    api.metric(node, "flashsale_rules", "").await == Some(rules * SHARDS.len() as u64)
+}
+
+pub(crate) async fn await_current_rules(cluster: &Cluster) {
+    for node in NODES {
+        until("the current rules are active", TIMEOUT, || {
+            has_rules(&cluster.api, node, engine::RULES.into())
+        })
+        .await;
+    }
+}
+
+/// Downloading a snapshot makes the node write one and compact its log.
+pub(crate) async fn take_snapshots(cluster: &Cluster, nodes: &[u64]) {
+    for &node in nodes {
+        for shard in SHARDS {
+            let request =
+                Errand::new(Method::GET, format!("/v1/cluster/shards/{shard}/snapshot")).token(ADMIN);
+            until("a snapshot is written", TIMEOUT, || async {
+                cluster.api.door.text(node, &request).await.is_some()
+            })
+            .await;
+        }
+    }
+}
