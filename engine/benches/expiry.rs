@@ -6,7 +6,7 @@
 
 mod harness;
 
-use engine::{Batch, LogTime, RULES, Span, limits};
+use engine::{Batch, INITIAL_RULES, LogTime, Span, limits};
 use harness::{BATCH, Buyers, Options, ROUNDS, Report, Shop, Spent};
 
 /// The product's.
@@ -59,7 +59,7 @@ fn catch_up(shop: &mut Shop, end: LogTime) -> (Spent, Spent) {
     let (mut sum, mut longest) = (Spent::default(), Spent::default());
     while shop.now < end {
         let now = shop.shard.due_cap(end, limits::DUE_MAX);
-        let spent = shop.apply(&Batch { now, rules: RULES, proposals: Vec::new() });
+        let spent = shop.apply(&Batch { now, rules: INITIAL_RULES, proposals: Vec::new() });
         sum = sum + spent;
         longest = longest.max(spent);
     }

@@ -34,14 +34,14 @@ fn main() {
         report.each(&format!("reserve beside lists of {live}"), Spent::median(&under), BATCHES * BATCH);
         report.each(&format!("renew lists of {live}, each new"), Spent::median(&renewing), BATCHES * BATCH);
         let held = Some(ReservationStatus::Held);
-        let of_product = Filter { product: Some(shop.product(3).clone()), status: held, buyer: None };
+        let of_product = Filter { product: Some(shop.product(3).clone()), status: held, ..Filter::default() };
         let buyer = Some("buyer-00000077".parse().expect("well formed"));
         pages(&report, &format!("page of 100 by product, {live}"), &shown, &of_product);
         pages(
             &report,
             &format!("page by buyer, {live}"),
             &shown,
-            &Filter { product: None::<ProductId>, buyer, status: None },
+            &Filter { product: None::<ProductId>, buyer, ..Filter::default() },
         );
     }
 }

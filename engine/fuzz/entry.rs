@@ -2,8 +2,8 @@
 
 #![allow(dead_code, reason = "each target uses a part of it")]
 
-use engine::command::Found;
-use engine::{Batch, Command, Loader, LogTime, Proposal, RULES, Shard, ShardId, codec};
+use engine::command::{ActivateRules, Found};
+use engine::{Batch, Command, INITIAL_RULES, Loader, LogTime, Proposal, RULES, Shard, ShardId, codec};
 
 /// The shard whose snapshots are read.
 pub(crate) const SHARD: ShardId = ShardId(3);
@@ -26,11 +26,12 @@ pub(crate) fn batch(bytes: &[u8]) -> Option<Batch> {
 pub(crate) fn apply(batch: &Batch) {
     let mut shard = Shard::new(SHARD);
     let found = Proposal::of(Command::Found(Found { secret: [5; 16] }));
-    let first = Batch { now: LogTime(1), rules: RULES, proposals: vec![found] };
+    let activate = Proposal::of(Command::ActivateRules(ActivateRules { version: RULES }));
+    let first = Batch { now: LogTime(1), rules: INITIAL_RULES, proposals: vec![found, activate] };
     let (mut outcomes, mut events) = (Vec::new(), Vec::new());
     shard.apply(&first, &mut outcomes, &mut events);
     shard.apply(batch, &mut outcomes, &mut events);
-    assert_eq!(outcomes.len(), 1 + batch.proposals.len());
+    assert_eq!(outcomes.len(), 2 + batch.proposals.len());
     check(&shard);
 }
 

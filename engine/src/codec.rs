@@ -1,14 +1,17 @@
 //! The one place that knows how persistent and transmitted values look as bytes.
 //!
-//! A value is one format byte followed by its bincode 2 encoding (little endian, variable-length integers). Old bytes
-//! stay readable: a change of layout takes a new format byte and keeps a decoder for the old one; `tests/samples`
-//! keeps bytes of every format ever written. That is so from 0.1.0 on: before it, format 1 is what it is on the day.
+//! A value is one format byte followed by its bincode 2 encoding (little endian, variable-length integers). Released
+//! bytes stay readable: new enum variants go at the end, and new struct fields are wrapped in [`Extension`]. Any other
+//! layout change needs a new format byte and a decoder for the old one. `tests/samples` has bytes of every format.
+
+use std::ops::Deref;
 
 use bincode::config::{self, Configuration, Limit, LittleEndian, Varint};
-use bincode::de::Decode;
-use bincode::enc::Encode;
-use bincode::enc::write::Writer;
-use bincode::error::EncodeError;
+use bincode::de::read::Reader;
+use bincode::de::{BorrowDecode, BorrowDecoder, Decode, Decoder};
+use bincode::enc::write::{SizeWriter, Writer};
+use bincode::enc::{Encode, Encoder};
+use bincode::error::{DecodeError, EncodeError};
 
 /// The format that [`encode`] writes.
 pub const FORMAT: u8 = 1;
@@ -43,6 +46,49 @@ pub enum Error {
     },
 }
 
+/// A field added to a released struct.
+///
+/// The default value encodes as no bytes, so a struct that does not use the field keeps its released encoding and hash.
+/// Any other value encodes as the byte 0xFF followed by the value.
+///
+/// The next field must be one whose encoding never starts with 0xFF: a string, an `Option`, an enum, a `bool` or an
+/// integer wider than a byte. It must not be a UUID or another `Extension`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Extension<T>(pub T);
+
+/// bincode reserves this byte: no variable-length integer starts with it.
+const EXTENSION_MARKER: u8 = 0xff;
+
+impl<T> Deref for Extension<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.0
+    }
+}
+
+impl<T: Encode + Default + PartialEq> Encode for Extension<T> {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        if self.0 == T::default() { Ok(()) } else { (EXTENSION_MARKER, &self.0).encode(encoder) }
+    }
+}
+
+impl<C, T: Decode<C> + Default> Decode<C> for Extension<T> {
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        if !matches!(decoder.reader().peek_read(1), Some([EXTENSION_MARKER])) {
+            return Ok(Extension::default());
+        }
+        decoder.reader().consume(1);
+        T::decode(decoder).map(Extension)
+    }
+}
+
+impl<'de, C, T: Decode<C> + Default> BorrowDecode<'de, C> for Extension<T> {
+    fn borrow_decode<D: BorrowDecoder<'de, Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        Self::decode(decoder)
+    }
+}
+
 /// What most messages fit into, which else would be moved time and again while they grow.
 const FIRST_BYTES: usize = 256;
 
@@ -64,6 +110,13 @@ pub fn encode_into<T: Encode>(value: &T, bytes: &mut Vec<u8>) {
     bincode::encode_into_writer(value, Appended(bytes), config::standard()).expect(
         "encoding into memory fails only for types that cannot be encoded at all, and none of ours is such",
     );
+}
+
+/// The number of bytes that [`encode_into`] would write. Allocates nothing.
+pub fn encoded_len<T: Encode>(value: &T) -> usize {
+    let mut size = SizeWriter::default();
+    bincode::encode_into_writer(value, &mut size, config::standard()).expect("counting bytes cannot fail");
+    size.bytes_written
 }
 
 /// bincode's own way into a `Vec` goes by `io::Write`, and looks for errors that cannot be.
@@ -131,6 +184,16 @@ mod tests {
     fn what_is_encoded_decodes() {
         let value = (7_u64, "sneaker.42".to_owned(), vec![1_u32, 2, 3]);
         assert_eq!(decode(&encode(&value)), Ok(value));
+    }
+
+    #[test]
+    fn an_unused_extension_keeps_the_released_bytes() {
+        for next in [0, 250, 255, 65_535, u64::MAX] {
+            assert_eq!(encode(&(Extension(0_u8), next)), encode(&next));
+            for value in [(Extension(0_u8), next), (Extension(255), next)] {
+                assert_eq!(decode(&encode(&value)), Ok(value));
+            }
+        }
     }
 
     #[test]

@@ -33,7 +33,7 @@ use crate::state::reservation::Reservations;
 use crate::state::sagas::Sagas;
 use crate::state::tallies::Tallies;
 use crate::state::timers::Timers;
-use crate::vocabulary::batch::RULES;
+use crate::vocabulary::batch::{INITIAL_RULES, RULES};
 use crate::vocabulary::id::ShardId;
 use crate::vocabulary::tally::Tally;
 use crate::vocabulary::text::ProductId;
@@ -74,7 +74,7 @@ impl Shard {
         Shard {
             id,
             now: LogTime::default(),
-            rules: 1,
+            rules: INITIAL_RULES,
             known_rules: RULES,
             secret: None,
             sequence: 0,

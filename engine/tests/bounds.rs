@@ -2,8 +2,8 @@
 
 use engine::command::{AdjustStock, Cancel, Confirm, Found, PutProduct, Reserve};
 use engine::{
-    AdjustmentId, Batch, Command, Description, Done, Field, Fingerprint, LogTime, Money, OrderId, Outcome,
-    PaymentMode, Proposal, RULES, Refusal, ReservationId, Scope, Shard, ShardId, Span, limits,
+    AdjustmentId, Batch, Command, Description, Done, Field, Fingerprint, INITIAL_RULES, LogTime, Money,
+    OrderId, Outcome, PaymentMode, Proposal, Refusal, ReservationId, Scope, Shard, ShardId, Span, limits,
 };
 
 const START: LogTime = LogTime(1_795_737_600_000);
@@ -28,7 +28,11 @@ impl Shop {
 
     fn apply(&mut self, proposals: Vec<Proposal>) -> Vec<Outcome> {
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
-        self.shard.apply(&Batch { now: self.now, rules: RULES, proposals }, &mut outcomes, &mut events);
+        self.shard.apply(
+            &Batch { now: self.now, rules: INITIAL_RULES, proposals },
+            &mut outcomes,
+            &mut events,
+        );
         outcomes
     }
 }
@@ -65,6 +69,7 @@ fn reserve(buyer: &str, number: u64, quantity: u32) -> Command {
         product: "thing".parse().expect("well formed"),
         buyer: buyer.parse().expect("well formed"),
         quantity,
+        metadata: Default::default(),
         reference: None,
         purchase: false,
     })

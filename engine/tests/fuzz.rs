@@ -10,7 +10,13 @@ mod sample;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use allocation_counter::measure;
-use engine::{Batch, Command, LogTime, ProductId, Proposal, RULES, codec};
+use engine::command::{
+    ActivateRules, AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, Reserve, SaveProduct,
+    StatusChange, StockChange,
+};
+use engine::{
+    Batch, Command, Details, Extension, LogTime, Metadata, Outcome, ProductId, Proposal, RULES, Shard, codec,
+};
 
 /// How many bytes a decoder may have in use at once for each byte that it was given: see `codec::decode`.
 const BYTES_FOR_EACH: usize = 128;
@@ -30,7 +36,8 @@ fn any_bytes_are_an_error_or_a_command_or_a_batch() {
 
 #[test]
 fn any_bytes_are_an_error_or_a_snapshot() {
-    let samples = [sample::shard(), sample::paid_shard()].map(|shard| entry::framed(&sample::chunks(&shard)));
+    let samples = [sample::shard(), sample::paid_shard(), catalog_shard()]
+        .map(|shard| entry::framed(&sample::chunks(&shard)));
     run(&samples, |bytes| {
         let loaded = bounded(bytes, BYTES_FOR_SHARD, entry::snapshot);
         loaded.iter().for_each(entry::check);
@@ -90,9 +97,64 @@ fn number(variable: &str, default: u64) -> u64 {
 fn batches() -> Vec<Vec<u8>> {
     let batch =
         |proposals| codec::encode(&Batch { now: LogTime(1_795_737_600_000), rules: RULES, proposals });
-    let all = sample::commands().into_iter().chain(sample::payments()).map(Proposal::of).collect::<Vec<_>>();
+    let all = sample::commands()
+        .into_iter()
+        .chain(sample::payments())
+        .chain(catalog())
+        .map(Proposal::of)
+        .collect::<Vec<_>>();
     let each = all.iter().flat_map(|one| [codec::encode(&one.command), batch(vec![one.clone()])]);
     each.chain([batch(Vec::new()), batch(all.clone())]).collect()
+}
+
+/// Commands that use every field and variant added by rules 2.
+fn catalog() -> Vec<Command> {
+    let metadata = Metadata::new([("city".to_owned(), "Köln".to_owned())].into()).expect("metadata");
+    let (sku, description, image_url) =
+        ("Größe M".parse().ok(), "a\nb".parse().ok(), "https://a/b".parse().ok());
+    let details = Details { sku, description, image_url, metadata: metadata.clone() };
+    let upgrade = |command| match command {
+        Command::PutProduct(put) => {
+            Command::SaveProduct(Box::new(SaveProduct { put: *put, details: details.clone(), paused: None }))
+        }
+        Command::Reserve(reserve) => {
+            Command::Reserve(Reserve { metadata: Extension(metadata.clone()), ..reserve })
+        }
+        Command::PauseProduct(product) => {
+            Command::ChangeStatus(ChangeStatus { product, change: StatusChange::Pause, if_revision: 1 })
+        }
+        Command::AdjustStock(AdjustStock { id, product, reason, .. }) => {
+            let change = StockChange::OnHand(30);
+            Command::ChangeStock(Box::new(ChangeStock {
+                id,
+                product,
+                change,
+                reason,
+                expected_sold: None,
+                if_revision: Some(1),
+            }))
+        }
+        other => other,
+    };
+    let change = GroupChange { paused: Some(true), opens_at: Some(LogTime(1)), closes_at: Some(None) };
+    let group = Command::ChangeGroup(ChangeGroup { group: "shoe".parse().expect("a group"), change });
+    sample::commands().into_iter().map(upgrade).chain([group]).collect()
+}
+
+fn catalog_shard() -> Shard {
+    let mut commands = catalog();
+    commands.insert(1, Command::ActivateRules(ActivateRules { version: RULES }));
+    let (mut shard, mut outcomes) = (Shard::new(sample::SHARD), Vec::new());
+    for command in commands {
+        let batch = Batch {
+            now: LogTime(1_795_737_600_000),
+            rules: shard.rules(),
+            proposals: vec![Proposal::of(command)],
+        };
+        shard.apply_quietly(&batch, &mut outcomes);
+    }
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
+    shard
 }
 
 /// Numbers by splitmix64.

@@ -6,8 +6,8 @@ use engine::command::{Cancel, Found, PutProduct, Reserve};
 use engine::lists::{self, Filter, Place, ShardLists};
 use engine::view::{ReservationStatus, ReservationView};
 use engine::{
-    Batch, Command, Description, LogTime, Money, OrderId, PaymentMode, Proposal, RULES, ReservationId, Shard,
-    ShardId, Span,
+    Batch, Command, Description, INITIAL_RULES, LogTime, Money, OrderId, PaymentMode, Proposal,
+    ReservationId, Shard, ShardId, Span,
 };
 
 const START: u64 = 1_795_737_600_000;
@@ -30,8 +30,11 @@ fn shards() -> Vec<Shard> {
 
 fn apply(shard: &mut Shard, seconds: u64, command: Command) {
     let mut outcomes = Vec::new();
-    let batch =
-        Batch { now: LogTime(START + 1_000 * seconds), rules: RULES, proposals: vec![Proposal::of(command)] };
+    let batch = Batch {
+        now: LogTime(START + 1_000 * seconds),
+        rules: INITIAL_RULES,
+        proposals: vec![Proposal::of(command)],
+    };
     shard.apply_quietly(&batch, &mut outcomes);
     assert!(matches!(outcomes[..], [engine::Outcome::Done(_)]), "{outcomes:?}");
 }
@@ -65,7 +68,10 @@ fn reserve(shard: ShardId, number: u64) -> Command {
         product: format!("thing-{shard}").parse().expect("well formed"),
         buyer: format!("buyer-{}", number % 4).parse().expect("well formed"),
         quantity: 1,
-        reference: None,
+        metadata: Default::default(),
+        reference: number
+            .is_multiple_of(2)
+            .then(|| format!("cart-{}", number % 10).parse().expect("well formed")),
         purchase: false,
     })
 }
@@ -127,4 +133,29 @@ fn what_changes_its_status_changes_its_list_once_the_lists_are_renewed() {
     assert_eq!(held(&lists), 20, "they are of the moment when they were made");
     lists.renew(shards[1].capture());
     assert_eq!(held(&lists), 19);
+}
+
+#[test]
+fn lists_filter_by_reference_and_group() {
+    let mut shards = shards();
+    let filter = |reference: &str, group: &str, buyer: &str| Filter {
+        reference: reference.parse().ok(),
+        group: group.parse().ok(),
+        buyer: buyer.parse().ok(),
+        ..Filter::default()
+    };
+    for (filter, count) in [
+        (filter("cart-4", "", ""), 6),
+        (filter("cart-5", "", ""), 0),
+        (filter("", "thing-1", ""), 20),
+        (filter("", "thing", ""), 0),
+        (filter("cart-4", "thing-1", ""), 2),
+        (filter("cart-4", "", "buyer-0"), 3),
+    ] {
+        assert_eq!(all(&shards, &filter, 4).len(), count, "{filter:?}");
+    }
+    let mut lists = ShardLists::of(shards[1].capture());
+    apply(&mut shards[1], 64, reserve(ShardId(1), 64));
+    lists.renew(shards[1].capture());
+    assert_eq!(lists::reservations([&lists], &filter("cart-4", "", ""), None, 100).items.len(), 3);
 }

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::command::{Acknowledge, AdjustStock, Found, PutProduct};
 use engine::limits::OUTBOX_BYTES_MAX;
 use engine::{
-    AdjustmentId, Batch, Command, ConsumerName, Description, Event, EventId, Field, Loader, LogTime, Money,
-    NotTold, Outcome, PaymentMode, Proposal, RULES, Refusal, Shard, ShardId, Span,
+    AdjustmentId, Batch, Command, ConsumerName, Description, Event, EventId, Field, INITIAL_RULES, Loader,
+    LogTime, Money, NotTold, Outcome, PaymentMode, Proposal, Refusal, Shard, ShardId, Span,
 };
 use proptest::prelude::*;
 
@@ -41,7 +41,7 @@ impl World {
     fn apply(&mut self, commands: Vec<Command>) -> Vec<Outcome> {
         let proposals = commands.into_iter().map(Proposal::of).collect();
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
-        self.shard.apply(&Batch { now: NOW, rules: RULES, proposals }, &mut outcomes, &mut events);
+        self.shard.apply(&Batch { now: NOW, rules: INITIAL_RULES, proposals }, &mut outcomes, &mut events);
         self.all.extend(events);
         outcomes
     }

@@ -5,7 +5,7 @@
 
 mod property;
 
-use engine::{Outcome, RULES};
+use engine::{INITIAL_RULES, Outcome};
 use property::{Answers, Books, Lists, Replica, Shop, Turn, deeds, turns};
 use proptest::prelude::*;
 use proptest::test_runner::FileFailurePersistence;
@@ -63,7 +63,7 @@ proptest! {
             replica.apply(&Turn { commands: Vec::new(), ..turn.clone() });
             for sent in &turn.commands {
                 let expected = replica.foresee(sent);
-                let came = replica.send(turn.now, RULES, std::slice::from_ref(sent));
+                let came = replica.send(turn.now, INITIAL_RULES, std::slice::from_ref(sent));
                 if let Some(expected) = expected {
                     prop_assert_eq!(expected.err(), match &came.outcomes[0] {
                         Outcome::Refused(refusal) => Some(refusal.clone()),
@@ -81,7 +81,7 @@ proptest! {
         let mut answers = Answers::default();
         for turn in &turns {
             for sent in &turn.commands {
-                let came = replica.send(turn.now, RULES, std::slice::from_ref(sent));
+                let came = replica.send(turn.now, INITIAL_RULES, std::slice::from_ref(sent));
                 answers.check(replica.shard(), sent, &came.outcomes[0])?;
             }
             if turn.reload {

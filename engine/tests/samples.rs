@@ -8,13 +8,13 @@ mod sample;
 
 use std::path::{Path, PathBuf};
 
-use engine::{Batch, Loader, LogTime, Proposal, RULES, Shard, codec};
+use engine::{Batch, INITIAL_RULES, Loader, LogTime, Proposal, Shard, codec};
 use sample::{SHARD, chunks, commands, paid_shard, payments, shard};
 
 #[test]
 fn a_batch_of_format_1_is_readable() {
     let proposals = commands().into_iter().map(Proposal::of).collect();
-    let batch = Batch { now: LogTime(1_795_737_600_000), rules: RULES, proposals };
+    let batch = Batch { now: LogTime(1_795_737_600_000), rules: INITIAL_RULES, proposals };
     let kept = kept("batch-1.hex", || vec![codec::encode(&batch)]);
     assert_eq!(codec::decode(&kept[0]), Ok(batch));
 }
@@ -22,7 +22,7 @@ fn a_batch_of_format_1_is_readable() {
 #[test]
 fn a_batch_with_payments_of_format_1_is_readable() {
     let proposals = payments().into_iter().map(Proposal::of).collect();
-    let batch = Batch { now: LogTime(1_795_737_600_000), rules: RULES, proposals };
+    let batch = Batch { now: LogTime(1_795_737_600_000), rules: INITIAL_RULES, proposals };
     let kept = kept("batch-1-payments.hex", || vec![codec::encode(&batch)]);
     assert_eq!(codec::decode(&kept[0]), Ok(batch));
 }

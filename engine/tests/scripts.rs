@@ -41,7 +41,7 @@ fn every_script_comes_out_the_same_when_the_shard_is_loaded_before_every_step() 
 
 /// What a refusal begins with in a script. The two that take a hundred thousand products or a broken invariant are in
 /// `bounds.rs` and in the tests of `shard`.
-const REFUSALS: [&str; 52] = [
+const REFUSALS: [&str; 54] = [
     "not ready",
     "too late",
     "too many keys",
@@ -64,6 +64,8 @@ const REFUSALS: [&str; 52] = [
     "not found",
     "key reused",
     "revision mismatch",
+    "sold mismatch",
+    "invalid, total",
     "sale not started",
     "sale paused",
     "sale ended",

@@ -5,7 +5,9 @@ mod sample;
 use engine::command::{ActivateRules, Found};
 use engine::lists::{self, Filter, ShardLists};
 use engine::snapshot::Error;
-use engine::{Answer, Batch, Command, Loader, LogTime, Proposal, Query, RULES, Shard, ShardId, codec};
+use engine::{
+    Answer, Batch, Command, INITIAL_RULES, Loader, LogTime, Proposal, Query, Shard, ShardId, codec,
+};
 use sample::{SHARD, chunks, paid_shard as shard};
 
 fn load(chunks: &[Vec<u8>]) -> Result<Shard, Error> {
@@ -173,7 +175,8 @@ fn a_capture_does_not_see_what_happens_after_it() {
     let mut shard = shard();
     let capture = shard.capture();
     let (before, sequence) = (shard.hash(), shard.event_sequence());
-    let later = Batch { now: LogTime(shard.now().0 + 10_000_000_000), rules: RULES, proposals: Vec::new() };
+    let later =
+        Batch { now: LogTime(shard.now().0 + 10_000_000_000), rules: INITIAL_RULES, proposals: Vec::new() };
     shard.apply(&later, &mut Vec::new(), &mut Vec::new());
     assert_ne!(shard.hash(), before);
     assert_eq!((capture.hash(), capture.recomputed_hash()), (before, before));

@@ -102,7 +102,8 @@ pub(crate) fn expect_adjustment(answer: Answer) -> Result<Box<Adjustment>, Probl
     }
 }
 
-fn unexpected(answer: &Answer) -> Problem {
+/// Reports an answer of the wrong kind.
+pub(crate) fn unexpected(answer: &Answer) -> Problem {
     if *answer == Answer::Nothing {
         // What was done is remembered still, and the thing itself no longer kept.
         return Problem::not_found();

@@ -157,7 +157,8 @@ impl App {
         peer: Option<IpAddr>,
         request: http::Request<B>,
     ) -> impl Future<Output = Response> {
-        let (request, unread) = Unread::of(request);
+        let (mut request, unread) = Unread::of(request);
+        trim_trailing_slash(request.uri_mut());
         let name = RequestId::of(request.headers());
         let asking = self.0.cors.asking(request.headers());
         let known = self.0.cors.preflight(&request).or_else(|| head.err().map(Problem::into_response));
@@ -270,6 +271,17 @@ impl App {
         let message = panic.downcast_ref::<&str>().copied();
         let message = message.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
         tracing::error!(message, "a handler panicked");
+    }
+}
+
+/// Makes `/docs/` the same route as `/docs`. `/metrics` is excluded because proxies block it by its exact path.
+fn trim_trailing_slash(uri: &mut http::Uri) {
+    let Some(path) = uri.path().strip_suffix('/').filter(|path| !matches!(*path, "" | "/metrics")) else {
+        return;
+    };
+    let trimmed = uri.query().map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
+    if let Ok(trimmed) = trimmed.parse() {
+        *uri = trimmed;
     }
 }
 

@@ -45,6 +45,11 @@ impl Call {
         }
     }
 
+    /// Raises the body limit of this request to at least `bytes`.
+    pub(crate) fn allow_body(&mut self, bytes: usize) {
+        self.bytes_max = self.bytes_max.max(bytes);
+    }
+
     /// The body, as the form that the route takes.
     pub(crate) async fn form<T: Form>(&mut self) -> Result<T, Problem> {
         body::expect_json(&self.headers)?;

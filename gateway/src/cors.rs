@@ -7,7 +7,7 @@ use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header};
 use axum::response::Response;
 
-const METHODS: HeaderValue = HeaderValue::from_static("GET, POST, PUT, DELETE");
+const METHODS: HeaderValue = HeaderValue::from_static("GET, POST, PUT, PATCH, DELETE");
 /// What the routes take beside what every page may send.
 const TAKEN: HeaderValue = HeaderValue::from_static(
     "authorization, buyer-id, challenge-solution, content-type, idempotency-key, if-match, if-none-match, last-event-id, \

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::str::FromStr;
 
-use engine::BuyerId;
+use engine::{BuyerId, GroupId};
 use serde::Serialize;
 
 use crate::problem::Problem;
@@ -62,6 +62,16 @@ impl<'a> ListQuery<'a> {
     /// The buyer whose items these are.
     pub(crate) fn buyer(&self) -> Result<Option<BuyerId>, Problem> {
         self.typed("buyer_id", BuyerId::TAKES)
+    }
+
+    /// The product group to filter by.
+    pub(crate) fn group(&self) -> Result<Option<GroupId>, Problem> {
+        self.typed("group", GroupId::TAKES)
+    }
+
+    /// Whether the page must include every change acknowledged before the request.
+    pub(crate) fn consistent(&self) -> Result<bool, Problem> {
+        Ok(self.typed("consistent", "true or false")?.unwrap_or(false))
     }
 
     /// A parameter that is a text of some form.

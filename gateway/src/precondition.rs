@@ -1,14 +1,14 @@
-//! `If-Match` and `If-None-Match` of a `PUT`: change only what one has seen.
+//! `If-Match` and `If-None-Match` on requests that change a product.
 
 use axum::http::{HeaderMap, HeaderValue, header};
 
 use crate::header::single;
-use crate::problem::Problem;
+use crate::problem::{Problem, revision_mismatch};
 
 const MATCH_TAKES: &str = "* or ETags in double quotes, like \"3\"";
 const NONE_MATCH_TAKES: &str = "* here";
 
-/// What a `PUT` asks of the revision that there is.
+/// A condition on the product's revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Precondition {
     /// Nothing.
@@ -24,6 +24,18 @@ pub(crate) enum Precondition {
 }
 
 impl Precondition {
+    /// Checks the condition against a revision, where 0 means that the product does not exist.
+    pub(crate) fn check(&self, revision: u64) -> Result<(), Problem> {
+        let holds = match self {
+            Precondition::None => true,
+            Precondition::Absent => revision == 0,
+            Precondition::Present => revision != 0,
+            Precondition::OneOf(revisions) => revisions.contains(&revision),
+            Precondition::Impossible => false,
+        };
+        if holds { Ok(()) } else { Err(revision_mismatch(revision)) }
+    }
+
     /// What the headers ask.
     pub(crate) fn read(headers: &HeaderMap) -> Result<Precondition, Problem> {
         let if_match = single(headers, &header::IF_MATCH, MATCH_TAKES)?.map(parse_match).transpose()?;

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::request::Parts;
-use engine::{OrderId, ProductId, RefundId, ReservationId};
+use engine::{GroupId, OrderId, ProductId, RefundId, ReservationId};
 
 use crate::problem::Problem;
 
@@ -55,6 +55,11 @@ const UUID: &str = "a UUID, like 0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f";
 impl Named for ProductId {
     const NAME: &'static str = "product id";
     const TAKES: &'static str = ProductId::TAKES;
+}
+
+impl Named for GroupId {
+    const NAME: &'static str = "group";
+    const TAKES: &'static str = GroupId::TAKES;
 }
 
 impl Named for ReservationId {

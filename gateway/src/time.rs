@@ -12,8 +12,12 @@ pub(crate) fn now() -> LogTime {
     LogTime(u64::try_from(wall_clock::now().as_millis()).unwrap_or(u64::MAX))
 }
 
-/// Reads a time.
+/// Parses an RFC 3339 time with any offset.
 pub(crate) fn parse(text: &str) -> Option<LogTime> {
+    if let Ok(time) = text.parse::<jiff::Timestamp>() {
+        return u64::try_from(time.as_millisecond()).ok().map(LogTime);
+    }
+    // jiff's range ends on 9999-12-30, and clients use the last day of 9999 to mean "never".
     let time = humantime::parse_rfc3339(text).ok()?;
     let millis = time.duration_since(UNIX_EPOCH).ok()?.as_millis();
     u64::try_from(millis).ok().map(LogTime)
@@ -37,10 +41,16 @@ mod tests {
     }
 
     #[test]
+    fn offsets_are_converted_to_utc() {
+        for text in ["2025-11-23T01:00:00+01:00", "2025-11-22t18:30:00.000-05:30", "2025-11-23 00:00:00z"] {
+            assert_eq!(parse(text), Some(LogTime(1_763_856_000_000)), "{text}");
+        }
+        assert_eq!(parse("9999-12-31T23:59:59.999Z"), Some(LAST));
+    }
+
+    #[test]
     fn other_forms_are_not_read() {
-        for wrong in
-            ["", "now", "2025-11-23", "2025-11-23T00:00:00+02:00", "1969-12-31T23:59:59Z", "1763856000"]
-        {
+        for wrong in ["", "now", "2025-11-23", "2025-11-23T00:00:00", "1969-12-31T23:59:59Z", "1763856000"] {
             assert_eq!(parse(wrong), None, "{wrong}");
         }
     }

@@ -192,6 +192,7 @@ fn reserve(number: u64) -> Command {
         product: "sneaker.42".parse().expect("well formed"),
         buyer: format!("buyer-{number:08}").parse().expect("well formed"),
         quantity: 1,
+        metadata: Default::default(),
         reference: None,
         purchase: false,
     })

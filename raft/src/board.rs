@@ -1,11 +1,11 @@
 //! The board: every product as this node last saw it, for reads that need no leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use engine::view::ProductView;
-use engine::{ProductId, ProductStatus, ShardId, Tally};
+use engine::{ProductFilter, ProductId, ProductStatus, ShardId, Sku, Tally};
 
 use crate::changes::Changes;
 
@@ -13,6 +13,8 @@ use crate::changes::Changes;
 #[derive(Debug, Default)]
 pub struct Board {
     products: RwLock<BTreeMap<ProductId, (ShardId, Arc<ProductView>)>>,
+    /// Index of `products` by SKU. Locked only while `products` is locked. The id is `None` only in range bounds.
+    by_sku: RwLock<BTreeSet<(Sku, Option<ProductId>)>>,
     changes: Changes,
     tallies: RwLock<BTreeMap<ProductId, Tally>>,
 }
@@ -33,6 +35,46 @@ impl Board {
             .take(limit)
             .map(|(_, (_, view))| Arc::clone(view))
             .collect()
+    }
+
+    /// Like [`Board::products`], for the products that match `filter`.
+    pub fn search(
+        &self,
+        filter: &ProductFilter,
+        after: Option<&ProductId>,
+        limit: usize,
+    ) -> Vec<Arc<ProductView>> {
+        let products = || self.products.read().unwrap_or_else(PoisonError::into_inner);
+        match (&filter.sku, &filter.group) {
+            (None, None) => self.products(after, limit),
+            (None, Some(group)) => {
+                group.members(&products(), after).take(limit).map(|(_, view)| Arc::clone(view)).collect()
+            }
+            (Some(sku), _) => {
+                let products = products();
+                let by_sku = self.by_sku.read().unwrap_or_else(PoisonError::into_inner);
+                by_sku
+                    .range((Bound::Excluded((sku.clone(), after.cloned())), Bound::Unbounded))
+                    .take_while(|(found, _)| found == sku)
+                    .filter_map(|(_, id)| products.get(id.as_ref()?))
+                    .filter(|(_, view)| filter.matches(&view.id, &view.details))
+                    .take(limit)
+                    .map(|(_, view)| Arc::clone(view))
+                    .collect()
+            }
+        }
+    }
+
+    fn reindex(&self, id: &ProductId, old: Option<&Sku>, new: Option<&Sku>) {
+        if old == new {
+            return;
+        }
+        let key = |sku: &Sku| (sku.clone(), Some(id.clone()));
+        let mut by_sku = self.by_sku.write().unwrap_or_else(PoisonError::into_inner);
+        if let Some(old) = old {
+            by_sku.remove(&key(old));
+        }
+        by_sku.extend(new.map(key));
     }
 
     /// How many products are frozen, in each shard that has some. Cost: O(products).
@@ -72,7 +114,9 @@ impl Board {
         let mut products = self.products.write().unwrap_or_else(PoisonError::into_inner);
         for view in views {
             let (id, is_frozen) = (view.id.clone(), view.status == ProductStatus::Frozen);
-            let before = products.insert(id.clone(), (shard, view));
+            let before = products.insert(id.clone(), (shard, Arc::clone(&view)));
+            let old_sku = before.as_ref().and_then(|(_, before)| before.details.sku.as_ref());
+            self.reindex(&id, old_sku, view.details.sku.as_ref());
             if is_frozen && before.is_none_or(|(_, before)| before.status != ProductStatus::Frozen) {
                 frozen.push(id);
             }
@@ -87,13 +131,17 @@ impl Board {
         let fresh: Vec<_> = views.map(|view| (view.id.clone(), (shard, Arc::new(view)))).collect();
         let mut products = self.products.write().unwrap_or_else(PoisonError::into_inner);
         let mut tallies = self.tallies.write().unwrap_or_else(PoisonError::into_inner);
-        products.retain(|id, (of, _)| {
+        products.retain(|id, (of, view)| {
             let stays = *of != shard;
             if !stays {
                 tallies.remove(id);
+                self.reindex(id, view.details.sku.as_ref(), None);
             }
             stays
         });
+        for (id, (_, view)) in &fresh {
+            self.reindex(id, None, view.details.sku.as_ref());
+        }
         products.extend(fresh);
         drop((products, tallies));
         self.changes.anything();
@@ -120,7 +168,45 @@ mod tests {
             lanes: 1,
         };
         let id = id.parse().expect("an id");
-        ProductView { id, description, revision: 1, status, stock: Stock::default(), created_at: LogTime(0) }
+        ProductView {
+            id,
+            description,
+            details: Default::default(),
+            revision: 1,
+            status,
+            stock: Stock::default(),
+            created_at: LogTime(0),
+        }
+    }
+
+    #[test]
+    fn search_follows_edits_and_snapshots() {
+        let board = Board::default();
+        let view = |(id, sku): (&str, &str)| {
+            let mut view = product(id, ProductStatus::Open);
+            view.details.0.sku = sku.parse().ok();
+            view
+        };
+        let search = |sku: &str, group: &str, after: &str| {
+            let filter = ProductFilter { sku: sku.parse().ok(), group: group.parse().ok() };
+            let found = board.search(&filter, after.parse().ok().as_ref(), 10);
+            found.iter().map(|view| &*view.id).collect::<Vec<_>>().join(" ")
+        };
+        board.show(
+            ShardId(0),
+            [("a", "X"), ("a-b", "X"), ("a.1", "X 1"), ("a.2", ""), ("ab", "")].map(view).into(),
+        );
+        assert_eq!(search("", "a", ""), "a a.1 a.2");
+        assert_eq!(search("", "a", "a"), "a.1 a.2");
+        assert_eq!(search("", "a", "a.1"), "a.2");
+        assert_eq!(search("X", "", ""), "a a-b");
+        assert_eq!(search("X", "", "a"), "a-b");
+        assert_eq!(search("X", "a", ""), "a");
+        board.show(ShardId(0), vec![view(("a", "Y"))]);
+        assert_eq!([search("X", "", ""), search("Y", "", "")], ["a-b", "a"]);
+        board.replace(ShardId(0), [view(("ab", "X"))].into_iter());
+        assert_eq!(search("X", "", ""), "ab");
+        assert_eq!(board.by_sku.read().expect("not poisoned").len(), 1);
     }
 
     #[test]

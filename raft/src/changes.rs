@@ -134,6 +134,7 @@ mod tests {
                 buyer: "b".parse().expect("an id"),
                 quantity: 1,
                 price: Money { amount: 1, currency: "usd".parse().expect("a currency") },
+                metadata: Default::default(),
                 reference: None,
                 status: ReservationStatus::Held,
                 created_at: LogTime(1),

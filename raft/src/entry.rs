@@ -1,30 +1,22 @@
 //! What a log entry carries: the number under which its proposer knows it, and the batch.
 
 use bytes::Bytes;
-use engine::saga::{Finding, Means, Report};
 use engine::{Batch, Command, codec};
 
 const NONCE_BYTES: usize = 8;
 /// No command takes more bytes of an entry, its key and deadline included, for each that its [`weight`] counts.
 pub(crate) const COMMAND_BYTES_MAX: usize = 512;
 
-/// As how many commands a command counts when a batch is cut so that its entry fits into the log: as one, but for those
-/// that carry long texts.
+/// Upper bound on the bytes of a proposal's key and deadline plus the header of its entry.
+const OVERHEAD_BYTES: usize = 72;
+
+/// The size of a command in units of [`COMMAND_BYTES_MAX`]. Batches are cut by weight so that an entry fits into the log.
 pub(crate) fn weight(command: &Command) -> usize {
-    let of_means = |means: &Means| {
-        let return_url = means.return_url.as_ref().map_or(0, |url| url.len());
-        means.account.len() + means.method.len() + return_url
-    };
-    let texts = match command {
-        Command::Pay(pay) => of_means(&pay.means),
-        Command::Purchase(purchase) => of_means(&purchase.means),
-        Command::Notice(notice) => {
-            notice.event.len() + notice.intent.as_ref().map_or(0, |intent| intent.len())
-        }
-        Command::Report(Report { finding: Finding::ActionRequired(action), .. }) => action.len(),
-        _ => 0,
-    };
-    1 + texts.div_ceil(COMMAND_BYTES_MAX)
+    match command {
+        // The plain reservation always fits into one unit, so the hot path skips the count.
+        Command::Reserve(reserve) if reserve.reference.is_none() && reserve.metadata.is_empty() => 1,
+        _ => (OVERHEAD_BYTES + codec::encoded_len(command)).div_ceil(COMMAND_BYTES_MAX),
+    }
 }
 
 /// A batch, with the number under which its proposer knows it.
@@ -69,6 +61,7 @@ pub fn decode(bytes: &[u8]) -> Result<Numbered, Error> {
 mod tests {
     use engine::command::{AdjustStock, Confirm, Notice, Pay, Purchase, PutLane, PutProduct, Reserve};
     use engine::lane::Transfer;
+    use engine::saga::{Finding, Means, Report};
     use engine::{
         AdjustmentId, Description, Fingerprint, LogTime, Money, OrderId, PaymentMode, Proposal, RefundId,
         ReservationId, Span,
@@ -77,7 +70,7 @@ mod tests {
     use super::*;
 
     /// Those that are counted as more than one, at their longest.
-    fn longest_with_texts() -> [Command; 6] {
+    fn longest_with_texts() -> [Command; 8] {
         let text = |length| "x".repeat(length);
         let id = RefundId([255; 16]);
         let [_, Command::Reserve(reserve), ..] = longest() else { panic!("the second reserves") };
@@ -93,9 +86,14 @@ mod tests {
             intent: Some(text(255).parse().expect("the longest intent")),
             refund: Some(id),
         };
+        let plain = Reserve { reference: None, ..reserve.clone() };
+        let metadata = (0..50).map(|key| (format!("{key:040}"), text(500))).collect();
+        let metadata = engine::Metadata::new(metadata).expect("the largest metadata");
         let report =
             |finding| Command::Report(Report { reservation, attempt: u8::MAX, noticed: u64::MAX, finding });
         [
+            Command::Reserve(Reserve { metadata: engine::Extension(metadata), ..plain.clone() }),
+            Command::Reserve(plain),
             Command::Pay(Box::new(Pay { reservation, buyer, order, means: means.clone() })),
             Command::Purchase(Box::new(Purchase { reserve, means })),
             Command::Notice(notice),
@@ -108,7 +106,7 @@ mod tests {
     fn longest() -> [Command; 6] {
         let text = |length| "x".repeat(length);
         let product = || text(64).parse().expect("the longest id");
-        let buyer = || text(64).parse().expect("the longest id");
+        let buyer = || text(255).parse().expect("the longest id");
         let money = Money { amount: u64::MAX, currency: "usd".parse().expect("a currency") };
         let description = Description {
             name: text(200).parse().expect("the longest name"),
@@ -129,7 +127,8 @@ mod tests {
             product: product(),
             buyer: buyer(),
             quantity: u32::MAX,
-            reference: Some(text(64).parse().expect("the longest reference")),
+            metadata: Default::default(),
+            reference: Some("語".repeat(255).parse().expect("the longest reference")),
             purchase: true,
         };
         let confirm = Confirm {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::view::ProductView;
-use engine::{Answer, ProductId, Query, Refusal, Settled, ShardId, Unsettled};
+use engine::{Answer, ProductFilter, ProductId, Query, Refusal, Settled, ShardId, Unsettled};
 use gateway::port::{Changed, Events, NoEvents, Place, Sale, Submission};
 use raft::changes;
 use raft::node::Node;
@@ -56,8 +56,19 @@ impl Sale for NodeSale {
         self.node.board().product(product)
     }
 
-    fn products(&self, after: Option<&ProductId>, limit: usize) -> Vec<Arc<ProductView>> {
-        self.node.board().products(after, limit)
+    fn products(
+        &self,
+        filter: &ProductFilter,
+        after: Option<&ProductId>,
+        limit: usize,
+    ) -> Vec<Arc<ProductView>> {
+        self.node.board().search(filter, after, limit)
+    }
+
+    async fn catch_up(&self, shard: ShardId, sequence: u64) -> Option<()> {
+        self.node.newest_event(shard)?.wait_for(|&newest| newest >= sequence).await.ok()?;
+        self.lists.outdate();
+        Some(())
     }
 
     async fn changed(&self) -> Changed {

@@ -195,6 +195,7 @@ impl Caller {
             product: product.clone(),
             buyer: scope.principal.parse().unwrap(),
             quantity: 1,
+            metadata: Default::default(),
             reference: None,
             purchase: false,
         };

@@ -2,8 +2,8 @@
 
 use engine::command::{Found, PutProduct, Reserve};
 use engine::{
-    Batch, Command, Description, Event, Fingerprint, LogTime, Money, OrderId, Outcome, PaymentMode,
-    ProductId, Proposal, RULES, ReservationId, Shard, ShardId, Span, limits,
+    Batch, Command, Description, Event, Fingerprint, INITIAL_RULES, LogTime, Money, OrderId, Outcome,
+    PaymentMode, ProductId, Proposal, ReservationId, Shard, ShardId, Span, limits,
 };
 
 use super::{BATCH, Spent};
@@ -72,7 +72,7 @@ impl Shop {
 
     /// A batch of now.
     pub(crate) fn batch(&self, proposals: Vec<Proposal>) -> Batch {
-        Batch { now: self.now, rules: RULES, proposals }
+        Batch { now: self.now, rules: INITIAL_RULES, proposals }
     }
 
     /// The next `count` attempts, with or without an idempotency key each.
@@ -97,6 +97,7 @@ impl Shop {
             product: text(self.product(number)),
             buyer: text(&format!("buyer-{buyer:08}")),
             quantity: 1,
+            metadata: Default::default(),
             reference: None,
             purchase: false,
         })

@@ -3,7 +3,7 @@
 use super::place::Place;
 use crate::state::Slot;
 
-/// Records that are listed together: those of one status of one product, or of one buyer.
+/// Records that are listed together: those of one status of one product, buyer or reference.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Group(u32);
 
@@ -15,6 +15,10 @@ impl Group {
     /// their records are read.
     pub(super) fn new(owner: u32, status: u8) -> Group {
         Group(owner << STATUS_BITS | u32::from(status))
+    }
+
+    pub(super) fn owner(self) -> u32 {
+        self.0 >> STATUS_BITS
     }
 
     /// Those of one status, or of all.

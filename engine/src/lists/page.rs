@@ -23,7 +23,7 @@ pub struct Page<T> {
 /// neither repeat nor miss what was there when the first of them was read, unless its status is asked for and changes.
 ///
 /// Cost: a look-up for each status of the product or buyer, and one for each item. Without either it is one for each status of
-/// all products, and with both the buyer's other products are passed over.
+/// all products that have records, and with both the buyer's other products are passed over.
 pub fn reservations<'a>(
     shards: impl IntoIterator<Item = &'a ShardLists>,
     filter: &Filter<ReservationStatus>,

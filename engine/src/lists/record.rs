@@ -8,6 +8,7 @@ use crate::state::Slot;
 use crate::state::order::Order;
 use crate::state::pages::Frozen;
 use crate::state::reservation::Reservation;
+use crate::vocabulary::text::Reference;
 use crate::vocabulary::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 
 /// What lists go by.
@@ -32,6 +33,7 @@ pub(super) trait Record: Clone {
     fn index(lists: &ShardLists) -> &Index;
     fn code(status: Self::Status) -> u8;
     fn line(&self) -> Line;
+    fn reference(&self) -> Option<&Reference>;
     fn view(&self, lists: &ShardLists) -> Self::View;
 }
 
@@ -49,6 +51,10 @@ impl Record for Reservation {
 
     fn code(status: ReservationStatus) -> u8 {
         status as u8
+    }
+
+    fn reference(&self) -> Option<&Reference> {
+        self.annotations.reference()
     }
 
     fn line(&self) -> Line {
@@ -75,6 +81,10 @@ impl Record for Order {
 
     fn code(status: OrderStatus) -> u8 {
         status as u8
+    }
+
+    fn reference(&self) -> Option<&Reference> {
+        self.annotations.reference()
     }
 
     fn line(&self) -> Line {

@@ -52,12 +52,8 @@ impl ShardLists {
         self.sagas.get(&reservation).map(|&slot| self.state.sagas.at(slot))
     }
 
-    /// Where the product lies, or all do.
-    pub(super) fn products(&self, id: Option<&ProductId>) -> Vec<Slot> {
-        match id {
-            Some(id) => self.products.get(id).copied().into_iter().collect(),
-            None => self.products.values().copied().collect(),
-        }
+    pub(super) fn products(&self) -> &BTreeMap<ProductId, Slot> {
+        &self.products
     }
 }
 

@@ -19,6 +19,7 @@ impl Shard {
             Done::Internal => Answer::Nothing,
             Done::Product { created, product } => Answer::Product(product.clone(), *created),
             Done::Adjusted(adjustment) => Answer::Adjustment(adjustment.clone()),
+            Done::Group(summary) => Answer::Group(*summary),
             Done::Reserved(id) | Done::Released(id) => reservation(id, ReservationStatus::Held),
             Done::Ordered(id) | Done::Confirmed(id) => reservation(id, ReservationStatus::Paid),
             Done::Cancelled(id) => {
@@ -80,6 +81,14 @@ impl Shard {
             Query::Refund(id) => {
                 self.refunds.find(*id).map(|slot| Answer::Refund(Box::new(self.refund_view(slot))))
             }
+            Query::Refunds { order, after, limit } => {
+                let after = after.map(|id| self.refunds.find(id).ok_or(Refusal::NotFound)).transpose()?;
+                self.orders.find(*order).map(|order| {
+                    let page = self.refunds.of_order(order, after).take(usize::from(*limit));
+                    Answer::Refunds(page.map(|slot| self.refund_view(slot)).collect())
+                })
+            }
+            Query::EventSequence => Some(Answer::EventSequence(self.sequence)),
         };
         answer.ok_or(Refusal::NotFound)
     }

@@ -155,7 +155,7 @@ impl<'a> Step<'a> {
 
 fn act(done: &Done) -> Act {
     match done {
-        Done::Internal | Done::Product { .. } | Done::Adjusted(_) => Act::Kept,
+        Done::Internal | Done::Product { .. } | Done::Adjusted(_) | Done::Group(_) => Act::Kept,
         Done::Reserved(_) => Act::Reserved,
         Done::Ordered(_) => Act::Ordered,
         Done::Cancelled(_) => Act::Cancelled,

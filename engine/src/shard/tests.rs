@@ -4,7 +4,7 @@ mod charges;
 
 use super::Shard;
 use crate::state::NONE;
-use crate::vocabulary::batch::{Batch, Proposal, RULES};
+use crate::vocabulary::batch::{Batch, INITIAL_RULES, Proposal};
 use crate::vocabulary::command::{
     AdjustStock, Cancel, Checkout, Command, Confirm, Found, Purchase, PutProduct, Refund, Release, Reserve,
 };
@@ -58,6 +58,7 @@ fn reserve(number: u64) -> Command {
         product: product(),
         buyer: "alice".parse().expect("well formed"),
         quantity: 2,
+        metadata: Default::default(),
         reference: None,
         purchase: false,
     })
@@ -107,7 +108,7 @@ fn adjust(delta: i64) -> Command {
 fn apply(shard: &mut Shard, now: LogTime, commands: Vec<Command>) -> (Vec<Outcome>, Vec<Event>) {
     let proposals = commands.into_iter().map(Proposal::of).collect();
     let (mut outcomes, mut events) = (Vec::new(), Vec::new());
-    shard.apply(&Batch { now, rules: RULES, proposals }, &mut outcomes, &mut events);
+    shard.apply(&Batch { now, rules: INITIAL_RULES, proposals }, &mut outcomes, &mut events);
     (outcomes, events)
 }
 

@@ -29,7 +29,7 @@ impl Shard {
 
     pub(crate) fn order_view(&self, slot: Slot) -> OrderView {
         let order = self.orders.at(slot);
-        order.view(&self.products.at(order.product).id, self.buyers.id(order.buyer))
+        order.view(self.products.at(order.product), self.buyers.id(order.buyer))
     }
 
     pub(crate) fn refund_view(&self, slot: Slot) -> RefundView {

@@ -104,7 +104,7 @@ impl Capture {
     }
 
     fn product_digest(&self, product: &Product) -> u64 {
-        let described = describe(&product.id, &product.description);
+        let described = describe(&product.id, &product.description, &product.details);
         Product { described, ..product.clone() }.digest()
     }
 

@@ -1,11 +1,12 @@
 //! How a snapshot is written: a header, the records by kind, an end that says how many there were.
 //!
 //! Records name each other by their place among those of their kind, counted without gaps in the order of writing.
-//! What follows from other records is not written. Each section is one chunk, encoded by [`crate::codec`], so a change
-//! of layout takes a new format byte there.
+//! What follows from other records is not written. Each section is one chunk, encoded by [`crate::codec`], which
+//! describes how a layout may change.
 
 use bincode::{Decode, Encode};
 
+use crate::codec::Extension;
 use crate::state::lane::Lane;
 use crate::state::memory::Act;
 use crate::state::order::Charge;
@@ -14,10 +15,11 @@ use crate::state::refund::Payout;
 use crate::state::saga::Saga;
 use crate::vocabulary::id::{OrderId, RefundId, ReservationId, ShardId};
 use crate::vocabulary::idempotency::Fingerprint;
+use crate::vocabulary::metadata::Metadata;
 use crate::vocabulary::money::Money;
 use crate::vocabulary::outcome::Done;
-use crate::vocabulary::product::{Description, Stock};
-use crate::vocabulary::text::{BuyerId, ConsumerName, PaymentReference, ProductId, Reference};
+use crate::vocabulary::product::{Description, Details, Stock};
+use crate::vocabulary::text::{BuyerId, ConsumerName, PaymentReference, ProductId, Reference, Sku};
 use crate::vocabulary::time::LogTime;
 use crate::vocabulary::view::{OrderStatus, ReservationStatus};
 
@@ -56,6 +58,7 @@ pub(super) struct Header {
 pub(super) struct ProductRow {
     pub(super) id: ProductId,
     pub(super) description: Description,
+    pub(super) details: Extension<Details>,
     pub(super) revision: u64,
     pub(super) stock: Stock,
     pub(super) created_at: LogTime,
@@ -77,6 +80,7 @@ pub(super) struct ReservationRow {
     pub(super) mark: u64,
     pub(super) created_at: LogTime,
     pub(super) price: Money,
+    pub(super) metadata: Extension<Metadata>,
     pub(super) reference: Option<Reference>,
     pub(super) product: u32,
     pub(super) buyer: u32,
@@ -89,7 +93,9 @@ pub(super) struct ReservationRow {
 pub(super) struct OrderRow {
     pub(super) id: OrderId,
     pub(super) reservation: ReservationId,
+    pub(super) metadata: Extension<Metadata>,
     pub(super) reference: Option<Reference>,
+    pub(super) sku: Extension<Option<Sku>>,
     pub(super) payment: Option<PaymentReference>,
     pub(super) created_at: LogTime,
     pub(super) price: Money,

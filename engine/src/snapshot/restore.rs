@@ -7,6 +7,7 @@ use super::format::{
     ChargeRow, LaneRow, MemoryRow, OrderRow, PayoutRow, ProductRow, RefundRow, ReservationRow,
 };
 use super::load::Loader;
+use crate::state::annotations::Annotations;
 use crate::state::memory::{Record, Subject};
 use crate::state::order::Order;
 use crate::state::outbox::Page;
@@ -30,7 +31,7 @@ impl Loader {
             paused: row.paused,
             frozen: row.frozen,
             archived: row.archived,
-            ..Product::new(row.id, row.description, row.created_at)
+            ..Product::new(row.id, row.description, row.created_at).with_details(row.details.0)
         };
         let slot = self.shard.products.add(&secret, product);
         self.shard.products.schedule(slot, self.shard.now);
@@ -65,7 +66,7 @@ impl Loader {
             mark: row.mark,
             created_at: row.created_at,
             amount: row.price.amount,
-            reference: row.reference.map(Box::new),
+            annotations: Annotations::new(row.reference, row.metadata.0),
             product: row.product,
             buyer: row.buyer,
             quantity: row.quantity,
@@ -93,10 +94,14 @@ impl Loader {
         named(row.product, self.shard.products.len())?;
         named(row.buyer, self.shard.buyers.len())?;
         absent(self.shard.orders.find(row.id))?;
+        // Share the product's allocation, as the order did before the snapshot.
+        let current = &self.shard.products.at(row.product).details.sku;
+        let sku = if *row.sku == *current { current.clone() } else { row.sku.0 };
         let slot = self.shard.add_order(Order {
             id: row.id,
             reservation: row.reservation,
-            reference: row.reference,
+            sku,
+            annotations: Annotations::new(row.reference, row.metadata.0),
             payment: row.payment,
             created_at: row.created_at,
             amount: row.price.amount,

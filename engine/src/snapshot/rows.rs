@@ -1,6 +1,7 @@
 //! Records as rows: slots become places.
 
 use super::format::{MemoryRow, OrderRow, ProductRow, RefundRow, ReservationRow};
+use crate::codec::Extension;
 use crate::state::NONE;
 use crate::state::memory::{Record, Subject};
 use crate::state::order::Order;
@@ -26,7 +27,8 @@ impl Places {
             mark: record.mark,
             created_at: record.created_at,
             price: record.price(),
-            reference: record.reference.as_deref().cloned(),
+            metadata: Extension(record.annotations.metadata()),
+            reference: record.annotations.reference().cloned(),
             product: self.products.of(record.product),
             buyer: self.buyers.of(record.buyer),
             quantity: record.quantity,
@@ -39,7 +41,9 @@ impl Places {
         OrderRow {
             id: record.id,
             reservation: record.reservation,
-            reference: record.reference.clone(),
+            metadata: Extension(record.annotations.metadata()),
+            reference: record.annotations.reference().cloned(),
+            sku: Extension(record.sku.clone()),
             payment: record.payment.clone(),
             created_at: record.created_at,
             price: record.price(),
@@ -82,6 +86,7 @@ pub(super) fn product(record: &Product) -> ProductRow {
     ProductRow {
         id: record.id.clone(),
         description: record.description.clone(),
+        details: record.details.clone(),
         revision: record.revision,
         stock: record.stock,
         created_at: record.created_at,

@@ -20,7 +20,7 @@ impl Capture {
     }
 
     pub(crate) fn order_view(&self, order: &Order) -> OrderView {
-        order.view(&self.products.at(order.product).id, self.buyers.at(order.buyer))
+        order.view(self.products.at(order.product), self.buyers.at(order.buyer))
     }
 
     /// The sagas with what they are found by, for captured pages have no index.

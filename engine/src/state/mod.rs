@@ -5,6 +5,7 @@
 //! grows in one great step, and nothing observable depends on a slot.
 
 pub(crate) mod agenda;
+pub(crate) mod annotations;
 pub(crate) mod buyer;
 pub(crate) mod chain;
 pub(crate) mod chunks;

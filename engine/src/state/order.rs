@@ -2,13 +2,16 @@
 
 use bincode::{Decode, Encode};
 
+use super::annotations::Annotations;
 use super::digest::{Kind, Mix};
 use super::pages::{Frozen, Pages};
+use super::product::Product;
 use super::table::Table;
 use super::{Slot, keyed};
+use crate::codec::Extension;
 use crate::vocabulary::id::{OrderId, ReservationId};
 use crate::vocabulary::money::{Currency, Money};
-use crate::vocabulary::text::{AccountName, BuyerId, IntentId, PaymentReference, ProductId, Reference};
+use crate::vocabulary::text::{AccountName, BuyerId, IntentId, PaymentReference, Sku};
 use crate::vocabulary::time::LogTime;
 use crate::vocabulary::view::{Capture, OrderStatus, OrderView};
 
@@ -31,7 +34,9 @@ pub(crate) struct Charge {
 pub(crate) struct Order {
     pub(crate) id: OrderId,
     pub(crate) reservation: ReservationId,
-    pub(crate) reference: Option<Reference>,
+    /// The product's SKU when the order was created.
+    pub(crate) sku: Option<Sku>,
+    pub(crate) annotations: Annotations,
     pub(crate) payment: Option<PaymentReference>,
     pub(crate) created_at: LogTime,
     /// What was paid, in minor units.
@@ -78,15 +83,17 @@ impl Order {
     }
 
     /// How it looks.
-    pub(crate) fn view(&self, product: &ProductId, buyer: &BuyerId) -> OrderView {
+    pub(crate) fn view(&self, product: &Product, buyer: &BuyerId) -> OrderView {
         OrderView {
             id: self.id,
             reservation: self.reservation,
-            product: product.clone(),
+            sku: Extension(self.sku.as_ref().or(product.details.sku.as_ref()).cloned()),
+            product: product.id.clone(),
             buyer: buyer.clone(),
             quantity: self.quantity,
             price: self.price(),
-            reference: self.reference.clone(),
+            metadata: Extension(self.annotations.metadata()),
+            reference: self.annotations.reference().cloned(),
             payment: match &self.charge {
                 Some(charge) => Some(PaymentReference::from(&charge.intent)),
                 None => self.payment.clone(),
@@ -111,9 +118,9 @@ impl Order {
             .pair(u32::from_le_bytes([a, b, c, 0]), flags)
             .word(u64::from(self.quantity))
             .word(product)
-            .word(buyer)
-            .text(self.reference.as_deref())
-            .text(self.payment.as_deref());
+            .word(buyer);
+        let mix = self.annotations.digest(mix).text(self.payment.as_deref());
+        let mix = self.sku.as_deref().map_or(mix, |sku| mix.text(Some(sku)));
         match &self.charge {
             None => mix.end(),
             Some(charge) => mix

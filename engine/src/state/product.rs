@@ -7,9 +7,9 @@ use super::lane::{self, Lane};
 use super::pages::{Frozen, Pages};
 use super::table::Table;
 use super::{Slot, keyed};
-use crate::codec;
-use crate::vocabulary::product::{Description, ProductStatus, Stock};
-use crate::vocabulary::text::ProductId;
+use crate::codec::{self, Extension};
+use crate::vocabulary::product::{Description, Details, ProductStatus, Stock};
+use crate::vocabulary::text::{GroupId, ProductId};
 use crate::vocabulary::time::LogTime;
 use crate::vocabulary::view::ProductView;
 
@@ -18,6 +18,7 @@ use crate::vocabulary::view::ProductView;
 pub(crate) struct Product {
     pub(crate) id: ProductId,
     pub(crate) description: Description,
+    pub(crate) details: Extension<Details>,
     pub(crate) revision: u64,
     pub(crate) stock: Stock,
     pub(crate) created_at: LogTime,
@@ -28,7 +29,7 @@ pub(crate) struct Product {
     pub(crate) group: u32,
     /// The keyed hash of its id.
     pub(crate) hash: u64,
-    /// The digest of id and description, which change rarely.
+    /// The digest of id, description and details, which change rarely.
     pub(crate) described: u64,
     /// Which part of the stock lies here, where it lies on several shards. Boxed, for most are whole.
     pub(crate) lane: Option<Box<Lane>>,
@@ -52,7 +53,8 @@ impl Product {
         let units = description.stock;
         Product {
             stock: Stock { total: units, available: units, held: 0, sold: 0, version: 1 },
-            described: describe(&id, &description),
+            described: describe(&id, &description, &Extension::default()),
+            details: Extension::default(),
             id,
             description,
             lane: None,
@@ -78,8 +80,14 @@ impl Product {
         }
     }
 
-    pub(crate) fn redescribe(&mut self, description: Description) {
-        self.described = describe(&self.id, &description);
+    pub(crate) fn with_details(self, details: Details) -> Product {
+        let details = Extension(details);
+        Product { described: describe(&self.id, &self.description, &details), details, ..self }
+    }
+
+    pub(crate) fn redescribe(&mut self, description: Description, details: Details) {
+        self.details = Extension(details);
+        self.described = describe(&self.id, &description, &self.details);
         self.description = description;
         self.revision += 1;
     }
@@ -116,6 +124,7 @@ impl Product {
         ProductView {
             id: self.id.clone(),
             description: self.description.clone(),
+            details: self.details.clone(),
             revision: self.revision,
             status: self.status(now),
             stock: self.stock,
@@ -134,9 +143,9 @@ impl Product {
 }
 
 /// The digest of what a product is called and how it is described.
-pub(crate) fn describe(id: &ProductId, description: &Description) -> u64 {
+pub(crate) fn describe(id: &ProductId, description: &Description, details: &Extension<Details>) -> u64 {
     let mut bytes = Vec::with_capacity(256);
-    codec::encode_into(description, &mut bytes);
+    codec::encode_into(&(description, details), &mut bytes);
     Mix::new(Kind::Text).text(Some(id)).bytes(&bytes).end()
 }
 
@@ -260,6 +269,11 @@ impl Products {
     /// All, in the order of their ids.
     pub(crate) fn in_order(&self) -> impl Iterator<Item = &Product> {
         self.by_id.values().map(|&slot| self.pages.at(slot))
+    }
+
+    /// The products of a group, in id order.
+    pub(crate) fn of_group(&self, group: &GroupId) -> Vec<Slot> {
+        group.members(&self.by_id, None).copied().collect()
     }
 
     pub(crate) fn frozen(&self) -> Frozen<Product> {

@@ -1,5 +1,7 @@
 //! Refunds: records and the index by id. They stay, as orders do.
 
+use std::collections::BTreeSet;
+
 use bincode::{Decode, Encode};
 
 use super::digest::{Kind, Mix};
@@ -100,6 +102,8 @@ impl Refund {
 pub(crate) struct Refunds {
     pages: Pages<Refund>,
     index: Table,
+    /// Pairs of order and refund. Refunds are never removed, so their slots are in creation order on every replica.
+    by_order: BTreeSet<(Slot, Slot)>,
 }
 
 impl Refunds {
@@ -118,9 +122,16 @@ impl Refunds {
     /// Adds a refund whose id is not there yet.
     pub(crate) fn add(&mut self, refund: Refund) -> Slot {
         let hash = keyed::of_random(refund.id.random());
+        let order = refund.order;
         let slot = self.pages.insert(refund);
+        self.by_order.insert((order, slot));
         self.index.insert(hash, slot);
         slot
+    }
+
+    /// The refunds of an order that are older than the refund `before`, newest first.
+    pub(crate) fn of_order(&self, order: Slot, before: Option<Slot>) -> impl Iterator<Item = Slot> {
+        self.by_order.range((order, 0)..(order, before.unwrap_or(Slot::MAX))).rev().map(|&(_, slot)| slot)
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -1,13 +1,15 @@
 //! Reservations: records and the index by id.
 
+use super::annotations::Annotations;
 use super::digest::{Kind, Mix};
 use super::pages::{Frozen, Pages};
 use super::table::Table;
 use super::{Slot, keyed};
+use crate::codec::Extension;
 use crate::vocabulary::id::{OrderId, ReservationId};
 use crate::vocabulary::limits::EXTERNAL_GRACE;
 use crate::vocabulary::money::{Currency, Money};
-use crate::vocabulary::text::{BuyerId, ProductId, Reference};
+use crate::vocabulary::text::{BuyerId, ProductId};
 use crate::vocabulary::time::{LogTime, Span};
 use crate::vocabulary::view::{PaymentView, ReservationStatus, ReservationView};
 
@@ -21,8 +23,7 @@ pub(crate) struct Reservation {
     pub(crate) created_at: LogTime,
     /// What all units cost, in minor units.
     pub(crate) amount: u64,
-    /// Boxed, for most have none.
-    pub(crate) reference: Option<Box<Reference>>,
+    pub(crate) annotations: Annotations,
     pub(crate) product: Slot,
     pub(crate) buyer: Slot,
     pub(crate) quantity: u32,
@@ -62,7 +63,8 @@ impl Reservation {
             buyer: buyer.clone(),
             quantity: self.quantity,
             price: self.price(),
-            reference: self.reference.as_deref().cloned(),
+            metadata: Extension(self.annotations.metadata()),
+            reference: self.annotations.reference().cloned(),
             status,
             created_at: self.created_at,
             expires_at: self.expires_at(),
@@ -93,7 +95,7 @@ impl Reservation {
     /// `product` and `buyer` are the keyed hashes of the ids.
     pub(crate) fn digest(&self, product: u64, buyer: u64) -> u64 {
         let [a, b, c] = *self.currency.as_bytes();
-        Mix::new(Kind::Reservation)
+        let mix = Mix::new(Kind::Reservation)
             .id(self.id.0)
             .word(self.mark)
             .word(self.created_at.0)
@@ -101,9 +103,8 @@ impl Reservation {
             .pair(self.quantity, self.hold)
             .pair(u32::from_le_bytes([a, b, c, 0]), self.status as u32)
             .word(product)
-            .word(buyer)
-            .text(self.reference.as_deref().map(|reference| &**reference))
-            .end()
+            .word(buyer);
+        self.annotations.digest(mix).end()
     }
 }
 

@@ -4,18 +4,21 @@ use bincode::{Decode, Encode};
 
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId};
 use super::lane::Transfer;
+use super::metadata::Metadata;
 use super::money::Money;
-use super::product::Description;
+use super::product::{Description, Details};
 use super::saga::{Means, Report};
 use super::text::{
-    BuyerId, ConsumerName, IntentId, PaymentReference, ProductId, ProviderEventId, Reason, Reference,
+    BuyerId, ConsumerName, GroupId, IntentId, PaymentReference, ProductId, ProviderEventId, Reason,
+    Reference, rules_for_id,
 };
+use super::time::LogTime;
+use crate::codec::Extension;
 
 /// What is proposed to a shard. The order is part of the persistent format: new ones go to the end.
 ///
-/// A new command, or a new value in an old one, comes with a new version of the rules ([`RULES`](crate::RULES)), and
-/// [`Command::rules`] says so: in the midst of an upgrade a replica of the old version could not read it, and would end. A
-/// field cannot be added to an old one at all: that is a new command.
+/// A new command, a new value or an [`Extension`] field needs a new rules version ([`RULES`](crate::RULES)), declared in
+/// [`Command::rules`]. Otherwise an older replica would fail to decode it during a rolling upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Command {
     /// Makes an empty shard usable.
@@ -66,6 +69,14 @@ pub enum Command {
     Acknowledge(Acknowledge),
     /// A consumer will not come again.
     Unsubscribe(ConsumerName),
+    /// Creates or replaces a product, including its catalog details.
+    SaveProduct(Box<SaveProduct>),
+    /// Pauses, resumes or archives a product if it is at a given revision.
+    ChangeStatus(ChangeStatus),
+    /// Pauses, resumes or schedules all products of a group.
+    ChangeGroup(ChangeGroup),
+    /// Sets or adjusts the stock, subject to preconditions.
+    ChangeStock(Box<ChangeStock>),
 }
 
 impl Command {
@@ -73,6 +84,17 @@ impl Command {
     /// node.
     pub fn rules(&self) -> u16 {
         match self {
+            Command::Reserve(reserve) => reserve.rules(),
+            Command::Purchase(purchase) => purchase.reserve.rules(),
+            Command::Cancel(Cancel { buyer, .. })
+            | Command::Checkout(Checkout { buyer, .. })
+            | Command::Confirm(Confirm { buyer, .. })
+            | Command::Release(Release { buyer, .. }) => rules_for_id(buyer.as_deref()),
+            Command::Pay(pay) => rules_for_id(pay.buyer.as_deref()),
+            Command::SaveProduct(_)
+            | Command::ChangeStatus(_)
+            | Command::ChangeGroup(_)
+            | Command::ChangeStock(_) => 2,
             Command::Found(_)
             | Command::ActivateRules(_)
             | Command::PutProduct(_)
@@ -80,14 +102,7 @@ impl Command {
             | Command::ResumeProduct(_)
             | Command::ArchiveProduct(_)
             | Command::AdjustStock(_)
-            | Command::Reserve(_)
-            | Command::Cancel(_)
-            | Command::Checkout(_)
-            | Command::Confirm(_)
-            | Command::Release(_)
             | Command::Refund(_)
-            | Command::Pay(_)
-            | Command::Purchase(_)
             | Command::Report(_)
             | Command::Notice(_)
             | Command::PutLane(_)
@@ -156,6 +171,87 @@ pub struct PutProduct {
     pub if_revision: Option<u64>,
 }
 
+/// Creates or replaces a product, including its catalog details. A plain [`PutProduct`] keeps the details.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SaveProduct {
+    /// The product and its sale terms.
+    pub put: PutProduct,
+    /// The new details.
+    pub details: Details,
+    /// Pauses or resumes the product in the same step.
+    pub paused: Option<bool>,
+}
+
+/// Pauses, resumes or archives a product if it is at a given revision.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ChangeStatus {
+    /// The product.
+    pub product: ProductId,
+    /// The change.
+    pub change: StatusChange,
+    /// The required revision.
+    pub if_revision: u64,
+}
+
+/// A status change requested by an operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum StatusChange {
+    /// See [`Command::PauseProduct`].
+    Pause,
+    /// See [`Command::ResumeProduct`].
+    Resume,
+    /// See [`Command::ArchiveProduct`].
+    Archive,
+}
+
+/// Changes all products of a group atomically. Archived and frozen products are skipped.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ChangeGroup {
+    /// The group.
+    pub group: GroupId,
+    /// The change.
+    pub change: GroupChange,
+}
+
+/// The values to set on each product of a group. `None` keeps the product's value.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct GroupChange {
+    /// Whether the sale is paused.
+    pub paused: Option<bool>,
+    /// When the sale opens.
+    pub opens_at: Option<LogTime>,
+    /// When the sale closes. `Some(None)` means never.
+    pub closes_at: Option<Option<LogTime>>,
+}
+
+/// Sets or adjusts the stock, subject to preconditions.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ChangeStock {
+    /// The adjustment's id.
+    pub id: AdjustmentId,
+    /// The product.
+    pub product: ProductId,
+    /// The change.
+    pub change: StockChange,
+    /// The operator's reason.
+    pub reason: Reason,
+    /// The required number of sold units.
+    pub expected_sold: Option<u64>,
+    /// The required revision of the product.
+    pub if_revision: Option<u64>,
+}
+
+/// A relative or absolute stock quantity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum StockChange {
+    /// Units to add or remove.
+    Delta(i64),
+    /// The new value of available + held + sold.
+    Total(u64),
+    /// The new value of available + held.
+    OnHand(u64),
+}
+
 /// Creates or changes one lane of a product that has several. Of the stock that the description tells, each lane has an
 /// equal share; what is left over goes to the first, one unit each.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -192,11 +288,22 @@ pub struct Reserve {
     pub buyer: BuyerId,
     /// How many units.
     pub quantity: u32,
+    /// Contact and shipping data supplied with the reservation.
+    pub metadata: Extension<Metadata>,
     /// The shop's own id for it.
     pub reference: Option<Reference>,
     /// The buyer wants the order in the same step and brought nothing to pay with, so only a product without payment
     /// will do.
     pub purchase: bool,
+}
+
+impl Reserve {
+    fn rules(&self) -> u16 {
+        if !self.metadata.is_empty() {
+            return 2;
+        }
+        rules_for_id(Some(&self.buyer)).max(rules_for_id(self.reference.as_deref()))
+    }
 }
 
 /// Gives a hold back.

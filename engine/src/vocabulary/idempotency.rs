@@ -63,6 +63,7 @@ fn as_asked(command: &Command) -> Command {
         }
         Command::Confirm(confirm) => confirm.order = OrderId::default(),
         Command::AdjustStock(adjust) => adjust.id = AdjustmentId::default(),
+        Command::ChangeStock(change) => change.id = AdjustmentId::default(),
         Command::Refund(refund) => refund.id = RefundId::default(),
         Command::Pay(pay) => {
             pay.order = OrderId::default();
@@ -101,6 +102,7 @@ mod tests {
             product: "x".parse().expect("well formed"),
             buyer: "b-1".parse().expect("well formed"),
             quantity,
+            metadata: Default::default(),
             reference: None,
             purchase: false,
         })

@@ -34,6 +34,14 @@ pub const KEYS_PER_SHARD_OF_OPERATORS: u32 = 100_000;
 pub const LIVE_NAMED_MAX: usize = 20;
 /// The most products that one shard can have.
 pub const PRODUCTS_PER_SHARD: usize = 100_000;
+/// Maximum number of keys in a metadata map. This limit and the next two are Stripe's.
+pub const METADATA_KEYS_MAX: usize = 50;
+/// Maximum length of a metadata key, in characters.
+pub const METADATA_KEY_CHARS_MAX: usize = 40;
+/// Maximum length of a metadata value, in characters.
+pub const METADATA_VALUE_CHARS_MAX: usize = 500;
+/// Maximum UTF-8 size of all keys and values of a metadata map.
+pub const METADATA_BYTES_MAX: usize = 32 << 10;
 /// How many consumers can read a shard's outbox.
 pub const CONSUMERS_MAX: usize = 16;
 /// How many bytes of events a shard's outbox keeps for consumers that have not acknowledged them: some hundred thousand

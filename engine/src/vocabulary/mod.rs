@@ -7,6 +7,7 @@ pub mod id;
 pub mod idempotency;
 pub mod lane;
 pub mod limits;
+pub mod metadata;
 pub mod money;
 pub mod outcome;
 pub mod product;

@@ -7,13 +7,13 @@ use bincode::de::Decoder;
 use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
 
-/// Three lower-case letters of ISO 4217, like `usd`.
+/// Three lower-case letters of ISO 4217, like `usd`. Parsing accepts either case.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode)]
 pub struct Currency([u8; 3]);
 
 /// A text was not a currency code.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("a currency is three lower-case letters of ISO 4217, like usd")]
+#[error("a currency is a three-letter ISO 4217 code, like USD")]
 pub struct NotACurrency;
 
 impl Currency {
@@ -31,7 +31,8 @@ impl FromStr for Currency {
     type Err = NotACurrency;
 
     fn from_str(text: &str) -> Result<Currency, NotACurrency> {
-        Currency::new(text.as_bytes().try_into().map_err(|_| NotACurrency)?)
+        let code: [u8; 3] = text.as_bytes().try_into().map_err(|_| NotACurrency)?;
+        Currency::new(code.map(|letter| letter.to_ascii_lowercase()))
     }
 }
 

@@ -5,7 +5,7 @@ use bincode::{Decode, Encode};
 use super::id::{RefundId, ReservationId};
 use super::refusal::Refusal;
 use super::time::LogTime;
-use super::view::{Adjustment, ProductView};
+use super::view::{Adjustment, GroupSummary, ProductView};
 
 /// What a command came to.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -62,4 +62,6 @@ pub enum Done {
     },
     /// A refund by the provider has begun.
     RefundBegun(RefundId),
+    /// A group was paused, resumed or scheduled.
+    Group(GroupSummary),
 }

@@ -2,8 +2,9 @@
 
 use bincode::{Decode, Encode};
 
+use super::metadata::Metadata;
 use super::money::Money;
-use super::text::Name;
+use super::text::{GroupId, ImageUrl, LongText, Name, ProductId, Sku};
 use super::time::{LogTime, Span};
 
 /// How a hold becomes an order. The order is part of the persistent format: new ones go to the end.
@@ -40,6 +41,36 @@ pub struct Description {
     pub payment: PaymentMode,
     /// On how many shards the stock lies, each with a lane of it.
     pub lanes: u16,
+}
+
+/// A product's optional catalog data. It has no effect on the sale.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Details {
+    /// The merchant's stock keeping unit, copied to each order.
+    pub sku: Option<Sku>,
+    /// The text shown to buyers.
+    pub description: Option<LongText>,
+    /// The image shown to buyers.
+    pub image_url: Option<ImageUrl>,
+    /// The merchant's own data.
+    pub metadata: Metadata,
+}
+
+/// Selects products for a list. `None` matches every product.
+#[derive(Clone, Debug, Default)]
+pub struct ProductFilter {
+    /// The exact SKU.
+    pub sku: Option<Sku>,
+    /// The group.
+    pub group: Option<GroupId>,
+}
+
+impl ProductFilter {
+    /// Whether the list includes this product.
+    pub fn matches(&self, id: &ProductId, details: &Details) -> bool {
+        (self.sku.is_none() || self.sku == details.sku)
+            && self.group.as_deref().is_none_or(|group| group == id.group())
+    }
 }
 
 /// Whether attempts are taken, and if not why. Of several that hold, the first of these is told: archived, frozen, paused,

@@ -3,8 +3,8 @@
 use bincode::{Decode, Encode};
 
 use super::id::{OrderId, RefundId, ReservationId};
-use super::text::{BuyerId, ProductId};
-use super::view::{Adjustment, OrderView, ProductView, RefundView, ReservationView};
+use super::text::{BuyerId, ProductId, rules_for_id};
+use super::view::{Adjustment, GroupSummary, OrderView, ProductView, RefundView, ReservationView};
 
 /// A question that changes nothing. With a buyer, another's thing is not found.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -17,6 +17,28 @@ pub enum Query {
     Order(OrderId, Option<BuyerId>),
     /// A refund.
     Refund(RefundId),
+    /// A page of an order's refunds, newest first.
+    Refunds {
+        /// The order.
+        order: OrderId,
+        /// The last refund of the previous page.
+        after: Option<RefundId>,
+        /// The page size.
+        limit: u8,
+    },
+    /// The sequence of the newest event. A replica that has reached it has every change acknowledged before the query.
+    EventSequence,
+}
+
+impl Query {
+    /// The rules version that a leader needs to decode this query.
+    pub fn rules(&self) -> u16 {
+        match self {
+            Query::Product(_) | Query::Refund(_) => 1,
+            Query::Reservation(_, buyer) | Query::Order(_, buyer) => rules_for_id(buyer.as_deref()),
+            Query::Refunds { .. } | Query::EventSequence => 2,
+        }
+    }
 }
 
 /// What a caller gets to see.
@@ -34,4 +56,10 @@ pub enum Answer {
     Order(Box<OrderView>),
     /// A refund.
     Refund(Box<RefundView>),
+    /// The result of a group change.
+    Group(GroupSummary),
+    /// A page of refunds.
+    Refunds(Vec<RefundView>),
+    /// The sequence of the newest event.
+    EventSequence(u64),
 }

@@ -64,6 +64,12 @@ pub enum Refusal {
     },
     /// The hold ended before this command.
     ReservationExpired,
+    /// The number of sold units is not the expected one. Ranks directly after [`Refusal::RevisionMismatch`]; it is declared
+    /// last to keep the encoding of the other variants.
+    SoldMismatch {
+        /// The actual number.
+        sold: u64,
+    },
 }
 
 /// The state that stood in the way.
@@ -127,4 +133,6 @@ pub enum Field {
     Consumers,
     /// An event that is acknowledged: one that there was.
     Sequence,
+    /// An absolute stock quantity: the resulting total is at most 1,000,000,000.
+    Total,
 }

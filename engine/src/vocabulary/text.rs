@@ -1,8 +1,9 @@
 //! Texts with a bound: whatever exists of these types has a length and characters that are allowed.
 
 use std::borrow::Borrow;
+use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::{Deref, RangeInclusive};
+use std::ops::{Bound, Deref, RangeInclusive};
 use std::str::FromStr;
 
 use bincode::de::read::Reader;
@@ -133,19 +134,51 @@ text!(
 );
 
 text!(
+    /// A product group: the part of a [`ProductId`] before the first dot.
+    GroupId,
+    1..=64,
+    |c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'),
+    "1 to 64 characters of A-Z a-z 0-9 _ - (the part of a product id before the first dot)"
+);
+
+text!(
+    /// The merchant's stock keeping unit. Several products may share one.
+    Sku,
+    1..=255,
+    |c| !c.is_control(),
+    "1 to 255 characters of text without control characters"
+);
+
+text!(
+    /// Plain text that may span several lines.
+    LongText,
+    1..=20_000,
+    |c| !c.is_control() || matches!(c, '\n' | '\r' | '\t'),
+    "1 to 20000 characters of text without control characters other than line breaks and tabs"
+);
+
+text!(
+    /// The URL of a product image. The gateway checks the scheme and the host.
+    ImageUrl,
+    1..=2048,
+    |c| !c.is_control(),
+    "an http or https URL of at most 2048 characters"
+);
+
+text!(
     /// Who buys: opaque to us.
     BuyerId,
-    1..=64,
+    1..=255,
     |c| c.is_ascii_graphic(),
-    "1 to 64 visible ASCII characters"
+    "1 to 255 visible ASCII characters"
 );
 
 text!(
     /// The shop's own id for a reservation: a cart, an order number.
     Reference,
-    1..=64,
+    1..=255,
     |c| !c.is_control(),
-    "1 to 64 characters of text without control characters"
+    "1 to 255 characters of text without control characters"
 );
 
 text!(
@@ -258,6 +291,36 @@ impl ProductId {
     }
 }
 
+impl GroupId {
+    /// The entries of `products` that belong to this group, in id order, starting after the id `after`.
+    pub fn members<'a, T>(
+        &'a self,
+        products: &'a BTreeMap<ProductId, T>,
+        after: Option<&ProductId>,
+    ) -> impl Iterator<Item = &'a T> + use<'a, T> {
+        // The ids are not contiguous: `shoe-red` sorts between `shoe` and `shoe.42`.
+        let after = after.map_or("", |id| id);
+        let bare = products.get(&**self).filter(|_| &**self > after);
+        let prefix = format!("{self}.");
+        let start =
+            if after < prefix.as_str() { Bound::Included(prefix.as_str()) } else { Bound::Excluded(after) };
+        let rest = products.range::<str, _>((start, Bound::Unbounded));
+        bare.into_iter().chain(rest.take_while(|(id, _)| id.group() == &**self).map(|(_, member)| member))
+    }
+}
+
+/// The id of the product that is named like its group.
+impl From<&GroupId> for ProductId {
+    fn from(group: &GroupId) -> ProductId {
+        ProductId(group.0.clone())
+    }
+}
+
+/// The rules version needed to decode a [`BuyerId`] or a [`Reference`]. Rules 1 limit both to 64 characters.
+pub(super) fn rules_for_id(id: Option<&str>) -> u16 {
+    if id.is_some_and(|id| id.len() > 64 && id.chars().count() > 64) { 2 } else { 1 }
+}
+
 /// The bounds of both are the same.
 impl From<&IntentId> for PaymentReference {
     fn from(intent: &IntentId) -> PaymentReference {
@@ -280,8 +343,8 @@ mod tests {
 
     #[test]
     fn a_length_is_counted_in_characters_and_not_in_bytes() {
-        assert!(Reference::new(&"é".repeat(64)).is_ok());
-        assert!(Reference::new(&"é".repeat(65)).is_err());
+        assert!(Reference::new(&"é".repeat(255)).is_ok());
+        assert!(Reference::new(&"é".repeat(256)).is_err());
     }
 
     #[test]

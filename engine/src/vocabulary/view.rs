@@ -3,10 +3,12 @@
 use bincode::{Decode, Encode};
 
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId};
+use super::metadata::Metadata;
 use super::money::Money;
-use super::product::{Description, ProductStatus, Stock};
-use super::text::{BuyerId, DeclineCode, NextAction, PaymentReference, ProductId, Reason, Reference};
+use super::product::{Description, Details, ProductStatus, Stock};
+use super::text::{BuyerId, DeclineCode, NextAction, PaymentReference, ProductId, Reason, Reference, Sku};
 use super::time::LogTime;
+use crate::codec::Extension;
 
 /// A product.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -15,7 +17,9 @@ pub struct ProductView {
     pub id: ProductId,
     /// As its merchant describes it.
     pub description: Description,
-    /// Counts the changes of the description, from 1.
+    /// Its catalog data.
+    pub details: Extension<Details>,
+    /// Counts the changes of the description and the details, from 1.
     pub revision: u64,
     /// Whether attempts are taken.
     pub status: ProductStatus,
@@ -23,6 +27,17 @@ pub struct ProductView {
     pub stock: Stock,
     /// When it was created.
     pub created_at: LogTime,
+}
+
+/// The result of a group change.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct GroupSummary {
+    /// Products in the group.
+    pub products: u32,
+    /// Products that changed.
+    pub changed: u32,
+    /// Products skipped because they are archived or frozen.
+    pub skipped: u32,
 }
 
 /// Where a reservation is in its life.
@@ -60,6 +75,8 @@ pub struct ReservationView {
     pub quantity: u32,
     /// What all of them cost, at the price when they were reserved.
     pub price: Money,
+    /// Contact and shipping data supplied with the reservation.
+    pub metadata: Extension<Metadata>,
     /// The shop's own id for it.
     pub reference: Option<Reference>,
     /// Where it is in its life.
@@ -156,6 +173,8 @@ pub struct OrderView {
     pub id: OrderId,
     /// The reservation that it came from.
     pub reservation: ReservationId,
+    /// The product's SKU when the order was created or, if it had none then, its current SKU.
+    pub sku: Extension<Option<Sku>>,
     /// Of which product.
     pub product: ProductId,
     /// Whose.
@@ -164,6 +183,8 @@ pub struct OrderView {
     pub quantity: u32,
     /// What was paid.
     pub price: Money,
+    /// Contact and shipping data supplied with the reservation.
+    pub metadata: Extension<Metadata>,
     /// The shop's own id for it.
     pub reference: Option<Reference>,
     /// What the payment is called where it was taken.

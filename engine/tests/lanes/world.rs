@@ -7,8 +7,8 @@ use engine::command::{Cancel, Found, PutLane, PutProduct, Reserve};
 use engine::lane::LaneView;
 use engine::lanes::{Next, Seeker, available, conserved};
 use engine::{
-    Batch, Command, Description, LogTime, OrderId, Outcome, PaymentMode, ProductId, Proposal, RULES, Refusal,
-    ReservationId, Shard, ShardId, Span,
+    Batch, Command, Description, INITIAL_RULES, LogTime, OrderId, Outcome, PaymentMode, ProductId, Proposal,
+    Refusal, ReservationId, Shard, ShardId, Span,
 };
 
 const NOW: LogTime = LogTime(1_795_737_600_000);
@@ -225,6 +225,7 @@ impl World {
             product: product(),
             buyer: format!("buyer-{number}").parse().expect("an id"),
             quantity: plan.quantity,
+            metadata: Default::default(),
             reference: None,
             purchase: false,
         };
@@ -308,7 +309,7 @@ fn replay(lane: u16, log: &[Command]) -> (Shard, Vec<Outcome>) {
     let (mut outcomes, mut events) = (Vec::new(), Vec::new());
     for command in log {
         let proposals = vec![Proposal::of(command.clone())];
-        shard.apply(&Batch { now: NOW, rules: RULES, proposals }, &mut outcomes, &mut events);
+        shard.apply(&Batch { now: NOW, rules: INITIAL_RULES, proposals }, &mut outcomes, &mut events);
     }
     (shard, outcomes)
 }

@@ -83,7 +83,10 @@ impl Seen {
             let view = shop.order_view(id);
             let answer = shard.query(&Query::Order(id, Some(view.buyer.clone())));
             equal("the order", &Ok(Answer::Order(Box::new(view.clone()))), &answer)?;
-            if self.orders.get(&id) != Some(&view) {
+            // An order without its own SKU follows the product's, which is not an order event.
+            let before =
+                self.orders.get(&id).map(|before| OrderView { sku: view.sku.clone(), ..before.clone() });
+            if before.as_ref() != Some(&view) {
                 let mut told = events.iter().rev().filter_map(|event| match &event.fact {
                     Fact::Order(told) if told.id == id => Some(&**told),
                     _ => None,

@@ -1,6 +1,7 @@
 //! Random moves: what is done next in a shop, said by what there is rather than by its id, so that a sequence keeps its
 //! meaning when parts of it are left out.
 
+use engine::command::{StatusChange, StockChange};
 use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -15,7 +16,8 @@ pub(crate) struct Move {
     pub(crate) key: Option<Key>,
     /// How long after its batch's moment the sender waits, in milliseconds, if not for ever.
     pub(crate) patience: Option<i64>,
-    pub(crate) rules: u16,
+    /// The batch's rules version, if not the active one.
+    pub(crate) rules: Option<u16>,
     /// Whether the second replica's batch ends behind it.
     pub(crate) ends_batch: bool,
     /// Whether the first replica is then replaced by what is loaded from its snapshot.
@@ -85,6 +87,14 @@ pub(crate) enum Deed {
     Resume(u8),
     Archive(u8),
     Adjust(u8, i64),
+    /// Like `Put`, with numbered details (0 is none) and a pause flag.
+    Save(u8, Change, Option<bool>, u8, Option<bool>),
+    /// The flag says whether the required revision is the current one.
+    Status(u8, StatusChange, bool),
+    /// Changes a product's group: the pause flag, and the window in milliseconds from now.
+    Group(u8, Option<bool>, Option<i64>, Option<Option<i64>>),
+    /// The flags say whether the required sold count and revision are the current ones.
+    Stock(u8, StockChange, Option<bool>, Option<bool>),
     Reserve(Wish),
     Cancel(Pick, Caller),
     Checkout(Pick, Caller),
@@ -113,6 +123,8 @@ pub(crate) struct Wish {
     pub(crate) purchase: bool,
     pub(crate) card: Option<u8>,
     pub(crate) reference: bool,
+    /// Numbered metadata; 0 is none.
+    pub(crate) metadata: u8,
 }
 
 /// What is new in a product's description.
@@ -178,7 +190,7 @@ pub(crate) fn moves(many: usize, pace: Pace) -> impl Strategy<Value = Vec<Move>>
 fn one_move(pace: Pace) -> impl Strategy<Value = Move> {
     let key = prop_oneof![5 => (0..4_u8).prop_map(Key::Own), 3 => (0..6_u8).prop_map(Key::Shared)];
     let patience = option::weighted(0.06, select(vec![-1, 0, 1]));
-    let rules = prop_oneof![150 => Just(1), 1 => select(vec![0, 2])];
+    let rules = prop_oneof![100 => Just(None), 1 => (0..4_u16).prop_map(Some)];
     let odds = (prop::bool::weighted(0.2), prop::bool::weighted(0.1));
     (wait(pace), deed(pace), option::weighted(0.45, key), patience, rules, odds).prop_map(
         |(wait, deed, key, patience, rules, (ends_batch, reloads))| Move {
@@ -251,6 +263,7 @@ fn deed(pace: Pace) -> impl Strategy<Value = Deed> {
         53 => holds,
         reports => saga,
         9 => operation(),
+        5 => catalog_edit(),
         16 => (again, any::<bool>()).prop_map(|(past, is_same)| Deed::Again(past, is_same)),
     ]
 }
@@ -268,7 +281,29 @@ fn operation() -> impl Strategy<Value = Deed> {
         1 => product().prop_map(Deed::Archive),
         9 => (product(), delta).prop_map(|(product, delta)| Deed::Adjust(product, delta)),
         1 => Just(Deed::Found),
-        1 => (0..3_u16).prop_map(Deed::Activate),
+        1 => (0..4_u16).prop_map(Deed::Activate),
+    ]
+}
+
+fn catalog_edit() -> impl Strategy<Value = Deed> {
+    let holds = || option::weighted(0.4, prop::bool::weighted(0.7));
+    let paused = || option::of(prop::bool::weighted(0.15));
+    let status = prop_oneof![2 => Just(StatusChange::Pause), 9 => Just(StatusChange::Resume), 1 => Just(StatusChange::Archive)];
+    let units = || prop_oneof![8 => 0..20_u64, 1 => select(vec![1_000_000_000, 1_000_000_001, u64::MAX])];
+    let stock = prop_oneof![
+        (-4..12_i64).prop_map(StockChange::Delta),
+        units().prop_map(StockChange::Total),
+        units().prop_map(StockChange::OnHand)
+    ];
+    let closes = option::of(option::weighted(0.3, -9_000..60_000_i64));
+    prop_oneof![
+        3 => (product(), change(), holds(), 0..3_u8, paused())
+            .prop_map(|(id, change, revision, details, paused)| Deed::Save(id, change, revision, details, paused)),
+        1 => (product(), status, any::<bool>()).prop_map(|(id, change, holds)| Deed::Status(id, change, holds)),
+        2 => (product(), paused(), option::of(-5_000..2_000_i64), closes)
+            .prop_map(|(id, paused, opens, closes)| Deed::Group(id, paused, opens, closes)),
+        3 => (product(), stock, holds(), holds())
+            .prop_map(|(id, change, sold, revision)| Deed::Stock(id, change, sold, revision)),
     ]
 }
 
@@ -278,8 +313,9 @@ fn wish() -> impl Strategy<Value = Wish> {
         1 => select(vec![0, 1_000_000, 1_000_001, u32::MAX]),
     ];
     let pays = (prop::bool::weighted(0.15), option::weighted(0.45, 0..2_u8));
-    (wished(), 0..4_u8, quantity, id(), promised(), pays, prop::bool::weighted(0.2)).prop_map(
-        |(product, buyer, quantity, id, order, (purchase, card), reference)| Wish {
+    let metadata = prop_oneof![7 => Just(0), 1 => 1..3_u8];
+    (wished(), 0..4_u8, quantity, id(), promised(), pays, prop::bool::weighted(0.2), metadata).prop_map(
+        |(product, buyer, quantity, id, order, (purchase, card), reference, metadata)| Wish {
             product,
             buyer,
             quantity,
@@ -288,6 +324,7 @@ fn wish() -> impl Strategy<Value = Wish> {
             purchase,
             card,
             reference,
+            metadata,
         },
     )
 }

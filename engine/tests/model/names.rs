@@ -1,6 +1,9 @@
 //! The few things that there are, by number, and how they are called in a story.
 
-use engine::{AdjustmentId, BuyerId, LogTime, Money, OrderId, ProductId, RefundId, ReservationId, ShardId};
+use engine::{
+    AdjustmentId, BuyerId, Details, LogTime, Metadata, Money, OrderId, ProductId, RefundId, ReservationId,
+    ShardId,
+};
 
 pub(crate) const SHARD: ShardId = ShardId(0);
 /// When a story begins.
@@ -33,6 +36,19 @@ pub(crate) fn buyer(number: u8) -> BuyerId {
 pub(crate) fn another(buyer: &BuyerId) -> BuyerId {
     let others = BUYERS.map(text::<BuyerId>).into_iter().filter(|other| other != buyer);
     others.last().expect("there are several")
+}
+
+pub(crate) fn metadata(keys: u8) -> Metadata {
+    Metadata::new((0..keys).map(|key| (format!("key-{key}"), "value".to_owned())).collect())
+        .expect("few keys")
+}
+
+pub(crate) fn details(number: u8) -> Details {
+    Details {
+        sku: (number > 0).then(|| text(&format!("SKU {number}"))),
+        metadata: metadata(number),
+        ..Details::default()
+    }
 }
 
 pub(crate) fn usd(amount: u64) -> Money {

@@ -1,11 +1,14 @@
 //! From moves to commands: which things a move is about, as the shop is when it is made.
 
 use engine::command::{
-    ActivateRules, AdjustStock, Cancel, Checkout, Confirm, Found, Pay, Purchase, PutProduct, Release, Reserve,
+    ActivateRules, AdjustStock, Cancel, ChangeGroup, ChangeStatus, ChangeStock, Checkout, Confirm, Found,
+    GroupChange, Pay, Purchase, PutProduct, Release, Reserve, SaveProduct,
 };
 use engine::saga::Means;
 use engine::view::ReservationStatus;
-use engine::{BuyerId, Command, Description, LogTime, OrderId, PaymentMode, RefundId, ReservationId, Span};
+use engine::{
+    BuyerId, Command, Description, Extension, LogTime, OrderId, PaymentMode, RefundId, ReservationId, Span,
+};
 
 use super::moves::{Amount, Caller, Change, Deed, Id, Past, Pays, Pick, Wish};
 use super::names::{self, text};
@@ -30,7 +33,44 @@ impl Resolver {
         match deed {
             Deed::Found => Command::Found(Found { secret: [7; 16] }),
             Deed::Activate(version) => Command::ActivateRules(ActivateRules { version: *version }),
-            Deed::Put(product, change, revision) => put(*product, *change, *revision, shop),
+            Deed::Put(product, change, revision) => {
+                Command::PutProduct(Box::new(put(*product, *change, *revision, shop)))
+            }
+            Deed::Save(product, change, revision, details, paused) => {
+                Command::SaveProduct(Box::new(SaveProduct {
+                    put: put(*product, *change, *revision, shop),
+                    details: names::details(*details),
+                    paused: *paused,
+                }))
+            }
+            Deed::Status(product, change, holds) => {
+                let product = names::product(*product);
+                Command::ChangeStatus(ChangeStatus {
+                    if_revision: revision_of(&product, *holds, shop),
+                    product,
+                    change: *change,
+                })
+            }
+            Deed::Group(product, paused, opens, closes) => {
+                let at = |millis: i64| LogTime(shop.now.0.saturating_add_signed(millis));
+                let change = GroupChange {
+                    paused: *paused,
+                    opens_at: opens.map(at),
+                    closes_at: closes.map(|closes| closes.map(at)),
+                };
+                Command::ChangeGroup(ChangeGroup { group: text(names::product(*product).group()), change })
+            }
+            Deed::Stock(product, change, sold, revision) => {
+                let product = names::product(*product);
+                Command::ChangeStock(Box::new(ChangeStock {
+                    id: names::adjustment(self.history.len() as u64),
+                    change: *change,
+                    reason: text("sync"),
+                    expected_sold: sold.map(|holds| shop.sold(&product) + u64::from(!holds)),
+                    if_revision: revision.map(|holds| revision_of(&product, holds, shop)),
+                    product,
+                }))
+            }
             Deed::Pause(product) => Command::PauseProduct(names::product(*product)),
             Deed::Resume(product) => Command::ResumeProduct(names::product(*product)),
             Deed::Archive(product) => Command::ArchiveProduct(names::product(*product)),
@@ -123,6 +163,7 @@ impl Resolver {
             product,
             buyer: names::buyer(wish.buyer),
             quantity: wish.quantity,
+            metadata: Extension(names::metadata(wish.metadata)),
             reference: wish.reference.then(|| text("cart-7")),
             purchase: wish.purchase,
         };
@@ -220,7 +261,7 @@ fn of(
     (id, buyer)
 }
 
-fn put(product: u8, change: Change, revision: Option<bool>, shop: &Shop) -> Command {
+fn put(product: u8, change: Change, revision: Option<bool>, shop: &Shop) -> PutProduct {
     let product = names::product(product);
     let known = shop.products.get(&product);
     let mut description = known.map_or_else(|| described(&product), |known| known.description.clone());
@@ -239,9 +280,13 @@ fn put(product: u8, change: Change, revision: Option<bool>, shop: &Shop) -> Comm
         Change::Mode(_) => description.payment = PaymentMode::Provider,
         Change::Lanes(lanes) => description.lanes = lanes,
     }
-    let now = known.map_or(0, |known| known.revision);
-    let if_revision = revision.map(|is_right| if is_right { now } else { now + 1 });
-    Command::PutProduct(Box::new(PutProduct { product, description, if_revision }))
+    let if_revision = revision.map(|holds| revision_of(&product, holds, shop));
+    PutProduct { product, description, if_revision }
+}
+
+/// The product's revision, or a wrong one.
+fn revision_of(product: &str, is_right: bool, shop: &Shop) -> u64 {
+    shop.products.get(product).map_or(0, |known| known.revision) + u64::from(!is_right)
 }
 
 /// How a product is when it is new.

@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use engine::command::{Found, PutProduct, Reserve};
+use engine::command::{ActivateRules, Found, PutProduct, Reserve};
 use engine::{Command, Done, LogTime, Outcome, Scope, Span, command::Cancel};
 
 use super::compare::{self, Seen};
@@ -32,6 +32,8 @@ pub(crate) enum Before {
     Crowd,
     /// The same, and one buyer holds something of most of a wide group.
     Wide,
+    /// Some products are on sale, and rules 2 are active.
+    Upgraded,
 }
 
 /// How many answers are remembered of the crowd's buyer: two fewer than can be.
@@ -91,6 +93,9 @@ impl<'a> Trial<'a> {
         match before {
             Before::Crowd => self.crowd(),
             Before::Wide => self.wide(),
+            Before::Upgraded => {
+                self.send(plain(Command::ActivateRules(ActivateRules { version: 2 }), 1), false)
+            }
             Before::Nothing | Before::Sale => Ok(()),
         }
     }
@@ -171,7 +176,7 @@ impl<'a> Trial<'a> {
         let key = one.key.and_then(|key| scope(&command, key));
         let waits_until = |millis: i64| LogTime(self.shop.now.0.saturating_add_signed(millis));
         let not_after = one.patience.map_or(LogTime::NEVER, waits_until);
-        Sent { now, rules: one.rules, command, key, not_after }
+        Sent { now, rules: one.rules.unwrap_or(self.shop.rules()), command, key, not_after }
     }
 
     /// Sends a command to the model and to the engine, and compares all that can be seen.
@@ -230,6 +235,7 @@ fn reserve(id: u64, product: u8) -> Reserve {
         product: names::product(product),
         buyer: names::buyer(0),
         quantity: 1,
+        metadata: Default::default(),
         reference: None,
         purchase: false,
     }

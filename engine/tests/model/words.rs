@@ -39,6 +39,7 @@ fn what(done: &Done) -> String {
             format!("{made}, {:?}, revision {}", product.status, product.revision)
         }
         Done::Adjusted(adjustment) => format!("{:?}", adjustment.stock),
+        Done::Group(summary) => format!("{summary:?}"),
         Done::Reserved(id) => format!("{} held", r(*id)),
         Done::Ordered(id) | Done::Confirmed(id) => format!("{} paid", r(*id)),
         Done::Cancelled(id) => format!("{} cancelled", r(*id)),

@@ -55,7 +55,7 @@ impl Lists {
     ) -> Result<(), TestCaseError> {
         use ReservationStatus::{Cancelled, Expired, Held, Paid, Paying};
         let status = [None, Some(Held), Some(Paying), Some(Paid), Some(Expired), Some(Cancelled)];
-        let filter = Filter { product, buyer, status: status[self.checks % 6] };
+        let filter = Filter { product, buyer, status: status[self.checks % 6], ..Filter::default() };
         let mut expected: Vec<ReservationView> = Vec::new();
         for &id in &self.reservations {
             if let Ok(Answer::Reservation(view)) = shard.query(&Query::Reservation(id, None)) {
@@ -87,7 +87,7 @@ impl Lists {
     ) -> Result<(), TestCaseError> {
         use OrderStatus::{Cancelled, Confirmed, PartiallyRefunded, Refunded};
         let status = [None, Some(Confirmed), Some(PartiallyRefunded), Some(Refunded), Some(Cancelled)];
-        let filter = Filter { product, buyer, status: status[self.checks % 5] };
+        let filter = Filter { product, buyer, status: status[self.checks % 5], ..Filter::default() };
         let mut expected: Vec<OrderView> = Vec::new();
         for &id in &self.orders {
             if let Ok(Answer::Order(view)) = shard.query(&Query::Order(id, None)) {

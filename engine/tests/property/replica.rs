@@ -2,8 +2,8 @@
 
 use engine::command::{Found, PutProduct};
 use engine::{
-    Batch, Command, Description, Event, Fingerprint, Loader, LogTime, Money, Outcome, PaymentMode, Proposal,
-    RULES, Refusal, Scope, Shard, ShardId, Span,
+    Batch, Command, Description, Event, Fingerprint, INITIAL_RULES, Loader, LogTime, Money, Outcome,
+    PaymentMode, Proposal, Refusal, Scope, Shard, ShardId, Span,
 };
 use proptest::prelude::*;
 
@@ -32,7 +32,7 @@ impl Replica {
         let products = ["shoe.42", "shoe.43", "shoe.44", "slot", "card"].map(put);
         replica.apply_proposals(
             LogTime(0),
-            RULES,
+            INITIAL_RULES,
             [found].into_iter().chain(products).map(Proposal::of).collect(),
         );
         replica
@@ -51,20 +51,20 @@ impl Replica {
     }
 
     pub(crate) fn apply(&mut self, turn: &Turn) -> Came {
-        self.send(turn.now, RULES, &turn.commands)
+        self.send(turn.now, INITIAL_RULES, &turn.commands)
     }
 
     pub(crate) fn apply_quietly(&mut self, turn: &Turn) -> Vec<Outcome> {
         let mut outcomes = Vec::new();
         let proposals = turn.commands.iter().map(proposal).collect();
-        self.shard.apply_quietly(&Batch { now: turn.now, rules: RULES, proposals }, &mut outcomes);
+        self.shard.apply_quietly(&Batch { now: turn.now, rules: INITIAL_RULES, proposals }, &mut outcomes);
         outcomes
     }
 
     pub(crate) fn apply_one_by_one(&mut self, turn: &Turn) -> Came {
-        let mut came = self.send(turn.now, RULES, &[]);
+        let mut came = self.send(turn.now, INITIAL_RULES, &[]);
         for sent in &turn.commands {
-            let one = self.send(turn.now, RULES, std::slice::from_ref(sent));
+            let one = self.send(turn.now, INITIAL_RULES, std::slice::from_ref(sent));
             came.outcomes.extend(one.outcomes);
             came.events.extend(one.events);
         }

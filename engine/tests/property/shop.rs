@@ -7,7 +7,8 @@ use engine::lists::{self, Filter, ShardLists};
 use engine::saga::{Means, Report, Step, Task};
 use engine::view::{Alarms, Capture, OrderStatus, OrderView};
 use engine::{
-    Batch, Command, LogTime, OrderId, Outcome, Proposal, RULES, RefundId, ReservationId, Shard, ShardId,
+    Batch, Command, INITIAL_RULES, LogTime, OrderId, Outcome, Proposal, RefundId, ReservationId, Shard,
+    ShardId,
 };
 use proptest::prelude::*;
 
@@ -209,7 +210,11 @@ impl Shop {
 
     fn apply(&mut self, proposals: Vec<Proposal>) -> Vec<Outcome> {
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
-        self.shard.apply(&Batch { now: self.now, rules: RULES, proposals }, &mut outcomes, &mut events);
+        self.shard.apply(
+            &Batch { now: self.now, rules: INITIAL_RULES, proposals },
+            &mut outcomes,
+            &mut events,
+        );
         outcomes
     }
 
@@ -220,6 +225,7 @@ impl Shop {
             product: "card".parse().expect("well formed"),
             buyer: format!("buyer-{}", number % 5).parse().expect("well formed"),
             quantity: 1 + u32::try_from(number % 2).expect("small"),
+            metadata: Default::default(),
             reference: None,
             purchase: true,
         }

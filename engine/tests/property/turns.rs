@@ -94,6 +94,7 @@ fn reserve() -> impl Strategy<Value = Reserve> {
             product,
             buyer: buyers()[buyer].clone(),
             quantity,
+            metadata: Default::default(),
             reference,
             purchase,
         },

@@ -5,8 +5,8 @@ use engine::command::{
 };
 use engine::saga::{Finding, Means, Report};
 use engine::{
-    AdjustmentId, Batch, Command, Description, Fingerprint, LogTime, Money, OrderId, Outcome, PaymentMode,
-    Proposal, RULES, RefundId, ReservationId, Scope, Shard, ShardId, Span,
+    AdjustmentId, Batch, Command, Description, Fingerprint, INITIAL_RULES, LogTime, Money, OrderId, Outcome,
+    PaymentMode, Proposal, RefundId, ReservationId, Scope, Shard, ShardId, Span,
 };
 
 pub(crate) const SHARD: ShardId = ShardId(3);
@@ -22,7 +22,7 @@ pub(crate) fn shard() -> Shard {
         let key = (number > 0).then(|| fingerprint(number, &command));
         let proposals = vec![Proposal { command, key, not_after: LogTime::NEVER }];
         let now = LogTime(START.0 + 1_000 * number as u64);
-        shard.apply(&Batch { now, rules: RULES, proposals }, &mut outcomes, &mut events);
+        shard.apply(&Batch { now, rules: INITIAL_RULES, proposals }, &mut outcomes, &mut events);
         assert!(matches!(outcomes[..], [Outcome::Done(_)]), "{number}: {outcomes:?}");
     }
     shard
@@ -39,7 +39,7 @@ pub(crate) fn paid_shard() -> Shard {
         let key = is_asked_for.then(|| fingerprint(number, &command));
         let proposals = vec![Proposal { key, ..Proposal::of(command) }];
         let now = LogTime(START.0 + 30_000 + 1_000 * number as u64);
-        shard.apply(&Batch { now, rules: RULES, proposals }, &mut outcomes, &mut events);
+        shard.apply(&Batch { now, rules: INITIAL_RULES, proposals }, &mut outcomes, &mut events);
         assert!(matches!(outcomes[..], [Outcome::Done(_)]), "{number}: {outcomes:?}");
     }
     shard
@@ -143,6 +143,7 @@ fn reserve(product: &str, buyer: &str, number: u64) -> Command {
         product: product.parse().expect("well formed"),
         buyer: buyer.parse().expect("well formed"),
         quantity: 2,
+        metadata: Default::default(),
         reference: (number % 2 == 1).then(|| "cart-7".parse().expect("well formed")),
         purchase: false,
     })

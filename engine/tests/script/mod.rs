@@ -1,5 +1,6 @@
 //! Runs scripts against a shard.
 
+mod catalog;
 mod clock;
 mod finding;
 mod lanes;

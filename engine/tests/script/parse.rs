@@ -2,17 +2,17 @@
 
 use engine::command::{
     Acknowledge, ActivateRules, AdjustStock, Cancel, Checkout, Confirm, Found, Pay, Purchase, PutLane,
-    PutProduct, Refund, Release, Reserve,
+    PutProduct, Refund, Release, Reserve, SaveProduct,
 };
 use engine::saga::Means;
-use engine::{Command, LogTime, PaymentMode, ProductId, Proposal, Query, RULES, Scope};
+use engine::{Command, Details, LogTime, PaymentMode, ProductId, Proposal, Query, Scope};
 
-use super::finding;
 use super::lanes;
 use super::names;
 use super::step::{Sent, Step};
 use super::words::Words;
 use super::world::World;
+use super::{catalog, finding};
 
 /// Reads one step. The world knows how products are described so far, for a `put` says only what is new.
 pub(crate) fn step(line: &str, world: &mut World) -> Step {
@@ -28,6 +28,10 @@ pub(crate) fn step(line: &str, world: &mut World) -> Step {
             let mut means = None;
             let reserve = reserve(&mut words, &mut Extras::default(), &mut means);
             Step::Consider(reserve, means.is_some())
+        }
+        "refunds" => {
+            let (order, limit) = (words.read("a name like o1", names::order), words.parse("a page size"));
+            Step::Show(Query::Refunds { order, limit, after: words.next().and_then(names::refund) })
         }
         "deadline" => Step::Deadline,
         "cap" => Step::Cap(words.parse("a number")),
@@ -55,7 +59,7 @@ pub(crate) fn sent(line: &str, world: &mut World) -> Sent {
     let principal = extras.principal.unwrap_or_else(|| "operator".into());
     let proposal = Proposal { command, key: None, not_after: extras.not_after.unwrap_or(LogTime::NEVER) };
     let scope = extras.key.map(|key| Scope { principal, route, key });
-    Sent { proposal, scope, rules: extras.rules.unwrap_or(RULES) }
+    Sent { proposal, scope, rules: extras.rules.unwrap_or(world.rules()) }
 }
 
 /// What can stand behind any command.
@@ -100,6 +104,9 @@ fn command(verb: &str, words: &mut Words<'_>, extras: &mut Extras, world: &mut W
         "resume" => Command::ResumeProduct(words.parse("a product")),
         "archive" => Command::ArchiveProduct(words.parse("a product")),
         "adjust" => Command::AdjustStock(adjust(words, extras)),
+        "status" => catalog::status(words),
+        "group" => catalog::group(words, |word, words| extras.take(word, words)),
+        "stock" => catalog::stock(words, |word, words| extras.take(word, words)),
         "reserve" => {
             let mut means = None;
             let reserve = reserve(words, extras, &mut means);
@@ -133,6 +140,7 @@ fn put(words: &mut Words<'_>, extras: &mut Extras, world: &mut World) -> Command
     let product = words.parse::<ProductId>("a product");
     let mut description = world.description(&product);
     let (mut if_revision, mut lane) = (None, None);
+    let (mut details, mut paused) = (None::<Details>, None);
     while let Some(word) = words.next() {
         match word {
             "name" => description.name = words.parse("a name"),
@@ -148,11 +156,22 @@ fn put(words: &mut Words<'_>, extras: &mut Extras, world: &mut World) -> Command
             "outside" => description.payment = PaymentMode::External,
             "lanes" => description.lanes = words.parse("a number"),
             "lane" => lane = Some(words.parse("a number")),
+            "sku" => details.get_or_insert_default().sku = Some(words.parse("a SKU")),
+            "metadata" => details.get_or_insert_default().metadata = catalog::metadata(words),
+            "no-details" => details = Some(Details::default()),
+            "paused" => paused = Some(words.parse("true or false")),
             "if-revision" => if_revision = Some(words.parse("a number")),
             _ => extras.take(word, words),
         }
     }
     let put = PutProduct { product, description, if_revision };
+    if details.is_some() || paused.is_some() {
+        return Command::SaveProduct(Box::new(SaveProduct {
+            put,
+            details: details.unwrap_or_default(),
+            paused,
+        }));
+    }
     match lane {
         None => Command::PutProduct(Box::new(put)),
         Some(lane) => Command::PutLane(Box::new(PutLane { put, lane })),
@@ -187,6 +206,7 @@ fn reserve(words: &mut Words<'_>, extras: &mut Extras, means: &mut Option<Means>
         product,
         buyer: "nobody".parse().expect("a buyer"),
         quantity: 1,
+        metadata: Default::default(),
         reference: None,
         purchase: false,
     };
@@ -196,6 +216,7 @@ fn reserve(words: &mut Words<'_>, extras: &mut Extras, means: &mut Option<Means>
             "quantity" => reserve.quantity = words.parse("units"),
             "reference" => reserve.reference = Some(words.parse("a reference")),
             "order" => reserve.order = words.read("a name like o1", names::order),
+            "metadata" => reserve.metadata.0 = catalog::metadata(words),
             "purchase" => reserve.purchase = true,
             "with" => *means = Some(self::means(words)),
             "as" => {

@@ -23,6 +23,11 @@ pub(crate) fn answer(answer: &Answer) -> String {
         Answer::Reservation(view) => reservation(view),
         Answer::Order(view) => order(view),
         Answer::Refund(view) => refund(view),
+        Answer::Group(group) => {
+            format!("{} products, {} changed, {} skipped", group.products, group.changed, group.skipped)
+        }
+        Answer::Refunds(views) => format!("[{}]", views.iter().map(refund).collect::<Vec<_>>().join("; ")),
+        Answer::EventSequence(sequence) => format!("event {sequence}"),
     }
 }
 
@@ -56,7 +61,7 @@ pub(crate) fn product(view: &ProductView) -> String {
         PaymentMode::External => {}
     }
     text.push_str(&format!(", revision {}", view.revision));
-    text
+    text + &catalog_data(view.details.sku.as_deref(), &view.details.metadata)
 }
 
 pub(crate) fn reservation(view: &ReservationView) -> String {
@@ -78,7 +83,7 @@ pub(crate) fn reservation(view: &ReservationView) -> String {
     if let Some(payment) = &view.payment {
         text.push_str(&self::payment(payment));
     }
-    text
+    text + &catalog_data(None, &view.metadata)
 }
 
 fn payment(view: &PaymentView) -> String {
@@ -202,7 +207,12 @@ pub(crate) fn order(view: &OrderView) -> String {
     if let Some(reference) = &view.reference {
         text.push_str(&format!(", reference {reference}"));
     }
-    text
+    text + &catalog_data(view.sku.as_deref(), &view.metadata)
+}
+
+fn catalog_data(sku: Option<&str>, metadata: &engine::Metadata) -> String {
+    let entries = metadata.iter().map(|(key, value)| format!(", {key}={value}"));
+    sku.map(|sku| format!(", sku {sku}")).into_iter().chain(entries).collect()
 }
 
 fn refund(view: &RefundView) -> String {
@@ -221,6 +231,7 @@ pub(crate) fn refusal(refusal: &Refusal) -> String {
     match refusal {
         Refusal::Invalid(field) => format!("invalid, {}", self::field(field)),
         Refusal::RevisionMismatch { revision } => format!("revision mismatch, it is {revision}"),
+        Refusal::SoldMismatch { sold } => format!("sold mismatch, it is {sold}"),
         Refusal::SaleNotStarted { opens_at } => {
             format!("sale not started, opens at {}", clock::show(*opens_at))
         }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use engine::command::Attempt;
 use engine::lane::Transfer;
 use engine::{
-    Batch, Command, Description, Event, Fingerprint, Loader, LogTime, Outcome, PaymentMode, ProductId,
-    Proposal, RULES, ReservationId, Shard, Span, Stock,
+    Batch, Command, Description, Event, Fingerprint, INITIAL_RULES, Loader, LogTime, Outcome, PaymentMode,
+    ProductId, Proposal, ReservationId, Shard, Span, Stock,
 };
 
 use super::names::SHARD;
@@ -36,13 +36,18 @@ impl World {
             reloads: false,
         };
         let found = engine::command::Found { secret: [7; 16] };
-        world.apply(vec![Proposal::of(Command::Found(found))], RULES);
+        world.apply(vec![Proposal::of(Command::Found(found))], INITIAL_RULES);
         world
     }
 
     /// One that loads its shard anew before every step.
     pub(crate) fn that_reloads() -> World {
         World { reloads: true, ..World::new() }
+    }
+
+    /// The active rules version.
+    pub(crate) fn rules(&self) -> u16 {
+        self.shard.rules()
     }
 
     /// How a product is described so far.
@@ -71,7 +76,7 @@ impl World {
             Step::At(time) => self.now = time,
             Step::After(span) => self.now = self.now.after(span),
             Step::Unfounded => self.shard = Shard::new(SHARD),
-            Step::Tick => return self.apply(Vec::new(), RULES),
+            Step::Tick => return self.apply(Vec::new(), INITIAL_RULES),
             Step::Propose(sent) => return self.send(vec![sent]),
             Step::Together => {}
             Step::Show(query) => return vec![self.show(&query)],
@@ -119,7 +124,7 @@ impl World {
 
     /// Sends commands as one batch.
     pub(crate) fn send(&mut self, sent: Vec<Sent>) -> Vec<String> {
-        let rules = sent.iter().map(|sent| sent.rules).max().unwrap_or(RULES);
+        let rules = sent.iter().map(|sent| sent.rules).max().unwrap_or(INITIAL_RULES);
         let secret = self.shard.secret().copied().unwrap_or_default();
         let proposals = sent.into_iter().map(|Sent { mut proposal, scope, .. }| {
             proposal.key = scope.map(|scope| Fingerprint::of(&secret, &scope, &proposal.command));

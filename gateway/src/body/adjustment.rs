@@ -1,35 +1,69 @@
 //! The body of `POST …/stock-adjustments`.
 
+use engine::command::StockChange;
 use engine::{Reason, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::form::{Field, Form, LINE};
-use super::whole::whole;
+use super::whole::whole_or_null;
 use crate::openapi::text;
 use crate::problem::Problem;
 
-/// Units to add or to take away.
+/// A stock change. Give exactly one of `delta`, `total` and `on_hand`.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = StockAdjustment)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AdjustmentForm {
     #[schema(schema_with = text::delta)]
-    #[serde(deserialize_with = "whole")]
-    delta: i64,
+    #[serde(default, deserialize_with = "whole_or_null")]
+    delta: Option<i64>,
+    #[schema(maximum = 1_000_000_000)]
+    #[serde(default, deserialize_with = "whole_or_null")]
+    total: Option<u64>,
+    #[schema(maximum = 1_000_000_000)]
+    #[serde(default, deserialize_with = "whole_or_null")]
+    on_hand: Option<u64>,
+    #[serde(default, deserialize_with = "whole_or_null")]
+    expected_sold: Option<u64>,
     #[schema(schema_with = text::line)]
     reason: String,
 }
 
 impl Form for AdjustmentForm {
-    const FIELDS: &'static [Field] =
-        &[("delta", "an integer other than 0, from -1000000000 to 1000000000"), ("reason", LINE)];
+    const FIELDS: &'static [Field] = &[
+        ("delta", "an integer other than 0, from -1000000000 to 1000000000"),
+        ("total", "an integer from 0 to 1000000000: available + held + sold"),
+        ("on_hand", "an integer from 0 to 1000000000: available + held"),
+        ("expected_sold", "a non-negative integer: the `sold` value that the new quantity is based on"),
+        ("reason", LINE),
+    ];
 }
 
 impl AdjustmentForm {
-    /// The units and the reason.
-    pub(crate) fn read(self) -> Result<(i64, Reason), Problem> {
-        Self::check("delta", self.delta != 0 && self.delta.unsigned_abs() <= limits::STOCK_MAX)?;
-        Ok((self.delta, Self::text("reason", &self.reason)?))
+    /// The change, the expected number of sold units, and the reason.
+    pub(crate) fn read(self) -> Result<(StockChange, Option<u64>, Reason), Problem> {
+        let change = match (self.delta, self.total, self.on_hand) {
+            (Some(delta), None, None) => {
+                Self::check("delta", delta != 0 && delta.unsigned_abs() <= limits::STOCK_MAX)?;
+                StockChange::Delta(delta)
+            }
+            (None, Some(total), None) => {
+                Self::check("total", total <= limits::STOCK_MAX)?;
+                StockChange::Total(total)
+            }
+            (None, None, Some(_)) if self.expected_sold.is_none() => {
+                return Err(Problem::invalid(
+                    "`on_hand` requires `expected_sold`, the `sold` value at the time of the count; without it, \
+                     units sold since the count would go on sale again",
+                ));
+            }
+            (None, None, Some(units)) => {
+                Self::check("on_hand", units <= limits::STOCK_MAX)?;
+                StockChange::OnHand(units)
+            }
+            _ => return Err(Problem::invalid("give exactly one of `delta`, `total` and `on_hand`")),
+        };
+        Ok((change, self.expected_sold, Self::text("reason", &self.reason)?))
     }
 }

@@ -1,17 +1,18 @@
 //! The bodies of `POST …/reservations` and `POST …/purchases`.
 
-use engine::{Reference, limits};
+use engine::{Metadata, Reference, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::card::{Card, RETURN_URL};
 use super::form::{Field, Form};
+use super::metadata::{self, METADATA, MetadataForm};
 use super::whole::whole;
 use crate::openapi::text;
 use crate::problem::Problem;
 
 const QUANTITY: Field = ("quantity", "an integer from 1 to 1000000");
-const REFERENCE: Field = ("reference", "null or 1 to 64 characters of text without control characters");
+const REFERENCE: Field = ("reference", "null or 1 to 255 characters of text without control characters");
 
 /// Units to hold.
 #[derive(Deserialize, ToSchema)]
@@ -23,16 +24,19 @@ pub(crate) struct ReservationForm {
     quantity: u32,
     #[schema(schema_with = text::reference_or_null)]
     reference: Option<String>,
+    #[schema(schema_with = text::metadata_input)]
+    metadata: Option<MetadataForm>,
 }
 
 impl Form for ReservationForm {
-    const FIELDS: &'static [Field] = &[QUANTITY, REFERENCE];
+    const FIELDS: &'static [Field] = &[QUANTITY, REFERENCE, METADATA];
 }
 
 impl ReservationForm {
-    /// The quantity and the reference.
-    pub(crate) fn read(self) -> Result<(u32, Option<Reference>), Problem> {
-        read::<ReservationForm>(self.quantity, self.reference.as_deref())
+    /// The quantity, the reference and the metadata.
+    pub(crate) fn read(self) -> Result<(u32, Option<Reference>, Metadata), Problem> {
+        let (quantity, reference) = read::<ReservationForm>(self.quantity, self.reference.as_deref())?;
+        Ok((quantity, reference, metadata::read(self.metadata)?))
     }
 }
 
@@ -46,6 +50,8 @@ pub(crate) struct PurchaseForm {
     quantity: u32,
     #[schema(schema_with = text::reference_or_null)]
     reference: Option<String>,
+    #[schema(schema_with = text::metadata_input)]
+    metadata: Option<MetadataForm>,
     #[schema(schema_with = text::card_or_null)]
     payment_method: Option<String>,
     #[schema(schema_with = text::url_or_null)]
@@ -58,6 +64,7 @@ impl Form for PurchaseForm {
         REFERENCE,
         ("payment_method", "null or what the payment provider calls a card"),
         RETURN_URL,
+        METADATA,
     ];
 }
 
@@ -65,6 +72,7 @@ impl Form for PurchaseForm {
 pub(crate) struct PurchaseFields {
     pub(crate) quantity: u32,
     pub(crate) reference: Option<Reference>,
+    pub(crate) metadata: Metadata,
     pub(crate) card: Option<Card>,
 }
 
@@ -73,7 +81,8 @@ impl PurchaseForm {
     pub(crate) fn read(self) -> Result<PurchaseFields, Problem> {
         let (quantity, reference) = read::<PurchaseForm>(self.quantity, self.reference.as_deref())?;
         let card = |method: String| Card::read::<PurchaseForm>(&method, self.return_url.as_deref());
-        Ok(PurchaseFields { quantity, reference, card: self.payment_method.map(card).transpose()? })
+        let metadata = metadata::read(self.metadata)?;
+        Ok(PurchaseFields { quantity, reference, metadata, card: self.payment_method.map(card).transpose()? })
     }
 }
 

@@ -95,7 +95,8 @@ fn is_json(content_type: &str) -> bool {
     }
     let mut parts = content_type.split(';').map(str::trim);
     let essence = parts.next().unwrap_or_default();
-    essence.eq_ignore_ascii_case("application/json") && parts.all(is_utf_8_or_other)
+    ["application/json", "application/merge-patch+json"].iter().any(|json| essence.eq_ignore_ascii_case(json))
+        && parts.all(is_utf_8_or_other)
 }
 
 /// The only charset is UTF-8; other parameters mean nothing to JSON (RFC 8259, 11).

@@ -23,14 +23,14 @@ impl Card {
     pub(super) fn read<F: Form>(method: &str, return_url: Option<&str>) -> Result<Card, Problem> {
         let method = F::text("payment_method", method)?;
         let url = return_url.map(|url| F::text::<ReturnUrl>(RETURN_URL.0, url)).transpose()?;
-        F::check(RETURN_URL.0, url.as_ref().is_none_or(is_web))?;
+        F::check(RETURN_URL.0, url.as_ref().is_none_or(|url| is_web(url)))?;
         Ok(Card { method, return_url: url })
     }
 }
 
 /// Whether a browser can be sent there: over HTTP, to a host, at a port that there is. Who would sign in there with a name
 /// and a password is not for the provider to know.
-fn is_web(url: &ReturnUrl) -> bool {
+pub(super) fn is_web(url: &str) -> bool {
     let Ok(uri) = url.parse::<Uri>() else { return false };
     let (Some(scheme), Some(authority)) = (uri.scheme_str(), uri.authority()) else { return false };
     let is_http = ["http", "https"].iter().any(|http| scheme.eq_ignore_ascii_case(http));

@@ -2,15 +2,15 @@
 
 use std::str::FromStr;
 
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer};
 
 use crate::problem::Problem;
 
 /// A field's path, and what it takes, for people.
 pub(crate) type Field = (&'static str, &'static str);
 
-pub(super) const CURRENCY: &str = "three lower-case letters of ISO 4217, like \"usd\"";
+pub(super) const CURRENCY: &str = "a three-letter ISO 4217 code, like \"usd\" or \"EUR\"";
 pub(super) const LINE: &str = "1 to 200 characters of text without control characters";
 
 /// The body of a route.
@@ -20,6 +20,7 @@ pub(crate) trait Form: DeserializeOwned {
 
     /// What a field takes.
     fn takes(name: &str) -> &'static str {
+        let name = if name.starts_with("metadata.") { "metadata" } else { name };
         Self::FIELDS.iter().find(|(field, _)| *field == name).map_or("another value", |(_, takes)| takes)
     }
 
@@ -37,6 +38,13 @@ pub(crate) trait Form: DeserializeOwned {
     fn text<T: FromStr>(name: &str, value: &str) -> Result<T, Problem> {
         value.parse().map_err(|_| Self::wrong(name))
     }
+}
+
+/// For `deserialize_with` together with `default`: distinguishes an omitted field (`None`) from `null` (`Some(None)`).
+pub(super) fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    deserializer: D,
+) -> Result<Option<T>, D::Error> {
+    T::deserialize(deserializer).map(Some)
 }
 
 /// An object without fields.

@@ -12,6 +12,8 @@ const ECHO_CHARACTERS_MAX: usize = 100;
 
 /// Reads a form from the bytes of a body.
 pub(crate) fn parse<T: Form>(bytes: &[u8]) -> Result<T, Problem> {
+    // Windows tools start UTF-8 files with a byte order mark, which RFC 8259 allows parsers to ignore.
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
     let mut deserializer = serde_json::Deserializer::from_slice(bytes);
     let read = Object::<T>::deserialize(&mut deserializer);
     match read.and_then(|form| deserializer.end().map(|()| form)) {

@@ -18,7 +18,7 @@ pub(crate) struct ConfirmationForm {
     payment_reference: String,
     #[serde(deserialize_with = "whole")]
     amount: u64,
-    #[schema(schema_with = text::currency)]
+    #[schema(schema_with = text::currency_input)]
     currency: String,
 }
 

@@ -1,10 +1,18 @@
 //! The body of `PUT /v1/products/{id}`.
 
-use engine::{Currency, Description, LogTime, Money, Name, PaymentMode, Span, limits};
+use std::str::FromStr;
+
+use engine::{
+    Currency, Description, Details, ImageUrl, LogTime, LongText, Metadata, Money, Name, PaymentMode, Sku,
+    Span, limits,
+};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use utoipa::ToSchema;
 
-use super::form::{CURRENCY, Field, Form, LINE};
+use super::card::is_web;
+use super::form::{CURRENCY, Field, Form, LINE, present};
+use super::metadata::{self, METADATA, MetadataForm};
 use super::object::Object;
 use super::whole::{whole, whole_or_null};
 use crate::openapi::text;
@@ -14,6 +22,12 @@ use crate::view::Word;
 
 const HOLD_SECONDS_DEFAULT: u64 = 600;
 const HOLD_SECONDS_MAX: u64 = limits::HOLD_MAX.0 / 1_000;
+pub(super) const OPENS_AT: Field = (
+    "opens_at",
+    "null for now, or an RFC 3339 time with `Z` or an offset, like \"2026-11-27T18:00:00+01:00\"",
+);
+pub(super) const CLOSES_AT: Field =
+    ("closes_at", "null for never, or an RFC 3339 time with `Z` or an offset, after `opens_at`");
 
 /// A product as its merchant describes it.
 #[derive(Deserialize, ToSchema)]
@@ -45,16 +59,73 @@ pub(crate) struct ProductForm {
     #[schema(minimum = 1, maximum = 1)]
     #[serde(default, deserialize_with = "whole_or_null")]
     lanes: Option<u64>,
+    #[schema(schema_with = text::sku_or_null)]
+    #[serde(default, deserialize_with = "present")]
+    sku: Option<Option<String>>,
+    #[schema(schema_with = text::long_text_or_null)]
+    #[serde(default, deserialize_with = "present")]
+    description: Option<Option<String>>,
+    #[schema(schema_with = text::image_url_or_null)]
+    #[serde(default, deserialize_with = "present")]
+    image_url: Option<Option<String>>,
+    #[schema(schema_with = text::metadata_input)]
+    #[serde(default, deserialize_with = "present")]
+    metadata: Option<Option<MetadataForm>>,
+    paused: Option<bool>,
+    // The read-only fields, so that a client can send back a product that it has read.
+    #[schema(ignore, value_type = Option<String>)]
+    id: Option<IgnoredAny>,
+    #[schema(ignore, value_type = Option<String>)]
+    status: Option<IgnoredAny>,
+    #[schema(ignore, value_type = Option<String>)]
+    current_stock: Option<IgnoredAny>,
+    #[schema(ignore, value_type = Option<String>)]
+    stream_url: Option<IgnoredAny>,
+    #[schema(ignore, value_type = Option<String>)]
+    revision: Option<IgnoredAny>,
+    #[schema(ignore, value_type = Option<String>)]
+    created_at: Option<IgnoredAny>,
+}
+
+/// A validated product. For the details, `None` keeps the stored value.
+#[derive(Clone)]
+pub(crate) struct ProductInput {
+    pub(crate) description: Description,
+    pub(crate) paused: Option<bool>,
+    sku: Option<Option<Sku>>,
+    text: Option<Option<LongText>>,
+    image_url: Option<Option<ImageUrl>>,
+    metadata: Option<Metadata>,
+}
+
+impl ProductInput {
+    /// Whether the request has nothing but the sale terms, so that the result does not depend on the stored product.
+    pub(crate) fn has_only_terms(&self) -> bool {
+        matches!(
+            self,
+            ProductInput { paused: None, sku: None, text: None, image_url: None, metadata: None, .. }
+        )
+    }
+
+    /// The `stored` details with this request's fields applied.
+    pub(crate) fn details(&self, stored: Details) -> Details {
+        Details {
+            sku: self.sku.clone().unwrap_or(stored.sku),
+            description: self.text.clone().unwrap_or(stored.description),
+            image_url: self.image_url.clone().unwrap_or(stored.image_url),
+            metadata: self.metadata.clone().unwrap_or(stored.metadata),
+        }
+    }
 }
 
 #[derive(Deserialize, ToSchema)]
 #[schema(as = PriceDescription)]
 #[serde(deny_unknown_fields)]
-struct PriceForm {
+pub(super) struct PriceForm {
     #[schema(maximum = 5_000_000_000_u64)]
     #[serde(deserialize_with = "whole")]
     amount: u64,
-    #[schema(schema_with = text::currency)]
+    #[schema(schema_with = text::currency_input)]
     currency: String,
 }
 
@@ -68,16 +139,48 @@ impl Form for ProductForm {
         ("max_per_buyer", "null for 1, or an integer from 1 to 4294967295"),
         ("max_per_buyer_in_group", "null for no limit, or an integer from 1 to 4294967295"),
         ("hold_seconds", "null for 600, or an integer from 1 to 86400"),
-        ("opens_at", "null for now, or an RFC 3339 time in UTC, like \"2026-11-27T18:00:00Z\""),
-        ("closes_at", "null for never, or an RFC 3339 time in UTC after `opens_at`"),
+        OPENS_AT,
+        CLOSES_AT,
         ("payment", "null for \"provider\", or one of \"provider\", \"external\", \"none\""),
         ("lanes", "1 in this version: stock on several lanes is not built yet"),
+        ("sku", Sku::TAKES),
+        ("description", LongText::TAKES),
+        ("image_url", ImageUrl::TAKES),
+        METADATA,
+        ("paused", "true to pause the sale or false to resume it"),
     ];
 }
 
 impl ProductForm {
-    /// The product as the engine describes it.
-    pub(crate) fn read(self) -> Result<Description, Problem> {
+    /// Validates all fields.
+    pub(crate) fn read(self) -> Result<ProductInput, Problem> {
+        self.check_read_only()?;
+        let image_url = clearable::<ImageUrl>("image_url", &self.image_url)?;
+        Self::check("image_url", image_url.iter().flatten().all(is_image_url))?;
+        Ok(ProductInput {
+            description: self.terms()?,
+            paused: self.paused,
+            sku: clearable("sku", &self.sku)?,
+            text: clearable("description", &self.description)?,
+            image_url,
+            metadata: self.metadata.map(metadata::read).transpose()?,
+        })
+    }
+
+    /// A body without `id` was not read from the API, so its author expects each field to have an effect.
+    fn check_read_only(&self) -> Result<(), Problem> {
+        let fields = [
+            ("status", self.status),
+            ("current_stock", self.current_stock),
+            ("stream_url", self.stream_url),
+            ("revision", self.revision),
+            ("created_at", self.created_at),
+        ];
+        let written = fields.into_iter().find(|(_, value)| value.is_some() && self.id.is_none());
+        written.and_then(|(name, _)| read_only(name)).map_or(Ok(()), Err)
+    }
+
+    fn terms(&self) -> Result<Description, Problem> {
         let max_per_buyer = self.max_per_buyer.unwrap_or(1);
         let name: Name = Self::text("name", &self.name)?;
         let price = price(&self.price.0)?;
@@ -106,6 +209,30 @@ impl ProductForm {
     }
 }
 
+/// The error for writing the field `name`, if it cannot be changed on an existing product.
+pub(super) fn read_only(name: &str) -> Option<Problem> {
+    let remedy = match name {
+        "status" => "set `paused` or `opens_at` instead",
+        "stock" | "current_stock" => "use POST /v1/products/{id}/stock-adjustments",
+        "revision" => "send it in the If-Match header to make the change conditional",
+        "id" | "lanes" | "stream_url" | "created_at" => "remove it",
+        _ => return None,
+    };
+    Some(Problem::invalid(format!("`{name}` cannot be changed here; {remedy}")))
+}
+
+/// Parses an optional text field. An empty string clears it, like `null`.
+fn clearable<T: FromStr>(name: &str, field: &Option<Option<String>>) -> Result<Option<Option<T>>, Problem> {
+    let Some(value) = field else { return Ok(None) };
+    let text = value.as_deref().filter(|text| !text.is_empty());
+    text.map(|text| ProductForm::text(name, text)).transpose().map(Some)
+}
+
+/// Shops export URLs with unescaped spaces and non-ASCII file names, which browsers escape themselves.
+fn is_image_url(url: &ImageUrl) -> bool {
+    is_web(&url.replace(|c: char| !c.is_ascii_graphic(), "_"))
+}
+
 fn price(form: &PriceForm) -> Result<Money, Problem> {
     ProductForm::check("price.amount", form.amount <= limits::AMOUNT_MAX)?;
     let currency: Currency = ProductForm::text("price.currency", &form.currency)?;
@@ -127,7 +254,7 @@ fn window(opens_at: Option<&str>, closes_at: Option<&str>) -> Result<(LogTime, O
     Ok((opens_at, closes_at))
 }
 
-fn moment(name: &str, text: Option<&str>) -> Result<Option<LogTime>, Problem> {
+pub(super) fn moment(name: &str, text: Option<&str>) -> Result<Option<LogTime>, Problem> {
     let read = |text| time::parse(text).ok_or_else(|| ProductForm::wrong(name));
     text.map(read).transpose()
 }

@@ -84,6 +84,7 @@ pub(super) fn name(method: &HttpMethod) -> &'static str {
     match method {
         HttpMethod::Post => "POST",
         HttpMethod::Put => "PUT",
+        HttpMethod::Patch => "PATCH",
         HttpMethod::Delete => "DELETE",
         _ => "GET",
     }

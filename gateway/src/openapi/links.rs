@@ -6,7 +6,7 @@ use utoipa::openapi::link::{Link, LinkBuilder};
 use crate::port::{AuditReport, ClusterStatus, ReplacementStatus};
 use crate::routes::ConfigJson;
 use crate::view::{
-    AdjustmentJson, EventJson, OrderJson, ProductJson, RefundJson, ReservationJson, StockJson,
+    AdjustmentJson, EventJson, GroupJson, OrderJson, ProductJson, RefundJson, ReservationJson, StockJson,
 };
 
 /// An operation, and its parameters with where in the answer's body they are found.
@@ -35,6 +35,7 @@ const RESERVATION: &[(&str, &str)] = &[("id", "id"), ("Buyer-Id", "buyer_id")];
 impl Shown for ProductJson<'_> {
     const NEXT: &'static [Next] = &[
         ("get_product", PRODUCT),
+        ("update_product", PRODUCT),
         ("get_stock", PRODUCT),
         ("adjust_stock", PRODUCT),
         ("pause_product", PRODUCT),
@@ -61,6 +62,7 @@ impl Shown for ReservationJson<'_> {
 
 impl Shown for OrderJson<'_> {
     const NEXT: &'static [Next] = &[
+        ("list_refunds", &[("id", "id")]),
         ("refund_order", &[("id", "id")]),
         ("get_reservation", &[("id", "reservation_id"), ("Buyer-Id", "buyer_id")]),
     ];
@@ -70,6 +72,7 @@ impl Shown for RefundJson<'_> {
     const NEXT: &'static [Next] = &[("get_refund", &[("id", "id")]), ("get_order", &[("id", "order_id")])];
 }
 
+impl Shown for GroupJson<'_> {}
 impl Shown for StockJson {}
 impl Shown for AdjustmentJson<'_> {}
 impl Shown for EventJson<'_> {}

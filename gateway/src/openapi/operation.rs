@@ -54,6 +54,11 @@ pub(super) fn put(path: &'static str, id: &'static str, summary: &'static str) -
     Operation::new(HttpMethod::Put, path, id, summary).refuses(&[Code::OutcomeUnknown])
 }
 
+/// Describes a `PATCH` route.
+pub(super) fn patch(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
+    Operation::new(HttpMethod::Patch, path, id, summary).refuses(&[Code::OutcomeUnknown])
+}
+
 /// Begins with a route that gives something up.
 pub(super) fn delete(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
     Operation::new(HttpMethod::Delete, path, id, summary).refuses(&[Code::OutcomeUnknown])

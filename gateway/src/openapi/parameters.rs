@@ -56,12 +56,26 @@ pub(super) fn list(cursor: Object) -> [Parameter; 2] {
     ]
 }
 
+pub(super) fn group() -> Parameter {
+    query("group", text::group(), "Only products of this group.")
+}
+
+pub(super) fn reference() -> Parameter {
+    query("reference", text::external_id(), "Only items with exactly this reference.")
+}
+
+pub(super) fn consistent() -> Parameter {
+    let says = "Include every change acknowledged before this request. Requires the `viewer` role.";
+    query("consistent", Object::with_type(Type::Boolean), says)
+}
+
 /// The parameter in a path, by what stands before it.
 pub(super) fn in_path(path: &str) -> Option<Parameter> {
     let (before, rest) = path.split_once("/{")?;
     let name = rest.split('}').next()?;
     let (schema, says) = match before.rsplit('/').next()? {
         "products" => (text::product_id(), "The product."),
+        "groups" => (text::group(), "The part of a product id before the first dot."),
         "reservations" => (text::id(), "The reservation."),
         "orders" => (text::id(), "The order."),
         "refunds" => (text::id(), "The refund."),

@@ -1,5 +1,6 @@
 //! Schemas of texts and numbers that the engine's own types stand for.
 
+use engine::limits;
 use utoipa::openapi::schema::{ObjectBuilder, OneOfBuilder, Schema, SchemaFormat, SchemaType, Type};
 use utoipa::openapi::{KnownFormat, Object};
 
@@ -44,20 +45,18 @@ pub(crate) fn time_or_null() -> Object {
 
 /// When a sale opens.
 pub(crate) fn opens_at() -> Object {
-    utc_or_null("2026-11-27T18:00:00Z")
+    time_input("2026-11-27T18:00:00Z")
 }
 
 /// When it closes.
 pub(crate) fn closes_at() -> Object {
-    utc_or_null("2026-11-29T18:00:00Z")
+    time_input("2026-11-29T18:00:00Z")
 }
 
-/// A moment as it is taken: in UTC alone.
-fn utc_or_null(example: &str) -> Object {
-    let pattern =
-        r"^\d{4}-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])T([01]\d|2[0-3]):[0-5]\d:[0-5]\d(\.\d{1,9})?Z$";
-    let utc = text().pattern(Some(pattern)).examples([example]);
-    or_null(utc.build())
+/// An RFC 3339 time with any offset, or null.
+fn time_input(example: &str) -> Object {
+    let pattern = r"^\d{4}-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])T([01]\d|2[0-3]):[0-5]\d:[0-5]\d(\.\d{1,9})?(Z|[+-]([01]\d|2[0-3]):[0-5]\d)$";
+    or_null(text().pattern(Some(pattern)).examples([example]).build())
 }
 
 /// Clients take `.` and `..` out of paths, so there are no products of that name.
@@ -66,11 +65,53 @@ pub(crate) fn product_id() -> Object {
 }
 
 pub(crate) fn buyer_id() -> Object {
-    bounded(VISIBLE, 64).examples(["alice"]).build()
+    bounded(VISIBLE, 255).examples(["alice"]).build()
 }
 
 pub(crate) fn currency() -> Object {
     text().pattern(Some("^[a-z]{3}$")).examples(["usd"]).build()
+}
+
+pub(crate) fn currency_input() -> Object {
+    text().pattern(Some("^[A-Za-z]{3}$")).examples(["usd"]).build()
+}
+
+pub(crate) fn group() -> Object {
+    bounded("^[A-Za-z0-9_-]*$", 64).examples(["sneaker"]).build()
+}
+
+/// A SKU or a reference.
+pub(crate) fn external_id() -> Object {
+    bounded(PLAIN, 255).build()
+}
+
+/// A field that `null` or an empty string clears.
+fn clearable(pattern: &str, length_max: usize) -> Object {
+    or_null(text().pattern(Some(pattern)).max_length(Some(length_max)).build())
+}
+
+pub(crate) fn sku_or_null() -> Object {
+    clearable(PLAIN, 255)
+}
+
+pub(crate) fn long_text_or_null() -> Object {
+    clearable(r"^[^\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]*$", 20_000)
+}
+
+pub(crate) fn image_url_or_null() -> Object {
+    clearable("^(https?://.+)?$", 2_048)
+}
+
+pub(crate) fn metadata() -> Object {
+    ObjectBuilder::new().additional_properties(Some(text())).build()
+}
+
+pub(crate) fn metadata_input() -> Object {
+    let value = clearable(r"^[^\x00]*$", limits::METADATA_VALUE_CHARS_MAX);
+    ObjectBuilder::new()
+        .schema_type(SchemaType::from_iter([Type::Object, Type::Null]))
+        .additional_properties(Some(ObjectBuilder::from(value)))
+        .build()
 }
 
 /// A name or a reason.
@@ -80,7 +121,7 @@ pub(crate) fn line() -> Object {
 
 /// The shop's own id for something.
 pub(crate) fn reference_or_null() -> Object {
-    or_null(bounded(PLAIN, 64).examples(["cart-77"]).build())
+    or_null(bounded(PLAIN, 255).examples(["cart-77"]).build())
 }
 
 /// How many units more, or fewer: not none.
@@ -89,7 +130,12 @@ pub(crate) fn delta() -> Schema {
         let number = ObjectBuilder::new().schema_type(Type::Integer);
         number.minimum(Some(least)).maximum(Some(most))
     };
-    OneOfBuilder::new().item(number(-1_000_000_000, -1)).item(number(1, 1_000_000_000)).build().into()
+    OneOfBuilder::new()
+        .item(number(-1_000_000_000, -1))
+        .item(number(1, 1_000_000_000))
+        .item(Object::with_type(Type::Null))
+        .build()
+        .into()
 }
 
 /// What a payment or a card is called elsewhere.

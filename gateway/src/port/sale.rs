@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::view::ProductView;
-use engine::{Answer, Command, ProductId, Query, Refusal, Scope, Settled, ShardId, Unsettled};
+use engine::{Answer, Command, ProductFilter, ProductId, Query, Refusal, Scope, Settled, ShardId, Unsettled};
 
 use super::changes::Changed;
 use super::events::{Events, NoEvents, Place};
@@ -53,8 +53,16 @@ pub trait Sale: Send + Sync + 'static {
     /// A product as this node last saw it; fresh to a second or so. Cost: one map look-up, no message.
     fn product(&self, product: &ProductId) -> Option<Arc<ProductView>>;
 
-    /// Products in the order of their ids, from behind `after`, at most `limit`.
-    fn products(&self, after: Option<&ProductId>, limit: usize) -> Vec<Arc<ProductView>>;
+    /// Matching products in the order of their ids, from behind `after`, at most `limit`.
+    fn products(
+        &self,
+        filter: &ProductFilter,
+        after: Option<&ProductId>,
+        limit: usize,
+    ) -> Vec<Arc<ProductView>>;
+
+    /// Waits until this node's products and lists include the shard's event `sequence`. Returns `None` if the node stops.
+    fn catch_up(&self, shard: ShardId, sequence: u64) -> impl Future<Output = Option<()>> + Send;
 
     /// Waits until something has changed on this node since the call before. One calls: two would take each other's
     /// answers away. It may be given up, and then misses nothing.

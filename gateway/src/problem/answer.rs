@@ -58,6 +58,8 @@ pub(crate) enum Member {
     Committed { held: u64, sold: u64 },
     /// The revision that there is.
     Revision(u64),
+    /// The actual number of sold units.
+    Sold(u64),
     /// The policy by which no more may come.
     Exhausted(Arc<Policy>),
     /// The limit that is reached, which is not one of how often.
@@ -191,6 +193,7 @@ impl Serialize for Problem {
                 map.serialize_entry("sold", sold)?;
             }
             Member::Revision(revision) => map.serialize_entry("revision", revision)?,
+            Member::Sold(sold) => map.serialize_entry("sold", sold)?,
             Member::Exhausted(policy) => map.serialize_entry("policy", policy.name())?,
             Member::Reached(policy) => map.serialize_entry("policy", policy)?,
             Member::Challenge(challenge) => map.serialize_entry("challenge", challenge)?,

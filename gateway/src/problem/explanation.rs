@@ -94,8 +94,8 @@ fn of_the_request(code: Code) -> Explanation {
         ),
         Code::PreconditionFailed => explain(
             "It has changed since you looked",
-            "The If-Match or If-None-Match header asks for another revision than there is. Nothing was changed.",
-            "Read the product again, and repeat the change with the ETag that you then get.",
+            "If-Match, If-None-Match or expected_sold does not match the product. Nothing was changed.",
+            "Read the product again, and repeat the change with its current ETag or number of sold units.",
         ),
         Code::ChallengeRequired => explain(
             "A challenge is to be solved",

@@ -14,7 +14,11 @@ const TOO_MANY_KEYS_RETRY_AFTER_SECS: u64 = 60;
 impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Problem {
         match refusal {
-            Refusal::NotReady | Refusal::TooLate => Unsettled::Unavailable.into(),
+            Refusal::NotReady => Problem::from(Unsettled::Unavailable).detail(
+                "the shard is starting, or this request needs a feature that becomes available once every node is \
+                 upgraded and running; nothing was changed, so retry later",
+            ),
+Refusal::TooLate => Unsettled::Unavailable.into(),
             Refusal::TooManyKeys => too_many_keys(),
             Refusal::Invalid(field) => invalid(field),
             Refusal::NotFound => Problem::not_found(),
@@ -23,6 +27,10 @@ impl From<Refusal> for Problem {
                 "this Idempotency-Key came with another request to this path before",
             ),
             Refusal::RevisionMismatch { revision } => revision_mismatch(revision),
+Refusal::SoldMismatch { sold } => {
+let detail = format!("`expected_sold` does not match: {sold} sold; account for the difference and retry");
+Problem::new(Code::PreconditionFailed, detail).with(Member::Sold(sold))
+}
             Refusal::SaleNotStarted { opens_at } => sale_not_started(opens_at, time::now()),
             Refusal::SalePaused => Problem::new(
                 Code::SalePaused,
@@ -138,6 +146,7 @@ fn invalid(field: Field) -> Problem {
         Field::Delta => {
             Problem::field("delta", "an integer other than 0 that keeps the stock at most 1000000000")
         }
+        Field::Total => Problem::invalid("the total stock, including sold units, must be at most 1000000000"),
         Field::Amount { takes } => Problem::field("amount", &format!("{takes} here")),
         Field::Currency => Problem::field("currency", "the currency of the reservation"),
         Field::Restock => {

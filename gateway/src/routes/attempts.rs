@@ -7,7 +7,7 @@ use axum::response::Response;
 use engine::command::{Purchase, Reserve};
 use engine::saga::Means;
 use engine::view::ReservationStatus;
-use engine::{BuyerId, Command, ProductId, Reference, ReservationId, ShardId};
+use engine::{BuyerId, Command, Extension, Metadata, ProductId, Reference, ReservationId, ShardId};
 use futures_util::FutureExt;
 use futures_util::future::{Either, ready};
 use traces::Span;
@@ -27,6 +27,7 @@ pub(crate) struct Attempt {
     pub(crate) buyer: BuyerId,
     pub(crate) quantity: u32,
     pub(crate) reference: Option<Reference>,
+    pub(crate) metadata: Metadata,
     pub(crate) aim: Aim,
 }
 
@@ -56,7 +57,7 @@ pub(crate) fn send<P: Ports>(
     key: Key,
     deadline: Instant,
 ) -> impl Future<Output = Result<Done, Problem>> {
-    let Attempt { shard, product, buyer, quantity, reference, aim } = attempt;
+    let Attempt { shard, product, buyer, quantity, reference, metadata, aim } = attempt;
     let scope = key.scope(&buyer, ["POST /v1/products/", &product, "/", aim.resource()].concat());
     let passage = match context.limiter.enter(shard, || context.ports.sale().queue_delay(shard)) {
         Ok(passage) => passage,
@@ -64,7 +65,16 @@ pub(crate) fn send<P: Ports>(
     };
     let (reservation, order) = mint::reservation_and_order(shard);
     let purchase = matches!(aim, Aim::Order);
-    let reserve = Reserve { reservation, order, product, buyer, quantity, reference, purchase };
+    let reserve = Reserve {
+        reservation,
+        order,
+        product,
+        buyer,
+        quantity,
+        metadata: Extension(metadata),
+        reference,
+        purchase,
+    };
     let command = match aim {
         Aim::Hold | Aim::Order => Command::Reserve(reserve),
         Aim::Payment(means) => Command::Purchase(Box::new(Purchase { reserve, means })),

@@ -6,18 +6,20 @@ use std::str::FromStr;
 use std::time::Instant;
 
 use axum::extract::{Request, State};
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
-use engine::{OrderId, ProductId, ReservationId, ShardId};
+use engine::{Answer, OrderId, ProductId, Query, Reference, ReservationId, ShardId};
+use futures_util::future::try_join_all;
 use serde::Serialize;
 
 use super::products;
+use crate::answer;
 use crate::call::Call;
 use crate::context::{Context, within};
 use crate::identity::{Reader, Role};
 use crate::list::ListJson;
-use crate::port::{Filter, Lists, ListsUnavailable, Page, Unsettled};
+use crate::port::{Filter, Lists, ListsUnavailable, Page, Sale, Unsettled};
 use crate::ports::Ports;
 use crate::problem::Problem;
 use crate::segment::Segment;
@@ -104,10 +106,15 @@ pub(crate) async fn of_buyer<T: Listed, P: Ports>(
     request: Request,
 ) -> Result<Response, Problem> {
     let call = Call::new(&context, request);
-    let query = call.query(&["limit", "after", "status"])?;
+    let query = call.query(&["limit", "after", "status", "reference", "group", "consistent"])?;
     let (limit, after, status) = (query.limit()?, query.after()?, query.status()?);
+    let (reference, consistent) = (query.typed("reference", Reference::TAKES)?, query.consistent()?);
+    let group = query.group()?;
     let Reader { buyer, audience } = context.identity.reader(&call.headers)?;
-    let filter = Filter { product: None, buyer, status };
+    if consistent {
+        catch_up(&context, &call.headers, group.as_ref().map(ProductId::from), call.deadline).await?;
+    }
+    let filter = Filter { product: None, group, reference, buyer, status };
     page::<T, P>(&context, call.deadline, filter, after, limit, audience).await
 }
 
@@ -118,12 +125,36 @@ pub(crate) async fn of_product<T: Listed, P: Ports>(
     request: Request,
 ) -> Result<Response, Problem> {
     let call = Call::new(&context, request);
-    let query = call.query(&["limit", "after", "status", "buyer_id"])?;
+    let query = call.query(&["limit", "after", "status", "buyer_id", "reference", "consistent"])?;
     let (limit, after, status, buyer) = (query.limit()?, query.after()?, query.status()?, query.buyer()?);
+    let (reference, consistent) = (query.typed("reference", Reference::TAKES)?, query.consistent()?);
     context.identity.operator(&call.headers, Role::Viewer)?;
     products::expect(&context, &product, call.deadline).await?;
-    let filter = Filter { product: Some(product), buyer, status };
+    if consistent {
+        catch_up(&context, &call.headers, Some(product.clone()), call.deadline).await?;
+    }
+    let filter = Filter { product: Some(product), group: None, reference, buyer, status };
     page::<T, P>(&context, call.deadline, filter, after, limit, Audience::Others).await
+}
+
+/// Waits until this node has applied every change acknowledged so far, on the shard of `product` or else on all shards.
+/// Requires a role because it costs a quorum round per shard.
+pub(super) async fn catch_up<P: Ports>(
+    context: &Context<P>,
+    headers: &HeaderMap,
+    product: Option<ProductId>,
+    deadline: Instant,
+) -> Result<(), Problem> {
+    context.identity.operator(headers, Role::Viewer)?;
+    let (sale, only) = (context.ports.sale(), product.map(|product| context.shard_of(&product)));
+    let shards = only.map_or(0..sale.shards(), |shard| shard.0..shard.0 + 1);
+    let barriers = shards.map(ShardId).map(|shard| async move {
+        let found = context.ask(shard, Query::EventSequence, deadline).await?;
+        let Answer::EventSequence(sequence) = found else { return Err(answer::unexpected(&found)) };
+        let reached = within(deadline, sale.catch_up(shard, sequence)).await.flatten();
+        reached.ok_or_else(|| Unsettled::Unavailable.into())
+    });
+    try_join_all(barriers).await.map(drop)
 }
 
 async fn page<T: Listed, P: Ports>(

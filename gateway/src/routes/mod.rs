@@ -6,6 +6,7 @@ mod cluster;
 mod events;
 mod express;
 mod external;
+mod groups;
 mod health;
 mod home;
 mod lists;
@@ -13,6 +14,7 @@ mod metrics;
 mod orders;
 mod payments;
 mod problems;
+mod product_edits;
 mod products;
 mod purchases;
 mod refunds;
@@ -118,13 +120,18 @@ fn shops<P: Ports>(table: Table<P>) -> Table<P> {
 
 fn operators<P: Ports>(table: Table<P>) -> Table<P> {
     table
-        .on(Method::PUT, "/v1/products/{id}", products::put)
+        .on(Method::PUT, "/v1/products/{id}", product_edits::put)
+        .on(Method::PATCH, "/v1/products/{id}", product_edits::patch)
         .on(Method::POST, "/v1/products/{id}/pause", sales::pause)
         .on(Method::POST, "/v1/products/{id}/resume", sales::resume)
         .on(Method::POST, "/v1/products/{id}/archive", sales::archive)
         .on(Method::POST, "/v1/products/{id}/stock-adjustments", stock::adjust)
         .on(Method::GET, "/v1/products/{id}/reservations", lists::of_product::<ReservationView, P>)
         .on(Method::GET, "/v1/products/{id}/orders", lists::of_product::<OrderView, P>)
+        .on(Method::POST, "/v1/groups/{group}/pause", groups::pause)
+        .on(Method::POST, "/v1/groups/{group}/resume", groups::resume)
+        .on(Method::POST, "/v1/groups/{group}/schedule", groups::schedule)
+        .on(Method::GET, "/v1/orders/{id}/refunds", refunds::list)
         .on(Method::POST, "/v1/orders/{id}/refunds", refunds::create)
         .on(Method::GET, "/v1/refunds/{id}", refunds::show)
         .on(Method::GET, "/v1/audit", audit::run)

@@ -50,8 +50,8 @@ async fn purchase<P: Ports>(
     let purpose = Purpose { route: CREATE, buyer: &buyer, product: &product, key: &key };
     context.expect_solution(&call.headers, purpose, turn.too_many).await?;
     let aim = aim(context, &product, &buyer, wanted.card)?;
-    let (quantity, reference) = (wanted.quantity, wanted.reference);
-    let attempt = Attempt { shard: turn.shard, product, buyer, quantity, reference, aim };
+    let (quantity, reference, metadata) = (wanted.quantity, wanted.reference, wanted.metadata);
+    let attempt = Attempt { shard: turn.shard, product, buyer, quantity, reference, metadata, aim };
     send(context, attempt, key, call.deadline).await
 }
 

@@ -1,19 +1,21 @@
-//! `POST /v1/orders/{id}/refunds` and `GET /v1/refunds/{id}`.
+//! `POST` and `GET /v1/orders/{id}/refunds`, and `GET /v1/refunds/{id}`.
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::Refund;
-use engine::{Command, OrderId, Query, RefundId};
+use engine::{Answer, Command, OrderId, Query, RefundId};
 
 use crate::body::RefundForm;
 use crate::call::Call;
 use crate::context::Context;
 use crate::idempotency::Key;
 use crate::identity::Role;
+use crate::list::ListJson;
 use crate::ports::Ports;
 use crate::problem::Problem;
 use crate::segment::Segment;
+use crate::view::{RefundJson, json};
 use crate::{answer, mint};
 
 /// Records a refund.
@@ -34,6 +36,25 @@ pub(crate) async fn create<P: Ports>(
     let response =
         answer::located(answer::refund(StatusCode::ACCEPTED, &refund), &format!("/v1/refunds/{}", refund.id));
     Ok(answer::replayed(response, done.replayed))
+}
+
+/// An order's refunds, newest first.
+pub(crate) async fn list<P: Ports>(
+    State(context): State<Context<P>>,
+    Segment(order): Segment<OrderId>,
+    request: Request,
+) -> Result<Response, Problem> {
+    let call = Call::new(&context, request);
+    let query = call.query(&["limit", "after"])?;
+    let (limit, after) = (query.limit()?, query.after()?);
+    context.identity.operator(&call.headers, Role::Viewer)?;
+    // One extra item shows whether there is another page.
+    let query = Query::Refunds { order, after, limit: u8::try_from(limit + 1).unwrap_or(u8::MAX) };
+    let found = context.ask(context.existing(order.shard())?, query, call.deadline).await?;
+    let Answer::Refunds(mut refunds) = found else { return Err(answer::unexpected(&found)) };
+    let has_more = refunds.len() > limit;
+    refunds.truncate(limit);
+    Ok(json(StatusCode::OK, &ListJson::new(&refunds, has_more, |last| last.id.to_string(), RefundJson::from)))
 }
 
 /// A refund as it is now.

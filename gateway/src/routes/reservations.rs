@@ -58,12 +58,13 @@ async fn reserve<P: Ports>(
     call: &mut Call,
     turn: &Turn<'_>,
 ) -> Result<Done, Problem> {
-    let (quantity, reference) = call.form::<ReservationForm>().await?.read()?;
+    let (quantity, reference, metadata) = call.form::<ReservationForm>().await?.read()?;
     let key = Key::required(&call.headers)?;
     let buyer = buyer?;
     let purpose = Purpose { route: CREATE, buyer: &buyer, product: &product, key: &key };
     context.expect_solution(&call.headers, purpose, turn.too_many).await?;
-    let attempt = Attempt { shard: turn.shard, product, buyer, quantity, reference, aim: Aim::Hold };
+    let attempt =
+        Attempt { shard: turn.shard, product, buyer, quantity, reference, metadata, aim: Aim::Hold };
     send(context, attempt, key, call.deadline).await
 }
 

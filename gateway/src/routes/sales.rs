@@ -3,14 +3,17 @@
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
+use engine::command::{ChangeStatus, StatusChange};
 use engine::{Command, ProductId};
 
+use super::product_edits::if_revision;
 use crate::answer;
 use crate::call::Call;
 use crate::context::Context;
 use crate::idempotency::Key;
 use crate::identity::Role;
 use crate::ports::Ports;
+use crate::precondition::Precondition;
 use crate::problem::Problem;
 use crate::segment::Segment;
 
@@ -20,7 +23,7 @@ pub(crate) async fn pause<P: Ports>(
     Segment(product): Segment<ProductId>,
     request: Request,
 ) -> Result<Response, Problem> {
-    run(&context, product, request, "pause", Command::PauseProduct).await
+    run(&context, product, request, "pause", StatusChange::Pause).await
 }
 
 /// Takes attempts again.
@@ -29,7 +32,7 @@ pub(crate) async fn resume<P: Ports>(
     Segment(product): Segment<ProductId>,
     request: Request,
 ) -> Result<Response, Problem> {
-    run(&context, product, request, "resume", Command::ResumeProduct).await
+    run(&context, product, request, "resume", StatusChange::Resume).await
 }
 
 /// Ends a product for good.
@@ -38,7 +41,7 @@ pub(crate) async fn archive<P: Ports>(
     Segment(product): Segment<ProductId>,
     request: Request,
 ) -> Result<Response, Problem> {
-    run(&context, product, request, "archive", Command::ArchiveProduct).await
+    run(&context, product, request, "archive", StatusChange::Archive).await
 }
 
 async fn run<P: Ports>(
@@ -46,15 +49,22 @@ async fn run<P: Ports>(
     product: ProductId,
     request: Request,
     verb: &'static str,
-    command: fn(ProductId) -> Command,
+    change: StatusChange,
 ) -> Result<Response, Problem> {
     let mut call = Call::new(context, request);
     call.nothing().await?;
     let key = Key::required(&call.headers)?;
+    let precondition = Precondition::read(&call.headers)?;
     let operator = context.identity.operator(&call.headers, Role::Admin)?;
     let scope = key.scope(operator.role.principal(), format!("POST /v1/products/{product}/{verb}"));
     let shard = context.shard_of(&product);
-    let done = context.submit(shard, command(product), Some(scope), call.deadline).await?;
+    let command = match (if_revision(context, &product, call.deadline, &precondition).await?, change) {
+        (Some(if_revision), _) => Command::ChangeStatus(ChangeStatus { product, change, if_revision }),
+        (None, StatusChange::Pause) => Command::PauseProduct(product),
+        (None, StatusChange::Resume) => Command::ResumeProduct(product),
+        (None, StatusChange::Archive) => Command::ArchiveProduct(product),
+    };
+    let done = context.submit(shard, command, Some(scope), call.deadline).await?;
     let (product, _) = answer::expect_product(done.answer)?;
     Ok(answer::replayed(answer::product(StatusCode::OK, &product, &context.signer()), done.replayed))
 }

@@ -3,9 +3,10 @@
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::command::AdjustStock;
+use engine::command::{AdjustStock, ChangeStock, StockChange};
 use engine::{Command, ProductId};
 
+use super::product_edits::if_revision;
 use super::products;
 use crate::body::AdjustmentForm;
 use crate::call::Call;
@@ -14,6 +15,7 @@ use crate::idempotency::Key;
 use crate::identity::Role;
 use crate::port::Sale;
 use crate::ports::Ports;
+use crate::precondition::Precondition;
 use crate::problem::Problem;
 use crate::segment::Segment;
 use crate::view::{StockJson, json};
@@ -34,20 +36,36 @@ pub(crate) async fn show<P: Ports>(
     Ok(json(StatusCode::OK, &StockJson::from(stock)))
 }
 
-/// Adds or takes away units.
+/// Adds or removes units, or sets their number.
 pub(crate) async fn adjust<P: Ports>(
     State(context): State<Context<P>>,
     Segment(product): Segment<ProductId>,
     request: Request,
 ) -> Result<Response, Problem> {
     let mut call = Call::new(&context, request);
-    let (delta, reason) = call.form::<AdjustmentForm>().await?.read()?;
+    let (change, expected_sold, reason) = call.form::<AdjustmentForm>().await?.read()?;
     let key = Key::required(&call.headers)?;
+    let precondition = Precondition::read(&call.headers)?;
     let operator = context.identity.operator(&call.headers, Role::Admin)?;
     let scope =
         key.scope(operator.role.principal(), format!("POST /v1/products/{product}/stock-adjustments"));
     let shard = context.shard_of(&product);
-    let command = Command::AdjustStock(AdjustStock { id: mint::adjustment(shard), product, delta, reason });
+    let if_revision = if_revision(&context, &product, call.deadline, &precondition).await?;
+    let id = mint::adjustment(shard);
+    let command = match (change, expected_sold, if_revision) {
+        // The rules 1 command works during a rolling upgrade, and matches idempotency keys stored before it.
+        (StockChange::Delta(delta), None, None) => {
+            Command::AdjustStock(AdjustStock { id, product, delta, reason })
+        }
+        _ => Command::ChangeStock(Box::new(ChangeStock {
+            id,
+            product,
+            change,
+            reason,
+            expected_sold,
+            if_revision,
+        })),
+    };
     let done = context.submit(shard, command, Some(scope), call.deadline).await?;
     let adjustment = answer::expect_adjustment(done.answer)?;
     Ok(answer::replayed(answer::adjustment(StatusCode::CREATED, &adjustment), done.replayed))

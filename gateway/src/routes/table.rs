@@ -80,6 +80,7 @@ fn filter(method: &Method) -> (MethodFilter, &'static str) {
     match *method {
         Method::POST => (MethodFilter::POST, "POST"),
         Method::PUT => (MethodFilter::PUT, "PUT"),
+        Method::PATCH => (MethodFilter::PATCH, "PATCH"),
         Method::DELETE => (MethodFilter::DELETE, "DELETE"),
         _ => (MethodFilter::GET, "GET"),
     }

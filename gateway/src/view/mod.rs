@@ -17,14 +17,14 @@ use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use bytes::Bytes;
-use engine::LogTime;
+use engine::{LogTime, Metadata};
 use serde::ser::{Serialize, Serializer};
 
 pub(crate) use adjustment::AdjustmentJson;
 pub(crate) use audience::Audience;
 pub(crate) use event::EventJson;
 pub(crate) use order::OrderJson;
-pub(crate) use product::{ProductJson, StockJson};
+pub(crate) use product::{GroupJson, ProductJson, StockJson};
 pub(crate) use refund::RefundJson;
 pub(crate) use reservation::ReservationJson;
 pub(crate) use word::Word;
@@ -35,6 +35,15 @@ pub(crate) struct Shown<'a, T>(pub(crate) &'a T);
 impl<T: fmt::Display> Serialize for Shown<'_, T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self.0)
+    }
+}
+
+/// Metadata, written as an object.
+pub(crate) struct MetadataJson<'a>(pub(crate) &'a Metadata);
+
+impl Serialize for MetadataJson<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.iter())
     }
 }
 

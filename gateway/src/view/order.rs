@@ -5,7 +5,7 @@ use engine::{Currency, OrderId, ReservationId};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{Shown, Timestamp, Word};
+use super::{MetadataJson, Shown, Timestamp, Word};
 use crate::openapi::text;
 
 /// An order.
@@ -34,6 +34,10 @@ pub(crate) struct OrderJson<'a> {
     refunded_amount: u64,
     #[schema(schema_with = text::time)]
     created_at: Timestamp,
+    /// The SKU that the product was sold under.
+    sku: Option<&'a str>,
+    #[schema(schema_with = text::metadata)]
+    metadata: MetadataJson<'a>,
 }
 
 impl<'a> From<&'a OrderView> for OrderJson<'a> {
@@ -52,6 +56,8 @@ impl<'a> From<&'a OrderView> for OrderJson<'a> {
             capture: order.capture.word(),
             refunded_amount: order.refunded,
             created_at: Timestamp(order.created_at),
+            sku: order.sku.as_deref(),
+            metadata: MetadataJson(&order.metadata),
         }
     }
 }

@@ -5,7 +5,7 @@ use engine::{Currency, LogTime, Money, PaymentMode, ProductStatus, Stock};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{Shown, Timestamp, Word};
+use super::{MetadataJson, Shown, Timestamp, Word};
 use crate::openapi::text;
 use crate::streams::Signer;
 
@@ -38,6 +38,25 @@ pub(crate) struct ProductJson<'a> {
     revision: u64,
     #[schema(schema_with = text::time)]
     created_at: Timestamp,
+    sku: Option<&'a str>,
+    /// Plain text.
+    description: Option<&'a str>,
+    image_url: Option<&'a str>,
+    #[schema(schema_with = text::metadata)]
+    metadata: MetadataJson<'a>,
+}
+
+/// The result of a change to a group.
+#[derive(Serialize, ToSchema)]
+#[schema(as = GroupChange)]
+pub(crate) struct GroupJson<'a> {
+    pub(crate) group: &'a str,
+    /// Products in the group.
+    pub(crate) products: u32,
+    /// Products that changed.
+    pub(crate) changed: u32,
+    /// Products skipped because they are archived or frozen.
+    pub(crate) skipped: u32,
 }
 
 /// The price of one unit, gross.
@@ -77,6 +96,10 @@ impl<'a> ProductJson<'a> {
             stream_url: signer.stock_url(product),
             revision: product.revision,
             created_at: Timestamp(product.created_at),
+            sku: product.details.sku.as_deref(),
+            description: product.details.description.as_deref(),
+            image_url: product.details.image_url.as_deref(),
+            metadata: MetadataJson(&product.details.metadata),
         }
     }
 }

@@ -6,7 +6,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::payment::PaymentJson;
-use super::{Audience, Shown, Timestamp, Word};
+use super::{Audience, MetadataJson, Shown, Timestamp, Word};
 use crate::openapi::text;
 use crate::streams::Signer;
 
@@ -37,6 +37,8 @@ pub(crate) struct ReservationJson<'a> {
     #[schema(schema_with = text::stream_url)]
     stream_url: Option<String>,
     payment: Option<PaymentJson<'a>>,
+    #[schema(schema_with = text::metadata)]
+    metadata: MetadataJson<'a>,
 }
 
 impl<'a> ReservationJson<'a> {
@@ -60,6 +62,7 @@ impl<'a> ReservationJson<'a> {
             order_id: reservation.order.as_ref().map(Shown),
             stream_url: signer.reservation_url(reservation, audience),
             payment: PaymentJson::of(reservation, audience),
+            metadata: MetadataJson(&reservation.metadata),
         }
     }
 }

@@ -23,7 +23,7 @@ async fn a_reservation_is_made_read_and_given_back() {
     let expected = json!({
         "id": id, "product_id": "phone", "buyer_id": "b-1", "quantity": 2, "amount": 199_800, "currency": "usd",
         "reference": "cart-77", "status": "held", "created_at": created, "expires_at": made.member("expires_at"),
-        "order_id": null, "stream_url": made.member("stream_url"), "payment": null,
+        "order_id": null, "stream_url": made.member("stream_url"), "payment": null, "metadata": {},
     });
     assert_eq!(made.done(201), expected);
     assert_eq!(created.len(), "2026-11-27T18:00:00.000Z".len());

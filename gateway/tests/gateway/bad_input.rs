@@ -48,10 +48,10 @@ async fn bodies_that_are_not_what_a_reservation_takes() {
         ("{\"quantity\":1,\"quantity\":2}", ["`quantity`", "twice"]),
         ("{\"quantity\":1,\"qty\":2}", ["unknown field `qty`", "`reference`"]),
         ("{\"Quantity\":1}", ["unknown field `Quantity`", "`quantity`"]),
-        ("{\"quantity\":1,\"reference\":7}", ["`reference`", "1 to 64"]),
-        ("{\"quantity\":1,\"reference\":\"\"}", ["`reference`", "1 to 64"]),
-        ("{\"quantity\":1,\"reference\":\"a\\u0000b\"}", ["`reference`", "1 to 64"]),
-        (&format!("{{\"quantity\":1,\"reference\":\"{}\"}}", "r".repeat(65)), ["`reference`", "1 to 64"]),
+        ("{\"quantity\":1,\"reference\":7}", ["`reference`", "1 to 255"]),
+        ("{\"quantity\":1,\"reference\":\"\"}", ["`reference`", "1 to 255"]),
+        ("{\"quantity\":1,\"reference\":\"a\\u0000b\"}", ["`reference`", "1 to 255"]),
+        (&format!("{{\"quantity\":1,\"reference\":\"{}\"}}", "r".repeat(256)), ["`reference`", "1 to 255"]),
         (&deep, ["`quantity`", "1 to 1000000"]),
     ] {
         let reply = attempt(&shop, body).await;
@@ -71,7 +71,7 @@ async fn an_unknown_field_is_repeated_in_part() {
 #[tokio::test]
 async fn a_reference_of_64_characters_of_more_than_a_byte() {
     let shop = sale().await;
-    attempt(&shop, &format!("{{\"quantity\":1,\"reference\":\"{}\"}}", "é".repeat(64))).await.done(201);
+    attempt(&shop, &format!("{{\"quantity\":1,\"reference\":\"{}\"}}", "é".repeat(255))).await.done(201);
 }
 
 #[tokio::test]
@@ -133,7 +133,7 @@ async fn fields_of_a_product() {
             json!({ "price": { "amount": 5_000_000_001_u64, "currency": "usd" } }),
             ["`price.amount`", "5000000000"],
         ),
-        (json!({ "price": { "amount": 1, "currency": "USD" } }), ["`price.currency`", "ISO 4217"]),
+        (json!({ "price": { "amount": 1, "currency": "US$" } }), ["`price.currency`", "ISO 4217"]),
         (json!({ "price": { "amount": 1, "currency": "us" } }), ["`price.currency`", "ISO 4217"]),
         (json!({ "price": { "amount": 1 } }), ["`price.currency` is missing", "ISO 4217"]),
         (json!({ "price": { "amount": 1, "currency": "usd", "tax": 1 } }), ["`price.tax`", "`price.amount`"]),
@@ -149,7 +149,7 @@ async fn fields_of_a_product() {
         (json!({ "hold_seconds": u64::MAX }), ["`hold_seconds`", "1 to 86400"]),
         (json!({ "opens_at": "tomorrow" }), ["`opens_at`", "RFC 3339"]),
         (json!({ "opens_at": 1_763_856_000 }), ["`opens_at`", "RFC 3339"]),
-        (json!({ "opens_at": "2026-11-27T18:00:00+01:00" }), ["`opens_at`", "UTC"]),
+        (json!({ "opens_at": "2026-11-27T18:00:00" }), ["`opens_at`", "offset"]),
         (json!({ "closes_at": "1969-01-01T00:00:00Z" }), ["`closes_at`", "RFC 3339"]),
         (
             json!({ "opens_at": "2026-11-27T18:00:00Z", "closes_at": "2026-11-27T18:00:00Z" }),
@@ -295,9 +295,9 @@ async fn ids_and_keys_of_the_wrong_form() {
     }
     shop.get("/v1/orders/x").buyer("b").send().await.names(400, "invalid_request", &["order id", "UUID"]);
     shop.get("/v1/refunds/x").token(ADMIN).send().await.names(400, "invalid_request", &["refund id", "UUID"]);
-    for buyer in ["", "a b", "ä", &long] {
+    for buyer in ["", "a b", "ä", &"x".repeat(256)] {
         let reply = shop.attempt("phone", buyer, "k", 1).send().await;
-        reply.names(400, "invalid_request", &["`Buyer-Id`", "1 to 64"]);
+        reply.names(400, "invalid_request", &["`Buyer-Id`", "1 to 255"]);
     }
     for key in ["", "\"\"", "\"a", "ä", &"k".repeat(256)] {
         let reply = shop.attempt("phone", "b-1", key, 1).send().await;
@@ -314,7 +314,7 @@ async fn ids_and_keys_of_the_wrong_form() {
 #[tokio::test]
 async fn what_is_within_the_bounds_is_taken() {
     let shop = open();
-    let (id, buyer, key, reference) = ("i".repeat(64), "~".repeat(64), "k".repeat(255), "r".repeat(64));
+    let (id, buyer, key, reference) = ("i".repeat(64), "~".repeat(255), "k".repeat(255), "r".repeat(255));
     let fields = json!({ "stock": 1_000_000_000, "max_per_buyer": 4_294_967_295_u32, "hold_seconds": 86_400,
         "name": "n".repeat(200), "price": { "amount": 5_000_000_000_u64, "currency": "jpy" } });
     shop.put_product(&id, fields).await.done(201);
@@ -365,16 +365,17 @@ async fn a_body_without_a_length_is_bounded_too() {
 #[tokio::test]
 async fn methods_and_paths_that_are_not_there() {
     let shop = sale().await;
-    let patch =
-        crate::client::Call::new(&shop.app, axum::http::Method::PATCH, "/v1/products/phone").send().await;
+    let patch = crate::client::Call::new(&shop.app, axum::http::Method::PATCH, "/v1/products/phone/stock")
+        .send()
+        .await;
     patch.names(405, "invalid_request", &["PATCH"]);
     let allow = patch.header("allow").expect("what is allowed");
-    assert!(allow.contains("GET") && allow.contains("PUT"), "{allow}");
+    assert!(allow.contains("GET"), "{allow}");
     shop.delete("/v1/products").send().await.problem(405, "invalid_request");
-    for path in ["/v1", "/v2/products", "/v1/products/", "/v1/products/phone/stock/", "/v1/webhooks/other"] {
+    for path in ["/v1", "/v2/products", "/v1/products/phone/stock//", "/v1/webhooks/other"] {
         shop.get(path).send().await.problem(404, "not_found");
     }
-    for path in ["/docs/", "/v1/event"] {
+    for path in ["/metrics/", "/v1/event"] {
         shop.get(path).buyer("b").send().await.problem(404, "not_found");
     }
     let head =

@@ -34,7 +34,7 @@ async fn checkout_then_confirm_makes_an_order() {
     let expected = json!({
         "id": paid.member("order_id"), "reservation_id": id, "product_id": "phone", "buyer_id": "b-1", "quantity": 1,
         "amount": 99_900, "currency": "usd", "reference": null, "payment_id": "pay-1", "status": "confirmed",
-        "capture": "external", "refunded_amount": 0, "created_at": created,
+        "capture": "external", "refunded_amount": 0, "created_at": created, "sku": null, "metadata": {},
     });
     assert_eq!(order.done(200), expected);
     assert_eq!(shop.stock("phone").await, [10, 9, 0, 1]);

@@ -73,6 +73,10 @@ impl Fixture {
         Call::new(&self.app, Method::PUT, path)
     }
 
+    pub(crate) fn patch_product(&self, id: &str, fields: &Value) -> Call {
+        Call::new(&self.app, Method::PATCH, &format!("/v1/products/{id}")).token(ADMIN).json(fields)
+    }
+
     pub(crate) fn delete(&self, path: &str) -> Call {
         Call::new(&self.app, Method::DELETE, path)
     }

@@ -67,7 +67,7 @@ async fn what_is_wrong_with_a_token_is_said() {
         assert_eq!(reply.header("www-authenticate"), Some("Bearer"));
     };
     ask("nobody", &["not one of this cluster's", "HS256"]).await;
-    ask(&token("two words"), &["`sub`", "1 to 64 visible ASCII characters"]).await;
+    ask(&token("two words"), &["`sub`", "1 to 255 visible ASCII characters"]).await;
     ask(&token_of(&json!({ "sub": "alice" })), &["`exp`"]).await;
     ask(&token_of(&json!({ "sub": "alice", "exp": 1_000_000_000 })), &["2001-09-09T01:46:40.000Z"]).await;
     ask(&format!("{}x", token("alice")), &["signature"]).await;

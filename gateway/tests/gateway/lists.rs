@@ -91,7 +91,7 @@ async fn what_a_list_does_not_take_is_named() {
         ("/v1/orders?after=%FF", ["`after`", "next_cursor"]),
         ("/v1/reservations?status=gone", ["`status`", "\"held\""]),
         ("/v1/orders?status=held", ["`status`", "\"confirmed\""]),
-        ("/v1/products/phone/orders?buyer_id=", ["`buyer_id`", "1 to 64"]),
+        ("/v1/products/phone/orders?buyer_id=", ["`buyer_id`", "1 to 255"]),
         ("/v1/reservations?buyer_id=b-1", ["`buyer_id`", "`limit`"]),
         ("/v1/products?limt=1", ["`limt`", "`limit`"]),
         ("/v1/orders?limit=1&limit=2", ["`limit`", "twice"]),

@@ -3,10 +3,12 @@
 mod attempts;
 mod audit_and_cluster;
 mod bad_input;
+mod catalog;
 mod challenges;
 mod client;
 mod cors;
 mod drain;
+mod edits;
 mod events;
 mod external_payments;
 mod fixture;

@@ -16,6 +16,7 @@ async fn a_product_is_created_with_defaults_and_read_again() {
         "id": "phone", "name": "Phone", "price": { "amount": 99_900, "currency": "usd" }, "stock": 10,
         "max_per_buyer": 1, "max_per_buyer_in_group": null, "hold_seconds": 600, "opens_at": null,
         "closes_at": null, "payment": "external", "lanes": 1, "status": "open", "revision": 1, "created_at": created,
+        "sku": null, "description": null, "image_url": null, "metadata": {},
         "stream_url": made.member("stream_url"),
         "current_stock": { "total": 10, "available": 10, "held": 0, "sold": 0,
                            "version": json["current_stock"]["version"] },

@@ -10,7 +10,7 @@ use std::time::Duration;
 use engine::command::ActivateRules;
 use engine::{Command, LogTime, codec};
 use futures_util::future::join_all;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
@@ -22,27 +22,26 @@ use crate::shard::reply::ReplyTo;
 use crate::shard::request::{Ask, Reply, Request};
 use crate::types::NodeId;
 
-/// How often a leader that knows newer rules than are in force looks whether the others do.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// Backoff between a leader's attempts to activate newer rules. It starts low so that a new cluster activates at once.
+const RETRY_MIN: Duration = Duration::from_millis(25);
+const RETRY_MAX: Duration = Duration::from_secs(2);
 /// How long a node may take to say which rules it knows.
 const TOLD_WITHIN: Duration = Duration::from_secs(1);
 
 /// Puts newer rules in force in every shard that this node leads, as soon as that can be, until `stop`. `known` is the newest
 /// version that this node knows. Cost: nothing is asked while a shard goes by that one.
 pub(super) async fn watch(replicas: Arc<[Replica]>, peers: Peers, known: u16, stop: CancellationToken) {
-    let mut looks = tokio::time::interval(LOOK_EVERY);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        tokio::select! {
-            _ = looks.tick() => {}
-            () = stop.cancelled() => return,
-        }
-        let behind = replicas.iter().filter(|replica| replica.stats.rules() < known);
-        let led = behind.filter(|replica| replica.raft.is_leader());
-        tokio::select! {
-            _ = join_all(led.map(|replica| renew(replica, &peers, known))) => {}
-            () = stop.cancelled() => return,
-        }
+    let upgrades = replicas.iter().map(|replica| upgrade(replica, &peers, known));
+    stop.run_until_cancelled(join_all(upgrades)).await;
+}
+
+/// Returns once the shard runs version `known`. Tries to activate it whenever this node leads the shard.
+async fn upgrade(replica: &Replica, peers: &Peers, known: u16) {
+    let (mut standing, mut pause) = (replica.standing.clone(), RETRY_MIN);
+    while standing.wait_for(Option::is_some).await.is_ok() && replica.stats.rules() < known {
+        renew(replica, peers, known).await;
+        sleep(pause).await;
+        pause = (pause * 2).min(RETRY_MAX);
     }
 }
 

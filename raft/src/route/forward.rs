@@ -12,18 +12,22 @@ use tokio::time::Instant;
 use traces::Carried;
 
 use super::standing::Standings;
-use crate::call;
 use crate::peer::Peers;
-use crate::shard::request::{Reply, Request};
+use crate::shard::request::{Ask, Reply, Request};
 use crate::shard::round::Rounds;
 use crate::shard::standing::Told;
 use crate::shard::stats::ShardStats;
 use crate::types::NodeId;
+use crate::{call, entry};
 
 /// How many requests may wait to be forwarded, for each shard.
 const WAITING_MAX: usize = 20_000;
 /// How many requests go in one call.
 const REQUESTS_PER_CALL: usize = 512;
+/// Size limit of a call and of its reply, below the peer transport's 8 MiB frames.
+const CALL_BYTES_MAX: usize = 7 << 20;
+/// Upper bound on the largest view: a product whose text fields and metadata are all at their limits.
+const VIEW_BYTES_MAX: usize = 128 << 10;
 /// About how many bytes an attempt takes, or the reply to one. Room is made at once, lest a call be moved while it grows.
 const BYTES_EACH: usize = 128;
 /// How many calls may be unanswered: one alone would make a refusal wait for a neighbour's fsync.
@@ -140,7 +144,7 @@ impl Forwarding {
                 break;
             }
             let permit = Arc::new(permit);
-            for batch in by_leadership(std::mem::take(&mut gathered)) {
+            for batch in by_leadership(std::mem::take(&mut gathered)).into_iter().flat_map(by_size) {
                 let call = Call {
                     _permit: Arc::clone(&permit),
                     shard: self.shard,
@@ -171,6 +175,30 @@ fn by_leadership(gathered: Vec<Outgoing>) -> Vec<Vec<Outgoing>> {
         }
     }
     batches
+}
+
+/// Splits a batch so that each call and its reply fit into a frame.
+fn by_size(mut batch: Vec<Outgoing>) -> impl Iterator<Item = Vec<Outgoing>> {
+    std::iter::from_fn(move || {
+        let mut bytes = bytes_max(&batch.first()?.request);
+        let fits = batch[1..].iter().take_while(|outgoing| {
+            bytes += bytes_max(&outgoing.request);
+            bytes <= CALL_BYTES_MAX
+        });
+        let rest = batch.split_off(1 + fits.count());
+        Some(std::mem::replace(&mut batch, rest))
+    })
+}
+
+/// Upper bound on the encoded size of a request, and of its reply.
+fn bytes_max(request: &Request) -> usize {
+    match &request.ask {
+        // The reply repeats the text of the request.
+        Ask::Command(command, _) if command.attempt().is_some() => {
+            (entry::weight(command) + 1) * entry::COMMAND_BYTES_MAX
+        }
+        _ => VIEW_BYTES_MAX,
+    }
 }
 
 struct Call {
@@ -232,5 +260,26 @@ async fn deposed(leader: &mut watch::Receiver<Option<NodeId>>, node: NodeId) {
     if !other {
         // Nobody tells any more who leads: the call's own deadline ends it.
         std::future::pending::<()>().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::{LogTime, Query};
+
+    use super::*;
+    use crate::shard::request::Leadership;
+
+    #[test]
+    fn requests_with_large_replies_are_split_in_order() {
+        let outgoing = |number| {
+            let ask = Ask::Query(Query::Product("shoe".parse().expect("an id")));
+            let leadership = Leadership { term: 1, node: 1 };
+            let request = Request { ask, leadership, sent_at: LogTime(number), not_after: LogTime::NEVER };
+            Outgoing { request, trace: None, wait_until: Instant::now(), reply: oneshot::channel().0 }
+        };
+        let calls: Vec<_> = by_size((0..120).map(outgoing).collect()).collect();
+        assert_eq!(calls.iter().map(Vec::len).collect::<Vec<_>>(), [56, 56, 8]);
+        assert!(calls.iter().flatten().map(|outgoing| outgoing.request.sent_at.0).eq(0..120));
     }
 }

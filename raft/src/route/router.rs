@@ -23,6 +23,9 @@ const PAUSE_MIN: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(20);
 /// How long an answer is waited for beyond the deadline: whoever was asked tells when the time is up.
 const GRACE: Duration = Duration::from_millis(200);
+/// How long a request waits for the rules version that it needs. A new or restored shard activates the newest rules just
+/// after it elects a leader.
+const ACTIVATION_WAIT_MS: u64 = 1_000;
 
 /// The way to one shard.
 #[derive(Clone)]
@@ -96,9 +99,13 @@ impl Router {
         // An `async fn` would have room for `ask` twice. Every attempt carries this along.
         async move {
             let route = route.ok_or(Unsettled::Unavailable)?;
-            // A leader of an older version could not read it, nor anything else in the same call.
-            if matches!(&ask, Ask::Command(command, _) if command.rules() > route.stats.rules()) {
-                return Ok(Settled::Refused(Refusal::NotReady));
+            // An older leader could not decode this request, nor any other in the same call.
+            while ask.rules() > route.stats.rules() {
+                if at.boot.saturating_sub(asked_at.boot) >= ACTIVATION_WAIT_MS || Instant::now() >= deadline {
+                    return Ok(Settled::Refused(Refusal::NotReady));
+                }
+                sleep(PAUSE_MAX).await;
+                at = Moment::now();
             }
             let (mut unknown, mut pause) = (false, PAUSE_MIN);
             while Instant::now() < deadline {

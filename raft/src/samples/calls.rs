@@ -124,6 +124,7 @@ fn requests() -> Vec<Request> {
         product: "shoe.42".parse().unwrap(),
         buyer: "alice".parse().unwrap(),
         quantity: 2,
+        metadata: Default::default(),
         reference: Some("cart-7".parse().unwrap()),
         purchase: false,
     };

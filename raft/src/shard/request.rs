@@ -49,6 +49,14 @@ impl Ask {
         }
     }
 
+    /// The rules version that a leader needs to decode this request.
+    pub fn rules(&self) -> u16 {
+        match self {
+            Ask::Command(command, _) => command.rules(),
+            Ask::Query(query) => query.rules(),
+        }
+    }
+
     /// Whether asking twice comes to the same as asking once. With a key it does; without one, only where the second
     /// finds what the first did and answers alike, or where nobody minds: what a saga reports is compared with the state.
     pub fn is_repeatable(&self) -> bool {

@@ -87,6 +87,7 @@ impl Rolling {
             product: product(0).product,
             buyer: buyer.parse().unwrap(),
             quantity: 1,
+            metadata: Default::default(),
             reference: None,
             purchase: false,
         };

@@ -256,6 +256,7 @@ impl Harness {
             product: "shoe".parse().expect("well formed"),
             buyer: buyer.parse().expect("well formed"),
             quantity,
+            metadata: Default::default(),
             reference: None,
             purchase: false,
         };

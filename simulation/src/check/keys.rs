@@ -74,6 +74,7 @@ fn contradiction(send: &Sent, granted: &Sent) -> Option<String> {
 pub(super) fn own(send: &Sent) -> Option<Mark> {
     match &send.ask {
         Ask::Command(Command::AdjustStock(adjust), _) => Some(Mark::Adjusted(adjust.id)),
+        Ask::Command(Command::ChangeStock(change), _) => Some(Mark::Adjusted(change.id)),
         Ask::Command(Command::Refund(refund), _) => Some(Mark::Refunded(refund.id)),
         ask => attempt::asked(ask).map(|reserve| Mark::Reserved(reserve.reservation)),
     }

@@ -150,14 +150,14 @@ fn absent(course: &Course, ask: &Ask) -> Option<Option<u64>> {
             Command::Refund(refund) => Some(order(&refund.order)),
             _ => None,
         },
-        Ask::Query(Query::Refund(_)) => None,
+        Ask::Query(Query::Refund(_) | Query::Refunds { .. } | Query::EventSequence) => None,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use engine::command::{Cancel, Found};
-    use engine::{Batch, LogTime, OrderId, Proposal, RULES, Settled};
+    use engine::{Batch, INITIAL_RULES, LogTime, OrderId, Proposal, Settled};
     use raft::shard::request::Leadership;
     use raft::types::{LeaderId, LogId};
 
@@ -177,6 +177,7 @@ mod tests {
             product: product.clone(),
             buyer: "ann".parse().expect("a buyer's id"),
             quantity,
+            metadata: Default::default(),
             reference: None,
             purchase: false,
         })
@@ -199,7 +200,8 @@ mod tests {
         let mut course = Course::new(ShardId(0));
         for (index, command) in (1..).zip(commands) {
             let log_id = LogId::new(LeaderId::from(Leadership { term: 1, node: 1 }), index);
-            let batch = Batch { now: LogTime(index), rules: RULES, proposals: vec![Proposal::of(command)] };
+            let batch =
+                Batch { now: LogTime(index), rules: INITIAL_RULES, proposals: vec![Proposal::of(command)] };
             let Ok(Some(news)) = course.applied(index, log_id, Some(&batch)) else {
                 panic!("{index} is new")
             };

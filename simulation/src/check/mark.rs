@@ -45,7 +45,9 @@ impl Mark {
                 Some(Mark::Paying(view.id, attempt))
             }
             (Command::Refund(_), Answer::Refund(view)) => Some(Mark::Refunded(view.id)),
-            (Command::AdjustStock(_), Answer::Adjustment(adjustment)) => Some(Mark::Adjusted(adjustment.id)),
+            (Command::AdjustStock(_) | Command::ChangeStock(_), Answer::Adjustment(adjustment)) => {
+                Some(Mark::Adjusted(adjustment.id))
+            }
             _ => None,
         }
     }

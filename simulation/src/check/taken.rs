@@ -96,6 +96,7 @@ mod tests {
             buyer: "ann".parse().expect("a buyer's id"),
             quantity: 2,
             price: Money { amount: 200, currency: "usd".parse().expect("a currency") },
+            metadata: Default::default(),
             reference: None,
             status,
             created_at: LogTime(1),
@@ -114,6 +115,7 @@ mod tests {
         let product = ProductView {
             id: put.product,
             description: put.description,
+            details: Default::default(),
             revision: 1,
             status: engine::ProductStatus::Open,
             stock: engine::Stock { total: 9, available: 5, held: 4, sold: 0, version: 1 },

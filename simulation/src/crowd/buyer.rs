@@ -3,7 +3,9 @@
 use engine::command::{Cancel, Confirm, Purchase, Reserve};
 use engine::saga::Means;
 use engine::view::{ReservationStatus, ReservationView};
-use engine::{Answer, BuyerId, Command, Money, OrderId, Query, ReservationId, Scope, Settled};
+use engine::{
+    Answer, BuyerId, Command, Extension, Metadata, Money, OrderId, Query, ReservationId, Scope, Settled,
+};
 use futures_util::future::join;
 use raft::shard::request::Ask;
 
@@ -128,12 +130,15 @@ impl Buyer {
 
     fn attempt(&self, product: &Product, quantity: u32, means: Option<&Means>) -> Command {
         let (millis, random) = (self.asker.millis(), self.asker.chance.next());
+        // Derived from the quantity, so that every retry has the same body.
+        let address = (quantity == 3).then(|| ("address".to_owned(), self.id.to_string()));
         let reserve = Reserve {
             reservation: ReservationId::new(product.shard, millis, random),
             order: OrderId::new(product.shard, millis, random),
             product: product.id.clone(),
             buyer: self.id.clone(),
             quantity,
+            metadata: Extension(Metadata::new(address.into_iter().collect()).expect("one short entry")),
             reference: None,
             purchase: false,
         };

@@ -1,7 +1,10 @@
 //! The operator: puts the products, and now and then changes how many there are, and gives money back.
 
-use engine::command::{AdjustStock, Refund};
-use engine::{AdjustmentId, Command, RefundId, Scope};
+use engine::command::{
+    AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, Refund, SaveProduct, StatusChange,
+    StockChange,
+};
+use engine::{AdjustmentId, Answer, Command, Details, Query, RefundId, Scope, Settled};
 use raft::shard::request::Ask;
 
 use super::asker::Asker;
@@ -22,7 +25,66 @@ pub(super) async fn work(asker: Asker) {
             changes += 1;
             adjust(&asker, changes).await;
             refund(&asker, changes).await;
+            edit_catalog(&asker, changes).await;
         }
+    }
+}
+
+/// Reads a product, then changes it with one of the commands of rules 2.
+async fn edit_catalog(asker: &Asker, number: u64) {
+    let (chance, target) = (&asker.chance, asker.chance.pick(&asker.town.shelf.products));
+    let product = || target.id.clone();
+    let read = asker.settle(target.shard, || Ask::Query(Query::Product(product()))).await;
+    let Some(Settled::Done { answer: Answer::Product(view, _), .. }) = read else { return };
+    let group = |paused| {
+        let change = GroupChange { paused: Some(paused), ..GroupChange::default() };
+        Command::ChangeGroup(ChangeGroup { group: target.id.group().parse().expect("a group"), change })
+    };
+    let stock = |change| {
+        let (reason, expected_sold) = ("sync".parse().expect("a reason"), Some(view.stock.sold));
+        let id = AdjustmentId::default();
+        Command::ChangeStock(Box::new(ChangeStock {
+            id,
+            product: product(),
+            change,
+            reason,
+            expected_sold,
+            if_revision: None,
+        }))
+    };
+    let commands = match chance.below(5) {
+        0 => vec![stock(StockChange::Total(view.stock.total + chance.below(3)))],
+        1 => vec![stock(StockChange::OnHand(view.stock.available + chance.below(3)))],
+        2 => vec![group(true), group(false)],
+        3 => {
+            let pause =
+                ChangeStatus { product: product(), change: StatusChange::Pause, if_revision: view.revision };
+            vec![Command::ChangeStatus(pause), Command::ResumeProduct(product())]
+        }
+        _ => {
+            let details = Details { sku: format!("SKU {number}").parse().ok(), ..Details::default() };
+            vec![Command::SaveProduct(Box::new(SaveProduct {
+                put: target.put.clone(),
+                details,
+                paused: Some(false),
+            }))]
+        }
+    };
+    for (step, command) in commands.into_iter().enumerate() {
+        let scope = Scope {
+            principal: "operator".to_owned(),
+            route: "catalog".to_owned(),
+            key: format!("{number}-{step}"),
+        };
+        let send = || {
+            let mut command = command.clone();
+            // The gateway generates a new id for each retry.
+            if let Command::ChangeStock(change) = &mut command {
+                change.id = AdjustmentId::new(target.shard, asker.millis(), chance.next());
+            }
+            Ask::Command(command, Some(scope.clone()))
+        };
+        asker.settle(target.shard, send).await;
     }
 }
 

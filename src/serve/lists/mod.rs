@@ -119,6 +119,7 @@ mod tests {
             product: "shoe".parse().expect("well formed"),
             buyer: "ann".parse().expect("well formed"),
             quantity: 1,
+            metadata: Default::default(),
             reference: None,
             purchase: false,
         })

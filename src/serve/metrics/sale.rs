@@ -140,7 +140,15 @@ mod tests {
         };
         let stock = Stock { total: 10, available: 10, version, ..Stock::default() };
         let id = id.parse().expect("an id");
-        Arc::new(ProductView { id, description, revision: 1, status, stock, created_at: LogTime(0) })
+        Arc::new(ProductView {
+            id,
+            description,
+            details: Default::default(),
+            revision: 1,
+            status,
+            stock,
+            created_at: LogTime(0),
+        })
     }
 
     #[test]

@@ -1,11 +1,11 @@
 //! From a command to its file.
 
 use super::{
-    activate_rules, adjust_stock, archive, cancel, checkout, confirm, consume, found, notice, pause, pay,
-    purchase, put_product, refund, release, report, reserve, resume, transfer,
+    activate_rules, adjust_stock, cancel, change_group, change_status, checkout, confirm, consume, found,
+    notice, pay, purchase, put_product, refund, release, report, reserve, transfer,
 };
 use crate::shard::step::{Effect, Step};
-use crate::vocabulary::command::Command;
+use crate::vocabulary::command::{Command, StatusChange};
 
 /// Does a command, or refuses it and changes nothing.
 pub(in crate::shard) fn run(step: &mut Step<'_>, command: &Command) -> Effect {
@@ -13,9 +13,9 @@ pub(in crate::shard) fn run(step: &mut Step<'_>, command: &Command) -> Effect {
         Command::Found(command) => found::run(step, command),
         Command::ActivateRules(command) => activate_rules::run(step, command),
         Command::PutProduct(command) => put_product::run(step, command),
-        Command::PauseProduct(product) => pause::run(step, product),
-        Command::ResumeProduct(product) => resume::run(step, product),
-        Command::ArchiveProduct(product) => archive::run(step, product),
+        Command::PauseProduct(product) => change_status::run(step, product, StatusChange::Pause, None),
+        Command::ResumeProduct(product) => change_status::run(step, product, StatusChange::Resume, None),
+        Command::ArchiveProduct(product) => change_status::run(step, product, StatusChange::Archive, None),
         Command::AdjustStock(command) => adjust_stock::run(step, command),
         Command::Reserve(command) => reserve::run(step, command),
         Command::Cancel(command) => cancel::run(step, command),
@@ -34,5 +34,11 @@ pub(in crate::shard) fn run(step: &mut Step<'_>, command: &Command) -> Effect {
         Command::Subscribe(consumer) => consume::subscribe(step, consumer),
         Command::Acknowledge(command) => consume::acknowledge(step, command),
         Command::Unsubscribe(consumer) => consume::unsubscribe(step, consumer),
+        Command::SaveProduct(command) => put_product::save(step, command),
+        Command::ChangeStatus(command) => {
+            change_status::run(step, &command.product, command.change, Some(command.if_revision))
+        }
+        Command::ChangeGroup(command) => change_group::run(step, command),
+        Command::ChangeStock(command) => adjust_stock::change(step, command),
     }
 }

@@ -2,9 +2,10 @@
 
 mod activate_rules;
 mod adjust_stock;
-mod archive;
 pub(super) mod attempt;
 mod cancel;
+mod change_group;
+mod change_status;
 mod checkout;
 mod confirm;
 mod consume;
@@ -13,7 +14,6 @@ mod found;
 mod notice;
 mod operation;
 pub(super) mod order;
-mod pause;
 mod pay;
 mod purchase;
 mod put_product;
@@ -21,7 +21,6 @@ mod refund;
 mod release;
 mod report;
 mod reserve;
-mod resume;
 mod transfer;
 
 pub(super) use dispatch::run;

@@ -54,7 +54,8 @@ pub(in crate::shard) fn make(step: &mut Step<'_>, slot: Slot, id: OrderId, paid:
     let order = Order {
         id,
         reservation: reservation.id,
-        reference: reservation.reference.as_deref().cloned(),
+        sku: step.shard.products.at(reservation.product).details.sku.clone(),
+        annotations: reservation.annotations.clone(),
         payment,
         created_at: step.now(),
         amount: reservation.amount,

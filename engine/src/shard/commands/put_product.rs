@@ -4,33 +4,45 @@ use super::operation::{self, done};
 use crate::shard::step::{Effect, Step};
 use crate::state::Slot;
 use crate::state::product::Product;
-use crate::vocabulary::command::{PutLane, PutProduct};
+use crate::vocabulary::command::{PutLane, PutProduct, SaveProduct};
 use crate::vocabulary::limits::{AMOUNT_MAX, HOLD_MAX, LANES_MAX, PRODUCTS_PER_SHARD, STOCK_MAX};
-use crate::vocabulary::product::Description;
+use crate::vocabulary::product::{Description, Details};
 use crate::vocabulary::refusal::{Field, Refusal};
 use crate::vocabulary::time::Span;
 
 const HOLD_MIN: Span = Span::from_secs(1);
 
+/// The parts of a command beyond its [`PutProduct`].
+#[derive(Clone, Copy, Default)]
+struct Options<'a> {
+    lane: Option<u16>,
+    details: Option<&'a Details>,
+    paused: Option<bool>,
+}
+
 pub(super) fn run(step: &mut Step<'_>, command: &PutProduct) -> Effect {
-    put(step, command, None)
+    put(step, command, Options::default())
+}
+
+pub(super) fn save(step: &mut Step<'_>, command: &SaveProduct) -> Effect {
+    put(step, &command.put, Options { lane: None, details: Some(&command.details), paused: command.paused })
 }
 
 /// The lane of a product that lies on this shard.
 pub(super) fn run_lane(step: &mut Step<'_>, command: &PutLane) -> Effect {
-    put(step, &command.put, Some(command.lane))
+    put(step, &command.put, Options { lane: Some(command.lane), ..Options::default() })
 }
 
-fn put(step: &mut Step<'_>, command: &PutProduct, lane: Option<u16>) -> Effect {
+fn put(step: &mut Step<'_>, command: &PutProduct, options: Options<'_>) -> Effect {
     step.key_fits_operators()?;
-    check(&command.description, lane)?;
+    check(&command.description, options.lane)?;
     match operation::find(step, &command.product) {
-        Err(_) => create(step, command, lane),
-        Ok(slot) => update(step, command, lane, slot),
+        Err(_) => create(step, command, options),
+        Ok(slot) => update(step, command, options, slot),
     }
 }
 
-fn create(step: &mut Step<'_>, command: &PutProduct, lane: Option<u16>) -> Effect {
+fn create(step: &mut Step<'_>, command: &PutProduct, options: Options<'_>) -> Effect {
     if step.shard.products.len() >= PRODUCTS_PER_SHARD {
         return Err(Refusal::Invalid(Field::Products));
     }
@@ -41,33 +53,28 @@ fn create(step: &mut Step<'_>, command: &PutProduct, lane: Option<u16>) -> Effec
     let secret = step.shard.secret.ok_or(Refusal::NotReady)?;
     let now = step.now();
     let (id, description) = (command.product.clone(), command.description.clone());
-    let product = match lane {
+    let product = match options.lane {
         Some(lane) => Product::of_lane(id, description, lane, now),
         None => Product::new(id, description, now),
     };
+    let details = options.details.cloned().unwrap_or_default();
+    let product = Product { paused: options.paused == Some(true), ..product.with_details(details) };
     let slot = step.shard.products.add(&secret, product);
     step.shard.products.schedule(slot, now);
     step.emit_product(slot);
     done(step, slot, true)
 }
 
-fn update(step: &mut Step<'_>, command: &PutProduct, lane: Option<u16>, slot: Slot) -> Effect {
+fn update(step: &mut Step<'_>, command: &PutProduct, options: Options<'_>, slot: Slot) -> Effect {
     step.key_is_free()?;
     let product = step.shard.products.at(slot);
     let (old, new) = (&product.description, &command.description);
-    if command.if_revision.is_some_and(|revision| revision != product.revision) {
-        return Err(Refusal::RevisionMismatch { revision: product.revision });
-    }
-    let is_other = product.lane.as_ref().map(|lane| lane.index) != lane || old.lanes != new.lanes;
+    operation::check_revision(step, slot, command.if_revision)?;
+    let is_other = product.lane.as_ref().map(|lane| lane.index) != options.lane || old.lanes != new.lanes;
     if product.archived || product.frozen || old.stock != new.stock || is_other {
         return operation::conflict(step, slot);
     }
-    if old != new {
-        step.shard.products.unschedule(slot);
-        step.shard.products.change(slot).redescribe(new.clone());
-        step.shard.products.schedule(slot, step.now());
-        step.emit_product(slot);
-    }
+    operation::edit(step, slot, new, options.details, options.paused);
     done(step, slot, false)
 }
 

@@ -3,6 +3,7 @@
 use super::attempt;
 use super::order::{self, Paid};
 use crate::shard::step::{About, Effect, Step};
+use crate::state::annotations::Annotations;
 use crate::state::reservation::Reservation;
 use crate::state::stock::{self, Pool};
 use crate::state::{Broken, NONE, Slot};
@@ -73,7 +74,7 @@ pub(super) fn record(step: &mut Step<'_>, command: &Reserve, product: Slot, buye
         created_at: shard.now,
         // Within 2^53, as the bounds of price and quantity are; saturating, should they ever change.
         amount: price.amount.saturating_mul(u64::from(command.quantity)),
-        reference: command.reference.clone().map(Box::new),
+        annotations: Annotations::new(command.reference.clone(), command.metadata.0.clone()),
         product,
         buyer,
         quantity: command.quantity,

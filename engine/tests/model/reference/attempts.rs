@@ -94,6 +94,7 @@ impl Shop {
             buyer: reserve.buyer.clone(),
             quantity: reserve.quantity,
             price: Money { amount, ..price },
+            metadata: reserve.metadata.0.clone(),
             reference: reserve.reference.clone(),
             status: ReservationStatus::Held,
             created_at: self.now,

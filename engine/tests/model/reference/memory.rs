@@ -63,6 +63,7 @@ pub(crate) fn reservation_of(done: &Done) -> Option<engine::ReservationId> {
         | Done::PaymentBegun { reservation: id, .. } => Some(*id),
         Done::Internal
         | Done::Product { .. }
+        | Done::Group(_)
         | Done::Adjusted(_)
         | Done::Refunded(_)
         | Done::RefundBegun(_) => None,
@@ -82,6 +83,7 @@ pub(crate) fn meaning(command: &Command) -> String {
         Command::Pay(pay) => (pay.order, pay.means.account) = (Default::default(), any()),
         Command::Confirm(confirm) => confirm.order = Default::default(),
         Command::AdjustStock(adjust) => adjust.id = Default::default(),
+        Command::ChangeStock(change) => change.id = Default::default(),
         Command::Refund(refund) => refund.id = Default::default(),
         _ => {}
     }

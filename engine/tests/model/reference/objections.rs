@@ -31,7 +31,7 @@ fn rank(refusal: &Refusal) -> usize {
         Refusal::Invalid(_) => 3,
         Refusal::NotFound => 4,
         Refusal::KeyReused => 5,
-        Refusal::RevisionMismatch { .. } => 6,
+        Refusal::RevisionMismatch { .. } | Refusal::SoldMismatch { .. } => 6,
         Refusal::SaleNotStarted { .. } => 7,
         Refusal::SalePaused => 8,
         Refusal::SaleEnded => 9,

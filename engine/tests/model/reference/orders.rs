@@ -26,6 +26,8 @@ impl Shop {
             buyer: one.buyer.clone(),
             quantity: one.quantity,
             price: one.price,
+            sku: self.products[&one.product].details.sku.clone(),
+            metadata: one.metadata.clone(),
             reference: one.reference.clone(),
             paid,
             cancelled: false,

@@ -1,8 +1,8 @@
 //! What operators do to products.
 
-use engine::command::{AdjustStock, PutProduct};
-use engine::view::Adjustment;
-use engine::{Description, Done, Field, ProductId, ProductStatus, Refusal, Span, Status};
+use engine::command::{ChangeGroup, ChangeStock, PutProduct, StockChange};
+use engine::view::{Adjustment, GroupSummary};
+use engine::{Description, Details, Done, Field, ProductId, ProductStatus, Refusal, Span, Status};
 
 use super::objections::Objections;
 use super::shop::Shop;
@@ -28,30 +28,71 @@ impl Shop {
 
     pub(crate) fn against_put(&self, put: &PutProduct, against: &mut Objections) {
         wrong_fields(&put.description).into_iter().for_each(|field| against.add(Refusal::Invalid(field)));
-        let product = self.products.get(&put.product);
-        let revision = product.map_or(0, |product| product.revision);
-        let is_other = put.if_revision.is_some_and(|wanted| wanted != revision);
-        against.add_if(is_other, Refusal::RevisionMismatch { revision });
-        if let Some(product) = product {
+        self.against_revision(&put.product, put.if_revision, against);
+        if let Some(product) = self.products.get(&put.product) {
             let (old, new) = (&product.description, &put.description);
             let is_fixed = product.archived || old.stock != new.stock || old.lanes != new.lanes;
             against.add_if(is_fixed, self.conflict(&put.product));
         }
     }
 
-    pub(crate) fn put(&mut self, put: &PutProduct) -> Done {
+    pub(crate) fn against_revision(&self, id: &ProductId, wanted: Option<u64>, against: &mut Objections) {
+        let revision = self.products.get(id).map_or(0, |product| product.revision);
+        against
+            .add_if(wanted.is_some_and(|wanted| wanted != revision), Refusal::RevisionMismatch { revision });
+    }
+
+    /// One put for each product of the group; `None` for an archived one.
+    fn group_puts(&self, command: &ChangeGroup) -> Vec<Option<PutProduct>> {
+        let members = self.products.iter().filter(|(id, _)| id.group() == &*command.group);
+        let put = |(id, product): (&ProductId, &Product)| {
+            let old = product.description.clone();
+            let description = Description {
+                opens_at: command.change.opens_at.unwrap_or(old.opens_at),
+                closes_at: command.change.closes_at.unwrap_or(old.closes_at),
+                ..old
+            };
+            (!product.archived).then(|| PutProduct { product: id.clone(), description, if_revision: None })
+        };
+        members.map(put).collect()
+    }
+
+    pub(crate) fn against_group(&self, command: &ChangeGroup, against: &mut Objections) {
+        let puts = self.group_puts(command);
+        against.add_if(puts.is_empty(), Refusal::NotFound);
+        puts.iter().flatten().for_each(|put| self.against_put(put, against));
+    }
+
+    pub(crate) fn change_group(&mut self, command: &ChangeGroup) -> Done {
+        let mut summary = GroupSummary::default();
+        for put in self.group_puts(command) {
+            summary.products += 1;
+            summary.skipped += u32::from(put.is_none());
+            let Some(put) = put else { continue };
+            let before = self.product_view(&put.product);
+            self.put(&put, None, command.change.paused);
+            summary.changed += u32::from(before != self.product_view(&put.product));
+        }
+        Done::Group(summary)
+    }
+
+    pub(crate) fn put(&mut self, put: &PutProduct, details: Option<&Details>, paused: Option<bool>) -> Done {
         let (id, description) = (&put.product, put.description.clone());
         let created = !self.products.contains_key(id);
         let (now, total) = (self.now, description.stock);
         let product = self.products.entry(id.clone()).or_insert_with(|| Product {
             description: description.clone(),
+            details: details.cloned().unwrap_or_default(),
             revision: 1,
             total,
             paused: false,
             archived: false,
             created_at: now,
         });
-        if product.description != description {
+        let details = details.unwrap_or(&product.details).clone();
+        product.paused = paused.unwrap_or(product.paused);
+        if product.description != description || product.details != details {
+            product.details = details;
             product.description = description;
             product.revision += 1;
         }
@@ -71,24 +112,40 @@ impl Shop {
         self.product_done(id, false)
     }
 
-    pub(crate) fn against_adjustment(&self, adjust: &AdjustStock, against: &mut Objections) {
-        let is_wrong = adjust.delta == 0 || adjust.delta.unsigned_abs() > UNITS_MOST;
+    pub(crate) fn against_adjustment(&self, adjust: &ChangeStock, against: &mut Objections) {
+        let is_wrong = matches!(adjust.change, StockChange::Delta(delta) if delta == 0 || delta.unsigned_abs() > UNITS_MOST);
         against.add_if(is_wrong, Refusal::Invalid(Field::Delta));
         let Some(product) = self.products.get(&adjust.product) else { return against.add(Refusal::NotFound) };
-        let total = i128::from(product.total) + i128::from(adjust.delta);
-        against.add_if(total > i128::from(UNITS_MOST), Refusal::Invalid(Field::Delta));
+        let (total, field) = self.new_total(adjust);
+        against.add_if(total > i128::from(UNITS_MOST), Refusal::Invalid(field));
+        self.against_revision(&adjust.product, adjust.if_revision, against);
         against.add_if(product.archived, self.conflict(&adjust.product));
         let (held, sold) = (self.held(&adjust.product), self.sold(&adjust.product));
+        against.add_if(
+            adjust.expected_sold.is_some_and(|expected| expected != sold),
+            Refusal::SoldMismatch { sold },
+        );
         against.add_if(total < i128::from(held + sold), Refusal::StockCommitted { held, sold });
     }
 
-    pub(crate) fn adjust(&mut self, adjust: &AdjustStock) -> Done {
+    fn new_total(&self, adjust: &ChangeStock) -> (i128, Field) {
+        let stock = self.stock(&adjust.product);
+        match adjust.change {
+            StockChange::Delta(delta) => (i128::from(stock.total) + i128::from(delta), Field::Delta),
+            StockChange::Total(total) => (i128::from(total), Field::Total),
+            StockChange::OnHand(units) => (i128::from(units) + i128::from(stock.sold), Field::Total),
+        }
+    }
+
+    pub(crate) fn adjust(&mut self, adjust: &ChangeStock) -> Done {
+        let total = u64::try_from(self.new_total(adjust).0).expect("it was validated");
         let product = self.products.get_mut(&adjust.product).expect("it was found");
-        product.total = product.total.checked_add_signed(adjust.delta).expect("it was looked at");
+        let delta = total.cast_signed() - product.total.cast_signed();
+        product.total = total;
         Done::Adjusted(Box::new(Adjustment {
             id: adjust.id,
             product: adjust.product.clone(),
-            delta: adjust.delta,
+            delta,
             reason: adjust.reason.clone(),
             stock: self.stock(&adjust.product),
             created_at: self.now,

@@ -1,5 +1,6 @@
 //! A command on its way through the shop.
 
+use engine::command::{AdjustStock, ChangeStock, StatusChange, StockChange};
 use engine::saga::Finding;
 use engine::view::{PaymentStatus, PaymentView, ReservationView};
 use engine::{Answer, Command, Done, LogTime, Outcome, RefundId, Refusal, Scope};
@@ -25,7 +26,7 @@ impl Shop {
     pub(crate) fn send(&mut self, sent: &Sent) -> (Outcome, Option<Answer>) {
         self.pass(sent.now);
         let founds = matches!(sent.command, Command::Found(_));
-        if sent.rules != 1 || !(self.founded || founds) {
+        if !(rules_needed(&sent.command)..=self.rules()).contains(&sent.rules) || !(self.founded || founds) {
             return (Outcome::Refused(Refusal::NotReady), None);
         }
         let mut against = Objections::default();
@@ -56,14 +57,24 @@ impl Shop {
         match command {
             Command::Found(_) => {}
             Command::ActivateRules(rules) => {
-                against.add_if(rules.version != 1, Refusal::Invalid(engine::Field::Rules));
+                against.add_if(
+                    !(self.rules()..=2).contains(&rules.version),
+                    Refusal::Invalid(engine::Field::Rules),
+                );
             }
             Command::PutProduct(put) => self.against_put(put, against),
             Command::PauseProduct(id) | Command::ResumeProduct(id) => {
                 self.against_operation(id, false, against)
             }
             Command::ArchiveProduct(id) => self.against_operation(id, true, against),
-            Command::AdjustStock(adjust) => self.against_adjustment(adjust, against),
+            Command::AdjustStock(adjust) => self.against_adjustment(&unconditional(adjust), against),
+            Command::ChangeStock(change) => self.against_adjustment(change, against),
+            Command::SaveProduct(save) => self.against_put(&save.put, against),
+            Command::ChangeStatus(status) => {
+                self.against_revision(&status.product, Some(status.if_revision), against);
+                self.against_operation(&status.product, status.change == StatusChange::Archive, against);
+            }
+            Command::ChangeGroup(group) => self.against_group(group, against),
             Command::Reserve(reserve) => self.against_attempt(reserve, false, has_key, against),
             Command::Purchase(purchase) => self.against_attempt(&purchase.reserve, true, has_key, against),
             Command::Cancel(cancel) => self.against_cancel(cancel, against),
@@ -84,12 +95,22 @@ impl Shop {
     fn carry_out(&mut self, command: &Command) -> Done {
         match command {
             Command::Found(_) => self.founded = true,
-            Command::ActivateRules(_) => {}
-            Command::PutProduct(put) => return self.put(put),
+            Command::ActivateRules(rules) => self.upgraded = rules.version == 2,
+            Command::PutProduct(put) => return self.put(put, None, None),
             Command::PauseProduct(id) => return self.operate(id, |product| product.paused = true),
             Command::ResumeProduct(id) => return self.operate(id, |product| product.paused = false),
             Command::ArchiveProduct(id) => return self.operate(id, |product| product.archived = true),
-            Command::AdjustStock(adjust) => return self.adjust(adjust),
+            Command::AdjustStock(adjust) => return self.adjust(&unconditional(adjust)),
+            Command::ChangeStock(change) => return self.adjust(change),
+            Command::SaveProduct(save) => return self.put(&save.put, Some(&save.details), save.paused),
+            Command::ChangeStatus(status) => {
+                return self.operate(&status.product, |product| match status.change {
+                    StatusChange::Pause => product.paused = true,
+                    StatusChange::Resume => product.paused = false,
+                    StatusChange::Archive => product.archived = true,
+                });
+            }
+            Command::ChangeGroup(group) => return self.change_group(group),
             Command::Reserve(reserve) => return self.attempt(reserve, false),
             Command::Purchase(purchase) => return self.attempt(&purchase.reserve, true),
             Command::Cancel(cancel) => return self.cancel(cancel.reservation),
@@ -115,6 +136,7 @@ impl Shop {
             Done::Internal => Answer::Nothing,
             Done::Product { created, product } => Answer::Product(product.clone(), *created),
             Done::Adjusted(adjustment) => Answer::Adjustment(adjustment.clone()),
+            Done::Group(summary) => Answer::Group(*summary),
             Done::Refunded(id) | Done::RefundBegun(id) => Answer::Refund(Box::new(self.refund_view(*id))),
             _ => {
                 let id = reservation_of(done).expect("all others are about reservations");
@@ -128,6 +150,29 @@ impl Shop {
                 Answer::Reservation(Box::new(ReservationView { payment, ..view }))
             }
         }
+    }
+}
+
+fn rules_needed(command: &Command) -> u16 {
+    match command {
+        Command::SaveProduct(_)
+        | Command::ChangeStatus(_)
+        | Command::ChangeGroup(_)
+        | Command::ChangeStock(_) => 2,
+        _ if command.attempt().is_some_and(|attempt| !attempt.reserve.metadata.is_empty()) => 2,
+        _ => 1,
+    }
+}
+
+fn unconditional(adjust: &AdjustStock) -> ChangeStock {
+    let AdjustStock { id, product, delta, reason } = adjust.clone();
+    ChangeStock {
+        id,
+        product,
+        change: StockChange::Delta(delta),
+        reason,
+        expected_sold: None,
+        if_revision: None,
     }
 }
 

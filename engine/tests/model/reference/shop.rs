@@ -11,6 +11,8 @@ use super::things::{Order, Product, Refund, Remembered, Reservation};
 #[derive(Default)]
 pub(crate) struct Shop {
     pub(crate) founded: bool,
+    /// Whether rules 2 are active.
+    pub(crate) upgraded: bool,
     pub(crate) now: LogTime,
     pub(crate) products: BTreeMap<ProductId, Product>,
     pub(crate) reservations: BTreeMap<ReservationId, Reservation>,
@@ -22,6 +24,10 @@ pub(crate) struct Shop {
 }
 
 impl Shop {
+    pub(crate) fn rules(&self) -> u16 {
+        if self.upgraded { 2 } else { 1 }
+    }
+
     pub(crate) fn held(&self, product: &ProductId) -> u64 {
         let all = self.reservations.values();
         let live = all.filter(|one| one.product == *product && one.status.is_live());

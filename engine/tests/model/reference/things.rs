@@ -2,8 +2,8 @@
 
 use engine::view::{Capture, RefundStatus, ReservationStatus};
 use engine::{
-    Answer, BuyerId, DeclineCode, Description, Done, IntentId, LogTime, Money, OrderId, PaymentReference,
-    ProductId, ProviderEventId, ProviderRefundId, Reference, ReservationId, Scope,
+    Answer, BuyerId, DeclineCode, Description, Details, Done, IntentId, LogTime, Metadata, Money, OrderId,
+    PaymentReference, ProductId, ProviderEventId, ProviderRefundId, Reference, ReservationId, Scope, Sku,
 };
 
 use super::spans::{DAY, GRACE, later};
@@ -11,6 +11,7 @@ use super::tries::Try;
 
 pub(crate) struct Product {
     pub(crate) description: Description,
+    pub(crate) details: Details,
     pub(crate) revision: u64,
     /// All units there are: those it was created with, and what was adjusted since.
     pub(crate) total: u64,
@@ -24,6 +25,7 @@ pub(crate) struct Reservation {
     pub(crate) buyer: BuyerId,
     pub(crate) quantity: u32,
     pub(crate) price: Money,
+    pub(crate) metadata: Metadata,
     pub(crate) reference: Option<Reference>,
     pub(crate) status: ReservationStatus,
     pub(crate) created_at: LogTime,
@@ -41,7 +43,9 @@ pub(crate) struct Order {
     pub(crate) buyer: BuyerId,
     pub(crate) quantity: u32,
     pub(crate) price: Money,
+    pub(crate) metadata: Metadata,
     pub(crate) reference: Option<Reference>,
+    pub(crate) sku: Option<Sku>,
     pub(crate) paid: Paid,
     /// Whether its money could not be taken.
     pub(crate) cancelled: bool,

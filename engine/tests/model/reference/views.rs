@@ -3,7 +3,7 @@
 use engine::view::{
     Capture, OrderView, PaymentView, ProductView, RefundView, ReservationStatus, ReservationView,
 };
-use engine::{OrderId, PaymentReference, ProductId, RefundId, ReservationId, Stock};
+use engine::{Extension, OrderId, PaymentReference, ProductId, RefundId, ReservationId, Stock};
 
 use super::shop::Shop;
 use super::things::Paid;
@@ -24,6 +24,7 @@ impl Shop {
         ProductView {
             id: id.clone(),
             description: product.description.clone(),
+            details: Extension(product.details.clone()),
             revision: product.revision,
             status: self.product_status(id),
             stock: self.stock(id),
@@ -50,6 +51,7 @@ impl Shop {
             buyer: one.buyer.clone(),
             quantity: one.quantity,
             price: one.price,
+            metadata: Extension(one.metadata.clone()),
             reference: one.reference.clone(),
             status: one.status,
             created_at: one.created_at,
@@ -74,6 +76,8 @@ impl Shop {
             buyer: order.buyer.clone(),
             quantity: order.quantity,
             price: order.price,
+            sku: Extension(order.sku.clone().or_else(|| self.products[&order.product].details.sku.clone())),
+            metadata: Extension(order.metadata.clone()),
             reference: order.reference.clone(),
             payment,
             status: self.order_status(id),

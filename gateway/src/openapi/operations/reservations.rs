@@ -6,7 +6,7 @@ use utoipa::openapi::Response;
 use crate::body::{PurchaseForm, ReservationForm};
 use crate::openapi::caller::Caller;
 use crate::openapi::operation::{EVENTS, Operation, delete, get, post};
-use crate::openapi::parameters::{header, query};
+use crate::openapi::parameters::{consistent, group, header, query, reference};
 use crate::openapi::text;
 use crate::problem::Code;
 use crate::view::ReservationJson;
@@ -57,6 +57,7 @@ pub(super) fn described() -> Vec<Operation> {
         get("/v1/reservations", "list_reservations", "Reservations, newest first")
             .by(Caller::Reader)
             .with([query("status", text::word::<ReservationStatus>(), "Only in this state.")])
+            .with([reference(), group(), consistent()])
             .lists::<ReservationJson<'_>>(text::id()),
         get("/v1/reservations/{id}", "get_reservation", "A reservation")
             .by(Caller::Reader)

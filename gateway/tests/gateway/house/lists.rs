@@ -19,6 +19,8 @@ impl Lists for House {
             after.is_none_or(|after| one.id < after)
                 && filter.product.as_ref().is_none_or(|product| one.product == *product)
                 && filter.buyer.as_ref().is_none_or(|buyer| one.buyer == *buyer)
+                && filter.group.as_deref().is_none_or(|group| one.product.group() == group)
+                && (filter.reference.is_none() || filter.reference == one.reference)
                 && filter.status.is_none_or(|status| one.status == status)
         });
         Ok(page(matching.cloned().collect(), limit))
@@ -36,6 +38,8 @@ impl Lists for House {
             after.is_none_or(|after| one.id < after)
                 && filter.product.as_ref().is_none_or(|product| one.product == *product)
                 && filter.buyer.as_ref().is_none_or(|buyer| one.buyer == *buyer)
+                && filter.group.as_deref().is_none_or(|group| one.product.group() == group)
+                && (filter.reference.is_none() || filter.reference == one.reference)
                 && filter.status.is_none_or(|status| one.status == status)
         });
         Ok(page(matching.cloned().collect(), limit))

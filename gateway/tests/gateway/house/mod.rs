@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use engine::command::Found;
+use engine::command::{ActivateRules, Found};
 use engine::view::{OrderView, ReservationView};
 use engine::{
     Batch, Command, Event, Fact, LogTime, OrderId, Outcome, Proposal, RULES, ReservationId, Shard, ShardId,
@@ -68,7 +68,11 @@ impl House {
         };
         for shard in 0..SHARDS {
             let keep = Command::Subscribe("events".parse().expect("a name"));
-            let begin = [Command::Found(Found { secret: SECRET }), keep];
+            let begin = [
+                Command::Found(Found { secret: SECRET }),
+                keep,
+                Command::ActivateRules(ActivateRules { version: RULES }),
+            ];
             house.apply(ShardId(shard), begin.into_iter().map(Proposal::of).collect());
         }
         Arc::new(house)
@@ -112,9 +116,9 @@ impl House {
     }
 
     pub(crate) fn apply(&self, shard: ShardId, proposals: Vec<Proposal>) -> Vec<Outcome> {
-        let batch = Batch { now: self.now(), rules: RULES, proposals };
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
         let mut shards = self.shards.lock().expect("no test panics here");
+        let batch = Batch { now: self.now(), rules: shards[usize::from(shard.0)].rules(), proposals };
         shards[usize::from(shard.0)].apply(&batch, &mut outcomes, &mut events);
         self.see(events);
         self.news.notify_one();

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::view::ProductView;
-use engine::{Answer, Fingerprint, LogTime, Outcome, ProductId, Proposal, Query, Refusal, ShardId};
+use engine::{
+    Answer, Fingerprint, LogTime, Outcome, ProductFilter, ProductId, Proposal, Query, Refusal, ShardId,
+};
 use gateway::port::{Changed, Events, NoEvents, Place, Sale, Settled, Submission, Unsettled};
 
 use super::{Fault, House, SECRET, SHARDS};
@@ -60,9 +62,19 @@ impl Sale for House {
         shards[usize::from(shard.0)].product(product).map(Arc::new)
     }
 
-    fn products(&self, after: Option<&ProductId>, limit: usize) -> Vec<Arc<ProductView>> {
+    async fn catch_up(&self, _: ShardId, _: u64) -> Option<()> {
+        Some(())
+    }
+
+    fn products(
+        &self,
+        filter: &ProductFilter,
+        after: Option<&ProductId>,
+        limit: usize,
+    ) -> Vec<Arc<ProductView>> {
         let shards = self.shards.lock().expect("no test panics here");
         let mut all: Vec<ProductView> = shards.iter().flat_map(engine::Shard::products).collect();
+        all.retain(|product| filter.matches(&product.id, &product.details));
         all.sort_by(|a, b| a.id.cmp(&b.id));
         let behind = all.into_iter().filter(|product| after.is_none_or(|after| product.id > *after));
         behind.take(limit).map(Arc::new).collect()

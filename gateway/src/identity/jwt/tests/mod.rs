@@ -91,7 +91,7 @@ fn claimed(terms: &Terms, claims: &Value) -> Result<String, Refusal> {
 #[test]
 fn the_subject_is_a_buyer_s_id() {
     let sub = |sub: Value| claimed(&Terms::default(), &json!({ "sub": sub, "exp": 9_999_999_999_u64 }));
-    let long = "b".repeat(64);
+    let long = "b".repeat(255);
     assert_eq!(sub(json!("auth0|5f7c8ec7c33c6c004bbafe82")).as_deref(), Ok("auth0|5f7c8ec7c33c6c004bbafe82"));
     assert_eq!(sub(json!(long)), Ok(long.clone()));
     for wrong in ["", "two words", "é", &format!("{long}b")] {

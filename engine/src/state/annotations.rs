@@ -1,0 +1,49 @@
+//! Compact storage for the reference and metadata of a reservation or an order.
+
+use super::digest::Mix;
+use crate::vocabulary::metadata::Metadata;
+use crate::vocabulary::text::Reference;
+
+/// One pointer wide, so that a record pays only for the annotations it has.
+#[derive(Clone, Default)]
+pub(crate) struct Annotations(Option<Box<Stored>>);
+
+#[derive(Clone)]
+enum Stored {
+    Reference(Reference),
+    WithMetadata(Box<(Option<Reference>, Metadata)>),
+}
+
+const _: () = assert!(size_of::<Stored>() == size_of::<Reference>());
+
+impl Annotations {
+    pub(crate) fn new(reference: Option<Reference>, metadata: Metadata) -> Annotations {
+        let stored = if metadata.is_empty() {
+            reference.map(Stored::Reference)
+        } else {
+            Some(Stored::WithMetadata(Box::new((reference, metadata))))
+        };
+        Annotations(stored.map(Box::new))
+    }
+
+    pub(crate) fn reference(&self) -> Option<&Reference> {
+        match self.0.as_deref()? {
+            Stored::Reference(reference) => Some(reference),
+            Stored::WithMetadata(both) => both.0.as_ref(),
+        }
+    }
+
+    pub(crate) fn metadata(&self) -> Metadata {
+        match self.0.as_deref() {
+            Some(Stored::WithMetadata(both)) => both.1.clone(),
+            _ => Metadata::default(),
+        }
+    }
+
+    /// Empty metadata adds nothing, which keeps the hashes of format 1.
+    pub(crate) fn digest(&self, mix: Mix) -> Mix {
+        let mix = mix.text(self.reference().map(|reference| &**reference));
+        let Some(Stored::WithMetadata(both)) = self.0.as_deref() else { return mix };
+        both.1.iter().fold(mix, |mix, (key, value)| mix.text(Some(key)).text(Some(value)))
+    }
+}

@@ -1,0 +1,20 @@
+//! The `metadata` field of products and reservations.
+
+use std::collections::BTreeMap;
+
+use engine::Metadata;
+
+use super::form::Field;
+use crate::problem::Problem;
+
+pub(super) const METADATA: Field =
+    ("metadata", "string values of up to 500 characters (quote numbers), in an object with up to 50 keys");
+
+/// Metadata as a client sends it. A `null` value omits its key.
+pub(super) type MetadataForm = BTreeMap<String, Option<String>>;
+
+pub(super) fn read(form: Option<MetadataForm>) -> Result<Metadata, Problem> {
+    let Some(form) = form else { return Ok(Metadata::default()) };
+    let entries = form.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+    Metadata::new(entries).map_err(|error| Problem::invalid(format!("`metadata`: {error}")))
+}

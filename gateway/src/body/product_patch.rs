@@ -1,0 +1,61 @@
+//! The body of `PATCH /v1/products/{id}`: a JSON merge patch, validated as the `PUT` that it results in.
+
+use serde::Deserialize;
+use serde_json::{Map, Value};
+use utoipa::openapi::{Object, RefOr, Schema};
+use utoipa::{PartialSchema, ToSchema};
+
+use super::form::{Field, Form};
+use super::json::parse;
+use super::product::{PriceForm, ProductForm, ProductInput, read_only};
+use crate::problem::Problem;
+use crate::view::ProductJson;
+
+/// The fields to change.
+#[derive(Deserialize)]
+#[serde(transparent)]
+pub(crate) struct ProductPatch(Map<String, Value>);
+
+impl Form for ProductPatch {
+    const FIELDS: &'static [Field] = ProductForm::FIELDS;
+}
+
+impl ProductPatch {
+    /// The product that results from applying this patch to `stored`.
+    pub(crate) fn apply(&self, stored: &ProductJson<'_>) -> Result<ProductInput, Problem> {
+        let mut product = serde_json::to_value(stored).map_err(|_| Problem::internal())?;
+        for (name, value) in &self.0 {
+            if let Some(problem) = read_only(name) {
+                return Err(problem);
+            }
+            match (&mut product[name], value.clone()) {
+                (Value::Object(stored), Value::Object(changes)) => {
+                    // As in Stripe, an empty string deletes a metadata key.
+                    let unset_empty = |(key, value)| (key, if value == "" { Value::Null } else { value });
+                    stored.extend(changes.into_iter().map(unset_empty));
+                }
+                (stored, value) => *stored = value,
+            }
+        }
+        parse::<ProductForm>(product.to_string().as_bytes())?.read()
+    }
+}
+
+impl PartialSchema for ProductPatch {
+    fn schema() -> RefOr<Schema> {
+        let mut patch = all_optional::<ProductForm>();
+        patch.description =
+            Some("The fields to change. `price` and `metadata` are merged by key.".to_owned());
+        patch.properties.retain(|name, _| read_only(name).is_none());
+        patch.properties.insert("price".to_owned(), all_optional::<PriceForm>().into());
+        patch.into()
+    }
+}
+
+impl ToSchema for ProductPatch {}
+
+fn all_optional<T: PartialSchema>() -> Object {
+    let RefOr::T(Schema::Object(mut object)) = T::schema() else { unreachable!("a form is an object") };
+    object.required.clear();
+    object
+}

@@ -1,0 +1,179 @@
+//! `PUT` and `PATCH /v1/products/{id}`.
+
+use std::time::Instant;
+
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+use engine::command::{PutProduct, SaveProduct};
+use engine::view::ProductView;
+use engine::{Command, ProductId, Unsettled};
+
+use super::products;
+use crate::body::{ProductForm, ProductInput, ProductPatch};
+use crate::call::Call;
+use crate::context::{Context, Done};
+use crate::identity::Role;
+use crate::ports::Ports;
+use crate::precondition::Precondition;
+use crate::problem::{Code, Problem};
+use crate::segment::Segment;
+use crate::view::ProductJson;
+use crate::{answer, payable};
+
+/// Fits the largest description and metadata even if the client escapes every character.
+const PRODUCT_BODY_BYTES: usize = 512 << 10;
+
+/// Creates a product or replaces its sale terms. Details that the request omits are kept.
+pub(crate) async fn put<P: Ports>(
+    State(context): State<Context<P>>,
+    Segment(id): Segment<ProductId>,
+    request: Request,
+) -> Result<Response, Problem> {
+    let mut call = begin(&context, request);
+    expect_addressable(&id)?;
+    let input = call.form::<ProductForm>().await?.read()?;
+    let precondition = Precondition::read(&call.headers)?;
+    context.identity.operator(&call.headers, Role::Admin)?;
+    payable::expect(context.ports.payments(), &input.description)?;
+    let done = if input.has_only_terms() || precondition == Precondition::Absent {
+        let if_revision = if_revision(&context, &id, call.deadline, &precondition).await?;
+        context
+            .submit(context.shard_of(&id), command(&id, input, None, if_revision), None, call.deadline)
+            .await
+    } else {
+        compare_and_swap(&context, &id, &precondition, call.deadline, |_| Ok(input.clone())).await
+    };
+    respond(&context, done)
+}
+
+/// Changes only the given fields.
+pub(crate) async fn patch<P: Ports>(
+    State(context): State<Context<P>>,
+    Segment(id): Segment<ProductId>,
+    request: Request,
+) -> Result<Response, Problem> {
+    let mut call = begin(&context, request);
+    let patch = call.form::<ProductPatch>().await?;
+    let precondition = Precondition::read(&call.headers)?;
+    context.identity.operator(&call.headers, Role::Admin)?;
+    let edit = |stored: Option<&ProductView>| {
+        let stored = stored.ok_or_else(Problem::not_found)?;
+        let input = patch.apply(&ProductJson::of(stored, &context.signer()))?;
+        if input.description != stored.description {
+            payable::expect(context.ports.payments(), &input.description)?;
+        }
+        Ok(input)
+    };
+    respond(&context, compare_and_swap(&context, &id, &precondition, call.deadline, edit).await)
+}
+
+/// Only an admin gets the larger body limit.
+fn begin<P: Ports>(context: &Context<P>, request: Request) -> Call {
+    let mut call = Call::new(context, request);
+    if context.identity.operator(&call.headers, Role::Admin).is_ok() {
+        call.allow_body(PRODUCT_BODY_BYTES);
+    }
+    call
+}
+
+/// Reads the product, computes its new value with `edit`, and writes that if the revision is still the same. Retries after a
+/// concurrent edit, until the deadline.
+///
+/// The merge runs here rather than in the engine because the result must pass the payment provider's price limits.
+async fn compare_and_swap<P: Ports>(
+    context: &Context<P>,
+    id: &ProductId,
+    precondition: &Precondition,
+    deadline: Instant,
+    edit: impl Fn(Option<&ProductView>) -> Result<ProductInput, Problem>,
+) -> Result<Done, Problem> {
+    while Instant::now() < deadline {
+        let stored = find(context, id, deadline).await?;
+        let input = edit(stored.as_deref())?;
+        let revision = stored.as_ref().map_or(0, |stored| stored.revision);
+        precondition.check(revision)?;
+        let command = command(id, input, stored.as_deref(), Some(revision));
+        match context.submit(context.shard_of(id), command, None, deadline).await {
+            Err(problem) if problem.code() == Code::PreconditionFailed => {}
+            result => return result,
+        }
+    }
+    Err(Unsettled::Unavailable.into())
+}
+
+/// Uses the rules 1 command where it is enough, so that the edit also works during a rolling upgrade.
+fn command(
+    id: &ProductId,
+    input: ProductInput,
+    stored: Option<&ProductView>,
+    if_revision: Option<u64>,
+) -> Command {
+    let stored = stored.map(|stored| stored.details.0.clone()).unwrap_or_default();
+    let details = input.details(stored.clone());
+    let put = PutProduct { product: id.clone(), description: input.description, if_revision };
+    if details == stored && input.paused.is_none() {
+        Command::PutProduct(Box::new(put))
+    } else {
+        Command::SaveProduct(Box::new(SaveProduct { put, details, paused: input.paused }))
+    }
+}
+
+fn respond<P: Ports>(context: &Context<P>, done: Result<Done, Problem>) -> Result<Response, Problem> {
+    let (product, created) = answer::expect_product(done.map_err(explain_conflict)?.answer)?;
+    let status = if created { StatusCode::CREATED } else { StatusCode::OK };
+    let response = answer::product(status, &product, &context.signer());
+    Ok(if created { answer::located(response, &format!("/v1/products/{}", product.id)) } else { response })
+}
+
+/// Reduces a precondition to the single revision that a command can require.
+pub(super) async fn if_revision<P: Ports>(
+    context: &Context<P>,
+    id: &ProductId,
+    deadline: Instant,
+    precondition: &Precondition,
+) -> Result<Option<u64>, Problem> {
+    match precondition {
+        Precondition::None => Ok(None),
+        Precondition::Absent => Ok(Some(0)),
+        Precondition::OneOf(revisions) if revisions.len() == 1 => Ok(revisions.first().copied()),
+        _ => {
+            let revision = find(context, id, deadline).await?.map_or(0, |product| product.revision);
+            precondition.check(revision)?;
+            // Products are never deleted, so `If-Match: *` stays true.
+            Ok((*precondition != Precondition::Present).then_some(revision))
+        }
+    }
+}
+
+async fn find<P: Ports>(
+    context: &Context<P>,
+    id: &ProductId,
+    deadline: Instant,
+) -> Result<Option<Box<ProductView>>, Problem> {
+    match products::current(context, id.clone(), deadline).await {
+        Err(problem) if problem.code() == Code::NotFound => Ok(None),
+        found => found.map(Some),
+    }
+}
+
+/// Clients remove `.` and `..` from the paths of URLs (RFC 3986, 5.2.4), so nobody could ask for such a product.
+fn expect_addressable(id: &ProductId) -> Result<(), Problem> {
+    match &**id {
+        "." | ".." => {
+            Err(Problem::field("product id", &format!("{}, other than . and ..", ProductId::TAKES)))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// A conflict here has few causes, and the product's status alone does not tell which.
+fn explain_conflict(problem: Problem) -> Problem {
+    match problem.code() {
+        Code::Conflict => problem.detail(
+            "`stock` is the initial stock and, like `lanes`, stays as it was created (POST stock-adjustments and \
+             `flashsale product adjust` change the stock); a product that is archived or frozen stays as it is altogether",
+        ),
+        _ => problem,
+    }
+}
