@@ -1,26 +1,27 @@
 //! `flashsale order`: what was sold.
 
-use clap::Subcommand;
-use serde_json::json;
+mod export;
+mod query;
+mod sheet;
 
-use super::shape::{List, Order, Refund};
+use catalog::money::display;
+use clap::Subcommand;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::shape::{List, Refund};
 use super::table::{self, Table};
 use super::{Call, Error, Target, path};
+use crate::output;
+use query::{Filter, OrderDetails, Pages};
 
 /// What can be done with orders.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Lists a product's orders, newest first.
+    /// Lists orders, newest first.
     List {
-        /// The product.
-        #[arg(long, value_name = "ID")]
-        product: String,
-        /// Only those in this status.
-        #[arg(long, value_parser = ["confirmed", "partially_refunded", "refunded", "cancelled"])]
-        status: Option<String>,
-        /// Only this buyer's.
-        #[arg(long, value_name = "ID")]
-        buyer: Option<String>,
+        #[command(flatten)]
+        filter: Filter,
         /// How many, from 1 to 100.
         #[arg(long, value_name = "N")]
         limit: Option<u16>,
@@ -30,6 +31,14 @@ pub(crate) enum Command {
         #[command(flatten)]
         target: Target,
     },
+    /// Shows an order with its metadata and refunds.
+    Show {
+        /// The order.
+        id: String,
+        #[command(flatten)]
+        target: Target,
+    },
+    Export(export::Args),
     /// Gives money back: by the payment provider if it took it; else it records what the shop gave back itself.
     Refund {
         /// The order.
@@ -48,14 +57,13 @@ pub(crate) enum Command {
 /// Does what a command asks for.
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::List { product, status, buyer, limit, after, target } => {
-            let call = Call::get(path::of_product(&product, "/orders"))
-                .query("status", status)
-                .query("buyer_id", buyer)
-                .query("limit", limit.map(|limit| limit.to_string()))
-                .query("after", after);
+        Command::List { filter, limit, after, target } => {
+            let call =
+                filter.call().query("limit", limit.map(|limit| limit.to_string())).query("after", after);
             target.ask(call, list).await
         }
+        Command::Show { id, target } => show(&id, &target).await,
+        Command::Export(args) => export::run(args).await,
         Command::Refund { id, amount, restock, target } => {
             let body = json!({"amount": amount, "restock": restock});
             let call = Call::post(format!("/v1/orders/{}/refunds", path::segment(&id)), Some(body));
@@ -64,12 +72,13 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
     }
 }
 
-fn list(orders: List<Order>) -> String {
-    let headings = ["order", "status", "units", "amount", "refunded", "buyer", "made"];
-    let rows = orders.data.into_iter().map(|order| {
-        let amount = format!("{} {}", order.amount, order.currency);
-        let (units, refunded) = (order.quantity.to_string(), order.refunded_amount.to_string());
-        [order.id, order.status, units, amount, refunded, order.buyer_id, order.created_at]
+fn list(orders: List<OrderDetails>) -> String {
+    let headings = ["order", "status", "units", "amount", "refunded", "buyer", "made", "product", "sku"];
+    let rows = orders.data.into_iter().map(|OrderDetails { order, product_id, sku, .. }| {
+        let [amount, refunded] =
+            [order.amount, order.refunded_amount].map(|amount| display(amount, &order.currency));
+        let (units, sku) = (order.quantity.to_string(), sku.unwrap_or_default());
+        [order.id, order.status, units, amount, refunded, order.buyer_id, order.created_at, product_id, sku]
     });
     let table = Table::new(headings).rows(rows).render();
     table::with_cursor(table, orders.next_cursor.filter(|_| orders.has_more))
@@ -77,5 +86,66 @@ fn list(orders: List<Order>) -> String {
 
 fn refund(refund: Refund) -> String {
     let Refund { id, order_id, amount, currency, status } = refund;
-    format!("refund {id} of {amount} {currency} for order {order_id}: {status}")
+    format!("refund {id} of {} for order {order_id}: {status}", display(amount, &currency))
+}
+
+#[derive(Deserialize)]
+struct RefundDetails {
+    #[serde(flatten)]
+    refund: Refund,
+    restock: bool,
+    failure_reason: Option<String>,
+    created_at: String,
+}
+
+async fn show(id: &str, target: &Target) -> Result<(), Error> {
+    let (api, path) = (target.api()?, format!("/v1/orders/{}", path::segment(id)));
+    let reply = api.call(Call::get(&path)).await?;
+    let mut json = reply.body.clone();
+    let order = reply.read()?;
+    let (mut pages, mut refunds) = (Pages::new(&api, Call::get(format!("{path}/refunds"))), Vec::new());
+    while let Some(page) = pages.next().await? {
+        refunds.extend(page);
+    }
+    let (refunds, refunds_json): (Vec<RefundDetails>, Vec<Value>) = refunds.into_iter().unzip();
+    if target.json {
+        json["refunds"] = refunds_json.into();
+        output::json(&json);
+    } else {
+        output::line(details(order));
+        output::line(format_args!("\n{}", refund_table(refunds)));
+    }
+    Ok(())
+}
+
+fn details(OrderDetails { order, product_id, sku, reference, metadata }: OrderDetails) -> String {
+    let fields = [
+        ("status", Some(order.status)),
+        ("created", Some(order.created_at)),
+        ("product", Some(product_id)),
+        ("sku", sku),
+        ("units", Some(order.quantity.to_string())),
+        ("amount", Some(display(order.amount, &order.currency))),
+        ("refunded", Some(display(order.refunded_amount, &order.currency))),
+        ("capture", Some(order.capture)),
+        ("payment", order.payment_id),
+        ("buyer", Some(order.buyer_id)),
+        ("reference", reference),
+        ("reservation", Some(order.reservation_id)),
+    ];
+    let fields = fields.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?]));
+    let metadata = metadata.into_iter().map(|(key, value)| [format!("metadata.{key}"), value]);
+    Table::new(["order", &order.id]).rows(fields).rows(metadata).render()
+}
+
+fn refund_table(refunds: Vec<RefundDetails>) -> String {
+    if refunds.is_empty() {
+        return "no refunds".to_owned();
+    }
+    let rows = refunds.into_iter().map(|RefundDetails { refund, restock, failure_reason, created_at }| {
+        let (amount, restock) =
+            (display(refund.amount, &refund.currency), if restock { "yes" } else { "no" });
+        [refund.id, refund.status, amount, restock.to_owned(), created_at, failure_reason.unwrap_or_default()]
+    });
+    Table::new(["refund", "status", "amount", "restock", "created", "failure"]).rows(rows).render()
 }

@@ -3,11 +3,15 @@
 mod books;
 mod report;
 
+use std::collections::HashMap;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
+use jiff::tz::TimeZone;
 use payment::Provider;
-use payment::reconcile::{Period, Unreconciled};
+use payment::client::{Call, Object, Verdict};
+use payment::reconcile::{Difference, Period, Unreconciled};
+use tokio_util::sync::CancellationToken;
 
 use books::seconds;
 
@@ -32,8 +36,11 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
     /// Only what was paid from this moment on, like 2026-11-27T18:00:00Z [default: all there is].
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_rfc3339)]
-    since: Option<SystemTime>,
+    #[arg(long, value_name = "TIME")]
+    since: Option<String>,
+    /// Time zone of a --since without an offset, such as Europe/Berlin.
+    #[arg(long, value_name = "ZONE", value_parser = catalog::time::zone)]
+    timezone: Option<TimeZone>,
     #[command(flatten)]
     target: Target,
 }
@@ -43,12 +50,21 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let config = Config::load(&args.config).map_err(Box::new)?;
     let config = config.payment.ok_or(Error::NoProvider { path: args.config })?;
     let provider = Provider::new(&config).map_err(|source| Error::Provider { source })?;
-    let since = args.since.map_or(0, seconds);
+    let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
+    let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
+    let since = since.map_or(0, |since| u64::try_from(since.as_second()).unwrap_or(0));
     let from = since.saturating_sub(BEFORE);
     let api = args.target.api()?;
     let sales = books::sales(&api, from, since).await?;
     let period = Period { since: from, until: seconds(SystemTime::now()) };
+    let mut currencies =
+        sales.iter().map(|sale| (sale.intent.to_string(), sale.price.currency.to_string())).collect();
     let found = payment::reconcile::reconcile(&provider, sales, &api, period).await;
+    if let Ok(found) = &found
+        && !args.target.json
+    {
+        add_currencies(&provider, &found.differences, &mut currencies).await;
+    }
     provider.shutdown().await;
     let found = found.map_err(|unreconciled| match unreconciled {
         Unreconciled::Ledger(source) => Error::Ledger { source },
@@ -57,10 +73,30 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     if args.target.json {
         crate::output::json(&report::object(&found));
     } else {
-        crate::output::line(report::show(&found));
+        crate::output::line(report::show(&found, &currencies));
     }
     match found.is_clean() {
         true => Ok(()),
         false => Err(Error::Differences { count: found.differences.len() as u64 + found.unlisted }),
+    }
+}
+
+/// Fetches the currencies of payments that have no order. If the provider fails, the report shows the rest in minor units.
+async fn add_currencies(
+    provider: &Provider,
+    differences: &[Difference],
+    currencies: &mut HashMap<String, String>,
+) {
+    for difference in differences {
+        if let Difference::ExtraCharge { account, intent, .. }
+        | Difference::HeldCharge { account, intent, .. } = difference
+            && !currencies.contains_key(intent)
+            && let Ok(id) = intent.parse()
+        {
+            let outcome =
+                provider.call(&Call::get_intent(account, &id), None, &CancellationToken::new()).await;
+            let Verdict::Done(Object::Intent(payment)) = outcome else { return };
+            currencies.extend(payment.currency.map(|currency| (intent.clone(), currency)));
+        }
     }
 }

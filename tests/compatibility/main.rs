@@ -6,6 +6,9 @@ mod exchange;
 mod fixture;
 mod names;
 mod openapi;
+// Shares this binary and its CLI runner, because each test binary adds link time.
+#[path = "../orders/mod.rs"]
+mod orders;
 mod sale;
 mod upgrade;
 

@@ -66,9 +66,9 @@ fn count(alarms: &Alarms) -> u64 {
 
 fn takings(takings: &Takings) -> String {
     let Takings { currency, pending, captured, refunded, refunding } = takings;
-    format!(
-        "{currency}: {pending} to capture, {captured} captured, {refunded} refunded, {refunding} on its way back"
-    )
+    let [pending, captured, refunded, refunding] =
+        [pending, captured, refunded, refunding].map(|amount| catalog::money::display(*amount, currency));
+    format!("{pending} to capture, {captured} captured, {refunded} refunded, {refunding} on its way back")
 }
 
 /// The alarms that are named, and how many are not.
@@ -136,7 +136,10 @@ mod tests {
         assert_eq!(lines[1], "payments by the provider");
         let row: Vec<&str> = lines[3].split_whitespace().collect();
         assert_eq!(row, ["shoe", "1", "4", "1", "2", "3", "5", "6", "0"]);
-        assert_eq!(lines[4], "usd: 10 to capture, 20 captured, 7 refunded, 3 on its way back");
+        assert_eq!(
+            lines[4],
+            "0.10 USD to capture, 0.20 USD captured, 0.07 USD refunded, 0.03 USD on its way back"
+        );
         assert_eq!(lines.len(), 5, "{shown}");
         assert_eq!(verdict(&report(0).payments), None);
     }

@@ -1,11 +1,17 @@
 //! What a reconciliation came to, in sentences and in JSON.
 
+use std::collections::HashMap;
+
+use catalog::money::display;
 use payment::reconcile::{Difference, Reconciliation};
 use serde_json::{Value, json};
 
-/// For people.
-pub(super) fn show(found: &Reconciliation) -> String {
-    let mut lines: Vec<String> = found.differences.iter().map(sentence).collect();
+use crate::output::escape;
+
+/// For people. `currencies` is keyed by payment id.
+pub(super) fn show(found: &Reconciliation, currencies: &HashMap<String, String>) -> String {
+    let mut lines: Vec<String> =
+        found.differences.iter().map(|difference| escape(&sentence(difference, currencies))).collect();
     if found.unlisted > 0 {
         lines.push(format!("and {} more", found.unlisted));
     }
@@ -15,18 +21,31 @@ pub(super) fn show(found: &Reconciliation) -> String {
     lines.join("\n")
 }
 
-fn sentence(difference: &Difference) -> String {
+/// Formats an amount that is written as in the JSON report: `500 usd`.
+fn display_text(money: &str) -> String {
+    let parsed =
+        money.split_once(' ').and_then(|(amount, currency)| Some(display(amount.parse().ok()?, currency)));
+    parsed.unwrap_or_else(|| money.to_owned())
+}
+
+fn sentence(difference: &Difference, currencies: &HashMap<String, String>) -> String {
+    let money = |amount: u64, intent: &str| match currencies.get(intent) {
+        Some(currency) => display(amount, currency),
+        None => format!("{amount} minor units"),
+    };
     match difference {
         Difference::MissingCharge { order, intent, status } => {
             let status = status.as_deref().unwrap_or("not there");
             format!("order {order}: its payment {intent} is {status}, and should have been taken")
         }
         Difference::ExtraCharge { account, intent, reservation, kept } => {
+            let kept = money(*kept, intent);
             format!(
                 "account {account}: the payment {intent} of {kept} for the reservation {reservation} is no order's"
             )
         }
         Difference::HeldCharge { account, intent, reservation, order, held } => {
+            let held = money(*held, intent);
             let order = match order {
                 Some(order) => format!("the cancelled order {order}"),
                 None => "no order".to_owned(),
@@ -36,9 +55,11 @@ fn sentence(difference: &Difference) -> String {
             )
         }
         Difference::WrongAmount { order, intent, expected, taken } => {
+            let (expected, taken) = (display_text(expected), display_text(taken));
             format!("order {order}: its payment {intent} took {taken} instead of {expected}")
         }
         Difference::WrongRefund { order, intent, expected, refunded } => {
+            let (expected, refunded) = (money(*expected, intent), money(*refunded, intent));
             format!("order {order}: of its payment {intent} went back {refunded} instead of {expected}")
         }
     }
@@ -98,10 +119,11 @@ mod tests {
         };
         let found =
             Reconciliation { differences: vec![missing, held], orders: 1, ..Reconciliation::default() };
-        let text = show(&found);
+        let text = show(&found, &HashMap::from([("pi_2".to_owned(), "usd".to_owned())]));
+        assert_eq!(display_text("499 usd"), "4.99 USD");
         assert!(
             text.contains("pi_1 is not there")
-                && text.contains("pi_2 for the reservation r holds 500 on a card for no order")
+                && text.contains("pi_2 for the reservation r holds 5.00 USD on a card for no order")
                 && text.ends_with("the books differ: 1 orders, 0 payments, 0 payments of others"),
             "{text}"
         );

@@ -1,0 +1,129 @@
+//! `flashsale order export`: streams orders to stdout, holding one page in memory.
+
+use std::io::{self, BufWriter, IsTerminal, Write};
+
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use serde_json::Value;
+
+use super::query::{Filter, OrderDetails, Pages};
+use super::sheet::{self, KeyCounts, Sheet};
+use crate::client::{Api, Call, Error, Target};
+use crate::output;
+
+/// Writes orders to stdout as CSV or JSON Lines, newest first.
+///
+/// The export contains every matching order that was acknowledged before it started, including refunded and cancelled
+/// ones. If a node fails, it continues on the next --url. The exit status is 0 only if the export is complete.
+#[derive(Debug, clap::Args)]
+#[command(mut_arg("json", |json| json.help("Same as --format jsonl")))]
+pub(crate) struct Args {
+    #[command(flatten)]
+    filter: Filter,
+    /// Only orders created at or after this time, such as 2030-11-27T10:00:00+01:00.
+    #[arg(long, value_name = "TIME")]
+    since: Option<String>,
+    /// Time zone of the CSV's times and of a --since without an offset, such as Europe/Berlin.
+    #[arg(long, value_name = "ZONE", value_parser = catalog::time::zone)]
+    timezone: Option<TimeZone>,
+    /// Output format.
+    #[arg(long, value_enum, default_value = "csv", ignore_case = true, conflicts_with = "json")]
+    format: Format,
+    #[command(flatten)]
+    csv: sheet::Options,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
+enum Format {
+    Csv,
+    #[value(alias = "ndjson")]
+    Jsonl,
+}
+
+pub(super) async fn run(args: Args) -> Result<(), Error> {
+    let is_jsonl = args.target.json || args.format == Format::Jsonl;
+    if is_jsonl && args.csv != sheet::Options::default() {
+        return Err(Error::Usage("--metadata-keys, --delimiter and --bom need --format csv".to_owned()));
+    }
+    let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
+    let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
+    let export = Export { api: args.target.api()?, filter: args.filter, since };
+    export.check_group().await?;
+    let result = if is_jsonl { export.jsonl().await } else { export.csv(args.csv, args.timezone).await };
+    let count = result.inspect_err(|_| output::complain(&"the export is incomplete; discard its output"))?;
+    output::note(format_args!("exported {count} {}", if count == 1 { "order" } else { "orders" }));
+    Ok(())
+}
+
+struct Export {
+    api: Api,
+    filter: Filter,
+    since: Option<Timestamp>,
+}
+
+impl Export {
+    /// A mistyped group would otherwise look like a sale without orders.
+    async fn check_group(&self) -> Result<(), Error> {
+        let Some(group) = &self.filter.group else { return Ok(()) };
+        let call = Call::get("/v1/products").query("group", Some(group)).query("consistent", Some("true"));
+        if Pages::new(&self.api, call).next::<Value>().await?.unwrap_or_default().is_empty() {
+            return Err(Error::Usage(format!("group {group} has no products; see `flashsale product list`")));
+        }
+        Ok(())
+    }
+
+    async fn jsonl(&self) -> Result<u64, Error> {
+        let mut out = BufWriter::new(io::stdout());
+        let count =
+            self.for_each(|_, _, json| writeln!(out, "{}", output::escape(&json.to_string()))).await?;
+        out.flush().map_err(|source| Error::Output { source })?;
+        Ok(count)
+    }
+
+    async fn csv(&self, mut options: sheet::Options, zone: Option<TimeZone>) -> Result<u64, Error> {
+        // The header comes first but depends on all orders. Reading them twice avoids storing them.
+        if options.metadata_keys.is_empty() {
+            let mut counts = KeyCounts::default();
+            self.for_each(|order, _, _| {
+                order.metadata.into_keys().for_each(|key| counts.add(key));
+                Ok(())
+            })
+            .await?;
+            options.metadata_keys = counts.most_frequent();
+        }
+        let failed = |source| Error::Output { source };
+        let mut sheet =
+            Sheet::start(io::stdout(), io::stdout().is_terminal(), options, zone).map_err(failed)?;
+        let count = self.for_each(|order, created, _| sheet.order(&order, created)).await?;
+        sheet.finish().map_err(failed)?;
+        Ok(count)
+    }
+
+    /// Visits each selected order with its creation time and its JSON. Returns the number of orders.
+    async fn for_each(
+        &self,
+        mut visit: impl FnMut(OrderDetails, Timestamp, Value) -> io::Result<()>,
+    ) -> Result<u64, Error> {
+        // Every page is consistent, because a failover may move the export to a node that lags.
+        let mut pages = Pages::new(&self.api, self.filter.call().query("consistent", Some("true")));
+        let mut count = 0;
+        while let Some(page) = pages.next::<OrderDetails>().await? {
+            for (details, json) in page {
+                let garbled = |error| Error::Garbled {
+                    url: "a node".to_owned(),
+                    reason: format!("created_at: {error}"),
+                };
+                let created: Timestamp = details.order.created_at.parse().map_err(garbled)?;
+                // The list is sorted by creation time.
+                if self.since.is_some_and(|since| created < since) {
+                    return Ok(count);
+                }
+                visit(details, created, json).map_err(|source| Error::Output { source })?;
+                count += 1;
+            }
+        }
+        Ok(count)
+    }
+}

@@ -1,0 +1,101 @@
+//! Selects orders and reads lists page by page.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::client::reply::Reply;
+use crate::client::{Api, Call, Error, List, Order, path};
+
+const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(500);
+/// Enough to outlast a per-minute limit.
+const RATE_LIMIT_RETRIES: u32 = 150;
+
+/// An order with the fields that fulfilment needs.
+#[derive(Deserialize)]
+pub(super) struct OrderDetails {
+    #[serde(flatten)]
+    pub(super) order: Order,
+    pub(super) product_id: String,
+    pub(super) sku: Option<String>,
+    pub(super) reference: Option<String>,
+    #[serde(default)]
+    pub(super) metadata: BTreeMap<String, String>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Filter {
+    /// Only orders of this product.
+    #[arg(long, value_name = "ID", conflicts_with = "group")]
+    product: Option<String>,
+    /// Only orders of this product group (the part of a product id before the first dot).
+    #[arg(long, value_name = "GROUP")]
+    pub(super) group: Option<String>,
+    /// Only orders with this status.
+    #[arg(long, value_parser = ["confirmed", "partially_refunded", "refunded", "cancelled"])]
+    status: Option<String>,
+    /// Only this buyer's orders.
+    #[arg(long, value_name = "ID")]
+    buyer: Option<String>,
+    /// Only orders with this reference, such as the shop's cart id.
+    #[arg(long, value_name = "TEXT")]
+    reference: Option<String>,
+}
+
+impl Filter {
+    pub(super) fn call(&self) -> Call {
+        let call = match (&self.product, &self.buyer) {
+            (Some(product), buyer) => {
+                Call::get(path::of_product(product, "/orders")).query("buyer_id", buyer.as_ref())
+            }
+            (None, Some(buyer)) => Call::get("/v1/orders").header("Buyer-Id", buyer),
+            (None, None) => Call::get("/v1/orders"),
+        };
+        call.query("group", self.group.as_ref())
+            .query("status", self.status.as_ref())
+            .query("reference", self.reference.as_ref())
+    }
+}
+
+/// The pages of a list. A cursor is valid on every node, so reading continues after a node fails.
+pub(super) struct Pages<'a> {
+    api: &'a Api,
+    first: Call,
+    next: Option<Call>,
+}
+
+impl Pages<'_> {
+    pub(super) fn new(api: &Api, list: Call) -> Pages<'_> {
+        let first = list.query("limit", Some("100"));
+        Pages { api, next: Some(first.clone()), first }
+    }
+
+    /// Returns the next page. Each item comes with its JSON, which may have fields that `T` lacks.
+    pub(super) async fn next<T: DeserializeOwned>(&mut self) -> Result<Option<Vec<(T, Value)>>, Error> {
+        let Some(call) = self.next.take() else { return Ok(None) };
+        let reply = self.fetch(call).await?;
+        let url = reply.url.clone();
+        let garbled = |reason: String| Error::Garbled { url: url.clone(), reason };
+        let page: List<Value> = reply.read()?;
+        if page.has_more {
+            let cursor = page.next_cursor.ok_or_else(|| garbled("a page has no cursor".to_owned()))?;
+            self.next = Some(self.first.clone().query("after", Some(cursor)));
+        }
+        let items = page.data.into_iter().map(|json| T::deserialize(&json).map(|item| (item, json)));
+        items.collect::<Result<_, _>>().map(Some).map_err(|error| garbled(error.to_string()))
+    }
+
+    /// Viewer tokens are rate-limited by address, and a long list exceeds the default limit.
+    async fn fetch(&self, call: Call) -> Result<Reply, Error> {
+        for _ in 0..RATE_LIMIT_RETRIES {
+            match self.api.call(call.clone()).await {
+                Err(Error::Refused { status: 429, .. }) => tokio::time::sleep(RATE_LIMIT_PAUSE).await,
+                result => return result,
+            }
+        }
+        self.api.call(call).await
+    }
+}

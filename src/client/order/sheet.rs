@@ -1,0 +1,191 @@
+//! Orders as CSV: the choice of columns, and cells that spreadsheets do not evaluate.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+
+use catalog::money::major_units;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+
+use super::query::OrderDetails;
+use crate::output;
+
+const COLUMNS: [&str; 15] = [
+    "id",
+    "created_at",
+    "status",
+    "product_id",
+    "sku",
+    "quantity",
+    "amount",
+    "refunded_amount",
+    "currency",
+    "capture",
+    "buyer_id",
+    "reference",
+    "reservation_id",
+    "payment_id",
+    "metadata",
+];
+const METADATA_COLUMNS_MAX: usize = 100;
+const COUNTED_KEYS_MAX: usize = 5_000;
+
+#[derive(Debug, Default, PartialEq, clap::Args)]
+pub(super) struct Options {
+    /// Metadata keys that get a CSV column, separated by commas [default: the 100 most frequent].
+    #[arg(long, value_name = "KEYS", value_delimiter = ',', value_parser = metadata_key)]
+    pub(super) metadata_keys: Vec<String>,
+    /// CSV field separator: ',', ';', '|' or tab [default: ,].
+    #[arg(long, value_name = "CHAR", value_parser = delimiter)]
+    delimiter: Option<u8>,
+    /// Start the CSV with a byte order mark, so that Excel reads it as UTF-8.
+    #[arg(long)]
+    bom: bool,
+}
+
+fn metadata_key(text: &str) -> Result<String, &'static str> {
+    Some(text.trim().to_owned()).filter(|key| !key.is_empty()).ok_or("a key cannot be empty")
+}
+
+fn delimiter(text: &str) -> Result<u8, &'static str> {
+    match text {
+        "," | ";" | "|" | "\t" => Ok(text.as_bytes()[0]),
+        "tab" | "\\t" => Ok(b'\t'),
+        _ => Err("use ',', ';', '|' or tab"),
+    }
+}
+
+/// Finds frequent metadata keys in bounded memory (Misra-Gries), because buyers can send any number of distinct keys.
+/// An order has at most 50 keys, so a count is too low by less than 1% of the number of orders.
+#[derive(Default)]
+pub(super) struct KeyCounts(BTreeMap<String, u64>);
+
+impl KeyCounts {
+    pub(super) fn add(&mut self, key: String) {
+        *self.0.entry(key).or_default() += 1;
+        if self.0.len() > COUNTED_KEYS_MAX {
+            self.0.retain(|_, count| {
+                *count -= 1;
+                *count > 0
+            });
+        }
+    }
+
+    /// Most frequent first, so that stray keys do not separate the shop's own columns. Ties are sorted by name.
+    pub(super) fn most_frequent(self) -> Vec<String> {
+        let mut counts: Vec<_> = self.0.into_iter().collect();
+        counts.sort_by_key(|&(_, count)| Reverse(count));
+        counts.into_iter().take(METADATA_COLUMNS_MAX).map(|(key, _)| key).collect()
+    }
+}
+
+pub(super) struct Sheet<W: Write> {
+    writer: csv::Writer<W>,
+    is_terminal: bool,
+    keys: Vec<String>,
+    zone: Option<TimeZone>,
+}
+
+impl<W: Write> Sheet<W> {
+    /// Writes the header.
+    pub(super) fn start(
+        mut out: W,
+        is_terminal: bool,
+        options: Options,
+        zone: Option<TimeZone>,
+    ) -> io::Result<Self> {
+        if options.bom {
+            write!(out, "\u{feff}")?;
+        }
+        // Some spreadsheets split at several separators, so an unquoted `a;=1` would become a formula.
+        let writer = csv::WriterBuilder::new()
+            .quote_style(csv::QuoteStyle::Always)
+            .delimiter(options.delimiter.unwrap_or(b','))
+            .from_writer(out);
+        let mut sheet = Sheet { writer, is_terminal, keys: options.metadata_keys, zone };
+        // The prefix keeps a buyer's key from being a formula or shadowing a column such as `sku`.
+        let metadata = sheet.keys.iter().map(|key| cell(&format!("metadata.{key}"), is_terminal));
+        sheet.writer.write_record(COLUMNS.map(String::from).into_iter().chain(metadata))?;
+        Ok(sheet)
+    }
+
+    pub(super) fn order(&mut self, details: &OrderDetails, created: Timestamp) -> io::Result<()> {
+        let OrderDetails { order, product_id, sku, reference, metadata } = details;
+        let local = self
+            .zone
+            .as_ref()
+            .map(|zone| format!("{:.3}", created.display_with_offset(zone.to_offset(created))));
+        let fixed: [&str; COLUMNS.len()] = [
+            &order.id,
+            local.as_ref().unwrap_or(&order.created_at),
+            &order.status,
+            product_id,
+            sku.as_deref().unwrap_or_default(),
+            &order.quantity.to_string(),
+            &major_units(order.amount, &order.currency),
+            &major_units(order.refunded_amount, &order.currency),
+            &order.currency.to_ascii_uppercase(),
+            &order.capture,
+            &order.buyer_id,
+            reference.as_deref().unwrap_or_default(),
+            &order.reservation_id,
+            order.payment_id.as_deref().unwrap_or_default(),
+            &serde_json::to_string(metadata)?,
+        ];
+        let values = self.keys.iter().map(|key| metadata.get(key).map_or("", String::as_str));
+        Ok(self
+            .writer
+            .write_record(fixed.into_iter().chain(values).map(|text| cell(text, self.is_terminal)))?)
+    }
+
+    pub(super) fn finish(mut self) -> io::Result<()> {
+        self.writer.flush()
+    }
+}
+
+/// Puts an apostrophe before text that a spreadsheet could evaluate, even after trimming it or folding full-width signs.
+fn cell(text: &str, is_terminal: bool) -> String {
+    let trimmed = text.trim_start_matches(|c: char| c.is_whitespace() || c.is_control() || c == '\u{feff}');
+    let is_formula = trimmed.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
+    let text = if is_formula { format!("'{text}") } else { text.to_owned() };
+    if is_terminal { output::escape(&text) } else { text }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formulas_become_text() {
+        for text in ["=1+1", "+49 30", "-2", "@SUM(A1)", " \t\r\n=1", "\0=1", "＝1"] {
+            assert_eq!(cell(text, false), format!("'{text}"));
+        }
+        assert_eq!(cell("a@shop.example", false), "a@shop.example");
+    }
+
+    #[test]
+    fn controls_are_escaped_only_on_a_terminal() {
+        for (is_terminal, expected) in [(true, r"a\u001b\n"), (false, "a\x1b\n")] {
+            let (mut out, metadata_keys) = (Vec::new(), vec!["a\x1b\n".to_owned()]);
+            let sheet =
+                Sheet::start(&mut out, is_terminal, Options { metadata_keys, ..Options::default() }, None);
+            sheet.and_then(Sheet::finish).expect("writes to memory");
+            assert!(out.ends_with(format!("\"metadata.{expected}\"\n").as_bytes()));
+        }
+    }
+
+    #[test]
+    fn a_flood_of_keys_does_not_displace_a_common_one() {
+        let mut counts = KeyCounts::default();
+        for number in 0..22_000 {
+            counts.add(format!("key-{number}"));
+            if number > 10_000 && number % 1_000 == 0 {
+                counts.add("street".to_owned());
+            }
+            assert!(counts.0.len() <= COUNTED_KEYS_MAX);
+        }
+        let keys = counts.most_frequent();
+        assert_eq!((keys[0].as_str(), keys.len()), ("street", METADATA_COLUMNS_MAX));
+    }
+}

@@ -1,0 +1,213 @@
+//! `flashsale order` against a real cluster.
+
+use std::collections::BTreeMap;
+use std::process::{Output, Stdio};
+
+use cluster::{Cluster, Errand, NODES, Product, Settings};
+use futures_util::{StreamExt, stream};
+use jiff::Timestamp;
+use reqwest::Method;
+use serde_json::{Value, json};
+use tokio::io::AsyncReadExt;
+
+use crate::cli::{command, run};
+use crate::exchange::{Exchange, get, items, text};
+use crate::upgrade::await_current_rules;
+
+type Row = BTreeMap<String, String>;
+
+const PRODUCTS: [(&str, &str); 3] = [("shirt.m", "Größe-M"), ("shirt.l", "-L"), ("cap", "Cap, \"red\"")];
+const HOSTILE: &str = "Main St 1\nfloor\u{202e} 2\u{1b}[2J\u{9b}";
+
+async fn add_products(cluster: &Cluster) {
+    await_current_rules(cluster).await;
+    for (id, sku) in PRODUCTS {
+        let mut body = Product::new(id, 1_000).form();
+        body["sku"] = json!(sku);
+        Exchange::record(&cluster.api, 1, Errand::new(Method::PUT, format!("/v1/products/{id}")).body(body))
+            .await;
+    }
+}
+
+/// Returns the order's id.
+async fn buy(cluster: &Cluster, product: &str, buyer: &str, metadata: Value) -> String {
+    let body = json!({"quantity": 1, "reference": format!("cart/{buyer}"), "metadata": metadata});
+    let reserve = Errand::new(Method::POST, format!("/v1/products/{product}/reservations"));
+    let held = Exchange::record(&cluster.api, 1, reserve.by(buyer).key("key").body(body)).await.response;
+    let paid = Exchange::record(&cluster.api, 1, cluster::confirm(text(&held["id"]), buyer)).await.response;
+    text(&paid["order_id"]).to_owned()
+}
+
+fn rows(csv: &[u8]) -> Vec<Row> {
+    csv::Reader::from_reader(csv).deserialize().collect::<Result<_, _>>().expect("valid CSV")
+}
+
+fn sorted(rows: &[Row], column: &str) -> Vec<String> {
+    let mut values: Vec<String> = rows.iter().map(|row| row[column].clone()).collect();
+    values.sort();
+    values
+}
+
+async fn export(cluster: &Cluster, args: &str) -> Vec<Row> {
+    rows(run(cluster, &format!("order export {args}")).await.as_bytes())
+}
+
+#[track_caller]
+fn assert_fails(output: &Output, code: i32, message: &str) {
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(code) && stderr.contains(message), "{}: {stderr}", output.status);
+}
+
+#[tokio::test]
+async fn orders_are_exported_listed_and_shown() {
+    let cluster = Cluster::start(Settings::default()).await;
+    add_products(&cluster).await;
+    assert_eq!(run(&cluster, "order export").await.lines().count(), 1, "only the header");
+    let metadata = json!({"street": HOSTILE, "phone": "+49 30 1", "=key": "=1+1", "sku": "forged"});
+    let id = buy(&cluster, "shirt.m", "ann", metadata.clone()).await;
+    for _ in 0..2 {
+        assert!(run(&cluster, &format!("order refund {id} --amount 99")).await.contains("0.99 USD"));
+    }
+    buy(&cluster, "shirt.l", "@bob", json!({"street": "Elm St 2"})).await;
+    buy(&cluster, "cap", "cat", json!({})).await;
+
+    check_formats(&cluster, &id, &metadata).await;
+    check_filters(&cluster).await;
+    check_show(&cluster, &id, &metadata).await;
+    check_errors(&cluster).await;
+}
+
+async fn check_formats(cluster: &Cluster, id: &str, metadata: &Value) {
+    let all = export(cluster, "").await;
+    assert_eq!(sorted(&all, "sku"), ["'-L", "Cap, \"red\"", "Größe-M"]);
+    let row = all.iter().find(|row| row["id"] == id).expect("the order is exported");
+    for (column, value) in [
+        ("status", "partially_refunded"),
+        ("product_id", "shirt.m"),
+        ("quantity", "1"),
+        ("amount", "10.00"),
+        ("refunded_amount", "1.98"),
+        ("currency", "USD"),
+        ("reference", "cart/ann"),
+        ("metadata.street", HOSTILE),
+        ("metadata.phone", "'+49 30 1"),
+        ("metadata.=key", "'=1+1"),
+    ] {
+        assert_eq!(row[column], value, "{column}");
+    }
+    assert_eq!(&row["metadata"].parse::<Value>().expect("JSON"), metadata);
+
+    let chosen = run(cluster, "order export --metadata-keys zip,street --delimiter ; --bom").await;
+    assert!(chosen.starts_with("\u{feff}\"id\";"), "{chosen}");
+    assert!(chosen.contains("\"metadata\";\"metadata.zip\";\"metadata.street\"\n"), "{chosen}");
+
+    let line = run(cluster, "order export --format jsonl --product shirt.m").await;
+    assert!(!line.contains(['\u{202e}', '\u{9b}']), "{line}");
+    assert_eq!(
+        line.parse::<Value>().expect("JSON"),
+        get(&cluster.api, 1, &format!("/v1/orders/{id}")).await.response
+    );
+}
+
+async fn check_filters(cluster: &Cluster) {
+    for (filter, products) in [
+        ("", &["cap", "shirt.l", "shirt.m"][..]),
+        ("--group shirt", &["shirt.l", "shirt.m"]),
+        ("--product cap", &["cap"]),
+        ("--reference cart/ann", &["shirt.m"]),
+        ("--buyer cat", &["cap"]),
+        ("--group shirt --status confirmed", &["shirt.l"]),
+    ] {
+        assert_eq!(sorted(&export(cluster, filter).await, "product_id"), products, "{filter}");
+        let list = run(cluster, &format!("order list {filter}")).await;
+        assert!(list.contains("10.00 USD"), "{list}");
+        for (product, sku) in PRODUCTS {
+            assert_eq!(list.contains(sku), products.contains(&product), "{filter}: {list}");
+        }
+    }
+    let (utc, local) = (export(cluster, "").await, export(cluster, "--timezone Asia/Tokyo").await);
+    let created = |row: &Row| row["created_at"].parse::<Timestamp>().expect("a time");
+    assert!(utc.iter().map(created).eq(local.iter().map(created)));
+    let since = local[1]["created_at"].strip_suffix("+09:00").expect("local time");
+    let expected: Vec<Row> = local.iter().filter(|row| created(row) >= created(&local[1])).cloned().collect();
+    let recent = export(cluster, &format!("--timezone Asia/Tokyo --since {since}")).await;
+    assert_eq!(sorted(&recent, "id"), sorted(&expected, "id"));
+}
+
+async fn check_show(cluster: &Cluster, id: &str, metadata: &Value) {
+    let shown = run(cluster, &format!("order show {id}")).await;
+    for part in ["Größe-M", "cart/ann", "1.98 USD", r"Main St 1\nfloor\u202e 2\u001b[2J\u009b"] {
+        assert!(shown.contains(part), "{part}: {shown}");
+    }
+    assert_eq!(shown.matches("succeeded  0.99 USD").count(), 2, "{shown}");
+    let json = run(cluster, &format!("order show {id} --json")).await;
+    assert!(!json.contains(['\u{202e}', '\u{9b}']), "{json}");
+    let json: Value = json.parse().expect("JSON");
+    assert_eq!((&json["metadata"], items(&json["refunds"]).len()), (metadata, 2));
+}
+
+async fn check_errors(cluster: &Cluster) {
+    for (args, code, message) in [
+        ("--product shrit.m", 1, "not_found"),
+        ("--group shrit", 2, "has no products"),
+        ("--group shirt --product cap", 2, "cannot be used with"),
+        ("--since 2030-01-01", 2, "--timezone"),
+        ("--json --bom", 2, "--format csv"),
+    ] {
+        let output =
+            command(cluster, &format!("order export {args}")).output().await.expect("the binary runs");
+        assert_fails(&output, code, message);
+        assert!(output.stdout.is_empty(), "{args}");
+    }
+    for args in ["order export", "order export --format jsonl"] {
+        let full = std::fs::File::options().write(true).open("/dev/full").expect("Linux has /dev/full");
+        let child =
+            command(cluster, args).stdout(full).stderr(Stdio::piped()).spawn().expect("the binary runs");
+        assert_fails(&child.wait_with_output().await.expect("it exits"), 1, "cannot write to stdout");
+    }
+}
+
+#[tokio::test]
+async fn an_export_is_complete_or_fails() {
+    let mut cluster = Cluster::prepare(Settings::default());
+    let limits = [
+        ("AUTH__TOKENS__VIEWER", "viewer-token-of-a-test"),
+        ("LIMITS__UNLIMITED", ""),
+        ("LIMITS__PER_IP", "4/s burst 1"),
+    ];
+    for node in NODES {
+        cluster
+            .node(node)
+            .told(limits.map(|(key, value)| (format!("FLASHSALE__{key}"), value.to_owned())).into());
+    }
+    cluster.begin().await;
+    add_products(&cluster).await;
+    let mut ids = vec![buy(&cluster, "cap", "first", json!({"gift": "yes"})).await];
+    let bulky: Value = ["a", "b", "c"].into_iter().map(|key| (key, "x".repeat(500))).collect();
+    let purchases = stream::iter(0..210).map(async |number: usize| {
+        buy(&cluster, PRODUCTS[number % 3].0, &format!("buyer-{number}"), bulky.clone()).await
+    });
+    ids.extend(purchases.buffer_unordered(32).collect::<Vec<_>>().await);
+    ids.sort();
+
+    let limited = command(&cluster, "order export").env("FLASHSALE_TOKEN", limits[0].1).output().await;
+    let limited = rows(&limited.expect("the binary runs").stdout);
+    assert_eq!(sorted(&limited, "id"), ids, "the export waits for the rate limit");
+    assert!(limited.iter().any(|row| row["metadata.gift"] == "yes"), "a key on the last page gets a column");
+
+    let survived = export_while_killing(&mut cluster, &[1]).await;
+    assert!(survived.status.success());
+    assert_eq!(sorted(&rows(&survived.stdout), "id"), ids);
+    assert_fails(&export_while_killing(&mut cluster, &[2, 3]).await, 1, "the export is incomplete");
+}
+
+/// The first page is larger than a pipe's buffer, so the export cannot request the second until the nodes are dead.
+async fn export_while_killing(cluster: &mut Cluster, nodes: &[u64]) -> Output {
+    let mut export = command(cluster, "order export");
+    let mut child = export.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary runs");
+    let first = child.stdout.as_mut().expect("piped").read_u8().await.expect("the export starts");
+    cluster.kill(nodes);
+    let mut output = child.wait_with_output().await.expect("it exits");
+    output.stdout.insert(0, first);
+    output
+}
