@@ -1,5 +1,87 @@
-//! Reads product catalogs, and the prices, times and text files that merchants write.
+//! Reads product catalogs and plans their import.
+//!
+//! [`Catalog::parse`] turns the bytes of a file into items. [`Catalog::plan`] validates them against a cluster's products and
+//! returns the API requests to send. Neither step does I/O or reads a clock.
 
+mod html;
+mod id;
+mod item;
+mod layout;
 pub mod money;
+mod number;
+mod plan;
+pub mod product;
+mod report;
+mod sheet;
+#[cfg(test)]
+mod tests;
 pub mod text;
 pub mod time;
+
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+
+pub use layout::Layout;
+pub use plan::{ChargeLimits, Cluster};
+pub use report::{Action, Error, Issue, Plan, Report, Step};
+
+/// The largest file accepted.
+pub const FILE_BYTES_MAX: usize = 128 << 20;
+/// The most rows accepted below the header.
+pub const ROWS_MAX: usize = 250_000;
+/// The most bytes a file may expand to through compression, shared strings or text that variants inherit.
+const EXPANDED_BYTES_MAX: usize = 512 << 20;
+
+/// What a file's stock column means for products that already exist.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StockIs {
+    /// Available + held + sold.
+    Total,
+    /// Available + held.
+    OnHand,
+}
+
+/// How to read a file, and defaults for what it lacks.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// The currency of rows that have none.
+    pub currency: Option<String>,
+    /// The default payment mode of new products.
+    pub payment: Option<String>,
+    /// The default stock of new products.
+    pub stock: Option<u64>,
+    /// The default opening time of new products.
+    pub opens_at: Option<Timestamp>,
+    /// The zone of times without a UTC offset.
+    pub timezone: Option<TimeZone>,
+    /// `None` leaves the stock of existing products unchanged.
+    pub stock_is: Option<StockIs>,
+    /// `.` or `,`; needed only if a number is ambiguous.
+    pub decimal_separator: Option<char>,
+    /// The label of a legacy text encoding; detected if `None`.
+    pub encoding: Option<String>,
+    /// The worksheet to read; needed only if several hold products.
+    pub sheet: Option<String>,
+}
+
+/// A parsed file.
+#[derive(Debug)]
+pub struct Catalog {
+    items: Vec<item::Item>,
+    report: Report,
+    options: Options,
+    now: Timestamp,
+}
+
+impl Catalog {
+    /// Parses CSV, XLSX or JSON Lines. Invalid rows are not an error: the plan's report lists them.
+    pub fn parse(bytes: &[u8], mut options: Options, now: Timestamp) -> Result<Catalog, Error> {
+        options.currency =
+            options.currency.as_deref().map(money::currency).transpose().map_err(Error::Option)?;
+        options.payment = options.payment.as_deref().map(item::payment).transpose().map_err(Error::Option)?;
+        let mut report = Report::default();
+        let sheet = sheet::read(bytes, &options, &mut report)?;
+        let items = layout::read(&sheet, &options, now, &mut report)?;
+        Ok(Catalog { items, report, options, now })
+    }
+}

@@ -30,6 +30,64 @@ pub fn display(amount: u64, currency: &str) -> String {
     format!("{} {}", major_units(amount, currency), currency.to_ascii_uppercase())
 }
 
+/// Validates an ISO 4217 code and returns it in lowercase.
+pub(crate) fn currency(code: &str) -> Result<String, String> {
+    currency_of(code)
+        .ok_or_else(|| format!("{code:?} is not an ISO 4217 currency; use a code such as EUR or USD"))
+}
+
+/// The currency that a code or an unambiguous symbol stands for.
+pub(crate) fn currency_of(symbol: &str) -> Option<String> {
+    let code = match symbol {
+        "€" => "eur",
+        "£" => "gbp",
+        "₹" => "inr",
+        "zł" => "pln",
+        "US$" => "usd",
+        "CA$" => "cad",
+        "A$" | "AU$" => "aud",
+        "NZ$" => "nzd",
+        "R$" => "brl",
+        code => code,
+    };
+    exponent(code).map(|_| code.to_ascii_lowercase())
+}
+
+/// Whether a price in `currency` can be written with `symbol`.
+pub(crate) fn has_symbol(currency: &str, symbol: &str) -> bool {
+    let symbol = symbol.trim_end_matches('.');
+    let own = iso(currency).map(|currency| currency.symbol().symbol).unwrap_or_default();
+    currency_of(symbol).as_deref() == Some(currency)
+        || own.trim_end_matches('.').eq_ignore_ascii_case(symbol)
+        || (symbol == "$" && own.contains('$'))
+        || matches!(
+            (currency, symbol),
+            ("chf", "Fr")
+                | ("jpy", "円" | "￥")
+                | ("cny", "元" | "￥")
+                | ("inr", "Rs")
+                | ("ron", "lei")
+                | ("cad", "C$")
+        )
+}
+
+/// Splits a price into its number and the currency symbols before and after it, which may be empty.
+pub(crate) fn split(price: &str) -> (&str, [&str; 2]) {
+    let is_numeric = |c: char| c.is_ascii_digit() || ".,+-−–()".contains(c);
+    if !price.contains(|c: char| c.is_ascii_digit()) {
+        return (price, ["", ""]);
+    }
+    let (before, mut rest) = price.split_at(price.find(is_numeric).unwrap_or(0));
+    // The point in `Rs.50` ends an abbreviation; the one in `$.50` starts the decimals.
+    if before.ends_with(char::is_alphabetic) && exponent(before).is_none() {
+        rest = rest.strip_prefix('.').unwrap_or(rest);
+    }
+    let (number, after) = rest.split_at(rest.rfind(|c: char| c.is_ascii_digit()).map_or(0, |last| last + 1));
+    // `19,-` is a whole amount.
+    let after = [",-", ".-", ",–", ".–"].iter().find_map(|dash| after.strip_prefix(dash)).unwrap_or(after);
+    (number.trim(), [before.trim(), after.trim()])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -39,6 +40,8 @@ const PAUSE: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 pub(crate) struct Api {
     nodes: Vec<Uri>,
+    /// The node that answered last. Calls start there, so that a hung node delays only the first of many.
+    preferred: AtomicUsize,
     token: Option<HeaderValue>,
     tls: Arc<ClientConfig>,
     http: Pool,
@@ -65,6 +68,11 @@ impl Call {
         Call { method: Method::PUT, body: Some(body), ..Call::get(path) }
     }
 
+    /// A partial update, which can be repeated as it is.
+    pub(crate) fn patch(path: impl Into<String>, body: Value) -> Call {
+        Call { method: Method::PATCH, ..Call::put(path, body) }
+    }
+
     /// A call that is done once, however often it is sent: it carries an idempotency key of its own.
     pub(crate) fn post(path: impl Into<String>, body: Option<Value>) -> Call {
         let call = Call { method: Method::POST, body, ..Call::get(path) };
@@ -78,6 +86,7 @@ impl Call {
         match (product, segments.next(), segments.next()) {
             (Some((_, product)), ..) => format!("product {product}"),
             (None, Some("products"), Some(id)) => format!("product {id}"),
+            (None, Some("groups"), Some(id)) => format!("group {id}"),
             (None, Some("orders"), Some(id)) => format!("order {id}"),
             _ => self.path.clone(),
         }
@@ -118,7 +127,7 @@ impl Api {
         });
         let tls = connect::tls(&nodes, ca)?;
         let http = connect::pool(tls.clone());
-        Ok(Api { nodes, token, tls: Arc::new(tls), http })
+        Ok(Api { nodes, preferred: AtomicUsize::new(0), token, tls: Arc::new(tls), http })
     }
 
     /// Where the nodes are to be connected to, for who wants no more than bytes.
@@ -137,9 +146,13 @@ impl Api {
         loop {
             let mut tried = Vec::new();
             let mut alive = false;
-            for node in &self.nodes {
+            let first = self.preferred.load(Ordering::Relaxed);
+            for (index, node) in self.nodes.iter().enumerate().cycle().skip(first).take(self.nodes.len()) {
                 match self.call_node(node, &call).await? {
-                    Ok(reply) => return reply.accepted(&call.thing()),
+                    Ok(reply) => {
+                        self.preferred.store(index, Ordering::Relaxed);
+                        return reply.accepted(&call.thing());
+                    }
                     Err(unsettled) => {
                         alive |= unsettled.alive;
                         tried.push(format!("{}: {}", shown(node), unsettled.reason));

@@ -33,6 +33,10 @@ pub(crate) enum Error {
     Unfinished { old: u64, new: u64, why: String },
     #[error("{0}")]
     Usage(String),
+    #[error(
+        "the import is incomplete: {remaining} of {total} rows are not confirmed; run the same command again to finish it"
+    )]
+    ImportIncomplete { remaining: usize, total: usize },
     #[error("cannot write to stdout: {source}")]
     Output { source: std::io::Error },
     #[error("no quorum for {shards}; restart the stopped nodes or restore the network between them")]

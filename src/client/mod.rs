@@ -5,12 +5,14 @@ mod audit;
 mod backup;
 mod cluster;
 mod connect;
+mod edit;
 mod endpoint;
 mod error;
+mod fields;
+mod import;
 mod order;
 mod path;
 mod product;
-mod put;
 mod reconcile;
 mod replace;
 mod reply;
@@ -32,7 +34,7 @@ use crate::config::Secret;
 /// What can be asked of a running cluster.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Creates, changes, shows, pauses products.
+    /// Imports, creates, changes, shows and pauses products.
     #[command(subcommand)]
     Product(product::Command),
     /// Lists orders, gives refunds.

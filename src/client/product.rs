@@ -1,24 +1,41 @@
 //! `flashsale product`: what is sold.
 
-use clap::Subcommand;
-use serde_json::json;
+use clap::{ArgGroup, Subcommand};
+use serde::Deserialize;
+use serde_json::{Value, json};
 
-use super::path::of_product as path;
-use super::put::PutArgs;
+use super::edit::{self, Precondition, PutArgs, UpdateArgs};
+use super::fields::{Schedule, given};
+use super::path::{of_product as path, segment};
 use super::shape::{Adjustment, List, Product};
 use super::table::Table;
-use super::{Call, Error, Target};
+use super::{Call, Error, Target, import};
+use crate::output::escape;
 
 /// What can be done with products.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Creates a product, or changes it to be exactly as said here.
+    /// Creates and updates products from a shop's export or a spreadsheet.
     ///
-    /// Repeating it changes nothing. What is not said is left to its default. The initial stock cannot be changed: that
-    /// is what `adjust` is for.
+    /// Reads Shopify, WooCommerce and Vendure exports, and sheets with the columns sku, name, price (in major units, such as
+    /// 19.99) and stock. All rows are validated before anything is written. Importing again changes only what the file has,
+    /// and finishes an interrupted import. See docs/catalog.md.
+    Import(import::Args),
+    /// Creates or replaces a product, and prints what changed.
+    ///
+    /// Omitted fields are reset, except the SKU, description, image and metadata: without --opens-at, a scheduled sale opens
+    /// immediately. Use `update` to change single fields, and `adjust` to change the stock.
     Put(PutArgs),
+    /// Changes only the given fields of a product, atomically. Use `adjust` to change the stock.
+    Update(UpdateArgs),
     /// Lists products with their stock.
     List {
+        /// Only products with exactly this SKU.
+        #[arg(long)]
+        sku: Option<String>,
+        /// Only products of this group.
+        #[arg(long)]
+        group: Option<String>,
         /// How many, from 1 to 100.
         #[arg(long, value_name = "N")]
         limit: Option<u16>,
@@ -35,77 +52,158 @@ pub(crate) enum Command {
         #[command(flatten)]
         target: Target,
     },
-    /// Adds units to a product's stock, or takes free ones away.
+    /// Changes a product's stock by a number of units, or sets it. Held and sold units cannot be removed.
+    #[command(group = ArgGroup::new("units").required(true))]
     Adjust {
         /// The product.
         id: String,
-        /// How many units more, or less.
-        #[arg(long, allow_negative_numbers = true, value_name = "UNITS")]
-        delta: i64,
+        /// Units to add, or to remove if negative.
+        #[arg(long, allow_negative_numbers = true, value_name = "UNITS", group = "units")]
+        delta: Option<i64>,
+        /// The new number of available + held + sold units.
+        #[arg(long, value_name = "UNITS", group = "units")]
+        total: Option<u64>,
+        /// The new number of available + held units.
+        #[arg(long, value_name = "UNITS", group = "units", requires = "expected_sold")]
+        on_hand: Option<u64>,
+        /// Fail unless exactly this many units are sold.
+        #[arg(long, value_name = "UNITS")]
+        expected_sold: Option<u64>,
         /// Why, for the record.
         #[arg(long, value_name = "TEXT")]
         reason: String,
         #[command(flatten)]
-        target: Target,
-    },
-    /// Takes no more attempts for a product until it is resumed. Holds and payments go on.
-    Pause {
-        /// The product.
-        id: String,
+        precondition: Precondition,
         #[command(flatten)]
         target: Target,
+    },
+    /// Stops new reservations for a product or a group. Existing holds and payments continue.
+    Pause(Selection),
+    /// Allows reservations for a paused product or group again.
+    Resume(Selection),
+    /// Sets when the sale of a product or a group opens or closes. A time that is not given is kept.
+    #[command(group = ArgGroup::new("times").args(["opens_at", "closes_at"]).required(true).multiple(true))]
+    Schedule {
+        #[command(flatten)]
+        schedule: Schedule,
+        #[command(flatten)]
+        selection: Selection,
     },
     /// Takes a product out of sale for good. Holds, payments and orders go on; it cannot be undone.
     Archive {
         /// The product.
         id: String,
         #[command(flatten)]
-        target: Target,
-    },
-    /// Takes attempts for a product again.
-    Resume {
-        /// The product.
-        id: String,
+        precondition: Precondition,
         #[command(flatten)]
         target: Target,
     },
 }
 
+/// One product, or all products of a group.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Selection {
+    /// The product.
+    #[arg(required_unless_present = "group")]
+    id: Option<String>,
+    /// Change all products of this group atomically. A group is the part of an id before the first dot.
+    #[arg(long, conflicts_with_all = ["id", "if_match"])]
+    group: Option<String>,
+    #[command(flatten)]
+    precondition: Precondition,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Deserialize)]
+struct GroupResult {
+    products: u64,
+    changed: u64,
+    skipped: u64,
+}
+
+impl Selection {
+    /// Posts `action` to the group or product. A single product has no `/schedule` route, so a `body` is sent as a patch.
+    async fn send(self, action: &str, body: Option<Value>) -> Result<(), Error> {
+        let Selection { precondition, target, .. } = self;
+        let id = self.id.unwrap_or_default();
+        match (self.group, body) {
+            (Some(group), body) => {
+                let show = |GroupResult { products, changed, skipped }| {
+                    format!(
+                        "{group}: {changed} of {products} products changed, {skipped} skipped (archived or frozen)"
+                    )
+                };
+                target.ask(Call::post(format!("/v1/groups/{}{action}", segment(&group)), body), show).await
+            }
+            (None, Some(body)) => {
+                edit::write(&target, &id, precondition.apply(Call::patch(path(&id, ""), body))).await
+            }
+            (None, None) => target.ask(precondition.apply(Call::post(path(&id, action), None)), show).await,
+        }
+    }
+}
+
 /// Does what a command asks for.
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::Put(args) => args.target.ask(args.call()?, show).await,
-        Command::List { limit, after, target } => {
+        Command::Import(args) => import::run(args).await,
+        Command::Put(args) => edit::put(args).await,
+        Command::Update(args) => edit::update(args).await,
+        Command::List { sku, group, limit, after, target } => {
             let call = Call::get("/v1/products").query("limit", limit.map(|limit| limit.to_string()));
-            target.ask(call.query("after", after), list).await
+            target.ask(call.query("after", after).query("sku", sku).query("group", group), list).await
         }
         Command::Show { id, target } => target.ask(Call::get(path(&id, "")), show).await,
-        Command::Adjust { id, delta, reason, target } => {
-            let body = json!({"delta": delta, "reason": reason});
+        Command::Adjust { id, delta, total, on_hand, expected_sold, reason, precondition, target } => {
+            let body = given([
+                ("delta", json!(delta)),
+                ("total", json!(total)),
+                ("on_hand", json!(on_hand)),
+                ("expected_sold", json!(expected_sold)),
+                ("reason", json!(reason)),
+            ]);
             let call = Call::post(path(&id, "/stock-adjustments"), Some(body));
-            let told = |made: Adjustment| format!("{id}: {:+} units ({})", made.delta, made.reason);
-            target.ask(call, told).await
+            let show = |made: Adjustment| format!("{id}: {:+} units ({})", made.delta, made.reason);
+            target.ask(precondition.apply(call), show).await
         }
-        Command::Pause { id, target } => target.ask(Call::post(path(&id, "/pause"), None), show).await,
-        Command::Archive { id, target } => target.ask(Call::post(path(&id, "/archive"), None), show).await,
-        Command::Resume { id, target } => target.ask(Call::post(path(&id, "/resume"), None), show).await,
+        Command::Pause(selection) => selection.send("/pause", None).await,
+        Command::Resume(selection) => selection.send("/resume", None).await,
+        Command::Schedule { schedule, selection } => {
+            let mut body = json!({});
+            schedule.apply(&mut body)?;
+            selection.send("/schedule", Some(body)).await
+        }
+        Command::Archive { id, precondition, target } => {
+            target.ask(precondition.apply(Call::post(path(&id, "/archive"), None)), show).await
+        }
     }
 }
 
 fn list(products: List<Product>) -> String {
-    let headings = ["product", "status", "price", "total", "available", "held", "sold", "name"];
+    let headings = ["product", "status", "price", "total", "available", "held", "sold", "name", "sku"];
     let rows = products.data.into_iter().map(|product| {
         let stock = product.current_stock;
-        let price = format!("{} {}", product.price.amount, product.price.currency);
+        let price = product.price.to_string();
         let counts = [stock.total, stock.available, stock.held, stock.sold].map(|count| count.to_string());
         let [total, available, held, sold] = counts;
-        [product.id, product.status, price, total, available, held, sold, product.name]
+        [
+            product.id,
+            product.status,
+            price,
+            total,
+            available,
+            held,
+            sold,
+            product.name,
+            product.sku.unwrap_or_default(),
+        ]
     });
     let table = Table::new(headings).rows(rows).render();
     super::table::with_cursor(table, products.next_cursor.filter(|_| products.has_more))
 }
 
-fn show(product: Product) -> String {
+pub(super) fn show(product: Product) -> String {
     let stock = product.current_stock;
     let counts = format!(
         "{} = {} available + {} held + {} sold",
@@ -116,7 +214,7 @@ fn show(product: Product) -> String {
         ("name", product.name),
         ("status", product.status),
         ("stock", counts),
-        ("price", format!("{} {}", product.price.amount, product.price.currency)),
+        ("price", product.price.to_string()),
         ("payment", product.payment),
         ("per buyer", product.max_per_buyer.to_string()),
         ("hold", format!("{} s", product.hold_seconds)),
@@ -124,5 +222,18 @@ fn show(product: Product) -> String {
         ("closes", product.closes_at.unwrap_or_else(|| "never".to_owned())),
         ("revision", product.revision.to_string()),
     ];
-    rows.map(|(name, value)| format!("{name:<9}  {value}")).join("\n")
+    let optional = [
+        ("per group", product.max_per_buyer_in_group.map(|units| units.to_string())),
+        ("sku", product.sku),
+        ("image", product.image_url),
+        ("description", product.description.as_deref().map(catalog::text::abbreviate)),
+    ];
+    let optional = optional.into_iter().filter_map(|(name, value)| Some((name, value?)));
+    let metadata = product.metadata.iter().map(|(key, value)| ("metadata", format!("{key}={value}")));
+    let rows: Vec<_> = rows.into_iter().chain(optional).chain(metadata).collect();
+    let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
+    rows.iter()
+        .map(|(name, value)| format!("{name:<width$}  {}", escape(value)))
+        .collect::<Vec<_>>()
+        .join("\n")
 }

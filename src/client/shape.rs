@@ -1,5 +1,6 @@
 //! The shapes of answers, as far as they are shown. Fields of later versions are ignored.
 
+pub(crate) use catalog::product::{Product, Stock};
 use serde::Deserialize;
 
 /// A page of a list.
@@ -8,38 +9,6 @@ pub(crate) struct List<T> {
     pub(crate) data: Vec<T>,
     pub(crate) has_more: bool,
     pub(crate) next_cursor: Option<String>,
-}
-
-/// A product.
-#[derive(Debug, Deserialize)]
-pub(crate) struct Product {
-    pub(crate) id: String,
-    pub(crate) name: String,
-    pub(crate) price: Price,
-    pub(crate) status: String,
-    pub(crate) payment: String,
-    pub(crate) max_per_buyer: u64,
-    pub(crate) hold_seconds: u64,
-    pub(crate) opens_at: Option<String>,
-    pub(crate) closes_at: Option<String>,
-    pub(crate) current_stock: Stock,
-    pub(crate) revision: u64,
-}
-
-/// What one unit costs.
-#[derive(Debug, Deserialize)]
-pub(crate) struct Price {
-    pub(crate) amount: u64,
-    pub(crate) currency: String,
-}
-
-/// A product's units.
-#[derive(Debug, Deserialize)]
-pub(crate) struct Stock {
-    pub(crate) total: u64,
-    pub(crate) available: u64,
-    pub(crate) held: u64,
-    pub(crate) sold: u64,
 }
 
 /// An order.

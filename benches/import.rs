@@ -1,0 +1,77 @@
+//! Does the time of `product import` grow linearly with the number of rows?
+//!
+//! Imports 10,000 and 100,000 Shopify rows, each into a new three-node cluster, and then again with new prices. Linear
+//! growth gives a ratio of 10.
+//!
+//! `cargo bench --bench import`. `-- --quick` uses a hundredth of the rows, `--json` prints one object.
+
+#![allow(clippy::print_stdout, missing_docs, reason = "a bench prints")]
+
+use std::process::Command;
+use std::time::Instant;
+
+use clap::Parser;
+use harness::{Pace, Server, measured, spread};
+use serde_json::json;
+
+/// Each phase's name in the import's summary, and its price.
+const PHASES: [(&str, &str); 2] = [("created", "19.99"), ("updated", "17.99")];
+
+#[derive(Parser)]
+struct Options {
+    #[command(flatten)]
+    pace: Pace,
+}
+
+fn main() {
+    let Options { pace } = Options::parse();
+    let sizes = if pace.is_quick() { [100, 1_000] } else { [10_000, 100_000] };
+    let rounds: Vec<_> = (0..pace.rounds()).map(|_| sizes.map(measure)).collect();
+    let mut result = json!({"rows": sizes});
+    for (phase, (name, _)) in PHASES.into_iter().enumerate() {
+        let [small, large] = [0, 1].map(|size| spread(&rounds, |round| round[size][phase])[1]);
+        let [min, median, max] = spread(&rounds, |[small, large]| large[phase] / small[phase]);
+        result[name] = json!({"seconds": [small, large], "ratio": [min, median, max]});
+        if !pace.json {
+            println!(
+                "{name}: {sizes:?} rows in {small:.1} s and {large:.1} s, ratio {median:.1} ({min:.1} to {max:.1})"
+            );
+        }
+    }
+    if pace.json {
+        println!("{result}");
+    }
+}
+
+/// The seconds that each phase takes.
+fn measure(rows: usize) -> [f64; 2] {
+    let binary = measured(env!("CARGO_BIN_EXE_flashsale"));
+    let cluster = Server::cluster(&binary, &[]);
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    PHASES.map(|(name, price)| {
+        let mut text =
+            "Handle,Title,Body (HTML),Option1 Value,Variant SKU,Variant Price,Variant Inventory Qty\n"
+                .to_owned();
+        for row in 0..rows {
+            let article = if row % 4 == 0 { "Shirt,<p>Soft &amp; warm.</p>" } else { "," };
+            text += &format!("shirt-{},{article},Size {},SKU {row},{price},10\n", row / 4, row % 4);
+        }
+        std::fs::write(&file, text).expect("written");
+        let start = Instant::now();
+        let output = Command::new(&binary)
+            .args([
+                "product",
+                "import",
+                "--currency",
+                "eur",
+                "--url",
+                &format!("http://{}", cluster.doors[0]),
+            ])
+            .arg(file.path())
+            .env("FLASHSALE_TOKEN", cluster.token())
+            .output()
+            .expect("the binary runs");
+        assert!(String::from_utf8_lossy(&output.stdout).contains(&format!("{rows} {name}")), "{output:?}");
+        start.elapsed().as_secs_f64()
+    })
+}

@@ -1,0 +1,44 @@
+//! Converts a shop's HTML description to plain text.
+
+use html5gum::{DefaultEmitter, Token, Tokenizer};
+
+/// Drops markup, scripts and styles, and decodes entities. Each block element starts a new line.
+pub(crate) fn to_text(html: &str) -> String {
+    let mut emitter = DefaultEmitter::default();
+    // Otherwise a `<` inside a script would start a tag.
+    emitter.naively_switch_states(true);
+    let mut text = String::new();
+    let mut hidden = false;
+    for Ok(token) in Tokenizer::new_with_emitter(html, emitter) {
+        let (name, opens) = match token {
+            Token::StartTag(tag) => (tag.name, true),
+            Token::EndTag(tag) => (tag.name, false),
+            Token::String(content) if !hidden => {
+                text.push_str(&String::from_utf8_lossy(&content));
+                continue;
+            }
+            _ => continue,
+        };
+        match name.as_slice() {
+            b"script" | b"style" | b"iframe" | b"noscript" => hidden = opens,
+            b"li" if opens => text.push_str("\n- "),
+            b"td" | b"th" => text.push(' '),
+            b"p"
+            | b"br"
+            | b"div"
+            | b"ul"
+            | b"ol"
+            | b"dt"
+            | b"dd"
+            | b"tr"
+            | b"hr"
+            | b"pre"
+            | b"section"
+            | b"blockquote"
+            | [b'h', b'1'..=b'6'] => text.push('\n'),
+            _ => {}
+        }
+    }
+    let lines = text.lines().map(crate::text::single_line).filter(|line| !line.is_empty());
+    lines.collect::<Vec<_>>().join("\n").replace("\n-\n", "\n- ")
+}

@@ -1,0 +1,44 @@
+//! Derives product ids. An id depends only on its own article and variant, never on other products in the file.
+//!
+//! Variants without a SKU are found again by id, so the derivation must not change between releases.
+
+use sha2::{Digest, Sha256};
+
+const ID_MAX: usize = 64;
+const GROUP_MAX: usize = 44;
+
+/// `article` for a product without variants, otherwise `article.variant`.
+pub(crate) fn derive(article: &str, variant: &[&str]) -> String {
+    // A group's hash must be unique in the catalog, a variant's only within its group.
+    let group = segment(&[article], GROUP_MAX, 6);
+    if variant.is_empty() {
+        return group;
+    }
+    format!("{group}.{}", segment(variant, ID_MAX - 1 - group.len(), 4))
+}
+
+/// The part of an id before the first dot.
+pub(crate) fn group(id: &str) -> &str {
+    id.split_once('.').map_or(id, |(group, _)| group)
+}
+
+/// Keeps URL-safe text as it is. Other text becomes a slug, with a hash that preserves the distinctions the slug loses.
+fn segment(parts: &[&str], length_max: usize, hash_bytes: usize) -> String {
+    let is_safe = |c: char| c.is_ascii_alphanumeric() || c == '-' || (c == '_' && parts.len() == 1);
+    let joined = parts.join("_");
+    if joined.len() <= length_max
+        && parts.iter().all(|part| part.chars().all(is_safe))
+        && !joined.starts_with('-')
+    {
+        return joined;
+    }
+    let words: Vec<_> =
+        joined.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).collect();
+    let mut slug = words.join("-");
+    slug.truncate(length_max - 1 - 2 * hash_bytes);
+    if !slug.is_empty() && !slug.ends_with('-') {
+        slug.push('-');
+    }
+    slug.extend(Sha256::digest(parts.join("\0")).iter().take(hash_bytes).map(|byte| format!("{byte:02x}")));
+    slug
+}

@@ -1,0 +1,272 @@
+//! Parses the cells of one product, as far as that is possible without knowing the cluster.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
+
+use engine::limits;
+use jiff::Timestamp;
+use serde_json::{Map, Value, json};
+
+use crate::layout::Record;
+use crate::number::{self, Separator};
+use crate::report::FieldError;
+use crate::sheet::Kind;
+use crate::{Layout, html, money, text, time};
+
+/// What a file says about one product.
+#[derive(Debug)]
+pub(crate) struct Item {
+    pub(crate) row: usize,
+    /// The id to use if no product has this SKU yet.
+    pub(crate) id: String,
+    pub(crate) id_is_explicit: bool,
+    pub(crate) sku: Option<String>,
+    /// An object with the fields that go to the API as they are.
+    pub(crate) fields: Value,
+    pub(crate) price: Option<PriceText>,
+    pub(crate) currency: Option<String>,
+    pub(crate) stock: Option<u64>,
+    pub(crate) expected_sold: Option<u64>,
+    pub(crate) paused: Option<bool>,
+    pub(crate) metadata: BTreeMap<String, String>,
+    pub(crate) warnings: Vec<&'static str>,
+}
+
+/// An unconverted price. Its currency, and so its exponent, may come from the existing product.
+#[derive(Debug)]
+pub(crate) struct PriceText {
+    pub(crate) field: &'static str,
+    number: String,
+    symbols: Vec<String>,
+    separator: Separator,
+}
+
+impl PriceText {
+    pub(crate) fn read(record: &Record<'_>, field: &'static str) -> Option<PriceText> {
+        let (number, [before, after]) = money::split(record.text(field)?);
+        let symbols = [before, after, record.unit(field)]
+            .into_iter()
+            .filter(|symbol| !symbol.is_empty())
+            .map(text::abbreviate)
+            .collect();
+        Some(PriceText { field, number: number.to_owned(), symbols, separator: record.separator(field) })
+    }
+
+    /// The currency that the cell or its header names.
+    pub(crate) fn currency(&self) -> Option<String> {
+        self.symbols.iter().find_map(|symbol| money::currency_of(symbol))
+    }
+
+    pub(crate) fn minor_units(&self, currency: &str) -> Result<u64, String> {
+        let code = currency.to_ascii_uppercase();
+        let decimals = money::exponent(currency)
+            .ok_or_else(|| format!("{code} is not an ISO 4217 currency; add a currency column"))?;
+        let amount = number::parse(&self.number, decimals, self.separator)?;
+        if let Some(symbol) = self.symbols.iter().find(|symbol| !money::has_symbol(currency, symbol)) {
+            return Err(format!(
+                "{symbol:?} does not match the currency {code}; remove it or correct the currency"
+            ));
+        }
+        if amount > limits::AMOUNT_MAX {
+            return Err(format!("must be at most {}", money::display(limits::AMOUNT_MAX, currency)));
+        }
+        Ok(amount)
+    }
+}
+
+impl Item {
+    /// `options` are the variant's option values, which are appended to the name.
+    pub(crate) fn read(record: &Record<'_>, id: String, options: &[&str]) -> Result<Item, FieldError> {
+        let count = |field, range| {
+            record.parse(field, |text| within(number::parse(text, 0, record.separator(field))?, range))
+        };
+        let limit = |field| count(field, 1..=u32::MAX.into());
+        let time = |field| {
+            // A header such as `opens_at (UTC)` overrides --timezone.
+            let zone = Some(record.unit(field))
+                .filter(|name| !name.is_empty())
+                .and_then(|name| time::zone(name).ok());
+            record.parse(field, |text| {
+                api_time(
+                    time::parse(text, zone.as_ref().or(record.options.timezone.as_ref()))
+                        .map_err(|error| error.to_string())?,
+                )
+            })
+        };
+        let hold = record.parse("hold_seconds", |text| {
+            let seconds = number::parse(text, 0, record.separator("hold_seconds")).or_else(|error| {
+                if text.contains(char::is_alphabetic) {
+                    time::seconds(text).map_err(|error| error.to_string())
+                } else {
+                    Err(error)
+                }
+            });
+            within(seconds?, 1..=limits::HOLD_MAX.0 / 1_000)
+        })?;
+        let name = record.parse("name", |name| {
+            let separator = if options.is_empty() { "" } else { " - " };
+            checked::<engine::Name>(&text::single_line(&format!("{name}{separator}{}", options.join(" / "))))
+        })?;
+        let sku = record.parse("sku", sku)?;
+        let mut warnings = Vec::new();
+        if record.kind("sku") == Some(Kind::Number) {
+            warnings.push("the SKU is stored as a number, so it has no leading zeros; store it as text if it needs them");
+        }
+        let fields = [
+            ("sku", json!(sku)),
+            ("name", json!(name)),
+            ("description", json!(description(record)?)),
+            ("image_url", json!(image(record, &mut warnings)?)),
+            ("payment", json!(record.parse("payment", payment)?)),
+            ("opens_at", json!(time("opens_at")?)),
+            ("closes_at", json!(time("closes_at")?)),
+            ("hold_seconds", json!(hold)),
+            ("max_per_buyer", json!(limit("max_per_buyer")?)),
+            ("max_per_buyer_in_group", json!(limit("max_per_buyer_in_group")?)),
+        ];
+        let is_cleared = |field: &str| CLEARABLE.contains(&field) && record.kind(field) == Some(Kind::Null);
+        Ok(Item {
+            row: record.row.number,
+            id,
+            id_is_explicit: record.text("id").is_some(),
+            sku,
+            fields: fields
+                .into_iter()
+                .filter(|(field, value)| !value.is_null() || is_cleared(field))
+                .collect(),
+            price: PriceText::read(record, "price"),
+            currency: record.parse("currency", money::currency)?,
+            stock: count("stock", 0..=limits::STOCK_MAX)?,
+            expected_sold: count("expected_sold", 0..=limits::STOCK_MAX)?,
+            paused: paused(record)?.max(paused(&record.article())?),
+            metadata: metadata(record)?,
+            warnings,
+        })
+    }
+}
+
+/// The fields that a JSON `null` clears.
+const CLEARABLE: [&str; 5] = ["description", "image_url", "opens_at", "closes_at", "max_per_buyer_in_group"];
+
+/// Validates text with the type that the server uses for it.
+pub(crate) fn checked<T: FromStr<Err: Display>>(text: &str) -> Result<String, String> {
+    text.parse::<T>().map(|_| text.to_owned()).map_err(|error| format!("must be {error}"))
+}
+
+pub(crate) fn within(number: u64, range: RangeInclusive<u64>) -> Result<u64, String> {
+    if range.contains(&number) {
+        Ok(number)
+    } else {
+        Err(format!("must be from {} to {}", range.start(), range.end()))
+    }
+}
+
+/// Formats a time exactly as the API does, so that times can be compared as text.
+pub(crate) fn api_time(time: Timestamp) -> Result<String, String> {
+    if time.as_millisecond() > 0 {
+        Ok(format!("{time:.3}"))
+    } else {
+        Err("must be after 1970-01-01".to_owned())
+    }
+}
+
+pub(crate) fn payment(text: &str) -> Result<String, String> {
+    match text.to_ascii_lowercase().as_str() {
+        mode @ ("provider" | "external" | "none") => Ok(mode.to_owned()),
+        _ => Err(format!("{text:?} is not a payment mode; use provider, external or none")),
+    }
+}
+
+pub(crate) fn boolean(text: &str) -> Result<bool, String> {
+    // Spreadsheets translate TRUE and FALSE when they save CSV.
+    match text.to_lowercase().trim_end_matches(".0") {
+        "true" | "yes" | "y" | "1" | "wahr" | "vrai" | "verdadero" => Ok(true),
+        "false" | "no" | "n" | "0" | "falsch" | "faux" | "falso" => Ok(false),
+        _ => Err(format!("{text:?} is not recognized; use true or false")),
+    }
+}
+
+fn sku(text: &str) -> Result<String, String> {
+    if text.contains("E+") && text.replace(',', ".").parse::<f64>().is_ok() {
+        return Err(format!(
+            "{text:?} is a number that a spreadsheet has rounded; format the column as text and enter the SKU again"
+        ));
+    }
+    checked::<engine::Sku>(text)
+}
+
+/// Whether any column takes the product off sale. `None` if the row does not say.
+fn paused(record: &Record<'_>) -> Result<Option<bool>, FieldError> {
+    let unpublished = |text: &str| match text.to_lowercase().as_str() {
+        "active" | "published" | "publish" | "open" | "scheduled" | "sold_out" | "closed" => Ok(false),
+        "draft" | "archived" | "unlisted" | "unpublished" | "inactive" | "private" | "pending" | "paused"
+        | "frozen" => Ok(true),
+        "-1" | "2" if record.layout == Layout::WooCommerce => Ok(true),
+        _ => {
+            boolean(text).map(|published| !published).map_err(|error| format!("{error}, or active or draft"))
+        }
+    };
+    Ok(record
+        .parse("published", unpublished)?
+        .max(record.parse("status", unpublished)?)
+        .max(record.parse("paused", boolean)?))
+}
+
+fn description(record: &Record<'_>) -> Result<Option<String>, FieldError> {
+    let Some(source) = record.text("description").or(record.text("summary")) else { return Ok(None) };
+    let text = match record.layout {
+        Layout::Plain => source.to_owned(),
+        // WooCommerce writes a line break as a backslash and an `n`.
+        Layout::WooCommerce => html::to_text(&source.replace("\\n", "\n")),
+        Layout::Shopify | Layout::Vendure => html::to_text(source),
+    };
+    (!text.is_empty())
+        .then(|| checked::<engine::LongText>(&text))
+        .transpose()
+        .map_err(|error| ("description", error))
+}
+
+fn image(record: &Record<'_>, warnings: &mut Vec<&'static str>) -> Result<Option<String>, FieldError> {
+    let Some(list) = record.text("variant_image").or(record.text("image_url")) else { return Ok(None) };
+    // A comma alone can be part of a URL.
+    let end = ["|", ", ", ",http"].iter().filter_map(|separator| list.find(separator)).min();
+    match image_url(list[..end.unwrap_or(list.len())].trim()) {
+        Ok(url) => Ok(Some(url)),
+        Err(error) if record.layout == Layout::Plain => Err(("image_url", error)),
+        // Exports can name files on the shop's own disk.
+        Err(_) => {
+            warnings.push("the image is not imported because it is not an http(s) URL");
+            Ok(None)
+        }
+    }
+}
+
+/// The server requires http(s), a host, a valid port and no credentials.
+fn image_url(text: &str) -> Result<String, String> {
+    let uri = text.replace(|c: char| !c.is_ascii_graphic(), "_").parse::<http::Uri>().unwrap_or_default();
+    let is_plain_host = uri.authority().is_some_and(|authority| {
+        let (all, host) = (authority.as_str(), authority.host());
+        !host.is_empty() && !all.contains('@') && (all == host || authority.port().is_some())
+    });
+    if is_plain_host && matches!(uri.scheme_str(), Some("http" | "https")) {
+        checked::<engine::ImageUrl>(text)
+    } else {
+        Err(format!("must be {}", engine::ImageUrl::TAKES))
+    }
+}
+
+fn metadata(record: &Record<'_>) -> Result<BTreeMap<String, String>, FieldError> {
+    let object = record.parse("metadata", |text| {
+        serde_json::from_str::<Map<String, Value>>(text)
+            .map_err(|_| "must be a JSON object; or use one metadata.KEY column per key")
+    })?;
+    let entries = object.into_iter().flatten().map(|(key, value)| match value {
+        Value::String(text) => (key, text),
+        Value::Null => (key, String::new()),
+        other => (key, other.to_string()),
+    });
+    let columns = record.metadata().map(|(key, value)| (text::abbreviate(key), value.to_owned()));
+    Ok(entries.chain(columns).filter(|(_, value)| !value.is_empty()).collect())
+}

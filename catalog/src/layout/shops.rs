@@ -1,0 +1,167 @@
+//! What differs between layouts: which rows are products, and how variants relate to articles.
+
+use std::collections::HashMap;
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::{Layout, Record};
+use crate::item::{self, Item, PriceText};
+use crate::report::FieldError;
+use crate::{Report, id, time};
+
+/// Points each variant at the row that describes its article.
+pub(super) fn link_articles(records: &mut [Record<'_>]) {
+    let mut articles = HashMap::new();
+    let mut previous = None;
+    for record in records.iter_mut() {
+        let is_named = record.text("name").is_some();
+        let keys = match record.layout {
+            Layout::Shopify if is_named => [record.text("group").map(str::to_owned), None],
+            Layout::WooCommerce if is_parent(record) => woocommerce_keys(record),
+            // A row without a name continues the article above it.
+            Layout::Vendure => {
+                previous = if is_named { Some(record.row) } else { previous };
+                record.article = previous;
+                continue;
+            }
+            _ => continue,
+        };
+        for key in keys.into_iter().flatten() {
+            articles.entry(key).or_insert(record.row);
+        }
+    }
+    for record in records {
+        record.article = record.article.or_else(|| articles.get(record.text("group")?).copied());
+    }
+}
+
+/// Reads a row. `None` if it is not a product.
+pub(super) fn item(
+    record: &Record<'_>,
+    now: Timestamp,
+    report: &mut Report,
+) -> Result<Option<Item>, FieldError> {
+    match record.layout {
+        Layout::Plain => plain(record).map(Some),
+        Layout::Shopify => shopify(record),
+        Layout::Vendure => vendure(record).map(Some),
+        Layout::WooCommerce if is_parent(record) => Ok(None),
+        Layout::WooCommerce if has_type(record, "grouped") || has_type(record, "external") => {
+            report.warn(
+                record.row.number,
+                "not imported: grouped and external products have no stock of their own",
+            );
+            Ok(None)
+        }
+        Layout::WooCommerce => woocommerce(record, now).map(Some),
+    }
+}
+
+fn missing(field: &'static str) -> FieldError {
+    (field, "missing; it is needed to identify the product".to_owned())
+}
+
+fn plain(record: &Record<'_>) -> Result<Item, FieldError> {
+    record.parse("id", |id| match id {
+        "." | ".." => Err("must not be . or ..".to_owned()),
+        _ => item::checked::<engine::ProductId>(id),
+    })?;
+    let id = match (record.text("id"), record.text("group"), record.text("sku")) {
+        (Some(id), Some(group), _) if id::group(id) != group => {
+            return Err((
+                "group",
+                format!("the id {id:?} is in the group {:?}; remove the id or the group", id::group(id)),
+            ));
+        }
+        (Some(id), ..) => id.to_owned(),
+        (None, Some(group), Some(sku)) => id::derive(group, &[sku]),
+        (None, None, Some(sku)) => id::derive(sku, &[]),
+        (None, _, None) => return Err(missing("sku")),
+    };
+    Item::read(record, id, &[])
+}
+
+fn shopify(record: &Record<'_>) -> Result<Option<Item>, FieldError> {
+    let handle = record.text("group").ok_or_else(|| missing("group"))?;
+    let mut options: Vec<_> =
+        ["option1", "option2", "option3"].iter().filter_map(|field| record.text(field)).collect();
+    // Each further image of an article has a row of its own.
+    if options.is_empty()
+        && ["name", "sku", "price", "stock"]
+            .iter()
+            .all(|field| record.columns.text(record.row, field).is_none())
+    {
+        return Ok(None);
+    }
+    let sku = record.text("sku").filter(|_| options.is_empty());
+    options.retain(|option| !option.eq_ignore_ascii_case("Default Title"));
+    let id = id::derive(handle, if sku.is_some() { sku.as_slice() } else { &options });
+    let mut item = Item::read(record, id, &options)?;
+    if item.stock.is_some()
+        && record.columns.headers.contains_key("tracker")
+        && record.text("tracker").is_none()
+    {
+        item.warnings.push("Shopify does not track this inventory; check the quantity");
+    }
+    Ok(Some(item))
+}
+
+fn vendure(record: &Record<'_>) -> Result<Item, FieldError> {
+    let article = record.article().text("group").or(record.text("name")).ok_or_else(|| missing("name"))?;
+    let options: Vec<_> =
+        record.text("options").into_iter().flat_map(|values| values.split('|')).map(str::trim).collect();
+    Item::read(record, id::derive(article, &options), &options)
+}
+
+fn has_type(record: &Record<'_>, wanted: &str) -> bool {
+    record
+        .text("type")
+        .is_some_and(|types| types.split(',').any(|word| word.trim().eq_ignore_ascii_case(wanted)))
+}
+
+/// Whether this is a WooCommerce row that only describes its variations.
+pub(super) fn is_parent(record: &Record<'_>) -> bool {
+    has_type(record, "variable")
+}
+
+/// The two ways in which the `Parent` column can refer to this row.
+fn woocommerce_keys(record: &Record<'_>) -> [Option<String>; 2] {
+    [record.text("sku").map(str::to_owned), record.text("post_id").map(|id| format!("id:{id}"))]
+}
+
+fn woocommerce(record: &Record<'_>, now: Timestamp) -> Result<Item, FieldError> {
+    let key = |record: &Record<'_>| {
+        woocommerce_keys(record).into_iter().flatten().next().ok_or_else(|| missing("sku"))
+    };
+    let id = match record.text("group") {
+        Some(_) if record.article.is_some() => id::derive(&key(&record.article())?, &[&key(record)?]),
+        Some(parent) => id::derive(parent, &[&key(record)?]),
+        None => id::derive(&key(record)?, &[]),
+    };
+    // A default from --stock could sell more units than the variations share.
+    if record.text("stock") == Some("parent") {
+        return Err((
+            "stock",
+            "variations cannot share their parent's stock; enter a quantity for each".to_owned(),
+        ));
+    }
+    let mut item = Item::read(record, id, &[])?;
+    if item.stock.is_none() && record.text("in_stock").map(item::boolean) == Some(Ok(false)) {
+        item.stock = Some(0);
+    }
+    if let Some(price) = PriceText::read(record, "sale_price") {
+        let time = |field| record.parse(field, |text| time::parse(text, record.options.timezone.as_ref()));
+        // An end date without a time includes that day.
+        let is_date = record.text("sale_ends").is_some_and(|text| !text.contains(':'));
+        let grace = SignedDuration::from_hours(if is_date { 24 } else { 0 });
+        if time("sale_starts")?.is_none_or(|start| start <= now)
+            && time("sale_ends")?.is_none_or(|end| now.duration_since(end) < grace)
+        {
+            item.price = Some(price);
+            item.warnings.push("the sale price is used instead of the regular price");
+        } else {
+            item.warnings.push("the regular price is used because the sale price does not apply today");
+        }
+    }
+    Ok(item)
+}

@@ -1,0 +1,83 @@
+//! Parses decimal numbers in the notations of different locales, without floating point.
+
+/// What is known about a file's decimal separator.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Separator {
+    Unknown,
+    /// Used by all unambiguous prices in the file. It only decides numbers such as `1,299`.
+    Inferred(char),
+    /// Given by the user or by the cell's type.
+    Fixed(char),
+}
+
+/// Parses a non-negative number and multiplies it by 10^`decimals`. Never rounds.
+pub(crate) fn parse(text: &str, decimals: usize, separator: Separator) -> Result<u64, String> {
+    let invalid = || {
+        format!("{text:?} is not a number; write it like {}", if decimals == 0 { "1299" } else { "1299.50" })
+    };
+    if text.starts_with(['-', '−', '(']) && text.contains(|c: char| c.is_ascii_digit()) {
+        return Err(format!("{text:?} is negative; use 0 or more"));
+    }
+    let digits = text.strip_prefix('+').unwrap_or(text);
+    let point = match (separator, ambiguous_mark(digits)) {
+        (Separator::Fixed(point), _) => Some(point),
+        (_, None) => decimal_mark(digits),
+        (Separator::Inferred(point), Some(mark)) if point != mark => None,
+        (_, Some(mark)) => {
+            return Err(format!(
+                "{text:?} is ambiguous: {mark:?} could separate thousands or decimals; pass --decimal-separator point or comma"
+            ));
+        }
+    };
+    let (whole, fraction) = point.and_then(|point| digits.rsplit_once(point)).unwrap_or((digits, ""));
+    let is_grouping = |c: char| Some(c) != point && (c.is_whitespace() || ".,'’".contains(c));
+    let groups: Vec<&str> = whole.split(is_grouping).collect();
+    // Inner groups have two digits in India.
+    if let [first, inner @ .., last] = &groups[..]
+        && !(is_leading_group(first)
+            && inner.iter().all(|group| matches!(group.len(), 2 | 3))
+            && last.len() == 3)
+    {
+        return Err(invalid());
+    }
+    let whole = groups.concat();
+    if !is_digits(&format!("{whole}{fraction}")) {
+        return Err(invalid());
+    }
+    let fraction = fraction.trim_end_matches('0');
+    if fraction.len() > decimals {
+        return Err(match decimals {
+            0 => format!("{text:?} is not a whole number"),
+            _ => format!("{text:?} has more than {decimals} decimals; round it"),
+        });
+    }
+    format!("0{whole}{fraction:0<decimals$}").parse().map_err(|_| format!("{text:?} is too large"))
+}
+
+/// The decimal separator that all unambiguous `numbers` agree on.
+pub(crate) fn infer<'a>(numbers: impl Iterator<Item = &'a str>) -> Separator {
+    let mut marks = numbers.filter(|text| ambiguous_mark(text).is_none()).filter_map(decimal_mark);
+    match marks.next() {
+        Some(first) if marks.all(|mark| mark == first) => Separator::Inferred(first),
+        _ => Separator::Unknown,
+    }
+}
+
+/// The last point or comma, unless it is repeated.
+fn decimal_mark(text: &str) -> Option<char> {
+    text.chars().rfind(|c| matches!(c, '.' | ',')).filter(|&mark| text.matches(mark).count() == 1)
+}
+
+fn ambiguous_mark(text: &str) -> Option<char> {
+    let mark = decimal_mark(text)?;
+    let (before, after) = text.split_once(mark)?;
+    (is_leading_group(before) && is_digits(after) && after.len() == 3).then_some(mark)
+}
+
+fn is_leading_group(text: &str) -> bool {
+    is_digits(text) && text.len() <= 3 && !text.starts_with('0')
+}
+
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}

@@ -1,0 +1,411 @@
+//! Matches items with existing products, and rejects beforehand what the server would reject.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::num::NonZeroU16;
+
+use engine::{ShardId, limits};
+use serde_json::{Value, json};
+
+use crate::item::{self, Item};
+use crate::product::{self, Change, Price, Product};
+use crate::report::FieldError;
+use crate::{Action, Catalog, Options, Plan, Step, StockIs, id, money, text};
+
+/// The state that an import is planned against.
+#[derive(Clone, Copy, Debug)]
+pub struct Cluster<'a> {
+    /// All products, including archived ones.
+    pub products: &'a [Product],
+    /// The number of shards, which limits the number of products.
+    pub shards: NonZeroU16,
+    /// The payment provider's limits for each currency it supports. `None` if no provider is configured.
+    pub provider: Option<fn(&str) -> Option<ChargeLimits>>,
+}
+
+/// The amounts that the payment provider accepts in one charge, in minor units.
+#[derive(Clone, Copy, Debug)]
+pub struct ChargeLimits {
+    /// The smallest amount.
+    pub min: u64,
+    /// The largest amount.
+    pub max: u64,
+    /// Every amount is a multiple of this.
+    pub step: u64,
+}
+
+impl Catalog {
+    /// Works out the requests that bring `cluster` in line with the file.
+    pub fn plan(self, cluster: Cluster<'_>) -> Plan {
+        let Catalog { items, mut report, options, now } = self;
+        let mut planner = Planner::new(cluster, &options, format!("{now:.3}"));
+        let matches: Vec<_> = items.iter().map(|item| planner.find(item)).collect();
+        let mut rows_per_id: HashMap<String, usize> = HashMap::new();
+        for (item, found) in items.iter().zip(&matches) {
+            if let Ok(existing) = found {
+                *rows_per_id.entry(existing.map_or(&item.id, |product| &product.id).clone()).or_default() +=
+                    1;
+            }
+        }
+        let mut products = Vec::new();
+        for (mut item, found) in items.into_iter().zip(matches) {
+            let step = found.and_then(|existing| {
+                let id = existing.map_or(&item.id, |product| &product.id).clone();
+                if rows_per_id[&id] > 1 {
+                    return Err(("id", format!("several rows describe the product {id}; remove the repeats or give them different options")));
+                }
+                let action = match existing {
+                    Some(product) => planner.update(&mut item, product)?,
+                    None => planner.create(&mut item)?,
+                };
+                Ok(Step { row: item.row, id, sku: item.sku.take(), action })
+            });
+            match step {
+                Ok(step) => {
+                    item.warnings.iter().for_each(|warning| report.warn(item.row, warning));
+                    products.push(step);
+                }
+                Err(error) => report.reject(item.row, error),
+            }
+        }
+        report.invalid.sort_by_key(|issue| issue.row);
+        Plan { report, products }
+    }
+}
+
+struct Planner<'a> {
+    cluster: Cluster<'a>,
+    options: &'a Options,
+    /// In the API's time format, which sorts chronologically.
+    now: String,
+    by_id: HashMap<&'a str, &'a Product>,
+    by_sku: HashMap<Cow<'a, str>, Vec<&'a Product>>,
+    /// For each group, whether any of its products is on sale.
+    on_sale: HashMap<&'a str, bool>,
+    /// Existing and planned products.
+    per_shard: HashMap<ShardId, usize>,
+}
+
+impl<'a> Planner<'a> {
+    fn new(cluster: Cluster<'a>, options: &'a Options, now: String) -> Planner<'a> {
+        let by_id = cluster.products.iter().map(|product| (product.id.as_str(), product)).collect();
+        let mut planner = Planner {
+            cluster,
+            options,
+            now,
+            by_id,
+            by_sku: HashMap::new(),
+            on_sale: HashMap::new(),
+            per_shard: HashMap::new(),
+        };
+        for product in cluster.products {
+            planner.add_to_shard(&product.id);
+            if let Some(sku) = &product.sku {
+                planner.by_sku.entry(text::nfc(sku)).or_default().push(product);
+            }
+            *planner.on_sale.entry(id::group(&product.id)).or_default() |=
+                matches!(product.status.as_str(), "open" | "sold_out");
+        }
+        planner
+    }
+
+    /// Counts a product, and returns the number of products on its shard.
+    fn add_to_shard(&mut self, id: &str) -> usize {
+        let Ok(id) = id.parse() else { return 0 };
+        let count = self.per_shard.entry(ShardId::of_product(&id, self.cluster.shards.get())).or_default();
+        *count += 1;
+        *count
+    }
+
+    /// The existing product that an item refers to: by its `id` column, else by SKU, else by its derived id.
+    fn find(&self, item: &Item) -> Result<Option<&'a Product>, FieldError> {
+        let by_id = self.by_id.get(item.id.as_str()).copied();
+        let by_sku = item.sku.as_deref().and_then(|sku| self.by_sku.get(sku)).map_or(&[][..], Vec::as_slice);
+        let live: Vec<_> = by_sku.iter().copied().filter(|product| product.status != "archived").collect();
+        match live[..] {
+            _ if item.id_is_explicit && by_id.is_some_and(|product| product.sku == item.sku) => Ok(by_id),
+            [product, ..] if item.id_is_explicit => {
+                Err(("id", format!("the product {} already has this SKU; use that id or none", product.id)))
+            }
+            [product] => Ok(Some(product)),
+            [first, second, ..] => Err((
+                "sku",
+                format!(
+                    "the products {} and {} both have this SKU; change one, or use a sheet with an id column",
+                    first.id, second.id
+                ),
+            )),
+            [] => match by_id {
+                Some(Product { id, sku: Some(sku), .. })
+                    if item.sku.as_ref().is_some_and(|own| own != sku) =>
+                {
+                    Err((
+                        "sku",
+                        format!(
+                            "the product {id} has the SKU {sku:?}; if it is the same product, run `product update {id} --sku` first"
+                        ),
+                    ))
+                }
+                // An archived product must not go on sale again under a derived id.
+                None if !item.id_is_explicit => Ok(by_sku.first().copied()),
+                _ => Ok(by_id),
+            },
+        }
+    }
+
+    fn create(&mut self, item: &mut Item) -> Result<Action, FieldError> {
+        let missing =
+            |field, remedy| (field, format!("missing, and a new product needs it; fill it in{remedy}"));
+        if item.fields.get("name").is_none() {
+            return Err(missing("name", ", or check the SKU if the product should exist"));
+        }
+        let mut product = self.body(item, None)?;
+        product.get("price").ok_or_else(|| missing("price", ""))?;
+        let stock = item.stock.or(self.options.stock).ok_or_else(|| missing("stock", " or pass --stock"))?;
+        product["stock"] =
+            item::within(stock, 0..=limits::STOCK_MAX).map_err(|error| ("stock", error))?.into();
+        if product.get("payment").is_none() {
+            product["payment"] = self.options.payment.as_deref().unwrap_or("provider").into();
+        }
+        if let Some(time) = self.options.opens_at.filter(|_| product["opens_at"].is_null()) {
+            product["opens_at"] = item::api_time(time).map_err(|error| ("opens_at", error))?.into();
+        }
+        if item.paused == Some(true) {
+            product["paused"] = true.into();
+            item.warnings.push("created paused because the file marks it as unpublished");
+        } else if self.is_open(&product) && self.on_sale.get(id::group(&item.id)) == Some(&false) {
+            product["paused"] = true.into();
+            item.warnings.push(
+                "created paused because no other variant of its group is on sale; schedule and resume it",
+            );
+        } else if self.is_open(&product) {
+            item.warnings
+                .push("on sale immediately, because neither the file nor --opens-at gives a later time");
+        }
+        self.validate(&product)?;
+        if self.add_to_shard(&item.id) > limits::PRODUCTS_PER_SHARD {
+            return Err((
+                "id",
+                format!(
+                    "its shard is full ({} products); use a cluster with more shards",
+                    limits::PRODUCTS_PER_SHARD
+                ),
+            ));
+        }
+        Ok(Action::Create { product })
+    }
+
+    fn update(&self, item: &mut Item, product: &Product) -> Result<Action, FieldError> {
+        let old = json!(product);
+        let mut body = self.body(item, Some(product))?;
+        let is_final = matches!(product.status.as_str(), "archived" | "frozen");
+        match (item.paused, product.status == "paused") {
+            (Some(true), false) if !is_final => {
+                body["paused"] = true.into();
+                item.warnings.push("paused because the file marks it as unpublished");
+            }
+            (Some(false), true) => item
+                .warnings
+                .push("stays paused although the file marks it as published; use `product resume`"),
+            _ => {}
+        }
+        self.warn_about_unused_options(item, &body, product);
+        let mut changes = product::changes(&old, &body);
+        let patch = (!changes.is_empty()).then(|| {
+            changes.iter().map(|change| (change.field.clone(), change.to.clone())).collect::<Value>()
+        });
+        let mut new = old.clone();
+        changes.iter().for_each(|change| new[&change.field] = change.to.clone());
+        let adjustment = self.adjustment(item, product, &mut changes)?;
+        if changes.is_empty() {
+            return Ok(Action::Unchanged);
+        }
+        if is_final {
+            return Err((
+                "sku",
+                format!(
+                    "the product {} is {} and cannot be changed; remove the row",
+                    product.id, product.status
+                ),
+            ));
+        }
+        if patch.is_some() {
+            self.validate(&new)?;
+        }
+        if let Some(field) = ["opens_at", "closes_at"].into_iter().find(|&field| old[field] != new[field]) {
+            // An outdated file must not start a sale, which cannot be undone.
+            if self.is_open(&new) && !self.is_open(&old) {
+                return Err((
+                    field,
+                    "this would open the sale immediately; if that is intended, use `product schedule`"
+                        .to_owned(),
+                ));
+            }
+            item.warnings.push("rescheduled to the times in the file");
+        }
+        Ok(Action::Update { changes, revision: product.revision, patch, adjustment })
+    }
+
+    fn warn_about_unused_options(&self, item: &mut Item, body: &Value, product: &Product) {
+        let Options { opens_at, payment, .. } = self.options;
+        if body.get("opens_at").is_none()
+            && opens_at.is_some_and(|time| item::api_time(time).ok() != product.opens_at)
+        {
+            item.warnings
+                .push("--opens-at applies only to new products; use `product schedule` for existing ones");
+        }
+        if body.get("payment").is_none() && payment.as_ref().is_some_and(|mode| *mode != product.payment) {
+            item.warnings
+                .push("--payment applies only to new products; add a payment column to change existing ones");
+        }
+    }
+
+    /// The fields that the file gives, with the price converted and the metadata merged.
+    fn body(&self, item: &mut Item, existing: Option<&Product>) -> Result<Value, FieldError> {
+        let mut body = item.fields.take();
+        if let Some(price) = self.price(item, existing.map(|product| &product.price.currency))? {
+            body["price"] = json!(price);
+        }
+        if !item.metadata.is_empty() {
+            let mut metadata = existing.map(|product| product.metadata.clone()).unwrap_or_default();
+            metadata.append(&mut item.metadata);
+            body["metadata"] = json!(metadata);
+            engine::Metadata::new(metadata).map_err(|error| ("metadata", format!("must be {error}")))?;
+        }
+        Ok(body)
+    }
+
+    fn price(&self, item: &Item, current: Option<&String>) -> Result<Option<Price>, FieldError> {
+        let Some(price) = &item.price else {
+            return match (&item.currency, current) {
+                (Some(new), Some(old)) if new != old => {
+                    Err(("price", "missing; a new currency needs a new price".to_owned()))
+                }
+                _ => Ok(None),
+            };
+        };
+        let currency = item
+            .currency
+            .as_ref()
+            .or(self.options.currency.as_ref())
+            .or(current)
+            .cloned()
+            .or_else(|| price.currency());
+        let currency = currency
+            .ok_or_else(|| ("currency", "missing; pass --currency or add a currency column".to_owned()))?;
+        if let Some(current) = current.filter(|&current| item.currency.is_none() && *current != currency) {
+            let current = current.to_ascii_uppercase();
+            return Err((
+                "currency",
+                format!(
+                    "the product is priced in {current}; correct --currency, or add a currency column to change it"
+                ),
+            ));
+        }
+        Ok(Some(Price {
+            amount: price.minor_units(&currency).map_err(|error| (price.field, error))?,
+            currency,
+        }))
+    }
+
+    fn adjustment(
+        &self,
+        item: &mut Item,
+        product: &Product,
+        changes: &mut Vec<Change>,
+    ) -> Result<Option<Value>, FieldError> {
+        let stock = &product.current_stock;
+        let (Some(units), Some(meaning)) = (item.stock, self.options.stock_is) else {
+            if item.stock.is_some() {
+                item.warnings.push(
+                    "existing stock is left unchanged; pass --stock-is total or --stock-is on-hand to set it",
+                );
+            } else if self.options.stock.is_some() || self.options.stock_is.is_some() {
+                item.warnings.push("existing stock is left unchanged because the file gives no quantity");
+            }
+            return Ok(None);
+        };
+        let (field, total, expected_sold) = match meaning {
+            StockIs::Total => ("total", units, item.expected_sold),
+            StockIs::OnHand => {
+                let sold = item.expected_sold.unwrap_or(stock.sold);
+                ("on_hand", units + sold, Some(sold))
+            }
+        };
+        if total == stock.total {
+            return Ok(None);
+        }
+        if expected_sold.is_some_and(|sold| sold != stock.sold) {
+            return Err((
+                "expected_sold",
+                format!("{} units are sold by now; count the stock again", stock.sold),
+            ));
+        }
+        item::within(total, stock.held + stock.sold..=limits::STOCK_MAX).map_err(|error| {
+            (
+                "stock",
+                format!("with {} held and {} sold, the total ({total}) {error}", stock.held, stock.sold),
+            )
+        })?;
+        changes.push(Change { field: "total".to_owned(), from: stock.total.into(), to: total.into() });
+        let mut body = json!({field: units, "reason": "catalog import"});
+        if let Some(sold) = expected_sold {
+            body["expected_sold"] = sold.into();
+        }
+        Ok(Some(body))
+    }
+
+    /// Whether the current time is within a product's schedule.
+    fn is_open(&self, product: &Value) -> bool {
+        let now = self.now.as_str();
+        product["opens_at"].as_str().is_none_or(|time| time <= now)
+            && product["closes_at"].as_str().is_none_or(|time| time > now)
+    }
+
+    /// The server's checks that involve several fields; see `gateway/src/payable.rs`.
+    fn validate(&self, product: &Value) -> Result<(), FieldError> {
+        if let (Some(opens), Some(closes)) = (product["opens_at"].as_str(), product["closes_at"].as_str())
+            && closes <= opens
+        {
+            return Err(("closes_at", format!("must be after the opening time, {opens}")));
+        }
+        if product["payment"] != "provider" {
+            return Ok(());
+        }
+        let provider = self.cluster.provider.ok_or_else(|| {
+            (
+                "payment",
+                "the cluster has no payment provider; use --payment external or --payment none".to_owned(),
+            )
+        })?;
+        let amount = product["price"]["amount"].as_u64().unwrap_or_default();
+        let currency = product["price"]["currency"].as_str().unwrap_or_default();
+        let ChargeLimits { min, max, step } = provider(currency).ok_or_else(|| {
+            ("currency", "the payment provider does not support it; use --payment external".to_owned())
+        })?;
+        let show = |amount| money::display(amount, currency);
+        if !(min..=max).contains(&amount) || !amount.is_multiple_of(step) {
+            let [amount, min, max, step] = [amount, min, max, step].map(show);
+            return Err((
+                "price",
+                format!(
+                    "the payment provider cannot charge {amount}, only {min} to {max} in steps of {step}; change the price or the payment mode"
+                ),
+            ));
+        }
+        let in_group = product["max_per_buyer_in_group"].as_u64().unwrap_or(u64::MAX);
+        let units =
+            product["max_per_buyer"].as_u64().unwrap_or(1).min(in_group).min(limits::QUANTITY_MAX.into());
+        if units.saturating_mul(amount) > max {
+            return Err((
+                "max_per_buyer",
+                format!(
+                    "must be at most {} because the payment provider charges at most {}",
+                    max / amount,
+                    show(max)
+                ),
+            ));
+        }
+        Ok(())
+    }
+}

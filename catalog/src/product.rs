@@ -1,0 +1,94 @@
+//! Products as the API returns them, and the differences between two versions of one.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::money;
+
+/// A product as the API returns it.
+#[derive(Debug, Deserialize, Serialize)]
+#[allow(missing_docs, reason = "the API reference documents the fields")]
+pub struct Product {
+    pub id: String,
+    pub sku: Option<String>,
+    pub name: String,
+    pub description: Option<String>,
+    pub image_url: Option<String>,
+    #[serde(default)]
+    pub metadata: BTreeMap<String, String>,
+    pub price: Price,
+    pub status: String,
+    pub payment: String,
+    pub max_per_buyer: u64,
+    pub max_per_buyer_in_group: Option<u64>,
+    pub hold_seconds: u64,
+    pub opens_at: Option<String>,
+    pub closes_at: Option<String>,
+    pub current_stock: Stock,
+    pub revision: u64,
+}
+
+/// The price of one unit.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct Price {
+    /// In minor units.
+    pub amount: u64,
+    /// A lowercase currency code.
+    pub currency: String,
+}
+
+impl fmt::Display for Price {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&money::display(self.amount, &self.currency))
+    }
+}
+
+/// A product's units: `total = available + held + sold`.
+#[derive(Debug, Deserialize, Serialize)]
+#[allow(missing_docs, reason = "the API reference documents the fields")]
+pub struct Stock {
+    pub total: u64,
+    pub available: u64,
+    pub held: u64,
+    pub sold: u64,
+}
+
+/// A field that differs between two versions of a product.
+#[derive(Debug, Serialize)]
+pub struct Change {
+    /// The field's name in the API.
+    pub field: String,
+    /// The old value.
+    pub from: Value,
+    /// The new value.
+    pub to: Value,
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let show = |value: &Value| match Price::deserialize(value) {
+            Ok(price) => price.to_string(),
+            Err(_) if value.is_null() => "(none)".to_owned(),
+            Err(_) => crate::text::abbreviate(&value.to_string()),
+        };
+        write!(f, "{}: {} -> {}", self.field, show(&self.from), show(&self.to))
+    }
+}
+
+/// The writable fields of `new` that differ from the product `old`. `new` is a product or a request body.
+pub fn changes(old: &Value, new: &Value) -> Vec<Change> {
+    let paused = Value::Bool(old["status"] == "paused");
+    let fields = new.as_object().into_iter().flatten();
+    fields
+        .filter(|(field, _)| !READ_ONLY.contains(&field.as_str()))
+        .map(|(field, to)| (field, if field == "paused" { &paused } else { &old[field] }, to))
+        .filter(|(_, from, to)| from != to)
+        .map(|(field, from, to)| Change { field: field.clone(), from: from.clone(), to: to.clone() })
+        .collect()
+}
+
+/// The fields of a product that only the server sets.
+pub const READ_ONLY: [&str; 6] = ["id", "status", "current_stock", "revision", "created_at", "stream_url"];

@@ -1,0 +1,128 @@
+//! The results of parsing and planning.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::product::Change;
+use crate::{EXPANDED_BYTES_MAX, FILE_BYTES_MAX, Layout, ROWS_MAX};
+
+/// Why a whole file was rejected.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A size limit is exceeded.
+    #[error(
+        "the file exceeds a limit ({} MiB, {} MiB when expanded, {ROWS_MAX} rows, {} filled cells); split it",
+        FILE_BYTES_MAX >> 20, EXPANDED_BYTES_MAX >> 20, crate::sheet::CELLS_MAX
+    )]
+    TooLarge,
+    /// No row looks like a header.
+    #[error(
+        "no header row found; expected a Shopify, WooCommerce or Vendure export with English headers, or the columns sku, name, price and stock"
+    )]
+    NoHeader,
+    /// Nothing follows the header.
+    #[error("the file has no product rows")]
+    Empty,
+    /// Two columns map to one field.
+    #[error("the columns {0:?} and {1:?} hold the same field; remove or rename one")]
+    DuplicateColumn(String, String),
+    /// The file is damaged or has an unsupported format.
+    #[error("{0}")]
+    Unreadable(String),
+    /// An option is invalid or missing.
+    #[error("{0}")]
+    Option(String),
+}
+
+/// Why a row is invalid.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Issue {
+    /// The row as a spreadsheet numbers it, or the line of a JSON Lines file.
+    pub row: usize,
+    /// The column's header, or the field's name if the file has no such column.
+    pub column: Option<String>,
+    /// The cause and the remedy.
+    pub message: String,
+}
+
+/// What the user needs to know about a file.
+#[derive(Debug, Default, Serialize)]
+pub struct Report {
+    /// The detected layout.
+    pub layout: Layout,
+    /// The detected text encoding; `None` for XLSX.
+    pub encoding: Option<&'static str>,
+    /// Columns that have values but are not imported.
+    pub ignored_columns: Vec<String>,
+    /// One entry per invalid row, in row order.
+    pub invalid: Vec<Issue>,
+    /// Each warning with the rows it applies to.
+    pub warnings: BTreeMap<&'static str, Vec<usize>>,
+    /// The file's header for each product field.
+    #[serde(skip)]
+    pub(crate) headers: BTreeMap<&'static str, String>,
+}
+
+impl Report {
+    pub(crate) fn warn(&mut self, row: usize, message: &'static str) {
+        self.warnings.entry(message).or_default().push(row);
+    }
+
+    pub(crate) fn reject(&mut self, row: usize, (field, message): FieldError) {
+        let column = self.headers.get(field).map_or(field, String::as_str).to_owned();
+        self.invalid.push(Issue { row, column: Some(column), message });
+    }
+}
+
+/// The name of an invalid field, and the message for it.
+pub(crate) type FieldError = (&'static str, String);
+
+/// The writes that import a file's valid rows.
+#[derive(Debug, Serialize)]
+pub struct Plan {
+    /// Invalid rows and warnings.
+    #[serde(flatten)]
+    pub report: Report,
+    /// One step per valid row. Steps are independent and may run in any order.
+    pub products: Vec<Step>,
+}
+
+/// What to do for one row.
+#[derive(Debug, Serialize)]
+pub struct Step {
+    /// The row in the file.
+    pub row: usize,
+    /// The product's id.
+    pub id: String,
+    /// The row's SKU.
+    pub sku: Option<String>,
+    /// The requests to send.
+    #[serde(flatten)]
+    pub action: Action,
+}
+
+/// The requests for one product.
+#[derive(Debug, Serialize)]
+#[serde(tag = "action", rename_all = "snake_case")]
+pub enum Action {
+    /// The product is new.
+    Create {
+        /// The body of a `PUT` with `If-None-Match: *`.
+        product: Value,
+    },
+    /// The product differs from the row.
+    Update {
+        /// Old and new values, for display.
+        changes: Vec<Change>,
+        /// The revision the plan was validated against, for `If-Match`.
+        revision: u64,
+        /// The body of a `PATCH`.
+        patch: Option<Value>,
+        /// The body of a stock adjustment, sent after the patch.
+        adjustment: Option<Value>,
+    },
+    /// The product already matches the row.
+    Unchanged,
+}

@@ -1,0 +1,95 @@
+//! CSV with any common separator.
+
+use super::{Builder, HEADER_WITHIN, Kind, Sheet};
+use crate::Error;
+
+/// Uses the first separator under which the file has a header.
+pub(super) fn read(text: &str) -> Result<Sheet, Error> {
+    let text = text.replace("\r\r\n", "\n").replace("\r\n", "\n").replace('\r', "\n");
+    for separator in *b",;\t|" {
+        let (bytes, unclosed) = normalize(&text, separator);
+        let Some(sheet) = parse(&bytes, separator)? else { continue };
+        return match unclosed {
+            None => Ok(sheet),
+            Some(row) => Err(Error::Unreadable(format!(
+                "row {row} has a quote that is not closed; close it, or export the file again if it was cut off"
+            ))),
+        };
+    }
+    Err(Error::NoHeader)
+}
+
+fn parse(bytes: &[u8], separator: u8) -> Result<Option<Sheet>, Error> {
+    let mut reader =
+        csv::ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(bytes);
+    let mut builder = Builder::default();
+    let mut widths = std::collections::HashMap::new();
+    for (number, record) in (1..).zip(reader.records()) {
+        let record = record.map_err(|error| Error::Unreadable(error.to_string()))?;
+        for (column, text) in record.iter().enumerate() {
+            builder.push(number, column, Kind::Text, text)?;
+        }
+        if builder.rows.len() > widths.len() {
+            widths.insert(number, record.len());
+            if widths.len() == HEADER_WITHIN
+                && builder.rows.iter().all(|row| crate::layout::detect(row).is_none())
+            {
+                return Ok(None);
+            }
+        }
+    }
+    let Some(mut sheet) = builder.take_sheet() else { return Ok(None) };
+    let expected = widths[&sheet.header.number];
+    // Some programs end every row but the header with a separator, and some omit trailing empty cells.
+    let all_wider = sheet.rows.iter().all(|row| widths[&row.number] > expected);
+    let narrower = sheet.rows.iter().filter(|row| widths[&row.number] < expected).count();
+    let last = sheet.rows.last().map(|row| row.number).filter(|_| narrower == 1 && !bytes.ends_with(b"\n"));
+    for row in &mut sheet.rows {
+        let width = widths[&row.number];
+        let remedy =
+            if width > expected && (!all_wider || row.cells.iter().any(|cell| cell.column >= expected)) {
+                "put quotes around values that contain the separator"
+            } else if width < expected && last == Some(row.number) {
+                "check whether the file was cut off"
+            } else {
+                continue;
+            };
+        row.defect = Some(format!("the row has {width} cells but the header has {expected}; {remedy}"));
+    }
+    Ok(Some(sheet))
+}
+
+/// Covers three gaps in the `csv` crate. It does not recognize a quote after padding, as in Vendure's files. It skips empty
+/// lines, which shifts row numbers. And it lets an unclosed quote consume the following rows; the first such row is returned.
+fn normalize(text: &str, separator: u8) -> (Vec<u8>, Option<usize>) {
+    #[derive(Clone, Copy, PartialEq)]
+    enum State {
+        Start,
+        Unquoted,
+        Quoted,
+        Closed,
+    }
+    let mut bytes = Vec::with_capacity(text.len());
+    let (mut state, mut row, mut multiline, mut unclosed) = (State::Start, 1, false, None);
+    for byte in text.bytes() {
+        state = match (state, byte) {
+            (State::Quoted, b'"') => State::Closed,
+            (State::Quoted, _) | (State::Start | State::Closed, b'"') => State::Quoted,
+            (_, b'\n') => {
+                bytes.push(b' ');
+                row += 1;
+                State::Start
+            }
+            _ if byte == separator => State::Start,
+            (State::Start, b' ' | b'\t') => continue,
+            (State::Closed, _) if multiline && byte != b' ' => {
+                unclosed.get_or_insert(row);
+                State::Unquoted
+            }
+            _ => State::Unquoted,
+        };
+        multiline = state != State::Start && (multiline || byte == b'\n');
+        bytes.push(byte);
+    }
+    (bytes, unclosed.or((state == State::Quoted).then_some(row)))
+}

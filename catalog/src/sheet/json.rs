@@ -1,0 +1,81 @@
+//! JSON Lines, or one JSON array of objects. Keys become columns.
+
+use std::collections::HashMap;
+
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use super::{Builder, COLUMNS_MAX, Cell, Kind, Row, Sheet, is_padding};
+use crate::product::Price;
+use crate::{Error, money};
+
+type Object = Map<String, Value>;
+
+pub(super) fn read(text: &str) -> Result<Sheet, Error> {
+    let mut builder = Builder::default();
+    let mut columns = HashMap::new();
+    if text.trim_start().starts_with('[') {
+        let objects: Vec<Object> = serde_json::from_str(text)
+            .map_err(|error| Error::Unreadable(format!("invalid JSON: {error}")))?;
+        (1..)
+            .zip(objects)
+            .try_for_each(|(number, object)| add(&mut builder, &mut columns, number, object))?;
+    } else {
+        let lines = text
+            .split(if text.contains('\n') { '\n' } else { '\r' })
+            .map(|line| line.trim_matches(is_padding));
+        for (number, line) in (1..).zip(lines).filter(|(_, line)| !line.is_empty()) {
+            match serde_json::from_str(line) {
+                Ok(object) => add(&mut builder, &mut columns, number, object)?,
+                Err(error) => {
+                    let defect =
+                        format!("invalid JSON at character {}; write one object per line", error.column());
+                    builder.row(number)?.defect = Some(defect);
+                }
+            }
+        }
+    }
+    if columns.is_empty() {
+        return Err(Error::Unreadable(
+            "no line is a valid JSON object; write one object per line".to_owned(),
+        ));
+    }
+    let mut cells: Vec<_> = columns
+        .into_iter()
+        .map(|(key, column)| Cell { column, kind: Kind::Text, text: key.into() })
+        .collect();
+    cells.sort_by_key(|cell| cell.column);
+    Ok(Sheet { header: Row { cells, ..Row::default() }, rows: builder.rows })
+}
+
+fn add(
+    builder: &mut Builder,
+    columns: &mut HashMap<String, usize>,
+    row: usize,
+    mut object: Object,
+) -> Result<(), Error> {
+    // The API's form of a price is in minor units.
+    let price = object.get("price").and_then(|price| Price::deserialize(price).ok());
+    if let Some(price) = &price {
+        object.insert("currency".to_owned(), price.currency.clone().into());
+    }
+    for (key, value) in object {
+        let (kind, text) = match (value, &price) {
+            (_, Some(price)) if key == "price" => {
+                (Kind::Number, money::major_units(price.amount, &price.currency))
+            }
+            (Value::Null, _) => (Kind::Null, String::new()),
+            (Value::Number(number), _) => (Kind::Number, number.to_string()),
+            (Value::String(text), _) => (Kind::Text, text),
+            (other, _) => (Kind::Text, other.to_string()),
+        };
+        let next = columns.len();
+        if next > COLUMNS_MAX {
+            return Err(Error::Unreadable(format!(
+                "the file has more than {COLUMNS_MAX} different keys; remove unused ones"
+            )));
+        }
+        builder.push(row, *columns.entry(key).or_insert(next), kind, &text)?;
+    }
+    Ok(())
+}

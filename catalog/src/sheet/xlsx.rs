@@ -1,0 +1,104 @@
+//! Excel workbooks.
+
+use std::fmt::Display;
+use std::io::{self, Cursor, Read};
+
+use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
+
+use super::{Builder, Kind, Sheet};
+use crate::{EXPANDED_BYTES_MAX, Error};
+
+/// Reads the worksheet named `wanted`, or the only visible one that has products.
+pub(super) fn read(bytes: &[u8], wanted: Option<&str>) -> Result<Sheet, Error> {
+    check_size(bytes, EXPANDED_BYTES_MAX as u64)?;
+    let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(unreadable)?;
+    let mut candidates = workbook.sheets_metadata().to_vec();
+    candidates.retain(|sheet| match wanted {
+        Some(name) => sheet.name.eq_ignore_ascii_case(name),
+        None => sheet.visible == SheetVisible::Visible && sheet.typ == SheetType::WorkSheet,
+    });
+    if candidates.is_empty() {
+        return Err(Error::Option(format!(
+            "no such worksheet; pass --sheet with one of {:?}",
+            workbook.sheet_names()
+        )));
+    }
+    let mut builder = Builder::default();
+    let mut found = None;
+    for name in candidates.iter().map(|sheet| &sheet.name) {
+        // `worksheet_range` would allocate the whole rectangle, which one stray cell can make huge.
+        let mut cells = workbook.worksheet_cells_reader(name).map_err(unreadable)?;
+        while let Some(cell) = cells.next_cell_with_formula().map_err(unreadable)? {
+            let (kind, text) = match (cell.value, cell.formula) {
+                (DataRef::Empty, Some(formula)) => (Kind::Error, format!("={formula}")),
+                (value, _) => convert(value),
+            };
+            builder.push(cell.pos.0 as usize + 1, cell.pos.1 as usize, kind, &text)?;
+        }
+        if let Some(sheet) = builder.take_sheet()
+            && let Some((other, _)) = found.replace((name, sheet))
+        {
+            return Err(Error::Option(format!(
+                "the worksheets {other:?} and {name:?} both have products; choose one with --sheet"
+            )));
+        }
+    }
+    found.map(|(_, sheet)| sheet).ok_or(Error::NoHeader)
+}
+
+/// Decompresses every entry without keeping it, because the sizes that an archive declares can be false.
+fn check_size(bytes: &[u8], mut budget: u64) -> Result<(), Error> {
+    let mut archive = zip::ZipArchive::new(Cursor::new(bytes)).map_err(unreadable)?;
+    for index in 0..archive.len() {
+        let mut entry = archive.by_index(index).map_err(unreadable)?.take(budget + 1);
+        let size = io::copy(&mut entry, &mut io::sink()).map_err(unreadable)?;
+        budget = budget.checked_sub(size).ok_or(Error::TooLarge)?;
+    }
+    Ok(())
+}
+
+fn convert(value: DataRef<'_>) -> (Kind, String) {
+    match value {
+        DataRef::Empty => (Kind::Text, String::new()),
+        DataRef::Int(number) => (Kind::Number, number.to_string()),
+        // Excel keeps 15 significant digits. Longer integers have lost digits; in fractions, the rest is rounding noise.
+        DataRef::Float(number) if number >= 1e15 => {
+            (Kind::Number, format!("{number:.5E}").replace('E', "E+"))
+        }
+        DataRef::Float(number) => {
+            (Kind::Number, format!("{number:.14e}").parse().unwrap_or(number).to_string())
+        }
+        DataRef::Bool(value) => (Kind::Text, value.to_string()),
+        DataRef::SharedString(text) => (Kind::Text, text.to_owned()),
+        DataRef::String(text) | DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => (Kind::Text, text),
+        // Times are counted in days, and Excel's calendar ends with the year 9999.
+        DataRef::DateTime(time) if time.is_duration() || !(1.0..2_958_466.0).contains(&time.as_f64()) => {
+            (Kind::Text, format!("{:.0}s", time.as_f64() * 86_400.0))
+        }
+        DataRef::DateTime(time) => {
+            let (year, month, day, hour, minute, second, milli) = time.to_ymd_hms_milli();
+            let fraction = if milli == 0 { String::new() } else { format!(".{milli:03}") };
+            (Kind::Text, format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}{fraction}"))
+        }
+        DataRef::Error(error) => (Kind::Error, error.to_string()),
+    }
+}
+
+fn unreadable(error: impl Display) -> Error {
+    Error::Unreadable(format!(
+        "not a readable XLSX workbook ({error}); save it as XLSX or CSV, or unpack it if it is a ZIP archive"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_size_limit_applies_to_the_sum_of_decompressed_entries() {
+        let padding = " ".repeat(50_000);
+        let bytes = crate::tests::workbook(&[&padding, &padding]);
+        assert!(bytes.len() < 5_000 && check_size(&bytes, 110_000).is_ok());
+        assert!(matches!(check_size(&bytes, 90_000), Err(Error::TooLarge)));
+    }
+}

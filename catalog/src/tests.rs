@@ -1,0 +1,82 @@
+//! Tests from a file's bytes to its plan.
+
+mod files;
+mod planning;
+
+use std::io::{Cursor, Write};
+use std::num::NonZeroU16;
+
+use serde_json::{Value, json};
+
+use crate::product::Product;
+use crate::{Catalog, ChargeLimits, Cluster, Error, Options};
+
+const SHOPIFY: &str = include_str!("../../examples/shopify-products.csv");
+
+fn euros() -> Options {
+    Options {
+        currency: Some("EUR".to_owned()),
+        timezone: crate::time::zone("Europe/Berlin").ok(),
+        ..Options::default()
+    }
+}
+
+/// The serialized plan, as of 2030-06-15.
+fn try_plan(file: impl AsRef<[u8]>, options: Options, products: &[Product]) -> Result<Value, Error> {
+    let provider =
+        |currency: &str| (currency != "kpw").then_some(ChargeLimits { min: 50, max: 99_999_999, step: 1 });
+    let catalog = Catalog::parse(file.as_ref(), options, "2030-06-15T12:00:00Z".parse().expect("a time"))?;
+    Ok(json!(catalog.plan(Cluster { products, shards: NonZeroU16::MIN, provider: Some(provider) })))
+}
+
+fn plan(file: impl AsRef<[u8]>) -> Value {
+    try_plan(file, euros(), &[]).expect("a readable file")
+}
+
+/// One value of each step.
+fn column(plan: &Value, pointer: &str) -> Value {
+    plan["products"].as_array().expect("steps").iter().map(|step| json!(step.pointer(pointer))).collect()
+}
+
+#[track_caller]
+fn assert_invalid(plan: &Value, row: usize, column: &str, words: &str) {
+    let issue = &plan["invalid"][0];
+    assert_eq!((&issue["row"], issue["column"].as_str().unwrap_or("")), (&json!(row), column), "{plan}");
+    assert!(issue["message"].to_string().contains(words), "{issue}");
+}
+
+/// An XLSX file whose worksheets `S0`, `S1`, ... have these rows. Style 1 is a date.
+pub(crate) fn workbook(sheets: &[&str]) -> Vec<u8> {
+    const RELATIONS: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
+    let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));
+    let mut add = |name: &str, xml: &str| {
+        archive.start_file(name, zip::write::SimpleFileOptions::default()).expect("an entry");
+        archive.write_all(xml.as_bytes()).expect("written");
+    };
+    let (mut names, mut links) = (String::new(), String::new());
+    for (n, rows) in sheets.iter().enumerate() {
+        add(
+            &format!("xl/worksheets/{n}.xml"),
+            &format!("<worksheet><sheetData>{rows}</sheetData></worksheet>"),
+        );
+        names += &format!(r#"<sheet name="S{n}" sheetId="{n}" r:id="r{n}"/>"#);
+        links +=
+            &format!(r#"<Relationship Id="r{n}" Type="{RELATIONS}/worksheet" Target="worksheets/{n}.xml"/>"#);
+    }
+    add(
+        "_rels/.rels",
+        &format!(
+            r#"<Relationships><Relationship Id="r" Type="{RELATIONS}/officeDocument" Target="xl/workbook.xml"/></Relationships>"#
+        ),
+    );
+    add(
+        "xl/workbook.xml",
+        &format!(r#"<workbook xmlns:r="{RELATIONS}"><sheets>{names}</sheets></workbook>"#),
+    );
+    add("xl/_rels/workbook.xml.rels", &format!("<Relationships>{links}</Relationships>"));
+    add(
+        "xl/styles.xml",
+        r#"<styleSheet><cellXfs><xf numFmtId="0"/><xf numFmtId="22"/></cellXfs></styleSheet>"#,
+    );
+    archive.finish().expect("an archive").into_inner()
+}

@@ -1,0 +1,140 @@
+//! Ids, validation, and imports over existing products.
+
+use super::*;
+use crate::StockIs;
+
+/// A product with the SKU `a`, 2 units held and 3 sold.
+fn existing(id: &str, status: &str) -> Product {
+    let product = json!({
+        "id": id, "sku": "a", "name": "A", "price": {"amount": 500, "currency": "jpy"}, "status": status,
+        "payment": "provider", "max_per_buyer": 1, "hold_seconds": 600, "revision": 7, "metadata": {"k": "v"},
+        "opens_at": (status == "scheduled").then_some("2031-01-01T00:00:00.000Z"),
+        "current_stock": {"total": 10, "available": 5, "held": 2, "sold": 3},
+    });
+    serde_json::from_value(product).expect("a product")
+}
+
+fn reimport(file: &str, status: &str, options: Options) -> Value {
+    try_plan(file, options, &[existing("shoe.a", status)]).expect("a plan")
+}
+
+#[track_caller]
+fn assert_warns(plan: &Value, words: &str) {
+    assert!(plan["warnings"].to_string().contains(words), "{plan}");
+}
+
+#[test]
+fn ids_do_not_depend_on_other_rows() {
+    let ids = |skus: &[&str]| {
+        column(&plan(format!("sku,name,price,stock\n{},A,1,1", skus.join(",A,1,1\n"))), "/id")
+    };
+    assert_eq!(
+        ids(&["404.068.14", "404.290.14", "404-068-14"]),
+        json!(["404-068-14-cf233ad6f3a8", "404-290-14-3c671fcf1568", "404-068-14"])
+    );
+    assert_eq!(ids(&["404-068-14", "404.068.14"]), json!(["404-068-14", "404-068-14-cf233ad6f3a8"]));
+    assert_eq!(ids(&["a", "b", "a"]), json!(["b"]));
+    assert_eq!(ids(&["404.068.14", "404-068-14-cf233ad6f3a8"]), json!([]));
+}
+
+#[test]
+fn what_the_server_would_reject_is_invalid() {
+    for (field, value, cause) in [
+        ("currency", "kpw", "does not support"),
+        ("max_per_buyer", "1000000", "at most 199999"),
+        ("max_per_buyer", "0", "from 1"),
+        ("hold_seconds", "2d", "86400"),
+        ("closes_at", "2030-01-01", "after the opening"),
+        ("closes_at", "01/02/2032", "ambiguous"),
+        ("image_url", "a.jpg", "http"),
+        ("id", "a/b", "characters"),
+        ("payment", "cash", "payment mode"),
+        ("metadata", &json!({"k": "x".repeat(501)}).to_string(), "500"),
+    ] {
+        assert_invalid(
+            &plan(format!("sku,name,price,stock,opens_at,{field}\na,A,5,1,2031-01-01,{value}")),
+            2,
+            field,
+            cause,
+        );
+    }
+    assert_invalid(&plan("sku,name,price,stock\na,A,0.10,1"), 2, "price", "cannot charge 0.10 EUR");
+    assert_invalid(&plan("sku,name,price\na,A,1"), 2, "stock", "--stock");
+}
+
+#[test]
+fn a_full_shard_takes_no_new_products() {
+    let products: Vec<_> =
+        (1..engine::limits::PRODUCTS_PER_SHARD).map(|n| existing(&n.to_string(), "open")).collect();
+    assert_invalid(
+        &try_plan("sku,name,price,stock\nb,B,1,1\nc,C,1,1", euros(), &products).expect("a plan"),
+        3,
+        "id",
+        "full",
+    );
+}
+
+#[test]
+fn only_filled_cells_change_and_stock_is_kept() {
+    let plan =
+        reimport("sku,name,price,stock,metadata.Color\na,,600,99,red", "scheduled", Options::default());
+    let patch = json!({"price": {"amount": 600, "currency": "jpy"}, "metadata": {"k": "v", "Color": "red"}});
+    assert_eq!(column(&plan, "/id"), json!(["shoe.a"]));
+    assert_eq!((column(&plan, "/patch"), column(&plan, "/adjustment")), (json!([patch]), json!([null])));
+    assert_warns(&plan, "stock is left unchanged");
+}
+
+#[test]
+fn a_reimport_never_starts_a_sale() {
+    let plan = reimport("sku,published\na,true", "paused", euros());
+    assert_eq!(column(&plan, "/action"), json!(["unchanged"]));
+    assert_warns(&plan, "stays paused");
+
+    let plan = reimport(
+        "sku,opens_at\na,",
+        "scheduled",
+        Options { opens_at: "2030-01-01T00:00Z".parse().ok(), ..euros() },
+    );
+    assert_eq!(column(&plan, "/action"), json!(["unchanged"]));
+    assert_warns(&plan, "only to new products");
+
+    for file in ["sku,opens_at\na,2030-01-01", "\n{\"sku\": \"a\", \"opens_at\": null}"] {
+        assert_invalid(&reimport(file, "scheduled", euros()), 2, "opens_at", "would open the sale");
+    }
+    assert_warns(&reimport("sku,opens_at\na,2032-01-01", "scheduled", euros()), "rescheduled");
+
+    let variant = |status| {
+        column(&reimport("group,sku,name,price,stock\nshoe,b,B,1,1", status, euros()), "/product/paused")
+    };
+    assert_eq!(["scheduled", "open"].map(variant), [json!([true]), json!([null])]);
+}
+
+#[test]
+fn stock_is_set_only_within_what_is_uncommitted() {
+    let set = |cells: &str, meaning| {
+        reimport(
+            &format!("sku,stock,expected_sold\na,{cells}"),
+            "open",
+            Options { stock_is: Some(meaning), ..euros() },
+        )
+    };
+    assert_eq!(column(&set("5,", StockIs::Total), "/adjustment/total"), json!([5]));
+    assert_eq!(column(&set("2,", StockIs::OnHand), "/adjustment/expected_sold"), json!([3]));
+    assert_eq!(column(&set("7,", StockIs::OnHand), "/action"), json!(["unchanged"]));
+    assert_invalid(&set("4,", StockIs::Total), 2, "stock", "2 held and 3 sold");
+    assert_invalid(&set("1,", StockIs::OnHand), 2, "stock", "2 held and 3 sold");
+    assert_invalid(&set("20,1", StockIs::OnHand), 2, "expected_sold", "3 units are sold");
+}
+
+#[test]
+fn a_row_cannot_change_the_wrong_product() {
+    let file = "sku,price\na,600";
+    assert_invalid(&reimport(file, "archived", Options::default()), 2, "sku", "archived");
+    assert_invalid(&reimport(file, "open", euros()), 2, "currency", "priced in JPY");
+    assert_invalid(&reimport("id,sku\nshoe.a,b", "open", euros()), 2, "sku", "has the SKU");
+    let with_second = |status| {
+        try_plan(file, Options::default(), &[existing("x", status), existing("y", "open")]).expect("a plan")
+    };
+    assert_invalid(&with_second("open"), 2, "sku", "both have this SKU");
+    assert_eq!(column(&with_second("archived"), "/id"), json!(["y"]));
+}

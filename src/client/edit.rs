@@ -1,0 +1,163 @@
+//! `flashsale product put` and `update`: write a product and report what changed.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::{Map, Value, json};
+
+use super::fields::{self, Fields};
+use super::{Call, Error, Target, path, product};
+use crate::output;
+
+/// Arguments of `product put`.
+#[derive(Debug, clap::Args)]
+#[command(mut_args = |arg| match arg.get_id().as_str() {
+    "name" | "price" | "currency" | "stock" => arg.required_unless_present("file"),
+    _ => arg,
+})]
+pub(crate) struct PutArgs {
+    /// The product's id: 1 to 64 characters of A-Z a-z 0-9 _ . - ; the part before the first dot is its group.
+    id: String,
+    /// Read the product from a JSON file: a body of `PUT /v1/products/ID`, or the output of `product show --json`.
+    #[arg(long, value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// The initial stock.
+    #[arg(long, value_name = "UNITS", conflicts_with = "file")]
+    stock: Option<u64>,
+    #[command(flatten)]
+    fields: Fields,
+    /// Pause the product in the same write, so that a new one is never on sale.
+    #[arg(long)]
+    paused: bool,
+    #[command(flatten)]
+    precondition: Precondition,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// Arguments of `product update`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct UpdateArgs {
+    /// The product's id.
+    id: String,
+    /// Read the changes from a JSON file: a body of `PATCH /v1/products/ID`.
+    #[arg(long, value_name = "FILE")]
+    file: Option<PathBuf>,
+    #[command(flatten)]
+    fields: Fields,
+    #[command(flatten)]
+    precondition: Precondition,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// Makes a write conditional.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Precondition {
+    /// Fail unless the product is at this revision, as `product show` prints it.
+    #[arg(long, value_name = "REVISION")]
+    if_match: Option<String>,
+}
+
+impl Precondition {
+    pub(super) fn apply(&self, call: Call) -> Call {
+        match &self.if_match {
+            // Anything but a number is an ETag already, or a mistake that the server reports.
+            Some(revision) if revision.parse::<u64>().is_ok() => {
+                call.header("If-Match", format!("\"{revision}\""))
+            }
+            Some(etag) => call.header("If-Match", etag),
+            None => call,
+        }
+    }
+}
+
+pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
+    let mut body = body(&args.fields, args.file.as_deref())?;
+    // Released servers reject the read-only fields that `product show --json` prints.
+    if let Some(members) = body.as_object_mut() {
+        members.retain(|name, _| !catalog::product::READ_ONLY.contains(&name.as_str()));
+    }
+    if let Some(stock) = args.stock {
+        body["stock"] = stock.into();
+    }
+    if args.paused {
+        body["paused"] = true.into();
+    }
+    let call = Call::put(path::of_product(&args.id, ""), body);
+    write(&args.target, &args.id, args.precondition.apply(call)).await
+}
+
+pub(super) async fn update(args: UpdateArgs) -> Result<(), Error> {
+    let body = body(&args.fields, args.file.as_deref())?;
+    if body == json!({}) {
+        return Err(Error::Usage("nothing to update; pass a field, such as --price".to_owned()));
+    }
+    let call = Call::patch(path::of_product(&args.id, ""), body);
+    write(&args.target, &args.id, args.precondition.apply(call)).await
+}
+
+fn body(fields: &Fields, file: Option<&Path>) -> Result<Value, Error> {
+    let flags = fields.body()?;
+    let Some(path) = file else { return Ok(flags) };
+    if flags != json!({}) {
+        return Err(Error::Usage(
+            "--file cannot be used with field flags; put the fields in the file".to_owned(),
+        ));
+    }
+    let invalid = |reason: String| Error::ProductFile { path: path.to_owned(), reason };
+    let text = catalog::text::read(path).map_err(|error| invalid(error.to_string()))?;
+    let mut body =
+        serde_json::from_str::<Map<_, _>>(&text).map_err(|error| invalid(error.to_string()))?.into();
+    fields.schedule().apply(&mut body)?;
+    Ok(body)
+}
+
+/// Sends a write and prints the product. The changes go to stderr with `--json`, so that stdout stays the API's answer.
+pub(super) async fn write(target: &Target, id: &str, call: Call) -> Result<(), Error> {
+    let api = target.api()?;
+    let old = match api.call(Call::get(path::of_product(id, ""))).await {
+        Ok(reply) => Some(reply.body),
+        // Either the product is new, or the write fails too and reports the cause.
+        Err(Error::Refused { .. }) => None,
+        Err(error) => return Err(error),
+    };
+    let reply = api.call(call).await?;
+    let new = &reply.body;
+    let summary = match old.as_ref().map(|old| catalog::product::changes(old, new)) {
+        None => "created".to_owned(),
+        Some(mut changes) => {
+            let from =
+                old.as_ref().map(|old| old["status"].clone()).filter(|status| *status != new["status"]);
+            changes.extend(from.map(|from| catalog::product::Change {
+                field: "status".to_owned(),
+                from,
+                to: new["status"].clone(),
+            }));
+            let lines: Vec<_> = changes.iter().map(|change| format!("changed {change}")).collect();
+            if lines.is_empty() { "nothing changed".to_owned() } else { lines.join("\n") }
+        }
+    };
+    if let Some(currency) =
+        new["price"]["currency"].as_str().filter(|code| catalog::money::exponent(code).is_none())
+    {
+        output::note(format_args!(
+            "warning: {currency} is not an ISO 4217 currency; correct it with `flashsale product update {id} --currency CODE`"
+        ));
+    }
+    let future_opening = |product: &Value| {
+        product["opens_at"].as_str()?.parse::<jiff::Timestamp>().ok().filter(|time| *time > fields::now())
+    };
+    if let (Some(time), None) = (old.as_ref().and_then(future_opening), future_opening(new)) {
+        let status = new["status"].as_str().unwrap_or_default();
+        output::note(format_args!(
+            "warning: the sale was scheduled for {time} and is now {status}, with no future opening time; to undo this, run `flashsale product update {id} --opens-at {time}`"
+        ));
+    }
+    if target.wants_json() {
+        output::note(summary);
+        output::line(&reply.text);
+    } else {
+        output::line(format_args!("{}\n\n{summary}", product::show(reply.read()?)));
+    }
+    Ok(())
+}

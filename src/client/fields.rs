@@ -1,0 +1,155 @@
+//! The flags that set product fields, shared by `product put`, `update` and `schedule`.
+
+use clap::ValueEnum;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use serde_json::{Value, json};
+
+use super::Error;
+
+/// A product's editable fields.
+#[derive(Debug, clap::Args)]
+pub(super) struct Fields {
+    /// The name shown to buyers.
+    #[arg(long)]
+    name: Option<String>,
+    /// The price of one unit in minor units: 1999 is 19.99 EUR.
+    #[arg(long, value_name = "AMOUNT", value_parser = super::minor_units)]
+    price: Option<u64>,
+    /// The price's ISO 4217 currency, such as EUR.
+    #[arg(long, value_name = "CODE")]
+    currency: Option<String>,
+    /// The shop's SKU, up to 255 characters.
+    #[arg(long)]
+    sku: Option<String>,
+    /// A plain-text description.
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
+    /// The http(s) URL of an image.
+    #[arg(long, value_name = "URL")]
+    image_url: Option<String>,
+    /// A public metadata entry; repeat for more. `put` replaces all entries; `update` merges them, and KEY= deletes one.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = entry)]
+    metadata: Vec<(String, String)>,
+    /// How many units one buyer may hold and buy; 1 if unset.
+    #[arg(long, value_name = "UNITS")]
+    max_per_buyer: Option<u32>,
+    /// The same limit across the product's group; unlimited if unset.
+    #[arg(long, value_name = "UNITS")]
+    max_per_buyer_in_group: Option<u32>,
+    /// How long a hold lasts, such as 600 or 10m, up to 24h; 10m if unset.
+    #[arg(long, value_name = "DURATION", value_parser = catalog::time::seconds)]
+    hold_seconds: Option<u64>,
+    /// `provider`, `external` (the shop confirms payments) or `none` (a hold becomes an order immediately); `provider` if unset.
+    #[arg(long, value_name = "MODE")]
+    payment: Option<String>,
+    #[command(flatten)]
+    schedule: Schedule,
+    /// Unset a field; repeat for more.
+    #[arg(long, value_name = "FIELD", value_delimiter = ',')]
+    clear: Vec<Clearable>,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Clearable {
+    Sku,
+    Description,
+    #[value(alias = "image_url")]
+    ImageUrl,
+    Metadata,
+    #[value(alias = "max_per_buyer_in_group")]
+    MaxPerBuyerInGroup,
+    #[value(alias = "opens_at")]
+    OpensAt,
+    #[value(alias = "closes_at")]
+    ClosesAt,
+}
+
+/// When a sale opens and closes.
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub(crate) struct Schedule {
+    /// When the sale opens: 2030-11-27T10:00:00+01:00, a local time with --timezone, or `now`; open immediately if unset.
+    #[arg(long, value_name = "TIME")]
+    opens_at: Option<String>,
+    /// When the sale closes, or `never`; never if unset.
+    #[arg(long, value_name = "TIME")]
+    closes_at: Option<String>,
+    /// The time zone of times without a UTC offset, such as Europe/Berlin.
+    #[arg(long, value_name = "ZONE", value_parser = catalog::time::zone)]
+    timezone: Option<TimeZone>,
+}
+
+impl Fields {
+    /// A request body with only the fields that were given.
+    pub(super) fn body(&self) -> Result<Value, Error> {
+        let price = given([
+            ("amount", json!(self.price)),
+            ("currency", json!(self.currency.as_deref().map(str::to_lowercase))),
+        ]);
+        let mut body = given([
+            ("name", json!(self.name)),
+            ("price", price),
+            ("sku", json!(self.sku)),
+            ("description", json!(self.description)),
+            ("image_url", json!(self.image_url)),
+            ("metadata", self.metadata.iter().cloned().collect()),
+            ("max_per_buyer", json!(self.max_per_buyer)),
+            ("max_per_buyer_in_group", json!(self.max_per_buyer_in_group)),
+            ("hold_seconds", json!(self.hold_seconds)),
+            ("payment", json!(self.payment.as_deref().map(str::to_lowercase))),
+        ]);
+        self.schedule.apply(&mut body)?;
+        for field in self.clear.iter().filter_map(Clearable::to_possible_value) {
+            let flag = field.get_name();
+            // Indexing for a write inserts the null.
+            if !body[flag.replace('-', "_")].take().is_null() {
+                return Err(Error::Usage(format!(
+                    "--{flag} conflicts with --clear {flag}; pass one of them"
+                )));
+            }
+        }
+        Ok(body)
+    }
+
+    pub(super) fn schedule(&self) -> &Schedule {
+        &self.schedule
+    }
+}
+
+impl Schedule {
+    /// Adds the flags' times to the object `body`, and converts its times to UTC.
+    pub(super) fn apply(&self, body: &mut Value) -> Result<(), Error> {
+        for (field, flag, unset) in
+            [("opens_at", &self.opens_at, "now"), ("closes_at", &self.closes_at, "never")]
+        {
+            let Some(text) = flag.as_deref().or(body[field].as_str()) else { continue };
+            body[field] = match time(text, self.timezone.as_ref()) {
+                _ if text.eq_ignore_ascii_case(unset) => Value::Null,
+                Ok(time) => time.to_string().into(),
+                // The API accepts the last day of the year 9999, which is beyond jiff's range.
+                Err(_) if humantime::parse_rfc3339(text).is_ok() => text.into(),
+                Err(error) => return Err(Error::Usage(format!("{field}: {error}"))),
+            };
+        }
+        Ok(())
+    }
+}
+
+/// Parses a time on the command line.
+pub(super) fn time(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, catalog::time::Error> {
+    if text.eq_ignore_ascii_case("now") { Ok(now()) } else { catalog::time::parse(text, zone) }
+}
+
+pub(super) fn now() -> Timestamp {
+    Timestamp::UNIX_EPOCH + wall_clock::now()
+}
+
+/// An object of the members that are neither null nor an empty object.
+pub(super) fn given<const N: usize>(members: [(&str, Value); N]) -> Value {
+    members.into_iter().filter(|(_, value)| !value.is_null() && *value != json!({})).collect()
+}
+
+fn entry(text: &str) -> Result<(String, String), &'static str> {
+    text.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned())).ok_or("expected KEY=VALUE")
+}

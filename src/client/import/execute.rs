@@ -1,0 +1,118 @@
+//! Sends a plan's requests. Each one is conditional or has an idempotency key, so a retry cannot apply twice.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use catalog::{Action, Step};
+use futures_util::{StreamExt, stream};
+use serde::Serialize;
+use serde_json::Value;
+
+use super::summary::Progress;
+use crate::client::reply::Reply;
+use crate::client::{Api, Call, Error, of_product};
+
+/// Enough for writes to share disk syncs, and well below the default limit on connections per address.
+const CONCURRENCY: usize = 32;
+/// The delays before each retry of a rate-limited request.
+const BACKOFF_MS: [u64; 8] = [250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 32_000];
+
+/// What an import did.
+#[derive(Default, Serialize)]
+pub(super) struct Outcome {
+    pub(super) created: usize,
+    pub(super) updated: usize,
+    pub(super) unchanged: usize,
+    pub(super) failed: Vec<Failure>,
+}
+
+/// A valid row whose write was rejected or has an unknown outcome.
+#[derive(Serialize)]
+pub(super) struct Failure {
+    pub(super) row: usize,
+    pub(super) id: String,
+    pub(super) message: String,
+}
+
+impl Outcome {
+    pub(super) fn count(&mut self, step: &Step) {
+        match step.action {
+            Action::Create { .. } => self.created += 1,
+            Action::Update { .. } => self.updated += 1,
+            Action::Unchanged => self.unchanged += 1,
+        }
+    }
+}
+
+pub(super) async fn run(api: &Api, steps: &[Step], outcome: &mut Outcome) -> Result<(), Error> {
+    let mut progress = Progress::new("rows processed", Some(steps.len()));
+    let stopped = Cell::new(false);
+    let mut results = stream::iter(steps.iter().take_while(|_| !stopped.get()))
+        .map(|step| async move { (step, apply(api, step).await) })
+        .buffer_unordered(CONCURRENCY);
+    while let Some((step, result)) = results.next().await {
+        progress.advance(1);
+        let Err(error) = result else {
+            outcome.count(step);
+            continue;
+        };
+        // Other errors, such as a lost quorum or a wrong token, would repeat for every remaining row.
+        if !matches!(error, Error::Refused { status: 400 | 409 | 412 | 413 | 422, .. }) {
+            stopped.set(true);
+        }
+        outcome.failed.push(Failure { row: step.row, id: step.id.clone(), message: error.to_string() });
+    }
+    outcome.failed.sort_by_key(|failure| failure.row);
+    match steps.len() - outcome.created - outcome.updated - outcome.unchanged {
+        0 => Ok(()),
+        remaining => Err(Error::ImportIncomplete { remaining, total: steps.len() }),
+    }
+}
+
+async fn apply(api: &Api, step: &Step) -> Result<(), Error> {
+    let path = of_product(&step.id, "");
+    match &step.action {
+        Action::Unchanged => {}
+        Action::Create { product } => {
+            write(api, Call::put(&path, product.clone()).header("If-None-Match", "*"), &path, product)
+                .await?;
+        }
+        Action::Update { revision, patch, adjustment, .. } => {
+            if let Some(patch) = patch {
+                write(
+                    api,
+                    Call::patch(&path, patch.clone()).header("If-Match", format!("\"{revision}\"")),
+                    &path,
+                    patch,
+                )
+                .await?;
+            }
+            if adjustment.is_some() {
+                send(api, Call::post(format!("{path}/stock-adjustments"), adjustment.clone())).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// If a conditional write succeeds but its response is lost, the retry gets 412. The product then already has `wanted`.
+async fn write(api: &Api, call: Call, path: &str, wanted: &Value) -> Result<(), Error> {
+    match send(api, call).await {
+        Err(conflict @ Error::Refused { status: 412, .. }) => {
+            let current = send(api, Call::get(path)).await?.body;
+            if catalog::product::changes(&current, wanted).is_empty() { Ok(()) } else { Err(conflict) }
+        }
+        other => other.map(drop),
+    }
+}
+
+/// Adds retries after 429 to [`Api::call`], which handles failover and unknown outcomes.
+pub(super) async fn send(api: &Api, call: Call) -> Result<Reply, Error> {
+    for delay in BACKOFF_MS {
+        match api.call(call.clone()).await {
+            Err(Error::Refused { status: 429, .. }) => tokio::time::sleep(Duration::from_millis(delay)).await,
+            other => return other,
+        }
+    }
+    api.call(call).await
+}

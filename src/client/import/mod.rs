@@ -1,0 +1,164 @@
+//! `flashsale product import`: plans an import with the `catalog` crate and executes it.
+
+mod execute;
+mod summary;
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::num::NonZeroU16;
+use std::path::{Path, PathBuf};
+
+use catalog::{Catalog, ChargeLimits, Cluster, Options, StockIs};
+use jiff::tz::TimeZone;
+
+use super::{Api, Call, ClusterStatus, Error, List, Product, Target, fields};
+use crate::output;
+
+/// Arguments of `product import`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// A CSV, XLSX or JSON Lines file of up to 128 MiB and 250,000 rows, or - for stdin.
+    file: PathBuf,
+    /// The currency of prices, if the file has none.
+    #[arg(long, value_name = "CODE")]
+    currency: Option<String>,
+    /// The payment mode of new products, if the file has none: `provider` (the default), `external` or `none`.
+    #[arg(long, value_name = "MODE")]
+    payment: Option<String>,
+    /// The stock of new products, if the file has none.
+    #[arg(long, value_name = "UNITS")]
+    stock: Option<u64>,
+    /// When new products go on sale, if the file has no time. The default is immediately.
+    #[arg(long, value_name = "TIME")]
+    opens_at: Option<String>,
+    /// The time zone of times without a UTC offset, such as Europe/Berlin.
+    #[arg(long, value_name = "ZONE", value_parser = catalog::time::zone)]
+    timezone: Option<TimeZone>,
+    /// Also set the stock of existing products: the file's quantity is `total` (available + held + sold) or `on-hand`
+    /// (available + held).
+    #[arg(long, value_name = "MEANING", value_parser = stock_is)]
+    stock_is: Option<StockIs>,
+    /// Import the valid rows even if others are invalid.
+    #[arg(long)]
+    skip_invalid: bool,
+    /// Show the changes without writing them.
+    #[arg(long)]
+    dry_run: bool,
+    /// `point` or `comma`; needed only for ambiguous numbers such as 1.299.
+    #[arg(long, value_name = "MARK", value_parser = decimal_separator)]
+    decimal_separator: Option<char>,
+    /// The text encoding, such as windows-1250, if the detected one is wrong.
+    #[arg(long, value_name = "NAME")]
+    encoding: Option<String>,
+    /// The worksheet to read, if several have products.
+    #[arg(long, value_name = "NAME")]
+    sheet: Option<String>,
+    #[command(flatten)]
+    target: Target,
+}
+
+fn stock_is(text: &str) -> Result<StockIs, &'static str> {
+    match text {
+        "total" => Ok(StockIs::Total),
+        "on-hand" | "on_hand" => Ok(StockIs::OnHand),
+        _ => Err("expected total or on-hand"),
+    }
+}
+
+fn decimal_separator(text: &str) -> Result<char, &'static str> {
+    match text {
+        "point" | "." => Ok('.'),
+        "comma" | "," => Ok(','),
+        _ => Err("expected point or comma"),
+    }
+}
+
+pub(super) async fn run(args: Args) -> Result<(), Error> {
+    let Args {
+        file, currency, payment, stock, timezone, stock_is, decimal_separator, encoding, sheet, ..
+    } = args;
+    let opens_at = args.opens_at.map(|text| fields::time(&text, timezone.as_ref())).transpose();
+    let opens_at = opens_at.map_err(|error| Error::Usage(format!("--opens-at: {error}")))?;
+    let options = Options {
+        currency,
+        payment,
+        stock,
+        opens_at,
+        timezone,
+        stock_is,
+        decimal_separator,
+        encoding,
+        sheet,
+    };
+    let rejected =
+        |reason: &dyn std::fmt::Display| Error::Usage(format!("cannot import {}: {reason}", file.display()));
+    let catalog = Catalog::parse(&read(&file).map_err(|error| rejected(&error))?, options, fields::now())
+        .map_err(|error| rejected(&error))?;
+
+    let api = args.target.api()?;
+    let provider = has_provider(&api).await?.then_some(charge_limits as fn(&str) -> _);
+    let status: ClusterStatus = execute::send(&api, Call::get("/v1/cluster")).await?.read()?;
+    let shards = u16::try_from(status.shards.len()).ok().and_then(NonZeroU16::new).unwrap_or(NonZeroU16::MIN);
+    let plan = catalog.plan(Cluster { shards, products: &products(&api).await?, provider });
+    let refusal = match (plan.products.len(), plan.report.invalid.len()) {
+        (0, _) => Some("it has no valid product rows; nothing was written".to_owned()),
+        (valid, invalid) if invalid > 0 && !args.skip_invalid => Some(format!(
+            "nothing was written because of invalid rows ({invalid}); fix them, or pass --skip-invalid to import the other {valid}"
+        )),
+        _ => None,
+    };
+    if !args.target.wants_json() {
+        summary::print_report(&plan.report);
+    }
+    let mut outcome = execute::Outcome::default();
+    let mut result = refusal.map_or(Ok(()), |reason| Err(rejected(&reason)));
+    if args.dry_run {
+        plan.products.iter().for_each(|step| outcome.count(step));
+    } else if result.is_ok() {
+        result = execute::run(&api, &plan.products, &mut outcome).await;
+    }
+    let summary = summary::Summary { dry_run: args.dry_run, outcome, plan };
+    if args.target.wants_json() {
+        output::json(&summary);
+    } else {
+        summary.print();
+    }
+    result
+}
+
+/// Reads at most one byte more than the limit, which is enough for the parser to reject the file.
+fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let source: Box<dyn Read> =
+        if path == Path::new("-") { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
+    let mut bytes = Vec::new();
+    source.take(catalog::FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+async fn has_provider(api: &Api) -> Result<bool, Error> {
+    match execute::send(api, Call::get("/v1/payment-config").header("Buyer-Id", "import")).await {
+        Err(Error::Refused { status: 404, .. }) => Ok(false),
+        other => other.map(|_| true),
+    }
+}
+
+fn charge_limits(currency: &str) -> Option<ChargeLimits> {
+    let amounts = payment::Amounts::of(currency.parse().ok()?)?;
+    Some(ChargeLimits { min: amounts.least, max: amounts.most, step: amounts.step })
+}
+
+/// Lists all products. A stale list could miss a SKU, and the import would then create a duplicate.
+async fn products(api: &Api) -> Result<Vec<Product>, Error> {
+    let first = Call::get("/v1/products").query("limit", Some("100")).query("consistent", Some("true"));
+    let (mut products, mut after) = (Vec::new(), None::<String>);
+    let mut progress = summary::Progress::new("existing products read", None);
+    loop {
+        let page: List<Product> = execute::send(api, first.clone().query("after", after)).await?.read()?;
+        progress.advance(page.data.len());
+        products.extend(page.data);
+        after = page.next_cursor.filter(|_| page.has_more);
+        if after.is_none() {
+            return Ok(products);
+        }
+    }
+}

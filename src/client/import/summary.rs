@@ -1,0 +1,114 @@
+//! Prints an import's progress and result.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use catalog::product::Price;
+use catalog::{Action, Plan, Report, Step};
+use indicatif::{ProgressBar, ProgressFinish};
+use serde::{Deserialize, Serialize};
+
+use super::execute::Outcome;
+use crate::output::{self, escape};
+
+/// The result of an import. In a dry run, the counts are the planned ones.
+#[derive(Serialize)]
+pub(super) struct Summary {
+    pub(super) dry_run: bool,
+    #[serde(flatten)]
+    pub(super) outcome: Outcome,
+    #[serde(flatten)]
+    pub(super) plan: Plan,
+}
+
+impl Summary {
+    pub(super) fn print(&self) {
+        let Outcome { created, updated, unchanged, failed } = &self.outcome;
+        print_grouped("failed", failed.iter().map(|failure| (failure.row, format!(": {}", failure.message))));
+        let rest = format!("{unchanged} unchanged, {} invalid", self.plan.report.invalid.len());
+        if self.dry_run {
+            self.plan.products.iter().filter_map(describe).for_each(output::line);
+            output::line(format_args!("dry run: {created} to create, {updated} to update, {rest}"));
+        } else {
+            output::line(format_args!("{created} created, {updated} updated, {rest}"));
+        }
+    }
+}
+
+fn describe(Step { id, action, .. }: &Step) -> Option<String> {
+    match action {
+        Action::Unchanged => None,
+        Action::Create { product } => {
+            let price = Price::deserialize(&product["price"]).ok()?;
+            let details = ["sku", "stock", "opens_at", "closes_at", "paused"].iter();
+            let details: String =
+                details.filter_map(|field| Some(format!(", {field} {}", product.get(field)?))).collect();
+            Some(format!("create {id}: {}, {price}{details}", product["name"]))
+        }
+        Action::Update { changes, .. } => Some(format!(
+            "update {id}: {}",
+            changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+        )),
+    }
+}
+
+pub(super) fn print_report(report: &Report) {
+    output::note(format_args!("layout: {:?} ({})", report.layout, report.encoding.unwrap_or("XLSX")));
+    if !report.ignored_columns.is_empty() {
+        output::note(format_args!("ignored columns: {}", escape(&report.ignored_columns.join(", "))));
+    }
+    for (message, rows) in &report.warnings {
+        output::note(format_args!("warning: {}: {message}", list(rows, 5)));
+    }
+    let issues = report.invalid.iter().map(|issue| {
+        let column = issue.column.as_ref().map(|column| format!(", column {column:?}")).unwrap_or_default();
+        (issue.row, format!("{column}: {}", issue.message))
+    });
+    print_grouped("invalid", issues);
+}
+
+/// Prints each distinct message once, so that a missing flag does not produce a line per row.
+fn print_grouped(label: &str, messages: impl Iterator<Item = (usize, String)>) {
+    let mut groups: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    messages.for_each(|(row, message)| groups.entry(message).or_default().push(row));
+    let mut groups: Vec<_> = groups.into_iter().collect();
+    groups.sort_by_key(|(_, rows)| rows[0]);
+    for (message, rows) in groups {
+        output::note(format_args!("{label}: {}{}", list(&rows, 30), escape(&message)));
+    }
+}
+
+fn list(rows: &[usize], shown: usize) -> String {
+    let numbers = rows.iter().take(shown).map(usize::to_string).collect::<Vec<_>>().join(", ");
+    match rows.len() {
+        1 => format!("row {numbers}"),
+        count if count <= shown => format!("rows {numbers}"),
+        count => format!("rows {numbers} and {} more", count - shown),
+    }
+}
+
+/// Progress on stderr: a bar on a terminal, otherwise a line every two seconds.
+pub(super) struct Progress {
+    bar: ProgressBar,
+    label: &'static str,
+    printed: Instant,
+}
+
+impl Progress {
+    pub(super) fn new(label: &'static str, total: Option<usize>) -> Progress {
+        let bar = total.map_or_else(ProgressBar::new_spinner, |total| ProgressBar::new(total as u64));
+        Progress { bar: bar.with_finish(ProgressFinish::AndClear), label, printed: Instant::now() }
+    }
+
+    pub(super) fn advance(&mut self, count: usize) {
+        self.bar.inc(count as u64);
+        let total = self.bar.length().map(|total| format!(" of {total}")).unwrap_or_default();
+        let line = format!("{}{total} {}", self.bar.position(), self.label);
+        if !self.bar.is_hidden() {
+            self.bar.set_message(line);
+        } else if self.printed.elapsed() >= Duration::from_secs(2) {
+            output::note(line);
+            self.printed = Instant::now();
+        }
+    }
+}
