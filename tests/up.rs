@@ -1,10 +1,13 @@
 //! `flashsale up` as a process, and how it ends.
 
+mod cli_runner;
+
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use cli_runner::{assert_misuse, flashsale, text};
 use rustix::process::{Pid, Signal, kill_process};
 
 /// Well below the time after which `up` kills nodes that do not stop.
@@ -155,4 +158,24 @@ fn with_tls_the_nodes_are_believed_by_the_certificate_that_it_names() {
     assert!(status == Some(2) && said.contains("https://"), "{said}");
     up.signal(Signal::INT);
     assert!(up.ended_within(2 * AT_ONCE).is_some_and(|status| status.success()));
+}
+
+#[test]
+fn the_size_is_kept_until_fresh() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let data = directory.path().join("data");
+    for (options, size) in [(&["--nodes", "5"][..], 5), (&["--nodes", "1", "--fresh", "--tls"], 1), (&[], 1)]
+    {
+        let mut up = Up::start(&data, options);
+        assert_eq!(up.nodes.len(), size);
+        up.signal(Signal::INT);
+        if size == 1 {
+            up.says("no failover");
+        }
+        assert!(up.ended_within(2 * AT_ONCE).is_some_and(|status| status.success()));
+        let resize =
+            |nodes| flashsale(&["up", "--http-port", "0", "--data", text(&data), "--nodes", nodes], &[]);
+        assert_misuse(&resize("3"), &[&format!("a {size}-node cluster"), "--fresh", "flashsale backup"]);
+        assert_misuse(&resize("2"), &["1, 3, 5 or 7"]);
+    }
 }

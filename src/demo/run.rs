@@ -9,7 +9,7 @@ use super::{Error, arrivals, killer, ledger};
 use crate::client::{Call, Endpoint};
 use crate::crowd::{self, Books, Invitation, Money, Node, Outage, Progress, Report, Setting};
 use crate::output;
-use crate::up::{Directory, Local, Ports, Signals, Wishes};
+use crate::up::{DEFAULT_NODES, Directory, Local, Ports, Signals, Wishes};
 
 /// Runs the demonstration in a fresh directory, which is kept if something goes wrong.
 pub(super) async fn run(plan: Plan, json: bool) -> Result<(), Error> {
@@ -17,9 +17,9 @@ pub(super) async fn run(plan: Plan, json: bool) -> Result<(), Error> {
     let home = tempfile::Builder::new().prefix("flashsale-demo-").tempdir();
     let home = home.map_err(|source| Error::TemporaryDirectory { source })?;
     output::note(format_args!("{} units, {} buyers, --seed {}", plan.stock, plan.buyers, plan.seed));
+    let ports = Ports::any(DEFAULT_NODES)?;
     let mut cluster =
-        Local::start(Directory::open(home.path(), false)?, Ports::any()?, plan.terms()?, &Wishes::default())
-            .await?;
+        Local::start(Directory::open(home.path(), false)?, ports, plan.terms()?, &Wishes::default()).await?;
     let told = tokio::select! {
         told = tell_true(&plan, &mut cluster, json) => told,
         () = signals.caught() => Err(Error::Interrupted),

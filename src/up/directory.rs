@@ -5,12 +5,14 @@ use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use super::{Error, webhook};
-use crate::config::Secret;
+use super::{DEFAULT_NODES, Error, webhook};
+use crate::config::{SIZES, Secret};
 
 /// Everything that is ever written at the top of the directory; only this is ever removed from it.
-const DATA: [&str; 5] = ["node-1", "node-2", "node-3", "provider", CERTIFICATES];
-const LOGS: [&str; 3] = ["node-1.log", "node-2.log", "node-3.log"];
+const DATA: [&str; 9] =
+    ["node-1", "node-2", "node-3", "node-4", "node-5", "node-6", "node-7", "provider", CERTIFICATES];
+const LOGS: [&str; 7] =
+    ["node-1.log", "node-2.log", "node-3.log", "node-4.log", "node-5.log", "node-6.log", "node-7.log"];
 const FILES: [&str; 9] = [
     "cluster.toml",
     "admin.token",
@@ -49,6 +51,18 @@ impl Directory {
             directory.empty()?;
         }
         Ok(directory)
+    }
+
+    /// The number of nodes to run. Existing data fixes it.
+    pub(super) fn nodes(&self, requested: Option<u64>) -> Result<u64, Error> {
+        let highest = (1..=LOGS.len() as u64).rfind(|node| self.file(&format!("node-{node}")).exists());
+        let stored = highest.and_then(|highest| SIZES.into_iter().find(|&size| size >= highest));
+        match (stored, requested) {
+            (Some(stored), Some(requested)) if stored != requested => {
+                Err(Error::Resized { path: self.path.clone(), stored, requested })
+            }
+            _ => Ok(stored.or(requested).unwrap_or(DEFAULT_NODES)),
+        }
     }
 
     /// Where a file in it is.

@@ -15,6 +15,12 @@ pub(crate) enum Error {
     NotOurs { path: PathBuf, entry: String },
     #[error("--data {path}: it is a file, and it takes a directory", path = .path.display())]
     NoDirectory { path: PathBuf },
+    #[error(
+        "--nodes {requested}: {path} holds a {stored}-node cluster; omit --nodes to run it, choose another --data, or \
+         add --fresh to delete it; `flashsale backup` and `flashsale restore` move data to another size",
+        path = .path.display()
+    )]
+    Resized { path: PathBuf, stored: u64, requested: u64 },
     #[error(transparent)]
     Config(#[from] Box<config::Error>),
     #[error("--data {path}: another `flashsale up` runs in it; stop that one, or take another directory", path = .path.display())]
@@ -26,7 +32,7 @@ pub(crate) enum Error {
     #[error("--http-port {port}: it takes a port up to 63535, for the ports above it are taken too")]
     PortRange { port: u16 },
     #[error(
-        "port {port}: {source}; --http-port takes the first of three free ports, with three more 1000 above and one 2000 above"
+        "port {port}: {source}; --http-port needs one free port per node in a row, as many 1000 above, and one 2000 above"
     )]
     PortInUse { port: u16, source: std::io::Error },
     #[error("no free ports were found on 127.0.0.1")]
@@ -57,6 +63,7 @@ impl Error {
         match self {
             Error::NotOurs { .. }
             | Error::NoDirectory { .. }
+            | Error::Resized { .. }
             | Error::Config(_)
             | Error::Token { .. }
             | Error::PortRange { .. } => true,

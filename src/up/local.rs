@@ -56,7 +56,7 @@ impl Local {
         // Each node would say the same of what the environment overrides, in its own log.
         Config::load(&directory.config()).map_err(Box::new)?;
         scheduling::interrupt_nobody();
-        let nodes = (1..=3).map(|id| Node::start(&directory, id, ports.http(id), tls));
+        let nodes = (1..=ports.nodes).map(|id| Node::start(&directory, id, ports.http(id), tls));
         let nodes = nodes.collect::<Result<_, _>>()?;
         Ok(Local { directory, ports, nodes, admin, provider, ca })
     }

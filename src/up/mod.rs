@@ -20,6 +20,8 @@ use std::path::PathBuf;
 
 use http::Uri;
 
+use crate::config::SIZES;
+
 pub(crate) use directory::Directory;
 pub(crate) use error::Error;
 pub(crate) use local::{Local, Wishes};
@@ -27,7 +29,10 @@ pub(crate) use ports::Ports;
 pub(crate) use provider::{Provider, Terms};
 pub(crate) use signals::Signals;
 
-/// Runs a cluster of three nodes on this machine until Ctrl-C.
+/// The size of a new local cluster, unless `--nodes` is given.
+pub(crate) const DEFAULT_NODES: u64 = 3;
+
+/// Runs a cluster of 1, 3, 5 or 7 nodes on this machine until Ctrl-C.
 ///
 /// Node i answers HTTP on port HTTP_PORT + i - 1. When all are ready, it prints a line for each, a product to try with a
 /// curl to paste, and last `ready`. What was acknowledged is there at the next `up` with the same --data.
@@ -39,13 +44,13 @@ pub(crate) use signals::Signals;
 /// FLASHSALE_ADMIN_TOKEN if that is set, else one is made; it is in DIR/admin.token. Each node logs to DIR/node-i.log.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// How many nodes: this version takes exactly 3.
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = three)]
-    nodes: u64,
+    /// Number of nodes: 1 (no failover), 3, 5 or 7 [default: as many as DIR has, or 3].
+    #[arg(long, value_name = "N", value_parser = size)]
+    nodes: Option<u64>,
     /// Where all of the cluster is kept.
     #[arg(long, value_name = "DIR", default_value = "flashsale-local")]
     data: PathBuf,
-    /// The first node's HTTP port, up to 63535, or 0 for free ones; the others take the next two, nodes talk to each other
+    /// The first node's HTTP port, up to 63535, or 0 for free ones; the others take the next ones, nodes talk to each other
     /// 1000 ports above, and the payment provider's simulator answers 2000 above.
     #[arg(long, alias = "port", value_name = "PORT", default_value_t = 8080, value_parser = clap::value_parser!(u16).range(0..=i64::from(Ports::HTTP_MAX)))]
     http_port: u16,
@@ -67,8 +72,8 @@ pub(crate) struct Args {
     json: bool,
 }
 
-fn three(text: &str) -> Result<u64, &'static str> {
-    text.parse().ok().filter(|&nodes| nodes == 3).ok_or("this version takes exactly 3")
+fn size(text: &str) -> Result<u64, &'static str> {
+    text.parse().ok().filter(|nodes| SIZES.contains(nodes)).ok_or("a cluster has 1, 3, 5 or 7 nodes")
 }
 
 /// Runs a local cluster until it is told to stop.

@@ -9,38 +9,38 @@ use super::Error;
 const PEERS_ABOVE: u16 = 1_000;
 /// How far above them the payment provider's is.
 const PROVIDER_ABOVE: u16 = 2_000;
-/// How many nodes there are.
-const NODES: u16 = 3;
 
 /// Which ports the nodes listen on, all on loopback.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ports {
     http: u16,
+    /// The number of nodes.
+    pub(super) nodes: u64,
 }
 
 impl Ports {
     /// The highest first port: those above it are taken too.
     pub(crate) const HTTP_MAX: u16 = u16::MAX - PROVIDER_ABOVE;
 
-    /// Three ports from `http` on, three above, and one for the payment provider, if they are free; any such for 0.
-    pub(crate) fn from(http: u16) -> Result<Ports, Error> {
+    /// One port per node from `http` on, as many above, and one for the payment provider, if they are free; any such for 0.
+    pub(crate) fn from(http: u16, nodes: u64) -> Result<Ports, Error> {
         if http == 0 {
-            return Ports::any();
+            return Ports::any(nodes);
         }
         if http > Ports::HTTP_MAX {
             return Err(Error::PortRange { port: http });
         }
-        let ports = Ports { http };
+        let ports = Ports { http, nodes };
         ports.check_free()?;
         Ok(ports)
     }
 
     /// Free ports. They lie below those that the system gives to outgoing connections, lest one of those be in the way
     /// when a killed node comes back to its port.
-    pub(crate) fn any() -> Result<Ports, Error> {
+    pub(crate) fn any(nodes: u64) -> Result<Ports, Error> {
         let tries = (0_u16..100).map(|_| {
             let random = RandomState::new().hash_one(0) % 20_000;
-            Ports { http: 10_000 + u16::try_from(random).unwrap_or(0) }
+            Ports { http: 10_000 + u16::try_from(random).unwrap_or(0), nodes }
         });
         let free = tries.into_iter().find(|ports| ports.check_free().is_ok());
         free.ok_or(Error::NoPorts)
@@ -67,8 +67,8 @@ impl Ports {
     }
 
     fn check_free(self) -> Result<(), Error> {
-        let nodes = 1..=u64::from(NODES);
-        let addresses = nodes.flat_map(|node| [self.http(node), self.peer(node)]);
+        let peers = (1..=self.nodes).filter(|_| self.nodes > 1).map(|node| self.peer(node));
+        let addresses = (1..=self.nodes).map(|node| self.http(node)).chain(peers);
         addresses.chain([self.provider()]).try_for_each(|address| {
             let bound = TcpListener::bind(address);
             bound.map(drop).map_err(|source| Error::PortInUse { port: address.port(), source })
@@ -82,16 +82,16 @@ mod tests {
 
     #[test]
     fn a_port_in_use_is_named() {
-        let ports = Ports::any().expect("free ports");
-        let _taken = TcpListener::bind(ports.peer(2)).expect("bound");
-        let refused = Ports::from(ports.http(1).port()).expect_err("one is taken");
-        assert!(refused.to_string().contains(&ports.peer(2).port().to_string()), "{refused}");
+        let ports = Ports::any(7).expect("free ports");
+        let _taken = TcpListener::bind(ports.peer(7)).expect("bound");
+        let refused = Ports::from(ports.http(1).port(), 7).expect_err("one is taken");
+        assert!(refused.to_string().contains(&ports.peer(7).port().to_string()), "{refused}");
     }
 
     #[test]
     fn ports_beyond_the_last_are_refused() {
         for port in [63_536, u16::MAX] {
-            assert!(matches!(Ports::from(port), Err(Error::PortRange { .. })), "{port}");
+            assert!(matches!(Ports::from(port, 3), Err(Error::PortRange { .. })), "{port}");
         }
     }
 }

@@ -53,7 +53,7 @@ impl Provider {
         };
         let running = Simulator::start(options).await.map_err(|source| Error::Provider { source })?;
         for (number, account) in (1..).zip(running.accounts()) {
-            let node = u64::from((number - 1) % 3 + 1);
+            let node = u64::from(number - 1) % ports.nodes + 1;
             let url = format!("{scheme}://{}/v1/webhooks/stripe", ports.http(node));
             let secret = running.subscribe(account, url).expect("the account is its own");
             directory.write(&secret_file(number), &format!("{secret}\n"))?;

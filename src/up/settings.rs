@@ -15,10 +15,10 @@ suspicious = \"off\"
 pub(super) fn text(ports: Ports, terms: &Terms, wishes: &Wishes) -> String {
     let limits = if wishes.limits { "" } else { UNLIMITED };
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    let threads = (processors / 3).max(1);
+    let threads = (processors as u64 / ports.nodes).max(1);
     let tls = if wishes.tls { format!("\n[tls]\ndirectory = \"{CERTIFICATES}\"\n") } else { String::new() };
     let webhook = wishes.webhook.as_ref().map(webhook::section).unwrap_or_default();
-    let nodes: String = (1..=3).map(|node| section(ports, node)).collect();
+    let nodes: String = (1..=ports.nodes).map(|node| section(ports, node)).collect();
     format!(
         "# Written by `flashsale up` each time it starts.\n\n\
          [cluster]\nname = \"local\"\n\n\

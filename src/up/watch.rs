@@ -4,15 +4,19 @@ use serde_json::json;
 
 use super::signals::Signals;
 use super::{Args, Directory, Error, Local, Ports, Terms, Wishes, sample};
+use crate::config::NO_FAILOVER;
 use crate::output;
 
 /// Runs a local cluster until a signal ends it.
 pub(super) async fn run(args: &Args) -> Result<(), Error> {
     let mut signals = Signals::catch()?;
     let directory = Directory::open(&args.data, args.fresh)?;
+    let ports = Ports::from(args.http_port, directory.nodes(args.nodes)?)?;
+    if ports.nodes == 1 {
+        output::note(format_args!("warning: {NO_FAILOVER}"));
+    }
     let wishes = Wishes { limits: args.limits, tls: args.tls, webhook: args.webhook.clone() };
-    let mut cluster =
-        Local::start(directory, Ports::from(args.http_port)?, Terms::default(), &wishes).await?;
+    let mut cluster = Local::start(directory, ports, Terms::default(), &wishes).await?;
     let begun = tokio::select! {
         begun = begin(&mut cluster) => Some(begun),
         () = signals.caught() => None,
@@ -79,7 +83,7 @@ async fn watch(cluster: &mut Local, signals: &mut Signals) -> Result<(), Error> 
         output::note(format_args!(
             "node {node} ended ({status}), {}: {said}\nto start it again, and then to stop it yourself:\n  \
              {} serve --config {} --node {node}",
-            what_goes_on(cluster.nodes.len()),
+            what_goes_on(cluster.nodes.len() as u64, cluster.ports.nodes),
             program.display(),
             config.display()
         ));
@@ -89,12 +93,12 @@ async fn watch(cluster: &mut Local, signals: &mut Signals) -> Result<(), Error> 
     }
 }
 
-/// What `left` nodes of three can do.
-fn what_goes_on(left: usize) -> &'static str {
+/// What `left` nodes of a cluster of `size` can do.
+fn what_goes_on(left: u64, size: u64) -> &'static str {
     match left {
-        2.. => "the others go on",
-        1 => "and the one that is left is no majority: it refuses service unless another runs",
         0 => "and none is left",
+        _ if left * 2 > size => "the others go on",
+        _ => "and no majority is left: requests are refused until more nodes run",
     }
 }
 
@@ -116,8 +120,8 @@ mod tests {
 
     #[test]
     fn only_a_majority_goes_on() {
-        assert!(what_goes_on(2).contains("go on"));
-        assert!(what_goes_on(1).contains("no majority"));
-        assert!(what_goes_on(0).contains("none"));
+        assert!(what_goes_on(2, 3).contains("go on"));
+        assert!(what_goes_on(2, 5).contains("no majority"));
+        assert!(what_goes_on(0, 1).contains("none"));
     }
 }
