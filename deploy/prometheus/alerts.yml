@@ -47,7 +47,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} does not answer; one more, and nothing is sold"
+          summary: "{{ $labels.job }}: {{ $labels.instance }} does not answer; sales need a majority of the nodes"
           runbook: docs/operations.md#a-node-that-is-down
 
       - alert: FlashsaleCommitSlow
