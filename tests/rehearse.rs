@@ -2,9 +2,14 @@
 
 mod cli_runner;
 
+use std::process::Stdio;
+
 use cli_runner::{Run, assert_misuse, flashsale};
-use cluster::{ADMIN, Bank, Cluster, NODES, Product, Settings};
-use serde_json::Value;
+use cluster::{ADMIN, Bank, Cluster, Errand, NODES, Product, Settings};
+use reqwest::Method;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, BufReader};
 
 const STOCK: u64 = 40;
 
@@ -133,4 +138,45 @@ async fn a_terminal_shows_how_it_goes_while_it_goes() {
     let on_the_way =
         |line: &&str| line.contains("/200 buyers") && line.contains("held 40 (paying 0)  sold 0");
     assert!(shown.split('\r').filter(on_the_way).count() > 1, "{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_scheduled_product_is_rehearsed_on_a_copy_that_is_archived_even_after_ctrl_c() {
+    let cluster = Cluster::start(Settings { nodes: 1, ..Settings::default() }).await;
+    let send = async |errand: Errand| {
+        cluster.api.settle(1, &errand.token(ADMIN)).await.answer.expect("an answer").body
+    };
+    let product = json!({
+        "name": "Shoe", "price": {"amount": 900, "currency": "eur"}, "stock": STOCK, "payment": "none",
+        "max_per_buyer": 3, "max_per_buyer_in_group": 2, "opens_at": "2099-01-01T00:00:00Z",
+    });
+    let before = send(Errand::new(Method::PUT, "/v1/products/shoe.42").body(product)).await;
+    let args = ["--product", "shoe.42", "--copy", "--buyers", "10", "--rate", "50", "--json", "--duration"];
+    let report = result(&rehearse(&cluster, &[&args[..], &["1s"]].concat()).await);
+    assert_eq!(report["granted"], 20, "the group limit applies to the copy: {report}");
+    assert_misuse(&rehearse(&cluster, &[&args[..], &["2h"]].concat()).await, &["1s to 1h"]);
+
+    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_flashsale"));
+    command.arg("rehearse").args(args).args(["10m", "--url", &urls(&cluster)]).env("FLASHSALE_TOKEN", ADMIN);
+    let mut child =
+        command.stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true).spawn().expect("it runs");
+    let mut lines = BufReader::new(child.stderr.take().expect("piped")).lines();
+    let started = lines.next_line().await.expect("text").expect("a line");
+    assert!(started.contains("for 600 s"), "{started}");
+    let pid = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("a process id");
+    kill_process(pid, Signal::INT).expect("it runs");
+    child.wait().await.expect("it exits");
+
+    let list = send(Errand::new(Method::GET, "/v1/products")).await;
+    let products = list["data"].as_array().expect("a page");
+    let (original, copies): (Vec<_>, Vec<_>) =
+        products.iter().partition(|product| product["id"] == "shoe.42");
+    for field in ["status", "revision", "current_stock"] {
+        assert_eq!(original[0][field], before[field]);
+    }
+    assert_eq!(copies.len(), 2, "{list}");
+    for copy in copies {
+        assert!(copy["status"] == "archived" && copy["sku"].is_null(), "{copy}");
+        assert!(copy["id"].as_str().is_some_and(|id| !id.contains('.')), "{copy}");
+    }
 }

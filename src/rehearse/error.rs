@@ -13,11 +13,13 @@ pub(crate) enum Error {
     NotPayable { product: String, payment: String },
     #[error(
         "the payment of {product} is \"none\": whoever gets a unit has bought it, and nothing could be given back; rehearse with a \
-         product that is paid"
+         product that is paid, or with --copy"
     )]
     SoldAtOnce { product: String },
     #[error("it does not add up: {reasons}")]
     Untrue { reasons: String },
+    #[error("the copy may still be open ({reason}); archive it with `POST /v1/products/{id}/archive`")]
+    NotArchived { id: String, reason: String },
     #[error("interrupted")]
     Interrupted,
     #[error("interrupted before all was given back: what is still held expires within {} s", .hold.as_secs())]

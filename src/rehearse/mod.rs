@@ -2,6 +2,7 @@
 //!
 //! [`run`] is the order of events, [`schedule`] lets the buyers in.
 
+mod copy;
 mod error;
 mod run;
 mod schedule;
@@ -15,7 +16,7 @@ pub(crate) use error::Error;
 /// Attempts are made at a fixed rate, whether or not those before them were answered, as a crowd does; latencies count from
 /// the moment at which an attempt was to be sent. Who is turned away as overloaded or rate_limited does not come again.
 /// Without --pay the units are held until all have come, and then given back: when it ends, the stock is as it was. With --pay
-/// they are sold, with the payment provider's test cards: take a product that was made for it.
+/// they are sold, with the payment provider's test cards: use --copy, or a product made for the test.
 ///
 /// Buyers are called rehearsal-NUMBER-NUMBER. Where they need a service token (`auth.buyers = "service"`), it is
 /// taken from FLASHSALE_TOKEN, like the one that the audit at the end takes.
@@ -26,15 +27,19 @@ pub(crate) struct Args {
     /// The product.
     #[arg(long, value_name = "ID")]
     product: String,
+    /// Use a temporary, open copy of the product, for example of a scheduled one, and archive it afterwards. The product
+    /// itself is only read. Requires an admin token.
+    #[arg(long)]
+    copy: bool,
     /// How many different buyers come. When all have come they come again [default: one for each attempt].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     buyers: Option<u64>,
     /// How many attempts are made in a second, up to 100000.
     #[arg(long, value_name = "R", default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     rate: u32,
-    /// For how many seconds, up to 3600.
-    #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=3_600))]
-    duration: u32,
+    /// How long: seconds, or a duration such as 10m, up to 1h.
+    #[arg(long, value_name = "S", default_value_t = 10, value_parser = duration)]
+    duration: u64,
     /// Pay for what is granted.
     #[arg(long)]
     pay: bool,
@@ -44,6 +49,13 @@ pub(crate) struct Args {
     buyers_urls: Vec<String>,
     #[command(flatten)]
     target: Target,
+}
+
+fn duration(text: &str) -> Result<u64, String> {
+    match catalog::time::seconds(text).map_err(|error| error.to_string())? {
+        seconds @ 1..=3_600 => Ok(seconds),
+        _ => Err("must be from 1s to 1h".to_owned()),
+    }
 }
 
 /// Rehearses a sale.

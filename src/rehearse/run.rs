@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
+use super::copy::ProductCopy;
 use super::schedule::Schedule;
 use super::{Args, Error};
 use crate::client::{self, Api, Call, Order, Product, Target};
@@ -24,34 +25,65 @@ const LATE_MS: i64 = 50;
 pub(super) async fn run(args: &Args) -> Result<(), Error> {
     let mut signals = Signals::catch()?;
     let api = args.target.api()?;
+    if !args.copy {
+        return rehearse(args, &args.product, &api, &mut signals).await;
+    }
+    let copy = tokio::select! {
+        copy = ProductCopy::plan(args, &api) => copy?,
+        () = signals.caught() => return Err(Error::Interrupted),
+    };
+    // A signal does not cancel this request, which could otherwise take effect after the one that archives the copy.
+    let result = match copy.create(&api).await {
+        Ok(()) => rehearse(args, &copy.id, &api, &mut signals).await,
+        Err(refused @ client::Error::Refused { status: 400..500, .. }) => return Err(refused.into()),
+        Err(unknown) => Err(unknown.into()),
+    };
+    let archived = tokio::select! {
+        archived = copy.archive(&api) => archived.map_err(Error::from),
+        () = signals.caught() => Err(Error::Interrupted),
+    };
+    let Err(reason) = archived else { return result };
+    if let Err(error) = result {
+        output::note(error);
+    }
+    Err(Error::NotArchived { id: copy.id, reason: reason.to_string() })
+}
+
+async fn rehearse(args: &Args, product: &str, api: &Api, signals: &mut Signals) -> Result<(), Error> {
     let shop =
         if args.buyers_urls.is_empty() { args.target.api() } else { args.target.api_at(&args.buyers_urls) }?;
     let sale = tokio::select! {
-        sale = prepare(args, &api, &shop) => sale?,
+        sale = prepare(args, product, api, &shop) => sale?,
         () = signals.caught() => return Err(Error::Interrupted),
     };
-    let attempts = u64::from(args.rate) * u64::from(args.duration);
+    let attempts = u64::from(args.rate) * args.duration;
     let buyers = args.buyers.unwrap_or(attempts).min(attempts);
     let schedule = Schedule { rate: args.rate.into(), attempts, buyers, stop: CancellationToken::new() };
     output::note(format_args!(
         "{} units of {}, {} attempts a second for {} s by {buyers} buyers",
         sale.stock, sale.product, args.rate, args.duration
     ));
-    let books = sell(&sale, &shop, schedule, &mut signals).await?;
+    let books = sell(&sale, &shop, schedule, signals).await?;
     tokio::select! {
-        told = tell(args, &sale, &api, &books, buyers) => told,
+        told = tell(args, &sale, api, &books, buyers) => told,
         () = signals.caught() => Err(Error::Interrupted),
     }
 }
 
 /// Finds out whether the crowd can do what it is to do at `shop`, before it comes: else a hundred thousand hear it.
-async fn prepare(args: &Args, api: &Api, shop: &Api) -> Result<Sale, Error> {
-    let product: Product = api.call(Call::get(client::of_product(&args.product, ""))).await?.read()?;
+async fn prepare(args: &Args, id: &str, api: &Api, shop: &Api) -> Result<Sale, Error> {
+    let product: Product = api.call(Call::get(client::of_product(id, ""))).await?.read()?;
     if product.payment == "none" {
         return Err(Error::SoldAtOnce { product: product.id });
     }
     if args.pay && product.payment != "provider" {
         return Err(Error::NotPayable { product: product.id, payment: product.payment });
+    }
+    if matches!(product.status.as_str(), "scheduled" | "paused" | "closed") {
+        output::note(format_args!(
+            "{id} is {}, so attempts will be refused; add --copy to test an open copy of it",
+            product.status
+        ));
     }
     let sale = sale(args, &product)?;
     // What the audit takes in the end.

@@ -1,0 +1,56 @@
+//! The temporary product of `rehearse --copy`.
+
+use std::time::{Duration, SystemTime};
+
+use serde_json::{Value, json};
+
+use super::{Args, Error};
+use crate::client::{self, Api, Call};
+use crate::output;
+
+/// How long after the planned end the copy closes, in case this process dies before it can archive it.
+const CLOSE_MARGIN: Duration = Duration::from_secs(600);
+
+/// An open product with the price, stock and limits of another.
+pub(super) struct ProductCopy {
+    /// Has no dot, so the copy is a group of its own and shares no buyer limit with the original.
+    pub(super) id: String,
+    body: Value,
+}
+
+impl ProductCopy {
+    /// Reads the original. Writes nothing.
+    pub(super) async fn plan(args: &Args, api: &Api) -> Result<ProductCopy, Error> {
+        let original: Value = api.call(Call::get(client::of_product(&args.product, ""))).await?.read()?;
+        let payment = original["payment"].as_str().unwrap_or_default();
+        if args.pay && payment != "provider" {
+            return Err(Error::NotPayable { product: args.product.clone(), payment: payment.to_owned() });
+        }
+        let closes_at = SystemTime::now() + Duration::from_secs(args.duration) + CLOSE_MARGIN;
+        // No sku or metadata: a warehouse must not mistake the copy for the article.
+        let body = json!({
+            "name": "Rehearsal (not for sale)",
+            "price": original["price"],
+            "stock": original["current_stock"]["available"],
+            "max_per_buyer": original["max_per_buyer"],
+            "max_per_buyer_in_group": original["max_per_buyer_in_group"],
+            "hold_seconds": original["hold_seconds"],
+            "closes_at": humantime::format_rfc3339_seconds(closes_at).to_string(),
+            // The copy is public. With external payment, a real buyer who finds it cannot pay for it.
+            "payment": if args.pay { "provider" } else { "external" },
+        });
+        Ok(ProductCopy { id: format!("rehearsal-{}", uuid::Uuid::new_v4().simple()), body })
+    }
+
+    pub(super) async fn create(&self, api: &Api) -> Result<(), client::Error> {
+        api.call(Call::put(client::of_product(&self.id, ""), self.body.clone())).await.map(drop)
+    }
+
+    /// Archives the copy, if it was created.
+    pub(super) async fn archive(&self, api: &Api) -> Result<(), client::Error> {
+        match api.call(Call::post(client::of_product(&self.id, "/archive"), None)).await {
+            Err(client::Error::Refused { status: 404, .. }) => Ok(()),
+            archived => archived.map(|_| output::note(format_args!("archived the copy {}", self.id))),
+        }
+    }
+}
