@@ -1,12 +1,14 @@
 //! `flashsale simulator`: the payment provider's simulator alone.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::json;
 use simulator::{Options, Script, ScriptError, Simulator, Time};
+use tempfile::NamedTempFile;
 
 use crate::output;
+use crate::tls::pem;
 use crate::up::Signals;
 
 /// Runs a simulator of the payment provider until Ctrl-C.
@@ -48,7 +50,7 @@ pub(crate) struct Args {
         value_name = "TIME",
         num_args = 0..=1,
         require_equals = true,
-        value_parser = humantime::parse_rfc3339,
+        value_parser = time,
         verbatim_doc_comment
     )]
     virtual_clock: Option<Option<SystemTime>>,
@@ -88,15 +90,35 @@ async fn serve(args: &Args) -> Result<(), Error> {
     let options = Options::new(&args.data);
     let mut listen = options.listen;
     listen.set_port(args.port);
-    let faults = args.faults.as_deref().map(Script::read).transpose()?.unwrap_or_default();
+    let faults = args.faults.as_deref().map(script).transpose()?.unwrap_or_default();
     let clock = args.virtual_clock.map_or(Time::Real, |begin| Time::Virtual(begin.map(milliseconds)));
-    let running =
-        Simulator::start(Options { listen, faults, seed: args.seed, clock, ca: args.ca.clone(), ..options })
-            .await?;
+    let ca_file = args.ca.as_deref().map(normalized_ca).transpose()?;
+    let ca = ca_file.as_ref().map(|file| file.path().to_owned());
+    let running = Simulator::start(Options { listen, faults, seed: args.seed, clock, ca, ..options }).await?;
     tell(args, &running);
     signals.caught().await;
     running.shutdown().await;
     Ok(())
+}
+
+fn time(text: &str) -> Result<SystemTime, String> {
+    let time = catalog::time::parse(text, None).map_err(|error| error.to_string())?;
+    let millis = u64::try_from(time.as_millisecond()).map_err(|_| "must be in 1970 or later")?;
+    Ok(UNIX_EPOCH + Duration::from_millis(millis))
+}
+
+fn script(path: &Path) -> Result<Script, ScriptError> {
+    Script::parse(
+        &catalog::text::read(path).map_err(|source| ScriptError::Read { path: path.to_owned(), source })?,
+    )
+}
+
+/// A copy of the certificates in `path` as plain ASCII, the only encoding that the simulator reads.
+fn normalized_ca(path: &Path) -> Result<NamedTempFile, simulator::Error> {
+    let failed = |reason| simulator::Error::Ca { path: path.to_owned(), reason };
+    let text = pem::text(&pem::certificates(path).map_err(|error| failed(error.to_string()))?);
+    let file = NamedTempFile::new().and_then(|file| std::fs::write(&file, text).map(|()| file));
+    file.map_err(|error| failed(error.to_string()))
 }
 
 /// Since the Unix epoch, which no time that can be given is before.

@@ -1,9 +1,12 @@
 //! `flashsale simulator` as a process, and its clock.
 
+mod cli_runner;
+
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use cli_runner::{text, windows_encodings};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
@@ -113,4 +116,20 @@ async fn nobody_moves_the_machine_s_clock() {
     assert_eq!(standing.clock().await, standing.told["clock"]);
     assert!(standing.told["clock"]["now_ms"].as_i64() > Some(WRITTEN_MS), "{}", standing.told);
     standing.stop();
+}
+
+#[test]
+fn windows_files_and_times_with_an_offset_are_accepted() {
+    let authority = rcgen::generate_simple_self_signed(["ca".to_owned()]).expect("a certificate").cert.pem();
+    for (script, pem) in windows_encodings("seed = 1\n").into_iter().zip(windows_encodings(&authority)) {
+        let dir = tempfile::tempdir().expect("a directory");
+        let [faults, ca, data] = ["faults.toml", "ca.crt", "data"].map(|name| dir.path().join(name));
+        std::fs::write(&faults, script).expect("written");
+        std::fs::write(&ca, pem).expect("written");
+        let options =
+            ["--faults", text(&faults), "--ca", text(&ca), "--virtual-clock=2026-11-27T19:00:00+01:00"];
+        let simulator = Process::start(&data, &options);
+        assert_eq!(simulator.told["clock"]["now_ms"], BEGIN_MS);
+        simulator.stop();
+    }
 }

@@ -100,13 +100,13 @@ impl Manifest {
     pub(crate) fn read(dir: &Path) -> Result<(Manifest, Vec<PathBuf>), Error> {
         let path = dir.join(NAME);
         let wrong = |reason: String| Error::Manifest { path: path.clone(), reason };
-        let text = match std::fs::read(&path) {
+        let text = match catalog::text::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return Err(wrong("it is not there".to_owned()));
             }
             text => text.map_err(Error::io("read", &path))?,
         };
-        let sealed: Sealed = serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
+        let sealed: Sealed = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
         let Sealed { manifest, crc32c } = sealed;
         if manifest.crc32c() != crc32c {
             return Err(wrong("it does not match its checksum".to_owned()));

@@ -31,11 +31,15 @@ pub(crate) struct Args {
     /// Where the others reach the node that comes: its `peer.advertise`.
     #[arg(long, value_name = "HOST:PORT")]
     peer: String,
-    /// How long to go on.
-    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration)]
+    /// How long to keep trying: seconds, or a duration such as 10m.
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration)]
     within: Duration,
     #[command(flatten)]
     target: Target,
+}
+
+fn duration(text: &str) -> Result<Duration, humantime::DurationError> {
+    text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text))
 }
 
 /// Replaces a node, step by step; what is done is told on stderr.
@@ -110,5 +114,10 @@ mod tests {
         assert_eq!(show(&progress), "1 of 1 shards done");
         progress.waiting = Some("node 3 does not answer".to_owned());
         assert_eq!(show(&progress), "1 of 1 shards done; node 3 does not answer");
+    }
+
+    #[test]
+    fn a_duration_is_seconds_or_has_a_unit() {
+        assert_eq!(["600", "10m"].map(|text| duration(text).ok()), [Some(Duration::from_secs(600)); 2]);
     }
 }

@@ -95,7 +95,12 @@ fn cors(settings: &Settings) -> Result<gateway::Cors, Error> {
     let mut cors = gateway::Cors::default();
     for origin in settings.texts(KEY)? {
         let got = format!("{origin:?}");
-        cors.allow(&origin).map_err(|source| Error::Origin { origin: settings.origin(KEY), got, source })?;
+        // Browsers send an origin in lower case, without the slash that their address bar shows.
+        cors.allow(&origin.trim_end_matches('/').to_ascii_lowercase()).map_err(|source| Error::Origin {
+            origin: settings.origin(KEY),
+            got,
+            source,
+        })?;
     }
     Ok(cors)
 }

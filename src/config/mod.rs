@@ -27,6 +27,7 @@ pub(crate) use self::traces::Traces;
 pub(crate) use error::Error;
 pub(crate) use jwt::Jwt;
 pub(crate) use model::{Buyers, Config, Node, Outline, Storage, Verifier};
+pub(crate) use overrides::env_var;
 pub(crate) use rules::SIZES;
 pub(crate) use secret::{Error as SecretError, Secret};
 pub(crate) use tls::{Files, Pair, Tls};

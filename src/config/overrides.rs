@@ -1,6 +1,6 @@
 //! The environment: `FLASHSALE__SECTION__KEY` says what `section.key` is, whatever the file says.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 
 use super::Error;
 use super::schema::{self, Kind, LISTS, Setting};
@@ -15,12 +15,26 @@ pub(super) fn apply(
 ) -> Result<(), Error> {
     let mut meant: Vec<(String, String)> = env
         .into_iter()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.to_string_lossy().into_owned())))
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, decode(&value))))
         .filter(|(name, _)| name.starts_with(PREFIX))
         .collect();
     // So that which of several errors is told does not depend on the environment's order.
     meant.sort();
     meant.into_iter().try_for_each(|(name, value)| apply_one(&name, &value, settings))
+}
+
+/// Reads a variable that may have been set with `$(cat FILE)`.
+pub(crate) fn env_var(name: &str) -> Option<String> {
+    std::env::var_os(name).as_deref().map(decode)
+}
+
+/// Drops the byte order mark and carriage return of a Windows file. Shells drop NUL bytes, so ASCII from a UTF-16 file
+/// arrives intact after its mark.
+fn decode(value: &OsStr) -> String {
+    const MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
+    let bytes = value.as_encoded_bytes();
+    let bytes = MARKS.into_iter().find_map(|mark| bytes.strip_prefix(mark)).unwrap_or(bytes);
+    String::from_utf8_lossy(bytes).trim_end_matches(['\r', '\n']).to_owned()
 }
 
 fn apply_one(name: &str, text: &str, settings: &mut Settings) -> Result<(), Error> {

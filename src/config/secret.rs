@@ -3,6 +3,8 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use super::env_var;
+
 /// The longest secret.
 const LENGTH_MAX: usize = 256;
 
@@ -30,17 +32,18 @@ impl Secret {
     pub(super) fn resolve(text: &str, base: &Path) -> Result<Secret, Error> {
         let found = if let Some(path) = text.strip_prefix("file:") {
             let path = base.join(path);
-            std::fs::read_to_string(&path).map_err(|source| Error::File { path, source })?
+            catalog::text::read(&path).map_err(|source| Error::File { path, source })?
         } else if let Some(name) = text.strip_prefix("env:") {
-            std::env::var(name).map_err(|_| Error::Env { name: name.to_owned() })?
+            env_var(name).ok_or_else(|| Error::Env { name: name.to_owned() })?
         } else {
             text.to_owned()
         };
-        Secret::new(found.trim())
+        Secret::new(&found)
     }
 
-    /// Checks that `text` can stand in an HTTP header.
+    /// Checks that `text` can stand in an HTTP header. Drops a byte order mark and surrounding whitespace.
     pub(crate) fn new(text: &str) -> Result<Secret, Error> {
+        let text = text.trim_start_matches('\u{feff}').trim();
         match text {
             "" => Err(Error::Empty),
             _ if text.len() <= LENGTH_MAX && text.bytes().all(|byte| byte.is_ascii_graphic()) => {

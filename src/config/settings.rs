@@ -54,7 +54,7 @@ impl Settings {
         path: &Path,
         env: impl IntoIterator<Item = (OsString, OsString)>,
     ) -> Result<Settings, Error> {
-        let text = std::fs::read_to_string(path)
+        let text = catalog::text::read(path)
             .map_err(|source| Error::Unreadable { path: path.to_owned(), source })?;
         let mut settings =
             Settings { path: path.to_owned(), items: BTreeMap::new(), entries: BTreeMap::new() };

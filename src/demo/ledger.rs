@@ -67,7 +67,14 @@ fn compare(orders: &[Order], intents: &[AuditedIntent]) -> Vec<String> {
         let found = charged.remove(order.reservation_id.as_str()).unwrap_or_default();
         let amounts: Vec<i64> = found.iter().map(|intent| intent.captured - intent.refunded).collect();
         if amounts.len() != 1 || amounts.first().copied() != i64::try_from(order.amount).ok() {
-            violations.push(format!("the order {} of {} was charged {amounts:?}", order.id, order.amount));
+            let money = |amount| catalog::money::display(amount, &order.currency);
+            let charges: Vec<String> = amounts.iter().map(|amount| money(amount.unsigned_abs())).collect();
+            violations.push(format!(
+                "the order {} of {} was charged [{}]",
+                order.id,
+                money(order.amount),
+                charges.join(", ")
+            ));
         }
         if order.capture != "captured" {
             violations.push(format!("the capture of the order {} is {}", order.id, order.capture));

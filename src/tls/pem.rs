@@ -6,6 +6,7 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use gateway::jwt::KeyFile;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -48,5 +49,5 @@ fn read(path: &Path) -> Result<Vec<u8>, Error> {
     if text.len() as u64 > BYTES_MAX {
         return Err(Error::TooLong { path: path.to_owned(), most: BYTES_MAX });
     }
-    Ok(text)
+    Ok(KeyFile::decode(&text))
 }

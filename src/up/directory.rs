@@ -95,7 +95,13 @@ impl Directory {
 
     /// The token in a file: the one given, else the one that is there, else a new one.
     pub(crate) fn token(&self, name: &str, given: Option<String>) -> Result<Secret, Error> {
-        let found = given.or_else(|| std::fs::read_to_string(self.file(name)).ok());
+        let path = self.file(name);
+        let found = match given {
+            None if path.exists() => {
+                Some(catalog::text::read(&path).map_err(|source| Error::File { path, source })?)
+            }
+            given => given,
+        };
         let token = match found.as_deref().map(str::trim) {
             Some(token) if !token.is_empty() => {
                 Secret::new(token).map_err(|source| Error::Token { source })?
@@ -194,5 +200,7 @@ mod tests {
         let given = directory.token("admin.token", Some("mine".to_owned())).expect("a token");
         assert_eq!(given.expose(), "mine");
         assert_eq!(directory.token("admin.token", None).expect("a token"), given);
+        std::fs::write(directory.file("admin.token"), b"\xff\xfeo\0k\0\r\0\n\0").expect("written");
+        assert_eq!(directory.token("admin.token", None).expect("UTF-16 is read").expose(), "ok");
     }
 }

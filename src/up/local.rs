@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use super::node::Node;
 use super::{Directory, Error, Ports, Provider, Terms, certificates, scheduling, settings, webhook};
 use crate::client::Api;
-use crate::config::{Config, Secret};
+use crate::config::{Config, Secret, env_var};
 
 /// How long a node may take to stop before it is killed.
 const STOP_MAX: Duration = Duration::from_secs(20);
@@ -51,7 +51,7 @@ impl Local {
         let tls = wishes.tls;
         let ca = tls.then(|| certificates::make(&directory)).transpose()?;
         let provider = Provider::start(&directory, ports, &terms, ca.clone()).await?;
-        let admin = directory.token("admin.token", std::env::var("FLASHSALE_ADMIN_TOKEN").ok())?;
+        let admin = directory.token("admin.token", env_var("FLASHSALE_ADMIN_TOKEN"))?;
         directory.token("service.token", None)?;
         // Each node would say the same of what the environment overrides, in its own log.
         Config::load(&directory.config()).map_err(Box::new)?;

@@ -2,6 +2,7 @@
 
 #[path = "../cli_runner/mod.rs"]
 mod cli_runner;
+mod encodings;
 mod environment;
 mod jwt;
 mod single_node;
@@ -224,8 +225,8 @@ fn what_a_configuration_gets_wrong_is_named_with_its_line_and_what_it_takes() {
             &["`traces.collector` cannot be a URL with a user in it"],
         ),
         (
-            with("[auth]", "[cors]\norigins = [\"https://shop.example/\"]\n[auth]"),
-            &["cluster.toml:4", "`cors.origins` cannot have \"https://shop.example/\"", "without a path"],
+            with("[auth]", "[cors]\norigins = [\"https://shop.example/cart\"]\n[auth]"),
+            &["cluster.toml:4", "`cors.origins` cannot have \"https://shop.example/cart\"", "without a path"],
         ),
         (with("[auth]", "[limits]\nbody_bytes = 1\n[auth]"), &["cluster.toml:4", "bytes from 1024 to"]),
         (with("[auth]", "[limits]\ndrain_notice = \"1h\"\n[auth]"), &["cluster.toml:4", "\"0s\" to \"5m\""]),

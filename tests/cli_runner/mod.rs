@@ -37,3 +37,10 @@ pub(crate) fn assert_misuse(run: &Run, words: &[&str]) {
 pub(crate) fn text(path: &Path) -> &str {
     path.to_str().expect("a path of ASCII")
 }
+
+/// `text` as Windows tools save it: with CRLF and a byte order mark, in UTF-8, UTF-16LE and UTF-16BE.
+pub(crate) fn windows_encodings(text: &str) -> [Vec<u8>; 3] {
+    let text = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
+    [text.as_bytes().to_vec(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
+}

@@ -59,6 +59,20 @@ impl KeyFile {
         is_new.then(|| self.keys(text))
     }
 
+    /// Converts a JWKS or PEM file to UTF-8 without byte order marks. Concatenated files have a mark in front of each
+    /// part, where it would hide that part's key.
+    pub fn decode(bytes: &[u8]) -> Vec<u8> {
+        let utf16 = |unit: fn([u8; 2]) -> u16| {
+            String::from_utf16_lossy(&bytes.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
+        };
+        let text = match bytes {
+            [0xff, 0xfe, ..] => utf16(u16::from_le_bytes),
+            [0xfe, 0xff, ..] => utf16(u16::from_be_bytes),
+            _ => String::from_utf8_lossy(bytes).into_owned(),
+        };
+        text.replace('\u{feff}', "").into_bytes()
+    }
+
     fn keys(&self, text: std::io::Result<Vec<u8>>) -> Result<Keys, BadKeyFile> {
         let path = || self.path.clone();
         let text = text.map_err(|source| BadKeyFile::Unreadable { path: path(), source })?;
@@ -69,7 +83,7 @@ impl KeyFile {
 fn read(path: &Path) -> std::io::Result<Vec<u8>> {
     let mut text = Vec::new();
     std::fs::File::open(path)?.take(BYTES_MAX).read_to_end(&mut text)?;
-    Ok(text)
+    Ok(KeyFile::decode(&text))
 }
 
 fn hash(text: &std::io::Result<Vec<u8>>) -> u64 {

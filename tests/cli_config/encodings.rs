@@ -1,0 +1,82 @@
+//! Files and values as Windows tools save them and as people paste them.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::process::Command;
+
+use cli_runner::windows_encodings;
+use cluster::{ADMIN, Cluster, Settings};
+
+use super::*;
+
+#[test]
+fn every_file_means_the_same_in_windows_encodings() {
+    let auth = "\"jwt\"\ntokens.admin = [\"file:token\"]\njwt.keys = \"jwks\"\n[tls]\ndirectory = \".\"";
+    let file = file(&with("\"open\"", auth));
+    let jwks = format!(r#"{{"keys": [{{"kty": "oct", "k": "{}"}}]}}"#, "c2VjcmV0".repeat(6));
+    std::fs::write(file.path.with_file_name("jwks"), jwks).expect("written");
+    // A short token, so that a warning shows the length that was read.
+    std::fs::write(file.path.with_file_name("token"), "short\n").expect("written");
+    assert_eq!(flashsale(&["certs", "--config", text(&file.path)], &[]).status, 0);
+    let check = || flashsale(&["config", "check", "--config", text(&file.path), "--node", "1"], &[]);
+    let expected = check();
+    assert_eq!(expected.status, 0, "{}", expected.stderr);
+    for name in ["cluster.toml", "token", "jwks", "ca.crt", "node-1.crt", "node-1.key"] {
+        let path = file.path.with_file_name(name);
+        for bytes in windows_encodings(&std::fs::read_to_string(&path).expect("text")) {
+            std::fs::write(&path, bytes).expect("written");
+            let run = check();
+            assert_eq!(run.stdout, expected.stdout, "{name}: {}", run.stderr);
+        }
+    }
+}
+
+#[test]
+fn variables_may_hold_the_contents_of_a_windows_file() {
+    let file = file(&with("\"open\"", "\"open\"\ntokens.admin = [\"env:TOKEN\"]"));
+    for mut bytes in windows_encodings("short\n") {
+        // What `$(cat FILE)` does.
+        bytes.retain(|byte| !b"\0\n".contains(byte));
+        let env = ["TOKEN", "FLASHSALE__CLUSTER__NAME"].map(|name| (name, OsStr::from_bytes(&bytes)));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
+        let run = command
+            .args(["config", "check", "--config", text(&file.path)])
+            .env_clear()
+            .envs(env)
+            .output()
+            .expect("it runs");
+        assert!(String::from_utf8_lossy(&run.stdout).contains("a token of 5 characters"), "{run:?}");
+    }
+}
+
+#[test]
+fn base_urls_may_end_with_a_slash() {
+    let env = [
+        ("FLASHSALE__PAYMENT__BASE_URL", "http://127.0.0.1:12111/"),
+        ("FLASHSALE__TRACES__COLLECTOR", "http://127.0.0.1:4318/"),
+    ];
+    let run = check(&account(GOOD_ACCOUNT), &env);
+    assert_eq!(run.status, 0, "{}", run.stderr);
+}
+
+#[tokio::test]
+async fn a_pasted_origin_a_marked_token_and_a_resaved_manifest_work() {
+    let mut cluster = Cluster::prepare(Settings { nodes: 1, ..Settings::default() });
+    cluster.node(1).told(vec![("FLASHSALE__CORS__ORIGINS".to_owned(), "https://Shop.example/".to_owned())]);
+    cluster.begin().await;
+    let url = format!("http://{}/", cluster.ports.http(1));
+    let http = reqwest::Client::builder().no_proxy().build().expect("a client");
+    let answer = http.get(format!("{url}v1/products")).header("Origin", "https://shop.example").send().await;
+    assert_eq!(answer.expect("an answer").headers()["access-control-allow-origin"], "https://shop.example");
+
+    let (backup, token) = (cluster.file("backup"), format!("\u{feff}{ADMIN}\r"));
+    let run = flashsale(&["backup", "--url", &url, "--out", text(&backup)], &[("FLASHSALE_TOKEN", &token)]);
+    assert_eq!(run.status, 0, "{}", run.stderr);
+    let manifest = backup.join("manifest.json");
+    for bytes in windows_encodings(&std::fs::read_to_string(&manifest).expect("text")) {
+        std::fs::write(&manifest, bytes).expect("written");
+        let file = file(&with("\"test\"", "\"restored\""));
+        let run = flashsale(&["restore", "--from", text(&backup), "--config", text(&file.path)], &[]);
+        assert_eq!(run.status, 0, "{}", run.stderr);
+    }
+}
