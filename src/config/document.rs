@@ -12,14 +12,26 @@ use super::{Error, schema};
 /// Reads the file's text into `settings`.
 pub(super) fn read(text: &str, settings: &mut Settings) -> Result<(), Error> {
     let document = Document { text, path: settings.path.clone() };
-    let root = DeTable::parse(text).map_err(|error| Error::Syntax {
-        origin: document.origin(error.span().map_or(0, |span| span.start)),
-        message: error.message().replace('\n', " "),
+    let root = DeTable::parse(text).map_err(|error| {
+        let offset = error.span().map_or(0, |span| span.start);
+        let mut message = error.message().replace('\n', " ");
+        message.extend(pasted_character(text, offset));
+        Error::Syntax { origin: document.origin(offset), message }
     })?;
     for (name, value) in root.get_ref() {
         document.take(name.get_ref(), name.span().start, value.get_ref(), settings)?;
     }
     Ok(())
+}
+
+/// Names a character in the line at `offset` that looks like TOML syntax but is not. Web pages and word processors add these.
+fn pasted_character(text: &str, offset: usize) -> Option<&'static str> {
+    let start = text.get(..offset)?.rfind('\n').map_or(0, |newline| newline + 1);
+    text[start..].lines().next()?.chars().find_map(|character| match character {
+        '\u{a0}' | '\u{202f}' => Some(" (the line has a non-breaking space; use a plain one)"),
+        '\u{2018}'..='\u{201e}' => Some(" (the line has typographic quotes; use straight ones)"),
+        _ => None,
+    })
 }
 
 struct Document<'t> {

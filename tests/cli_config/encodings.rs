@@ -80,3 +80,9 @@ async fn a_pasted_origin_a_marked_token_and_a_resaved_manifest_work() {
         assert_eq!(run.status, 0, "{}", run.stderr);
     }
 }
+
+#[test]
+fn pasted_lookalike_characters_are_named() {
+    assert_misuse(&check(&with("name = ", "name =\u{a0}"), &[]), &["cluster.toml:2", "non-breaking space"]);
+    assert_misuse(&check(&with("\"test\"", "“test”"), &[]), &["cluster.toml:2", "typographic quotes"]);
+}
