@@ -148,7 +148,7 @@ async fn a_scheduled_product_is_rehearsed_on_a_copy_that_is_archived_even_after_
     };
     let product = json!({
         "name": "Shoe", "price": {"amount": 900, "currency": "eur"}, "stock": STOCK, "payment": "none",
-        "max_per_buyer": 3, "max_per_buyer_in_group": 2, "opens_at": "2099-01-01T00:00:00Z",
+        "max_per_buyer": 3, "max_per_buyer_in_group": 2, "opens_at": "2099-01-01T00:00:00Z", "sku": "SHOE-42",
     });
     let before = send(Errand::new(Method::PUT, "/v1/products/shoe.42").body(product)).await;
     let args = ["--product", "shoe.42", "--copy", "--buyers", "10", "--rate", "50", "--json", "--duration"];
