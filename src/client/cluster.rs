@@ -57,17 +57,17 @@ async fn best_view(target: &Target) -> Result<(String, ClusterStatus), Error> {
         .iter()
         .map(|(url, api)| async move { (url, timeout(CHECK_TIMEOUT, view(api)).await) })
         .collect();
-    let (mut degraded, mut failures) = (None, Vec::new());
+    let (mut degraded, mut refusal, mut failures) = (None, None, Vec::new());
     while let Some((url, view)) = views.next().await {
         match view {
             Ok(Ok(view)) if leaderless(&view.1).next().is_none() => return Ok(view),
             Ok(Ok(view)) => degraded = Some(view),
             Ok(Err(Error::Unanswered { tried })) => failures.push(tried),
-            Ok(Err(error)) => failures.push(format!("{url}: {error}")),
+            Ok(Err(error)) => refusal = Some(error),
             Err(_) => failures.push(format!("{url}: no answer within {} s", CHECK_TIMEOUT.as_secs())),
         }
     }
-    degraded.ok_or_else(|| Error::Unanswered { tried: failures.join("; ") })
+    degraded.ok_or_else(|| refusal.unwrap_or(Error::Unanswered { tried: failures.join("; ") }))
 }
 
 /// One node's status, raw and parsed, after any election in progress.
