@@ -18,7 +18,7 @@ pub(crate) enum Error {
     SoldAtOnce { product: String },
     #[error("it does not add up: {reasons}")]
     Untrue { reasons: String },
-    #[error("the copy may still be open ({reason}); archive it with `POST /v1/products/{id}/archive`")]
+    #[error("the copy may still be open ({reason}); archive it with `flashsale product archive {id}`")]
     NotArchived { id: String, reason: String },
     #[error("interrupted")]
     Interrupted,
