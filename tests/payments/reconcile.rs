@@ -83,7 +83,7 @@ async fn the_books_agree_until_somebody_goes_behind_them() {
     assert_eq!(*listed, expected);
     let told = reconcile(&cluster, "cluster.toml", &[]).await;
     assert!(
-        told.stdout.lines().count() == 4 && told.stdout.contains("holds 700 on a card for no order"),
+        told.stdout.lines().count() == 4 && told.stdout.contains("holds 7.00 USD on a card for no order"),
         "{told:?}"
     );
 }
