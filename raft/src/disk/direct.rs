@@ -1,7 +1,7 @@
-//! Writing past the system's cache: whole blocks go to the device as they are.
+//! Direct I/O (`O_DIRECT`) for writes of whole blocks.
 //!
-//! Logs and snapshots are hardly ever read again by those who write them, and a snapshot would drive everything else out of the
-//! cache (ADR 26).
+//! A node rarely reads back its log or snapshots, and a buffered snapshot write would evict everything else
+//! from the page cache (ADR 26).
 
 use std::cell::RefCell;
 use std::fs;
@@ -12,32 +12,33 @@ use std::path::Path;
 use rustix::fs::OFlags;
 use rustix::io::{pwrite, retry_on_intr};
 
-/// Where blocks begin, in the file and in memory, and what they are long, are multiples of this; devices want 512 or 4096.
+/// Required alignment of file offsets, buffer addresses and lengths. Devices need 512 or 4096.
 const BLOCK_BYTES: usize = 4096;
-/// So many bytes go to the device at once at most.
+/// Maximum size of a single write.
 pub(super) const STEP_BYTES: usize = 256 << 10;
 
 thread_local! {
-    /// Where bytes are copied to that do not begin where a block may.
+    /// Bounce buffer for data whose address is not block-aligned.
     static STEP: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
-/// A file, open for writing past the cache. What else is written to it or read from it may go through the cache: the system sees to
-/// it that both show the same.
+/// A file opened for direct writes. Other handles may use buffered I/O on the same file; the kernel keeps the
+/// two coherent.
 pub(super) struct Direct(fs::File);
 
 impl Direct {
-    /// The existing file at `path`; nothing where the file system does not write past the cache.
+    /// Opens the existing file at `path`. Returns `None` on failure, for example if the file system does not
+    /// support direct I/O.
     pub(super) fn open(path: &Path) -> Option<Direct> {
         let flags = i32::try_from(OFlags::DIRECT.bits()).ok()?;
         fs::File::options().write(true).custom_flags(flags).open(path).ok().map(Direct)
     }
 
-    /// Writes whole blocks from the beginning of `bytes`, if they can be written so, and says how many bytes that were. The others are
-    /// to be written through the cache.
+    /// Writes as many leading whole blocks of `bytes` as possible and returns the number of bytes written.
+    /// The caller must write the remainder with buffered I/O.
     ///
     /// # Errors
-    /// What the file system says; some of the bytes may have been written.
+    /// After an error, some of the bytes may have been written.
     pub(super) fn write_blocks(&self, offset: u64, bytes: &[u8]) -> io::Result<usize> {
         if !offset.is_multiple_of(BLOCK_BYTES as u64) {
             return Ok(0);
@@ -46,9 +47,9 @@ impl Direct {
         for step in bytes[..bytes.len() / BLOCK_BYTES * BLOCK_BYTES].chunks(STEP_BYTES) {
             match self.write_step(offset + written as u64, step) {
                 Ok(some) if some == step.len() => written += some,
-                // The next write tells why, as it does for a full disk.
+                // Short write. The caller's next write reports the cause, such as a full disk.
                 Ok(some) => return Ok(written + some / BLOCK_BYTES * BLOCK_BYTES),
-                // A device whose blocks are larger.
+                // The device needs a larger alignment, so fall back to buffered I/O.
                 Err(error) if error.kind() == io::ErrorKind::InvalidInput => break,
                 Err(error) => return Err(error),
             }
@@ -80,16 +81,16 @@ mod tests {
 
     #[test]
     fn whole_blocks_are_written_and_the_rest_is_left() {
-        let dir = tempfile::tempdir().expect("a directory");
+        let dir = tempfile::tempdir().expect("create temp dir");
         let path = dir.path().join("file");
-        fs::write(&path, []).expect("a file");
-        let flags = i32::try_from(OFlags::DIRECT.bits()).expect("a flag");
+        fs::write(&path, []).expect("create file");
+        let flags = i32::try_from(OFlags::DIRECT.bits()).expect("O_DIRECT fits in i32");
         match fs::File::options().write(true).custom_flags(flags).open(&path) {
-            // Not every file system has this.
+            // Not every file system supports direct I/O.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => return,
-            opened => drop(opened.expect("a file that is there")),
+            opened => drop(opened.expect("open file")),
         }
-        let direct = Direct::open(&path).expect("this file system has it");
+        let direct = Direct::open(&path).expect("file system supports direct I/O");
         let bytes: Vec<u8> = (0..=250).cycle().take(STEP_BYTES + 3 * BLOCK_BYTES).collect();
         for (offset, from, written) in [
             (0, 0, STEP_BYTES + 3 * BLOCK_BYTES),
@@ -98,9 +99,9 @@ mod tests {
             (8_192, STEP_BYTES + 2 * BLOCK_BYTES + 1, 0),
         ] {
             let blocks = direct.write_blocks(offset, &bytes[from..]);
-            assert_eq!(blocks.expect("a disk that works"), written, "from {from} to {offset}");
+            assert_eq!(blocks.expect("write blocks"), written, "source offset {from}, file offset {offset}");
         }
-        let found = fs::read(&path).expect("it was just written");
+        let found = fs::read(&path).expect("read file");
         assert!(found[..BLOCK_BYTES] == bytes[..BLOCK_BYTES]);
         assert!(found[BLOCK_BYTES..] == bytes[1..=STEP_BYTES + 2 * BLOCK_BYTES]);
     }

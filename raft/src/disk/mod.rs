@@ -1,6 +1,7 @@
-//! What log, snapshots and data directory ask of a disk, so that a simulated one can lose, tear and fail.
+//! File system abstraction for the log, the snapshot store and the data directory.
 //!
-//! [`RealDisk`] is the operating system's; [`SimDisk`] lives in memory and forgets, at a crash, what was not synced.
+//! [`RealDisk`] uses the operating system. [`SimDisk`] is an in-memory disk that injects faults and can lose
+//! or tear unsynced writes in a simulated crash.
 
 mod direct;
 mod real;
@@ -14,127 +15,104 @@ use std::sync::Arc;
 pub use real::RealDisk;
 pub use sim::SimDisk;
 
-/// Zeros are written this many bytes at a time when a file is prewritten.
+/// Source buffer for [`File::zero_fill`].
 static ZEROS: Blocks = Blocks([0; direct::STEP_BYTES]);
 
-/// Bytes that can go past the cache as they stand.
+/// A buffer aligned for direct I/O.
 #[repr(align(4096))]
 struct Blocks([u8; direct::STEP_BYTES]);
 
-/// Files by path. Calls block; what is not synced may be lost or torn at a crash, in any order.
+/// A blocking file system. A crash may lose or tear any unsynced change, in any order.
 pub trait Disk: Send + Sync + 'static {
-    /// Creates `dir` and its missing parents, durably.
-    ///
-    /// # Errors
-    /// What the file system says.
+    /// Durably creates `dir` and any missing parents.
     fn create_dir(&self, dir: &Path) -> io::Result<()>;
 
-    /// Creates an empty file for reading and writing; an existing one is emptied. The name is durable only after
-    /// [`Disk::sync_dir`].
-    ///
-    /// # Errors
-    /// What the file system says.
+    /// Creates a file for reading and writing, truncating it if it exists. The directory entry is durable
+    /// only after [`Disk::sync_dir`].
     fn create(&self, path: &Path) -> io::Result<Arc<dyn File>>;
 
     /// Opens an existing file for reading and writing.
     ///
     /// # Errors
-    /// What the file system says; `NotFound` if there is no such file.
+    /// Returns `NotFound` if the file does not exist.
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>>;
 
-    /// Renames a file within one directory, replacing what has the new name. Durable only after [`Disk::sync_dir`].
-    ///
-    /// # Errors
-    /// What the file system says.
+    /// Renames a file within one directory, replacing any file at `to`. The rename is durable only after
+    /// [`Disk::sync_dir`].
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
-    /// Removes a file's name; who has it open can go on reading. Durable only after [`Disk::sync_dir`].
-    ///
-    /// # Errors
-    /// What the file system says.
+    /// Unlinks a file. Open handles remain readable. The removal is durable only after [`Disk::sync_dir`].
     fn remove(&self, path: &Path) -> io::Result<()>;
 
-    /// The names of the files in `dir`, sorted.
+    /// Returns the sorted names of the files in `dir`.
     ///
     /// # Errors
-    /// What the file system says; `InvalidData` for a name that is not Unicode.
+    /// Returns `InvalidData` if a name is not valid Unicode.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
 
-    /// Makes creations, renames and removals in `dir` durable. Cost: about as much as a file's sync.
+    /// Makes creations, renames and removals in `dir` durable. Costs about as much as syncing a file.
     ///
     /// # Errors
-    /// What the file system says. It is unknown then what is durable: never retry.
+    /// After an error, it is unknown which changes are durable. Never retry.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 
-    /// How many bytes there is room for on the disk that `dir` is on; nothing if that is not known. No promise: others may
-    /// take it, and a quota may be nearer.
+    /// Returns the free bytes on the file system that contains `dir`, or `None` if unknown.
     ///
-    /// # Errors
-    /// What the file system says.
+    /// This is only a hint: other processes may use the space, and a quota may impose a lower limit.
     fn room(&self, dir: &Path) -> io::Result<Option<u64>> {
         let _unknown = dir;
         Ok(None)
     }
 
-    /// Takes the lock file `path` for this process alone, until the guard is dropped or the process ends.
+    /// Locks the file at `path` exclusively until the guard is dropped or the process exits.
     ///
     /// # Errors
-    /// `WouldBlock` if another process, or another guard, has it.
+    /// Returns `WouldBlock` if another process or guard holds the lock.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>>;
 }
 
-/// An open file, written and read by position. Several threads may use it at once.
+/// An open file with positional reads and writes. It can be used from several threads at once.
 pub trait File: Send + Sync {
-    /// Fills `buffer` from `offset` on.
+    /// Fills `buffer` with the bytes starting at `offset`.
     ///
     /// # Errors
-    /// `UnexpectedEof` if the file ends before the buffer does.
+    /// Returns `UnexpectedEof` if the file is too short to fill the buffer.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
 
-    /// Writes all of `bytes` at `offset`. Durable only after [`File::sync`].
+    /// Writes all of `bytes` at `offset`. The write is durable only after [`File::sync`].
     ///
     /// # Errors
-    /// What the file system says; some of the bytes may have been written.
+    /// After an error, some of the bytes may have been written.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
 
-    /// Makes all that was written durable, with the length but without times (`fdatasync`).
+    /// Makes the file's contents and length durable, but not its timestamps (`fdatasync`).
     ///
     /// # Errors
-    /// What the file system says. It is unknown then what is durable, and a second call may succeed without having
-    /// written anything: never retry.
+    /// After an error, it is unknown which writes are durable. Never retry: a second call may succeed without
+    /// writing anything.
     fn sync(&self) -> io::Result<()>;
 
-    /// Makes later reads come from the device and not from memory, for all that is synced: after a failed sync, memory
-    /// may show what the device never got. As far as the system can; cost: what is read next is read slowly.
+    /// Evicts the file's synced pages from the page cache, on a best-effort basis, so that later reads go to
+    /// the device and are slower.
     ///
-    /// # Errors
-    /// What the file system says.
+    /// After a failed sync, the page cache may hold data that never reached the device.
     fn forget_cached(&self) -> io::Result<()>;
 
-    /// The length in bytes.
-    ///
-    /// # Errors
-    /// What the file system says.
+    /// Returns the file's length in bytes.
     fn len(&self) -> io::Result<u64>;
 
-    /// Whether the file has no bytes.
-    ///
-    /// # Errors
-    /// As [`File::len`].
+    /// Returns `true` if the file's length is zero.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }
 
-    /// Allocates `bytes` from `offset` on by really writing zeros: once synced, later writes within them change no
-    /// metadata and cannot run out of space.
-    ///
-    /// # Errors
-    /// As [`File::write_at`].
+    /// Allocates `bytes` bytes at `offset` by writing zeros. Once the zeros are synced, writes within the
+    /// range change no metadata and cannot run out of space.
     fn prewrite(&self, offset: u64, bytes: u64) -> io::Result<()> {
         let mut written = 0;
         while written < bytes {
             let step = (bytes - written).min(ZEROS.0.len() as u64);
-            let step = usize::try_from(step).expect("a step is at most the length of an array");
+            let step = usize::try_from(step).expect("chunk length is bounded by the zero buffer");
             self.write_at(offset + written, &ZEROS.0[..step])?;
             written += step as u64;
         }
@@ -142,11 +120,11 @@ pub trait File: Send + Sync {
     }
 }
 
-/// Whether a call failed for want of room: the same may succeed later.
+/// Returns `true` if `error` indicates a lack of disk space, in which case a retry may succeed.
 pub(crate) fn is_full(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }
 
-/// Holds a lock file; dropping it lets go.
+/// A guard that releases a file lock when dropped.
 pub trait Lock: Send + Sync {}

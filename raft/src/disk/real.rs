@@ -1,4 +1,4 @@
-//! The operating system's files.
+//! [`Disk`] implementation backed by the operating system.
 
 use std::fs;
 use std::io;
@@ -9,7 +9,8 @@ use std::sync::Arc;
 use super::direct::Direct;
 use super::{Disk, File, Lock};
 
-/// Files of the operating system: positional reads and writes, whole blocks past the cache, `fdatasync`, directory `fsync`, `flock`.
+/// The operating system's file system. Uses positional I/O, direct writes for whole blocks, `fdatasync`,
+/// directory `fsync` and `flock`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealDisk;
 
@@ -21,7 +22,7 @@ impl Disk for RealDisk {
         let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
         let parent = parent.unwrap_or_else(|| Path::new("."));
         self.create_dir(parent)?;
-        // What is in it is nobody else's business.
+        // Restrict access to the owner.
         match fs::DirBuilder::new().mode(0o700).create(dir) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
             _ => self.sync_dir(parent),
@@ -83,7 +84,7 @@ struct RealFile {
 }
 
 impl RealFile {
-    /// `file` is the one at `path`.
+    /// Wraps `file`, which must have been opened from `path`.
     fn new(file: fs::File, path: &Path) -> RealFile {
         RealFile { file, direct: Direct::open(path) }
     }
@@ -115,7 +116,7 @@ impl File for RealFile {
     }
 }
 
-/// The kernel lets go of the lock when the file is closed, even if the process is killed.
+/// An `flock` guard. The kernel releases the lock when the file is closed, even if the process is killed.
 struct RealLock {
     _file: fs::File,
 }

@@ -1,4 +1,5 @@
-//! What a segment's first frame says of each shard, so that no older segment is needed to read it.
+//! Per-shard checkpoints. The first frame of each segment contains them, so replay can start without older
+//! segments.
 
 use bincode::{Decode, Encode};
 
@@ -6,7 +7,8 @@ use super::extent::Extent;
 use crate::mirror;
 use crate::types::LogId;
 
-/// A shard as of the beginning of a segment: what replaying all records before would give, but for the entries.
+/// A shard's state at the start of a segment: the result of replaying all earlier records, without the
+/// entries themselves.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(super) struct Checkpoint {
     vote: Option<mirror::Vote>,
@@ -14,7 +16,7 @@ pub(super) struct Checkpoint {
     purged: Option<mirror::LogId>,
     first: u64,
     next: u64,
-    /// The first id of each run of entries of one leader.
+    /// The first log id of each run of entries from the same leader.
     leaders: Vec<mirror::LogId>,
 }
 

@@ -1,4 +1,4 @@
-//! Writes the last entries of an old segment again, so that shards which rarely write do not pin it for ever.
+//! Segment cleaning: copies live entries out of the oldest segment so that idle shards do not pin it forever.
 
 use std::sync::Arc;
 
@@ -11,22 +11,22 @@ use super::view::Span;
 use super::writer::Writer;
 use crate::types::Entry;
 
-/// With fewer segments there is nothing worth cleaning.
+/// Minimum number of segments at which cleaning is worthwhile.
 const SEGMENTS_MIN: usize = 4;
-/// How many bytes a frame may carry for cleaning, beside half of what it carries anyway: this bounds what a waiting
-/// caller pays, and still frees segments faster than they fill.
+/// Bytes that cleaning may add to a frame, on top of half the frame's own size. This bounds the added latency
+/// and still frees segments faster than they fill.
 const FRAME_BYTES: usize = 128 << 10;
 
 impl Writer {
-    /// Cleaning goes on while less than half of what is stored is still in use. Then each byte that is written again
-    /// frees at least another one.
+    /// Enables cleaning while less than half of the stored bytes are live. At that ratio, each copied byte
+    /// reclaims at least one dead byte.
     pub(super) fn decide_cleaning(&mut self) {
         let stored: u64 = self.segments.iter().map(|segment| u64::from(segment.bytes)).sum();
         let live: u64 = self.views.values().map(super::view::View::live_bytes).sum();
         self.cleaning = self.segments.len() >= SEGMENTS_MIN && live < stored / 2;
     }
 
-    /// Adds entries of the oldest segment to the frame, if there is need and room.
+    /// Adds live entries from the oldest segment to the frame, if cleaning is enabled and they fit.
     pub(super) fn clean(&mut self) {
         if !self.cleaning {
             return;
@@ -50,9 +50,10 @@ impl Writer {
         inside.map(|(shard, span)| (self.shared.shard(shard), span)).collect()
     }
 
-    /// `false` if the entry did not fit, or is about to go by itself.
+    /// Copies one entry into the frame. Returns `false` if it does not fit, is unreadable or is about to be
+    /// removed.
     fn write_again(&mut self, shard: &Arc<Shard>, index: u64, segment: &Arc<Segment>) -> bool {
-        // A purge or truncation that is queued behind this frame frees the entry; until then nothing is to be done.
+        // If the entry is gone, a purge or truncation queued after this frame will free it.
         let Some(entry) = fetch(shard, index, segment) else { return false };
         let Some((offset, bytes)) = self.encode(shard.id, &Record::Again(entry)) else { return false };
         self.draft.placed.push(Placed { shard: Arc::clone(shard), index, ticket: None, offset, bytes });
@@ -68,8 +69,8 @@ fn fetch(shard: &Shard, index: u64, segment: &Segment) -> Option<Entry> {
         Found::Stored(index, location) => match read::one(shard.id, index, &location) {
             Ok(entry) => Some(entry),
             Err(error) => {
-                // The segment stays, and whoever reads the entry, or opens the log, is told the same.
-                tracing::error!("an entry cannot be written again: {error}");
+                // The segment is kept. Reading the entry or reopening the log reports the same error.
+                tracing::error!("cannot relocate log entry during segment cleaning: {error}");
                 None
             }
         },

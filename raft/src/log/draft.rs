@@ -1,4 +1,4 @@
-//! A frame in the making: one buffer, used again and again.
+//! Builds the frame for one group commit in a reusable buffer.
 
 use std::sync::Arc;
 
@@ -9,27 +9,27 @@ use super::queue::Waiter;
 use super::record::Record;
 use super::shard::Shard;
 
-/// The buffer is given back after a frame larger than this.
+/// Maximum buffer capacity retained between frames.
 const KEPT_BYTES: usize = 8 << 20;
 
-/// Records that will be one frame, and what is to be done once it is synced.
+/// The records of the next frame and the work to do once it is synced.
 #[derive(Default)]
 pub(super) struct Draft {
     buffer: Vec<u8>,
     pub(super) records: u32,
-    /// Whether there is anything in it that somebody asked for.
+    /// Whether the frame contains a queued record, as opposed to only checkpoints and relocated entries.
     pub(super) has_requests: bool,
-    /// Whether a segment may be free afterwards.
+    /// Whether a segment may become unused once the frame is synced.
     pub(super) frees: bool,
     pub(super) placed: Vec<Placed>,
     pub(super) waiters: Vec<Waiter>,
 }
 
-/// An entry that will be in the segment at `offset` once the frame is synced.
+/// The position that an entry will have in the segment once the frame is synced.
 pub(super) struct Placed {
     pub(super) shard: Arc<Shard>,
     pub(super) index: u64,
-    /// Of a new entry; one that is written again has none.
+    /// The append id of a new entry, or `None` for a relocated one.
     pub(super) ticket: Option<u64>,
     pub(super) offset: u32,
     pub(super) bytes: u32,
@@ -45,7 +45,7 @@ impl Draft {
         self.waiters.clear();
     }
 
-    /// The frame's bytes so far, header included.
+    /// Returns the frame's current size in bytes, including the header.
     pub(super) fn bytes(&self) -> usize {
         self.buffer.len()
     }
@@ -55,13 +55,13 @@ impl Draft {
         self.records += 1;
     }
 
-    /// Takes back the record that was added when there were `bytes`.
+    /// Removes the last record. `len` is the frame's size before that record was added.
     pub(super) fn remove_last(&mut self, bytes: usize) {
         self.buffer.truncate(bytes);
         self.records -= 1;
     }
 
-    /// Completes the frame.
+    /// Pads the frame, fills in its header and returns its bytes.
     pub(super) fn seal(&mut self, sequence: u64, opens_segment: bool, seed: u32) -> &[u8] {
         frame::seal(&mut self.buffer, sequence, self.records, opens_segment, seed);
         &self.buffer

@@ -1,4 +1,4 @@
-//! Who does the writing: a thread of the log's own, or the caller. What a log and its shards share.
+//! Runs the writer, either on a dedicated thread or on the caller's thread.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -11,14 +11,13 @@ use super::options::Drive;
 use super::shared::Shared;
 use super::writer::Writer;
 
-/// Sees to it that what is queued is written.
+/// Passes queued records to the writer. Shared by a log and its shards.
 pub(super) struct Driver {
     pub(super) shared: Arc<Shared>,
-    /// The writer, if callers drive it.
+    /// The writer, unless it runs on its own thread.
     writer: Mutex<Option<Writer>>,
-    /// The writer's thread, if it has one.
     thread: Mutex<Option<JoinHandle<()>>>,
-    /// Rung when something is queued that is to be written later.
+    /// Wakes the deferred write task when a record is queued.
     #[cfg(feature = "simulation")]
     queued: Arc<tokio::sync::Notify>,
 }
@@ -46,7 +45,7 @@ impl Driver {
         }
     }
 
-    /// Writes later what is queued, if that is who writes here.
+    /// Spawns the task that writes queued records in [`WriteMode::Deferred`]. Does nothing in other modes.
     #[cfg(feature = "simulation")]
     pub(super) fn write_later(self: &Arc<Driver>) {
         if self.shared.options.drive != Drive::Later {
@@ -63,7 +62,8 @@ impl Driver {
         });
     }
 
-    /// Writes what is queued, if callers do the writing here.
+    /// Writes the queued records now or schedules the deferred write, depending on the mode. Does nothing if
+    /// the writer has its own thread.
     pub(super) fn drive(&self) {
         #[cfg(feature = "simulation")]
         if self.shared.options.drive == Drive::Later {
@@ -84,7 +84,8 @@ impl Driver {
         }
     }
 
-    /// Writes what is queued, with the last known commit of every shard, lets nothing more in, and ends in order.
+    /// Writes the queued records and each shard's latest commit index, closes the queue and shuts down
+    /// cleanly.
     pub(super) fn close(&self) {
         self.shared.queue_committed();
         self.write_now();
@@ -98,7 +99,8 @@ impl Driver {
     }
 }
 
-/// The writer's thread: group commit without a timer, since what comes during a sync is the next frame.
+/// Runs the writer thread. Group commit needs no timer: records that arrive during a sync form the next
+/// frame.
 fn write_all(end: End, mut writer: Writer) {
     let mut batch = VecDeque::new();
     while end.shared.queue.take(&mut batch) {
@@ -109,7 +111,7 @@ fn write_all(end: End, mut writer: Writer) {
     writer.close();
 }
 
-/// If the writer panics, those who wait are told and the log ends like after any other failure.
+/// Fails the log if the writer thread panics, so that pending callers receive an error.
 struct End {
     shared: Arc<Shared>,
     dir: PathBuf,

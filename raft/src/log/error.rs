@@ -1,4 +1,4 @@
-//! Why a log does not open, or cannot go on.
+//! Write-ahead log errors.
 
 use std::io;
 use std::path::PathBuf;
@@ -8,150 +8,152 @@ use engine::ShardId;
 use crate::disk::is_full;
 use crate::remedy;
 
-/// Why a log does not open, or cannot go on. Every message names the file and says what to do.
+/// An error that prevents the log from opening or from continuing to write.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The options contradict themselves.
-    #[error("the log's options are wrong: {what}")]
+    /// The options are invalid.
+    #[error("invalid log options: {what}")]
     Options {
-        /// Which, and what is allowed.
+        /// The invalid option and its allowed values.
         what: &'static str,
     },
-    /// The operating system refused something.
+    /// A file system operation failed.
     #[error("cannot {what} {path}: {source}", path = .path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// On which file or directory.
+        /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// There is no room for the next segment, and the last one is used up.
+    /// The current segment is full and the next one cannot be allocated.
     #[error(
-        "there is no room left in {path} for what this node must write: {source}; make room, then start this node \
-         again: what it acknowledged is there",
+        "no disk space left in {path} for the next log segment: {source}; free disk space and restart this \
+         node; no acknowledged data was lost",
         path = .path.display()
     )]
     NoRoom {
-        /// The log's directory.
+        /// The log directory.
         path: PathBuf,
-        /// What stood in the way of the next segment.
+        /// The error that prevented the allocation.
         source: Box<Error>,
     },
-    /// A sync failed: what it covered may or may not be on the disk, and asking again would not tell.
+    /// A sync failed. The data may or may not be durable, and a retry cannot determine which.
     #[error(
-        "syncing {path} failed: {source}; this node must not trust the disk: check it, then start again, or leave \
-         this node off: the others go on without it",
+        "syncing {path} failed: {source}; the disk may be faulty: check it before restarting, or leave this \
+         node stopped (the other nodes continue without it)",
         path = .path.display()
     )]
     Sync {
         /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// Bytes that had been synced are not what was written.
+    /// Synced data is corrupt.
     #[error(
-        "{path} is damaged at byte {offset}: {what}; it holds what this node acknowledged, so the node does not \
-         start: {remedy}",
+        "{path} is corrupt at byte {offset}: {what}; the node cannot start because this file holds \
+         acknowledged writes; {remedy}",
         path = .path.display(),
         remedy = remedy::DAMAGED
     )]
     Damaged {
-        /// The segment.
+        /// The segment file.
         path: PathBuf,
-        /// Where in it.
+        /// The byte offset in the file.
         offset: u64,
-        /// What is wrong there.
+        /// A description of the corruption.
         what: String,
     },
-    /// What says where the log must end is not what was written: the mark of an orderly close, or the tally of segments.
+    /// The clean shutdown marker or the segment high-water mark is corrupt.
     #[error(
-        "{path}, which says where the log must end, is damaged: {what}; other files may be damaged as well, so the node does \
-         not start: {remedy}",
+        "{path}, which records where the log must end, is corrupt: {what}; the node cannot start because \
+         other files may also be corrupt; {remedy}",
         path = .path.display(),
         remedy = remedy::DAMAGED
     )]
     DamagedMark {
-        /// The mark, or the tally.
+        /// The corrupt file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// A description of the corruption.
         what: &'static str,
     },
-    /// A segment file is missing, between others or behind them.
+    /// A segment is missing from the middle or the end of the log.
     #[error(
-        "{path} is missing, although it was made: {remedy}",
+        "log segment {path} is missing; {remedy}",
         path = .path.display(),
         remedy = remedy::MISSING
     )]
     MissingSegment {
-        /// The file that should be there.
+        /// The missing file.
         path: PathBuf,
     },
-    /// The segments that are there do not hold all entries that the shard has.
+    /// An entry is not in any remaining segment.
     #[error(
-        "entry {index} of shard {shard} is in none of the segments in {path}: the oldest of them are missing; \
-         {remedy}",
+        "entry {index} of shard {shard} is not in any segment in {path} because the oldest segments are \
+         missing; {remedy}",
         path = .path.display(),
         remedy = remedy::MISSING
     )]
     MissingEntry {
         /// The shard.
         shard: ShardId,
-        /// The first entry that is missing.
+        /// The index of the first missing entry.
         index: u64,
-        /// The log's directory.
+        /// The log directory.
         path: PathBuf,
     },
-    /// The file was made by a newer version of this software.
-    #[error("{path} has format {found}; this version knows format {known}: start the newer version", path = .path.display())]
+    /// The file was written by a newer version.
+    #[error("{path} has format {found}, but this version supports format {known}; run a newer version", path = .path.display())]
     UnknownFormat {
-        /// The segment.
+        /// The file.
         path: PathBuf,
-        /// The format it names.
+        /// The file's format version.
         found: u32,
-        /// The newest format known here.
+        /// The newest supported format version.
         known: u32,
     },
-    /// What is known of all shards does not fit the beginning of a segment.
+    /// The checkpoints of all shards do not fit in the first frame of a segment.
     #[error(
-        "the checkpoint of {shards} shards has {bytes} bytes, more than a quarter of a segment: raise segment_bytes"
+        "the checkpoint for {shards} shards is {bytes} bytes, more than a quarter of a segment; increase \
+         segment_bytes"
     )]
     CheckpointTooLarge {
-        /// How many shards there are.
+        /// The number of shards.
         shards: usize,
-        /// How many bytes their checkpoint takes.
+        /// The total size of their checkpoints.
         bytes: usize,
     },
-    /// A thread of the log panicked, or ended after a failure that it has reported.
-    #[error("a thread of the log in {path} has ended; what it said before tells why", path = .path.display())]
+    /// A log thread panicked, or exited after reporting a failure.
+    #[error("a background thread of the log in {path} has exited; see the earlier messages for the cause", path = .path.display())]
     ThreadEnded {
-        /// The log's directory.
+        /// The log directory.
         path: PathBuf,
     },
-    /// A thread could not be started.
-    #[error("cannot start the log's thread: {source}")]
+    /// A thread could not be spawned.
+    #[error("cannot spawn log thread: {source}")]
     Thread {
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
 impl Error {
-    /// For `map_err` on a call to the disk.
+    /// Returns a `map_err` adapter for a file system operation.
     pub(super) fn io(what: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
         let path = path.into();
         move |source| Error::Io { what, path, source }
     }
 
-    /// For `map_err` on a sync.
+    /// Returns a `map_err` adapter for a sync.
     pub(super) fn sync(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
         let path = path.into();
         move |source| Error::Sync { path, source }
     }
 
-    /// For `map_err` on a write that may go to the device at once: but for want of room, it fails for what a sync would fail for.
+    /// Returns a `map_err` adapter for a write that may use direct I/O. Such a write reaches the device
+    /// immediately, so any error other than a full disk is treated as a failed sync.
     pub(super) fn write(what: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
         let path = path.into();
         move |source| {
@@ -159,7 +161,7 @@ impl Error {
         }
     }
 
-    /// Whether the same call may succeed later: space may be freed, while a failed sync is never asked again.
+    /// Returns `true` if a retry may succeed. Disk space can be freed, but a failed sync is never retried.
     pub(super) fn may_pass(&self) -> bool {
         matches!(self, Error::Io { .. })
     }

@@ -1,17 +1,17 @@
-//! Which entries a shard's log has, and who proposed them; not where they are.
+//! The index range of a shard's log and the leader of each entry, independent of storage location.
 
 use std::collections::VecDeque;
 
 use crate::types::{LeaderId, LogId};
 
-/// The entries `first..next` of a shard's log, without gaps.
+/// The contiguous entries `first..next` of a shard's log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Extent {
     pub(super) purged: Option<LogId>,
     pub(super) first: u64,
     pub(super) next: u64,
-    /// For each run of entries of one leader: where it begins, and whose it is. Begins of runs go up; the first run
-    /// may begin before `first`.
+    /// The start index and leader of each run of entries from one leader, in ascending order. The first run
+    /// may start before `first`.
     pub(super) leaders: VecDeque<(u64, LeaderId)>,
 }
 
@@ -24,17 +24,18 @@ impl Extent {
         (self.first..self.next).contains(&index)
     }
 
-    /// Checks that entries with these ids can be added one after the other.
+    /// Checks that entries with these ids can be appended in order. An empty log that was never purged can
+    /// start at any index.
     ///
     /// # Errors
-    /// Says which is not the next entry. A log that is empty and was never purged begins anywhere.
+    /// Describes the first entry that is out of sequence.
     pub(super) fn check_follow(&self, ids: impl IntoIterator<Item = LogId>) -> Result<(), String> {
         let begins_anywhere = self.is_empty() && self.purged.is_none();
         let mut expected = (!begins_anywhere).then_some(self.next);
         for id in ids {
             if expected.is_some_and(|expected| expected != id.index) {
                 return Err(format!(
-                    "entry {} does not follow: the next one is {}",
+                    "entry {} is out of sequence: expected index {}",
                     id.index,
                     expected.unwrap_or(0)
                 ));
@@ -44,10 +45,10 @@ impl Extent {
         Ok(())
     }
 
-    /// Adds the entry `id` at the end.
+    /// Appends the entry `id`.
     ///
     /// # Errors
-    /// As [`Extent::check_follow`].
+    /// See [`Extent::check_contiguous`].
     pub(super) fn append(&mut self, id: LogId) -> Result<(), String> {
         self.check_follow([id])?;
         if self.is_empty() {
@@ -61,7 +62,7 @@ impl Extent {
         Ok(())
     }
 
-    /// Removes the entries behind `last`; without it, all.
+    /// Removes the entries after `last`, or all entries if it is `None`.
     pub(super) fn truncate_after(&mut self, last: Option<LogId>) {
         let next = last.map_or(self.first, |last| last.index + 1);
         self.next = self.next.min(next.max(self.first));
@@ -73,7 +74,7 @@ impl Extent {
         }
     }
 
-    /// Removes the entries up to `last`, and remembers it.
+    /// Removes the entries up to and including `last`, and records it as the last purged id.
     pub(super) fn purge(&mut self, last: LogId) {
         if self.purged.is_some_and(|purged| purged.index >= last.index) {
             return;
@@ -89,7 +90,7 @@ impl Extent {
         }
     }
 
-    /// The id of the entry at `index`, if the log has it.
+    /// Returns the id of the entry at `index`, if the log contains it.
     pub(super) fn log_id(&self, index: u64) -> Option<LogId> {
         if !self.contains(index) {
             return None;
@@ -98,12 +99,12 @@ impl Extent {
         Some(LogId { leader_id: self.leaders[run].1, index })
     }
 
-    /// The id of the last entry; of the last one purged if there is none.
+    /// Returns the id of the last entry, or the last purged id if the log is empty.
     pub(super) fn last(&self) -> Option<LogId> {
         self.next.checked_sub(1).and_then(|index| self.log_id(index)).or(self.purged)
     }
 
-    /// The last id of each leader among the entries from `from` to `to`, both included.
+    /// Returns the last id of each leader among the entries `from..=to`.
     pub(super) fn last_of_each_leader(&self, from: u64, to: u64) -> Vec<LogId> {
         let ends = self.leaders.iter().skip(1).map(|(begin, _)| begin - 1);
         let mut ids: Vec<LogId> = ends
@@ -127,7 +128,7 @@ mod tests {
     fn extent(ids: &[(u64, u64)]) -> Extent {
         let mut extent = Extent::default();
         for &(term, index) in ids {
-            extent.append(id(term, index)).expect("the test appends in order");
+            extent.append(id(term, index)).expect("entries are contiguous");
         }
         extent
     }
@@ -138,7 +139,7 @@ mod tests {
         assert_eq!(extent.last_of_each_leader(0, 4), [id(1, 1), id(2, 3), id(4, 4)]);
         extent.truncate_after(Some(id(2, 2)));
         assert_eq!(extent.last(), Some(id(2, 2)));
-        extent.append(id(5, 3)).expect("it follows");
+        extent.append(id(5, 3)).expect("entry is contiguous");
         extent.purge(id(1, 1));
         assert_eq!(
             (extent.log_id(1), extent.log_id(2), extent.log_id(3)),

@@ -1,28 +1,30 @@
-//! What one sync makes durable: a header, records of any shards, zeros to the end of the page.
+//! Frame format. A frame is the unit of one sync: a header, records from any shards, and zero padding to a
+//! page boundary.
 
 use super::segment::PAGE_BYTES;
 
-/// The length of a frame's header.
 pub(super) const HEADER_BYTES: usize = 32;
 
 const MAGIC: u32 = u32::from_le_bytes(*b"FRAM");
 
-/// A frame's header: magic, records, sequence, body bytes, flags, body checksum, header checksum; little endian.
+/// A frame header. Layout (little-endian): magic, record count, sequence number, body length, flags, body
+/// checksum, header checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
-    /// Counts the node's frames, up by one, across segments.
+    /// Frame sequence number. Increases by one per frame, across segments.
     pub(super) sequence: u64,
-    /// How many records.
+    /// Number of records.
     pub(super) records: u32,
-    /// Their bytes, without the zeros behind them.
+    /// Total size of the records, excluding padding.
     pub(super) body_bytes: u32,
-    /// Whether the frame is the first of its segment, and begins with the checkpoint of every shard.
+    /// Whether this is the first frame of its segment, which starts with a checkpoint of every shard.
     pub(super) opens_segment: bool,
     body_crc: u32,
 }
 
 impl Header {
-    /// Reads a header. `None` if there is none here that was written to this segment.
+    /// Decodes a header. Returns `None` unless `bytes` starts with a valid header for the segment with this
+    /// `seed`.
     pub(super) fn decode(bytes: &[u8], seed: u32) -> Option<Header> {
         let bytes: &[u8; HEADER_BYTES] = bytes.first_chunk()?;
         let word = |at: usize| u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
@@ -34,27 +36,27 @@ impl Header {
         Some(Header { sequence, records: word(4), body_bytes: word(16), opens_segment, body_crc: word(24) })
     }
 
-    /// How many bytes of the segment the frame takes.
+    /// Returns the size of the frame, including header and padding.
     pub(super) fn frame_bytes(&self) -> u64 {
         (HEADER_BYTES as u64 + u64::from(self.body_bytes)).next_multiple_of(u64::from(PAGE_BYTES))
     }
 
-    /// Whether `frame`, as long as [`Header::frame_bytes`] says, is what was written.
+    /// Returns `true` if the body checksum matches. `frame` must be [`Header::frame_bytes`] long.
     pub(super) fn matches(&self, frame: &[u8], seed: u32) -> bool {
         crc32c::crc32c_append(seed, &frame[HEADER_BYTES..]) == self.body_crc
     }
 }
 
-/// The checksum in the header of a whole frame, which covers that of the body.
+/// Returns the header checksum of a sealed frame. It also covers the body checksum.
 pub(super) fn checksum(frame: &[u8]) -> u32 {
     u32::from_le_bytes(frame[28..32].try_into().expect("four bytes"))
 }
 
-/// Completes the frame in `buffer`, which has room for the header followed by the records: pads it and fills in the
-/// header.
+/// Pads the frame in `buffer` and fills in its header. `buffer` must contain space for the header, followed
+/// by the records.
 pub(super) fn seal(buffer: &mut Vec<u8>, sequence: u64, records: u32, opens_segment: bool, seed: u32) {
     let body_bytes =
-        u32::try_from(buffer.len() - HEADER_BYTES).expect("a frame fits a segment, at most 1 GiB");
+        u32::try_from(buffer.len() - HEADER_BYTES).expect("frame fits in a segment of at most 1 GiB");
     buffer.resize(buffer.len().next_multiple_of(PAGE_BYTES as usize), 0);
     let body_crc = crc32c::crc32c_append(seed, &buffer[HEADER_BYTES..]);
     buffer[0..4].copy_from_slice(&MAGIC.to_le_bytes());
@@ -82,7 +84,7 @@ mod tests {
     fn a_frame_is_whole_pages_and_reads_back() {
         let frame = frame();
         assert_eq!(frame.len(), PAGE_BYTES as usize);
-        let header = Header::decode(&frame, 99).expect("it was just written");
+        let header = Header::decode(&frame, 99).expect("header is valid");
         assert_eq!((header.sequence, header.records, header.body_bytes), (7, 1, 7));
         assert!(header.matches(&frame, 99));
     }

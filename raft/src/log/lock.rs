@@ -1,8 +1,9 @@
-//! Taking a mutex.
+//! Mutex locking that ignores poisoning.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Takes `mutex` also after a holder panicked: the panic itself ends the log, and until then callers are answered.
+/// Locks `mutex` even if it is poisoned. The panic itself fails the log, and callers must get responses until
+/// then.
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

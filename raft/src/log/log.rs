@@ -1,4 +1,4 @@
-//! The log of a node: opening it, handing out its shards, closing it.
+//! Opens and closes a node's log and provides per-shard handles.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -23,19 +23,21 @@ use super::writer::{Position, Writer};
 use crate::blocking;
 use crate::disk::Disk;
 
-/// The log of a node, shared by its shards. Dropping it closes it, and blocks for as long as [`Log::close`] waits.
+/// A node's write-ahead log, shared by all of its shards. Dropping it has the effect of [`Log::close`] but
+/// blocks the thread.
 pub struct Log {
     driver: Arc<Driver>,
 }
 
 impl Log {
-    /// Opens the log in `dir`, which is created if need be. Nobody else may use the directory: see
-    /// [`crate::data_dir::DataDir`]. Blocks: it reads all segments (about a second a gigabyte), and makes the first
-    /// one if there is none.
+    /// Opens the log in `dir`, creating the directory and the first segment if needed.
+    ///
+    /// The caller must have exclusive use of the directory; see [`crate::data_dir::DataDir`]. Blocks while it
+    /// reads every segment, which takes about one second per gigabyte.
     ///
     /// # Errors
-    /// If anything that was ever synced is damaged or missing, naming the file and the place; if the log was closed in
-    /// order and does not end where it did then; if the options are wrong; what the disk says.
+    /// Fails if synced data is corrupt or missing (the error names the file and offset), if the log does not
+    /// end where it did at a clean shutdown, if the options are invalid, or on an I/O error.
     pub fn open(disk: Arc<dyn Disk>, dir: &Path, options: Options) -> Result<Log, Error> {
         options.check()?;
         disk.create_dir(dir).map_err(Error::io("create", dir))?;
@@ -60,7 +62,7 @@ impl Log {
             offset = segment::PAGE_BYTES;
         }
         let shared = Shared::new(options, replay.shards(dir)?);
-        // From here on the log may be written.
+        // The marker must be gone before the first write, or it would be stale.
         mark.remove()?;
         let supply = Supply::start(preparer, left_over, Arc::clone(&shared))?;
         let sequence = replay.next_sequence.unwrap_or(1);
@@ -73,35 +75,39 @@ impl Log {
         Ok(Log { driver })
     }
 
-    /// The log of shard `id`; a new one is empty. One openraft group at a time may write to it.
+    /// Returns the log of shard `id`, which is empty for a new shard. Only one openraft group at a time may
+    /// write to it.
     pub fn shard(&self, id: ShardId) -> ShardLog {
         ShardLog { shard: self.driver.shared.shard(id), driver: Arc::clone(&self.driver) }
     }
 
-    /// The largest entry that it takes, in bytes.
+    /// Returns the maximum entry size in bytes.
     pub fn entry_bytes_max(&self) -> usize {
         self.driver.shared.options.entry_bytes_max()
     }
 
-    /// Why the next segment cannot be prepared, for as long as it cannot: what there is takes about a segment more, and it
-    /// is tried again every second. When it is used up the log cannot go on.
+    /// Subscribes to the error that currently prevents allocating the next segment, if any.
+    ///
+    /// While it is set, up to about one segment of space remains and allocation is retried every second. The
+    /// log fails if that space runs out.
     pub fn shortage(&self) -> watch::Receiver<Option<Arc<str>>> {
         self.driver.shared.shortage()
     }
 
-    /// What the log counts.
+    /// Returns the log's current statistics.
     pub fn stats(&self) -> Stats {
         self.driver.shared.stats()
     }
 
-    /// Writes and syncs what is queued, with the last known commit of every shard, and ends the log's threads. Calls
-    /// to its shards fail from then on. A failure to write goes the way of all such failures, see
-    /// [`Options::on_fatal`]. If there was none, a mark is left of where the log ends: the next [`Log::open`] takes
-    /// nothing else.
+    /// Writes and syncs the queued records and each shard's latest commit index, then stops the log's
+    /// threads. Later writes to its shards fail.
+    ///
+    /// A write failure is reported through [`Options::on_fatal`]. Otherwise, a clean shutdown marker records
+    /// where the log ends, and the next [`Log::open`] requires it to end there.
     pub async fn close(self) {
         let closing = blocking::run(move || drop(self));
         if let Err(error) = closing.await {
-            tracing::error!("closing the log failed: {error}");
+            tracing::error!("failed to close the log: {error}");
         }
     }
 }
@@ -116,13 +122,13 @@ fn tell_torn(dir: &Path, torn: Option<(u64, u32)>) {
     if let Some((number, offset)) = torn {
         let path = segment::path(dir, number);
         tracing::warn!(
-            "the last frame, at byte {offset} of {}, is torn; nobody was told of it, so it is cut",
+            "discarding torn final frame at byte {offset} of {}; it was never acknowledged",
             path.display()
         );
     }
 }
 
-/// Removes prepared segments, from the last on, so that no gap appears.
+/// Removes unused preallocated segments, newest first, so that a crash cannot leave a gap.
 fn remove(disk: &dyn Disk, dir: &Path, left_over: &mut VecDeque<Segment>) -> Result<(), Error> {
     while let Some(segment) = left_over.pop_back() {
         disk.remove(&segment.path).map_err(Error::io("remove", &segment.path))?;

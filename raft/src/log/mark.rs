@@ -1,9 +1,11 @@
-//! The mark of an orderly close: where the log ended then.
+//! The clean shutdown marker (the file `closed`), which records where the log ended.
 //!
-//! What is damaged at the very end of a log looks like a frame that was torn by a crash, so it is cut. After an orderly
-//! close nothing was torn: the mark names the last frame, and a log that ends elsewhere is damaged. The mark is written
-//! aside, synced and renamed, and it is gone, durably, before the log is written again: it is never torn, and never
-//! stale.
+//! Recovery cannot distinguish a corrupt final frame from one torn by a crash, so it normally discards that
+//! frame. Nothing is torn after a clean shutdown, so the marker identifies the last frame, and a log that
+//! ends anywhere else is corrupt.
+//!
+//! The marker is written to a temporary file, synced and renamed, so it is never torn. It is durably removed
+//! before the next write to the log, so it is never stale.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,7 +15,7 @@ use super::error::Error;
 use super::segment;
 use crate::disk::Disk;
 
-/// The format that is written; also the newest that is read.
+/// The format version that is written, and the newest that can be read.
 const FORMAT: u32 = 1;
 
 const MAGIC: [u8; 8] = *b"FLASHCLO";
@@ -21,22 +23,21 @@ const BYTES: usize = 40;
 const NAME: &str = "closed";
 const UNFINISHED: &str = "closed.unfinished";
 
-/// The end of a log that has frames: its last one.
+/// The position and identity of a log's last frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct End {
-    /// In which segment it is.
+    /// Number of the segment that contains the frame.
     pub(super) segment: u64,
-    /// Where in it the next frame would begin.
+    /// Offset just past the frame.
     pub(super) offset: u32,
-    /// Its sequence number.
     pub(super) sequence: u64,
-    /// Its checksum, by which it is told from another frame in its place.
+    /// The frame's checksum, which distinguishes it from another frame at the same position.
     pub(super) checksum: u32,
 }
 
 impl End {
-    /// magic, format (4 bytes), segment (8), offset (4), sequence (8), the frame's checksum (4), checksum (4): little
-    /// endian.
+    /// Encodes the marker. Layout (little-endian): magic (8 bytes), format (4), segment (8), offset (4),
+    /// sequence (8), frame checksum (4), marker checksum (4).
     fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(BYTES);
         bytes.extend_from_slice(&MAGIC);
@@ -53,7 +54,7 @@ impl End {
         let word = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"));
         let long = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"));
         if bytes[..8] != MAGIC || word(36) != crc32c::crc32c(&bytes[..36]) {
-            return Err(damaged(path, "it does not match its checksum"));
+            return Err(damaged(path, "checksum mismatch"));
         }
         if word(8) != FORMAT {
             return Err(Error::UnknownFormat { path: path.to_owned(), found: word(8), known: FORMAT });
@@ -62,7 +63,7 @@ impl End {
     }
 }
 
-/// The mark in a log's directory, whether it is there or not.
+/// A handle to the marker file in a log directory. The file need not exist.
 pub(super) struct Mark {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
@@ -73,34 +74,36 @@ impl Mark {
         Mark { disk, dir: dir.to_owned() }
     }
 
-    /// Checks a log that was read up to `found` against the mark, if there is one. `torn` is where a frame behind the
-    /// end begins that is not whole.
+    /// Checks the recovered end of the log, `found`, against the marker, if there is one. `torn` is the
+    /// segment and offset of an incomplete frame after that end.
     ///
     /// # Errors
-    /// If the log does not end where it was closed, or the mark itself is damaged.
+    /// Fails if the log does not end where it did at shutdown, or if the marker is corrupt.
     pub(super) fn check(&self, found: Option<End>, torn: Option<(u64, u32)>) -> Result<(), Error> {
         let Some(closed) = self.read()? else { return Ok(()) };
-        let last = format!("it was closed in order behind frame {}", closed.sequence);
+        let last = format!("the log was shut down cleanly after frame {}", closed.sequence);
         let Some(found) = found else {
             return Err(
-                self.damaged((closed.segment, closed.offset), format!("{last}, and has no frame now"))
+                self.damaged((closed.segment, closed.offset), format!("{last}, but now contains no frames"))
             );
         };
         let closed_at = format!("at byte {} of segment {}", closed.offset, closed.segment);
         let (at, what) = match (found, torn) {
             (found, None) if found == closed => return Ok(()),
-            (found, Some(torn)) if found == closed => (torn, format!("{last}, and another was begun here")),
+            (found, Some(torn)) if found == closed => {
+                (torn, format!("{last}, but another frame starts here"))
+            }
             (found, _) if found.sequence < closed.sequence => (
                 (found.segment, found.offset),
-                format!("{last}, {closed_at}, and frame {} is the last that can be read", found.sequence),
+                format!("{last} ({closed_at}), but the last readable frame is {}", found.sequence),
             ),
             (found, _) if found.sequence > closed.sequence => (
                 (closed.segment, closed.offset),
-                format!("{last}, here, and goes on to frame {}", found.sequence),
+                format!("{last}, which ends here, but now continues to frame {}", found.sequence),
             ),
             (found, _) => (
                 (found.segment, found.offset),
-                format!("{last}, {closed_at}, and its end is another one now"),
+                format!("{last} ({closed_at}), but now ends with a different frame"),
             ),
         };
         Err(self.damaged(at, what))
@@ -117,14 +120,14 @@ impl Mark {
             other => other.map_err(Error::io("open", &path))?,
         };
         let mut bytes = [0; BYTES];
-        if file.len().map_err(Error::io("measure", &path))? != BYTES as u64 {
-            return Err(damaged(&path, "its length cannot be right"));
+        if file.len().map_err(Error::io("stat", &path))? != BYTES as u64 {
+            return Err(damaged(&path, "invalid file length"));
         }
         file.read_at(0, &mut bytes).map_err(Error::io("read", &path))?;
         End::decode(&bytes, &path).map(Some)
     }
 
-    /// Takes the mark away, and whatever an earlier run left of one. When this returns no crash brings it back.
+    /// Durably removes the marker and any temporary marker file left by an earlier run.
     pub(super) fn remove(&self) -> Result<(), Error> {
         let names = self.disk.list(&self.dir).map_err(Error::io("list", &self.dir))?;
         let left: Vec<String> = names.into_iter().filter(|name| name == NAME || name == UNFINISHED).collect();
@@ -134,7 +137,7 @@ impl Mark {
         if left.is_empty() { Ok(()) } else { self.sync_dir() }
     }
 
-    /// Leaves the mark of a log that is not written any more.
+    /// Durably writes the marker. The log must not be written to afterwards.
     pub(super) fn leave(&self, end: End) -> Result<(), Error> {
         let aside = self.dir.join(UNFINISHED);
         let file = self.disk.create(&aside).map_err(Error::io("create", &aside))?;

@@ -1,11 +1,17 @@
-//! The write-ahead log of a node: one stream of frames, synced once each, for the votes and entries of all its shards.
+//! The write-ahead log (WAL), which stores the votes and entries of all shards on a node in one sequence of
+//! frames.
 //!
-//! Callers change a [`ShardLog`] in memory and queue records; one thread writes all that is queued as one frame, syncs,
-//! and only then calls back. Segments are allocated ahead, and used again. What was synced and cannot be read refuses
-//! to open; only a torn last frame, of which nobody was told, is cut, and after an orderly close not even that.
+//! Callers update a [`ShardLog`] in memory and queue records. One thread writes the queued records as a
+//! frame, syncs it, and only then runs the callbacks (group commit). Segments are preallocated and recycled.
 //!
-//! `segment`, `frame` and `record` are the layout, outside in; `extent` and `view` say what records add up to; `writer`
-//! and `recovery` are the two ways through them; `mark` says where an orderly close left off, `tally` which segments there must be.
+//! The log fails to open if any synced data is unreadable. Recovery discards only a torn final frame, which
+//! was never acknowledged. After a clean shutdown, even that is treated as corruption.
+//!
+//! - `segment`, `frame`, `record`: the on-disk format, from outermost to innermost.
+//! - `extent`, `view`: the state that results from applying records.
+//! - `writer`, `recovery`: the write path and the startup path.
+//! - `shutdown_marker`: where the log ended at the last clean shutdown.
+//! - `high_water_mark`: the newest segment that must exist.
 
 mod checkpoint;
 mod cleaner;
@@ -15,7 +21,7 @@ mod error;
 mod extent;
 mod frame;
 mod lock;
-#[expect(clippy::module_inception, reason = "a log is what this is")]
+#[expect(clippy::module_inception, reason = "the module defines the `Log` type")]
 mod log;
 mod mark;
 mod options;

@@ -1,4 +1,4 @@
-//! How a log is set up.
+//! Write-ahead log configuration.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,51 +7,55 @@ use super::error::Error;
 use super::segment::PAGE_BYTES;
 use crate::process;
 
-/// Sizes and behaviour of a node's log. [`Options::default`] suits production.
+/// Options for a node's log. [`Options::default`] is suitable for production.
 #[derive(Clone)]
 pub struct Options {
-    /// Length of a segment file, in bytes. Two or three more than are in use exist. A whole number of 4 KiB pages,
-    /// from 64 KiB to 1 GiB. Default: 64 MiB. An existing segment keeps the length it was made with.
+    /// Segment file size: a multiple of 4 KiB, from 64 KiB to 1 GiB. Default: 64 MiB.
+    ///
+    /// Existing segments keep their size. The directory holds two or three segments in addition to those in
+    /// use.
     pub segment_bytes: u32,
-    /// How many bytes of recent entries stay in memory, over all shards. Default: 64 MiB.
+    /// Size of the in-memory cache of recent entries, across all shards. Default: 64 MiB.
     pub cache_bytes: usize,
-    /// How many bytes may wait to be written, over all shards; beyond, `append` waits. Default: 64 MiB.
+    /// Capacity of the write queue, across all shards. `append` waits while it is full. Default: 64 MiB.
     pub queue_bytes: u32,
-    /// A frame takes no further record once it has so many bytes. Default: 4 MiB.
+    /// Size at which a frame stops accepting records. Default: 4 MiB.
     pub frame_bytes_max: u32,
-    /// Who does the writing. Default: threads of the log's own.
+    /// Where writes run. Default: [`WriteMode::Threads`].
     pub drive: Drive,
-    /// Called once, before those who wait are told, when the log cannot go on: a write or sync failed, or its
-    /// thread panicked. Default: one line in the process's log, then the process ends with exit code 1.
+    /// Hook that runs once, before pending callers are notified, if a write or sync fails or the writer
+    /// thread panics. Default: log the error and exit with code 1.
     pub on_fatal: OnFatal,
 }
 
-/// Who does the writing.
+/// Where the log's writes run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Drive {
-    /// A writer thread, and another that prepares segments.
+    /// On a writer thread, with a second thread that allocates segments.
     Threads,
-    /// The caller, before its call returns: one frame a call. For simulations that must not depend on scheduling.
+    /// On the caller's thread, one frame per call. For simulations that must not depend on thread scheduling.
     Caller,
-    /// A task of the runtime that the log is opened in, some time after something was queued, as the simulated host says.
+    /// On a task in the runtime that opened the log, after a delay chosen by the simulated host.
     #[cfg(feature = "simulation")]
     Later,
 }
 
-/// What is called when the log cannot go on.
+/// A hook that is called when the log fails permanently.
 #[derive(Clone)]
 pub struct OnFatal(Arc<dyn Fn(&Error) + Send + Sync>);
 
 impl OnFatal {
-    /// Calls `hook` instead of ending the process. After it returns, every call to the log fails.
+    /// Creates a hook that calls `hook` instead of exiting the process. After it returns, every write to the
+    /// log fails.
     pub fn call(hook: impl Fn(&Error) + Send + Sync + 'static) -> OnFatal {
         OnFatal(Arc::new(hook))
     }
 
-    /// Says why, and ends the process with exit code 1: whatever else it does, it must acknowledge nothing more.
+    /// Creates a hook that logs the error and exits with code 1, so that the node acknowledges nothing
+    /// further.
     pub fn end_process() -> OnFatal {
         OnFatal::call(|error| {
-            process::fail(&format!("the log cannot go on and ends this process: {error}"));
+            process::fail(&format!("fatal write-ahead log error, exiting: {error}"));
         })
     }
 
@@ -86,7 +90,7 @@ impl fmt::Debug for Options {
             .field("cache_bytes", &self.cache_bytes)
             .field("queue_bytes", &self.queue_bytes)
             .field("frame_bytes_max", &self.frame_bytes_max)
-            .field("drive", &self.drive)
+            .field("write_mode", &self.drive)
             .finish_non_exhaustive()
     }
 }
@@ -107,12 +111,13 @@ impl Options {
         Ok(())
     }
 
-    /// The largest entry, in encoded bytes: with a checkpoint before it, it still fits an empty segment.
+    /// Returns the maximum encoded entry size. An entry of this size still fits in an empty segment after the
+    /// checkpoints.
     pub(super) fn entry_bytes_max(&self) -> usize {
         self.segment_bytes as usize / 2 - 2 * PAGE_BYTES as usize
     }
 
-    /// The largest checkpoint, in encoded bytes.
+    /// Returns the maximum encoded size of a segment's checkpoints.
     pub(super) fn checkpoint_bytes_max(&self) -> usize {
         self.segment_bytes as usize / 4
     }

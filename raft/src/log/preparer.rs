@@ -1,4 +1,4 @@
-//! Makes segments ready before they are needed, from zeros or from what was freed, and takes freed ones away.
+//! Creates segment files, by zero-filling or recycling, and removes freed ones.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,31 +11,33 @@ use super::tally::Tally;
 use crate::disk::{Disk, File};
 use crate::leisure::{Haste, Leisure, PIECE_BYTES};
 
-/// The name of a segment in the making; there is at most one.
+/// File name of the segment being allocated. There is at most one.
 const UNFINISHED: &str = "unfinished";
-/// The name of a freed segment that waits to be used again; there is at most one.
+/// File name of a freed segment kept for reuse. There is at most one.
 const SPARE: &str = "spare";
 
-/// So many zeros are written at once while somebody waits for them.
+/// Size of each write of zeros while the throttle is bypassed.
 const STEP_BYTES: u32 = 256 << 10;
-/// So many are synced at once.
+/// Number of bytes zero-filled between syncs.
 const SYNC_EVERY_BYTES: u32 = 4 << 20;
 
-/// Makes and removes segment files. All of its calls block, some for as long as it takes to write a segment at leisure.
+/// Creates and removes segment files. Its methods block, some for as long as a throttled write of a whole
+/// segment takes.
 pub(super) struct Preparer {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     segment_bytes: u32,
     next_number: u64,
     tally: Tally,
-    /// One that is made, and not in the tally yet.
+    /// A segment that has been created but not yet recorded in the high-water mark.
     made: Option<Segment>,
     spare: Option<Arc<dyn File>>,
     haste: Haste,
 }
 
 impl Preparer {
-    /// For the segments from `next_number` on. Files that an earlier run left unfinished are removed.
+    /// Creates an allocator that numbers segments from `next_number`. Removes temporary and spare files left
+    /// by an earlier run.
     pub(super) fn open(
         disk: Arc<dyn Disk>,
         dir: &Path,
@@ -57,19 +59,21 @@ impl Preparer {
         &self.dir
     }
 
-    /// Where it is told that somebody waits for the next segment: while nobody does, it is made at leisure.
+    /// Returns the handle that disables throttling while the next segment is needed urgently.
     pub(super) fn haste(&self) -> &Haste {
         &self.haste
     }
 
-    /// Whether making a segment is worth a try, when it failed for want of room: it writes as much as there is room for.
+    /// Returns `true` if an allocation that failed for lack of space is worth retrying. A futile attempt
+    /// would fill all remaining space before it fails.
     pub(super) fn may_have_room(&self) -> bool {
         self.spare.is_some()
             || self.made.is_some()
             || !matches!(self.disk.room(&self.dir), Ok(Some(room)) if room < self.segment_bytes.into())
     }
 
-    /// Makes the next segment, so that the hot path only writes into it, and takes down that there is one.
+    /// Allocates the next segment and records it in the high-water mark, so that the write path only
+    /// overwrites existing blocks.
     pub(super) fn prepare(&mut self) -> Result<Segment, Error> {
         let segment = match self.made.take() {
             Some(segment) => segment,
@@ -83,7 +87,7 @@ impl Preparer {
         Ok(segment)
     }
 
-    /// The next segment: allocated, headed, synced and under its name.
+    /// Creates the next segment file, writes its header, syncs it and renames it into place.
     fn make(&mut self) -> Result<Segment, Error> {
         let (made, file) = self.make_file()?;
         let salt = Uuid::new_v4().as_u64_pair().0;
@@ -105,14 +109,15 @@ impl Preparer {
         match self.write_zeros(&*file, &path) {
             Ok(()) => Ok((path, file)),
             Err(error) => {
-                // What it took is wanted back all the more if the disk is full.
+                // Release the space, which matters most if the disk is full.
                 self.disk.remove(&path).map_err(Error::io("remove", path))?;
                 Err(error)
             }
         }
     }
 
-    /// Syncs every few megabytes, so that the syncs of the log itself never queue behind a whole segment of zeros.
+    /// Zero-fills `file`, syncing every few megabytes so that the log's own syncs never queue behind a whole
+    /// segment.
     fn write_zeros(&self, file: &dyn File, path: &Path) -> Result<(), Error> {
         let mut leisure = Leisure::new(&self.haste);
         let mut written = 0;
@@ -123,18 +128,21 @@ impl Preparer {
             if written.is_multiple_of(SYNC_EVERY_BYTES) || written == self.segment_bytes {
                 done = done.and_then(|()| file.sync());
             }
-            // Some file systems find out only at the sync that there is no room. Nothing rests on this file yet: it is removed.
+            // Some file systems report a full disk only on sync. That is safe to retry here, because the file
+            // holds no data yet and the caller removes it.
             done.map_err(Error::write("allocate", path))?;
             leisure.rest();
         }
         Ok(())
     }
 
-    /// Takes a segment out of the log, which no longer needs it, and keeps the file if it can be used again. Segments
-    /// come in the order of their numbers: the directory is synced after each, so that no gap can appear.
+    /// Removes a segment that the log no longer needs, keeping its file as the spare if possible.
+    ///
+    /// Segments must be freed in ascending order. The directory is synced after each one so that a crash
+    /// cannot leave a gap.
     pub(super) fn free(&mut self, segment: Arc<Segment>) -> Result<(), Error> {
         let path = segment.path.clone();
-        // A reader may still hold the segment; then its bytes must stay as they are.
+        // Do not recycle a segment that a reader still holds.
         match Arc::into_inner(segment) {
             Some(segment) if self.spare.is_none() && segment.bytes == self.segment_bytes => {
                 self.disk.rename(&path, &self.dir.join(SPARE)).map_err(Error::io("rename", &path))?;
@@ -150,7 +158,8 @@ impl Preparer {
     }
 }
 
-/// How many zeros follow those that are `written`: up to a multiple of the step, so that no sync is stepped over when haste begins.
+/// Returns the size of the next write. It ends on a multiple of the chunk size, so no sync boundary is
+/// skipped when throttling stops partway through.
 fn step(written: u32, has_time: bool) -> u32 {
     let step = if has_time { PIECE_BYTES } else { STEP_BYTES };
     step - written % step
@@ -161,12 +170,12 @@ pub(super) mod tests {
     use super::*;
     use crate::disk::SimDisk;
 
-    /// Of segments of 5 MiB.
+    /// Returns an allocator of 5 MiB segments.
     pub(in crate::log) fn preparer(disk: &SimDisk) -> Preparer {
         let dir = Path::new("/log");
-        disk.create_dir(dir).expect("the disk works");
-        let tally = Tally::open(disk, dir, 0).expect("the disk works");
-        Preparer::open(disk.process(), dir, 5 << 20, 1, tally).expect("the disk works")
+        disk.create_dir(dir).expect("create log directory");
+        let tally = Tally::open(disk, dir, 0).expect("open high-water mark");
+        Preparer::open(disk.process(), dir, 5 << 20, 1, tally).expect("open allocator")
     }
 
     #[test]
@@ -176,10 +185,10 @@ pub(super) mod tests {
             let mut preparer = preparer(&disk);
             let _waits = is_waited_for.then(|| preparer.haste().wait());
             let (writes, syncs) = (disk.writes(), disk.syncs());
-            preparer.make_file().expect("the disk works");
+            preparer.make_file().expect("create segment file");
             (disk.writes() - writes, disk.syncs() - syncs)
         };
         assert_eq!([false, true].map(writes_and_syncs), [(80, 2), (20, 2)]);
-        assert_eq!(step(SYNC_EVERY_BYTES - PIECE_BYTES, false), PIECE_BYTES, "a sync is stepped over");
+        assert_eq!(step(SYNC_EVERY_BYTES - PIECE_BYTES, false), PIECE_BYTES, "write skips a sync boundary");
     }
 }

@@ -1,4 +1,4 @@
-//! What waits to be written, in order, bounded in bytes.
+//! The FIFO queue of records waiting to be written, bounded by size in bytes.
 
 use std::collections::VecDeque;
 use std::io;
@@ -12,17 +12,17 @@ use super::record::Record;
 use super::shard::Shard;
 use crate::types::Types;
 
-/// A record to write. With the last one of a call comes who waits for it.
+/// A record to write. The last record of each call carries the caller's waiter.
 pub(super) struct Request {
     pub(super) shard: Arc<Shard>,
     pub(super) record: Record,
-    /// Of an entry: what [`super::shard::State::append`] gave.
+    /// For an entry, the id returned by [`super::shard::State::append`].
     pub(super) ticket: u64,
     pub(super) waiter: Option<Waiter>,
 }
 
-/// Who waits for a sync, and the room in the queue that becomes free with it. Whatever happens, also a panic of the
-/// writer, the caller hears of it.
+/// A caller's sync callback and the queue capacity that is released with it. The callback always runs, even
+/// if the writer panics.
 pub(super) struct Waiter {
     callback: Option<IOFlushed<Types>>,
     _room: OwnedSemaphorePermit,
@@ -43,12 +43,12 @@ impl Waiter {
 impl Drop for Waiter {
     fn drop(&mut self) {
         if let Some(callback) = self.callback.take() {
-            callback.io_completed(Err(io::Error::other("the log ended before this was written")));
+            callback.io_completed(Err(io::Error::other("the log stopped before this record was written")));
         }
     }
 }
 
-/// Requests on their way to the writer.
+/// Requests waiting for the writer.
 pub(super) struct Queue {
     inner: Mutex<Inner>,
     arrived: Condvar,
@@ -64,27 +64,27 @@ struct Inner {
 }
 
 impl Queue {
-    /// A queue for at most `room_bytes`.
     pub(super) fn new(room_bytes: u32) -> Queue {
         let room = Arc::new(Semaphore::new(room_bytes as usize));
         Queue { inner: Mutex::default(), arrived: Condvar::new(), room, room_bytes }
     }
 
-    /// Waits until `bytes` may come in; more than the whole queue count as the whole.
+    /// Waits until `bytes` of capacity are available and reserves them. A request larger than the queue
+    /// reserves all of it.
     ///
     /// # Errors
-    /// If the log has ended.
+    /// Fails if the queue is closed.
     pub(super) async fn room(&self, bytes: usize) -> io::Result<OwnedSemaphorePermit> {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(self.room_bytes);
         Arc::clone(&self.room).acquire_many_owned(bytes).await.map_err(|_| ended())
     }
 
-    /// How many bytes wait or are being written.
+    /// Returns the number of bytes queued or being written.
     pub(super) fn bytes(&self) -> usize {
         self.room_bytes as usize - self.room.available_permits().min(self.room_bytes as usize)
     }
 
-    /// Adds requests behind all others. If the log has ended, they are dropped and their waiters told.
+    /// Appends `requests`. If the queue is closed, drops them, which fails their waiters.
     pub(super) fn push(&self, requests: impl IntoIterator<Item = Request>) {
         let mut inner = lock(&self.inner);
         if inner.closed {
@@ -97,7 +97,8 @@ impl Queue {
         }
     }
 
-    /// Moves all requests into `batch`, which is empty; waits for the first. `false` once the queue is closed and empty.
+    /// Waits for a request, then moves all queued requests into `batch`, which must be empty. Returns `false`
+    /// once the queue is closed and drained.
     pub(super) fn take(&self, batch: &mut VecDeque<Request>) -> bool {
         let mut inner = lock(&self.inner);
         while inner.requests.is_empty() && !inner.closed {
@@ -108,13 +109,14 @@ impl Queue {
         !batch.is_empty()
     }
 
-    /// Moves what is there into `batch`, which is empty, without waiting. `false` if there was nothing.
+    /// Moves all queued requests into `batch`, which must be empty, without waiting. Returns `false` if there
+    /// were none.
     pub(super) fn take_now(&self, batch: &mut VecDeque<Request>) -> bool {
         std::mem::swap(&mut lock(&self.inner).requests, batch);
         !batch.is_empty()
     }
 
-    /// Lets nothing more in. What is there is still to be written.
+    /// Stops accepting requests. Those already queued can still be taken.
     pub(super) fn close(&self) {
         self.room.close();
         lock(&self.inner).closed = true;
@@ -122,7 +124,7 @@ impl Queue {
     }
 }
 
-/// What callers of an ended log are told.
+/// Returns the error for calls to a closed or failed log.
 pub(super) fn ended() -> io::Error {
-    io::Error::other("the log has ended: it was closed, or it failed and this process is about to end")
+    io::Error::other("the log is closed, or has failed and the process is about to exit")
 }

@@ -1,4 +1,4 @@
-//! Reading entries back from segments.
+//! Reads entries back from segment files.
 
 use std::io;
 use std::sync::Arc;
@@ -10,12 +10,12 @@ use super::record::Record;
 use super::shard::{Found, Location};
 use crate::types::Entry;
 
-/// Entries that are next to each other in a segment are read at once, up to so many bytes.
+/// Maximum size of one coalesced read of neighbouring entries.
 const READ_BYTES_MAX: u32 = 4 << 20;
-/// Bytes of other shards between two entries that are read along rather than skipped.
+/// Maximum gap between two entries, such as other shards' records, that a coalesced read may span.
 const GAP_BYTES_MAX: u32 = 16 << 10;
 
-/// Turns what was found into entries; blocks while it reads.
+/// Resolves `sources` to entries, with blocking reads for those that are not cached.
 pub(super) fn all(shard: ShardId, found: Vec<Found>) -> io::Result<Vec<Entry>> {
     let mut entries = Vec::with_capacity(found.len());
     let mut run: Vec<(u64, Location)> = Vec::new();
@@ -37,13 +37,13 @@ pub(super) fn all(shard: ShardId, found: Vec<Found>) -> io::Result<Vec<Entry>> {
     Ok(entries)
 }
 
-/// Reads one entry; blocks.
+/// Reads one entry with blocking I/O.
 pub(super) fn one(shard: ShardId, index: u64, location: &Location) -> io::Result<Entry> {
     let bytes = bytes_of(location, location.offset, location.bytes)?;
     decode(shard, index, location, &bytes)
 }
 
-/// Whether `location` is to be read together with `run`.
+/// Returns `true` if `location` can be read in the same call as `run`.
 fn extends(run: &[(u64, Location)], location: &Location) -> bool {
     let (Some((_, first)), Some((_, last))) = (run.first(), run.last()) else { return true };
     let gap = location.offset.checked_sub(last.offset + last.bytes);
@@ -87,6 +87,6 @@ fn decode(shard: ShardId, index: u64, location: &Location, record: &Bytes) -> io
         {
             Ok(entry)
         }
-        _ => Err(damaged(format!("entry {index} of shard {shard} should be here"))),
+        _ => Err(damaged(format!("expected entry {index} of shard {shard}"))),
     }
 }

@@ -1,4 +1,4 @@
-//! The log of one shard, as openraft reads it.
+//! openraft's [`RaftLogReader`] implementation for one shard.
 
 use std::fmt::Debug;
 use std::io;
@@ -15,12 +15,13 @@ use super::shard_log::ShardLog;
 use crate::blocking;
 use crate::types::{Entry, LogId, Types, Vote};
 
-/// [`RaftLogReader::limited_get_log_entries`], and each step of a stream, return at most so many bytes, but at least
-/// one entry.
+/// Maximum bytes returned by [`RaftLogReader::limited_get_log_entries`] or read per stream batch. A single
+/// larger entry is still returned.
 const READ_BYTES_MAX: usize = 4 << 20;
 
 impl ShardLog {
-    /// The entries `from..to` that the log has, from the front, up to `bytes_max` but at least one.
+    /// Reads the available entries in `from..to`, in order, up to `bytes_max` bytes. The first entry is
+    /// returned even if it exceeds the limit.
     async fn read(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let found = find(&self.shard.state(), from, to, bytes_max);
         let recent = found.iter().filter(|found| matches!(found, Found::Recent(_))).count();
@@ -34,7 +35,7 @@ impl ShardLog {
         blocking::run(move || read::all(shard, found)).await?
     }
 
-    /// The next step of a stream: nothing once all of `from..to` was given, or the log ends before.
+    /// Reads the next batch of a stream. Returns `None` at the end of `from..to` or of the log.
     async fn step(
         self,
         from: u64,
@@ -44,7 +45,7 @@ impl ShardLog {
         let entries = self.read(from, to, READ_BYTES_MAX).await?;
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return Ok(None) };
         if begun && first.log_id.index != from {
-            let what = format!("shard {}: entry {from} was removed while it was read", self.shard.id);
+            let what = format!("shard {}: entry {from} was removed during the read", self.shard.id);
             return Err(io::Error::other(what));
         }
         let next = last.log_id.index + 1;
@@ -52,12 +53,12 @@ impl ShardLog {
     }
 }
 
-/// Cheap, and under the shard's lock: what is not in memory is only located.
+/// Locates entries without doing I/O, because the caller holds the shard's lock.
 fn find(state: &State, from: u64, to: u64, bytes_max: usize) -> Vec<Found> {
     let mut bytes = 0;
     let mut all = Vec::new();
     for index in from.max(state.extent.first)..to.min(state.extent.next) {
-        let found = state.find(index).expect("the extent has the entry, so it has a place");
+        let found = state.find(index).expect("every entry in the extent has a slot");
         bytes += match &found {
             Found::Recent(entry) => entry_bytes(entry),
             Found::Stored(_, location) => location.bytes as usize,
@@ -70,7 +71,7 @@ fn find(state: &State, from: u64, to: u64, bytes_max: usize) -> Vec<Found> {
     all
 }
 
-/// `range` as `from..to`.
+/// Converts `range` to the bounds of a half-open range.
 fn half_open(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let from = match range.start_bound() {
         Bound::Included(from) => *from,
@@ -86,7 +87,7 @@ fn half_open(range: &impl RangeBounds<u64>) -> (u64, u64) {
 }
 
 impl RaftLogReader<Types> for ShardLog {
-    /// Entries that are no longer in memory are read from segments, on a blocking thread.
+    /// Reads uncached entries from segments on a blocking thread.
     async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<Entry>>
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -103,7 +104,7 @@ impl RaftLogReader<Types> for ShardLog {
         self.read(start, end, READ_BYTES_MAX).await
     }
 
-    /// Reads a few megabytes at a time: what is to be applied after a long absence need not fit memory.
+    /// Reads a few megabytes at a time, so the backlog of a lagging replica need not fit in memory.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -119,7 +120,7 @@ impl RaftLogReader<Types> for ShardLog {
         Box::pin(futures_util::TryStreamExt::try_flatten(entries))
     }
 
-    /// Needs no entries: the log remembers who proposed which.
+    /// Reads no entries, because the extent records the leader of each one.
     async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> io::Result<Vec<LogId>> {
         let (first, last) = (*range.start(), *range.end());
         Ok(self.shard.state().extent.last_of_each_leader(first.index, last.index))

@@ -1,7 +1,8 @@
-//! What the log remembers of a shard, one fact at a time, and how a fact looks as bytes.
+//! Log records and their encoding. Each record describes one change to one shard.
 //!
-//! kind (1 byte), zero (1), shard (2), body bytes (4), checksum (4), body; little endian. The checksum covers all but
-//! itself and starts from the segment's seed, so that a record read alone, by the index, proves what it is.
+//! Layout (little-endian): kind (1 byte), zero (1), shard (2), body length (4), checksum (4), body. The
+//! checksum covers the rest of the record and is seeded per segment, so a record can be verified without
+//! reading its frame.
 
 use bytes::Bytes;
 use engine::{ShardId, codec};
@@ -11,10 +12,9 @@ use super::checkpoint::Checkpoint;
 use crate::mirror::{Contradictory, Membership, RaftMembership};
 use crate::types::{Entry, LeaderId, LogId, Payload, Vote};
 
-/// The bytes of a record before its body.
 pub(super) const HEADER_BYTES: usize = 12;
 
-/// Marks an entry that was written before, into a segment that shall go.
+/// Flag in the kind byte for an entry copied out of an older segment.
 const AGAIN: u8 = 0x80;
 
 const VOTE: u8 = 1;
@@ -26,14 +26,14 @@ const TRUNCATE_AFTER: u8 = 6;
 const PURGE: u8 = 7;
 const CHECKPOINT: u8 = 8;
 
-/// One fact in the ordered stream of a shard.
+/// One change in a shard's ordered record stream.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Record {
     Vote(Vote),
     Committed(Option<LogId>),
-    /// The next entry.
+    /// A new entry at the end of the log.
     Append(Entry),
-    /// An entry of the log, written again so that its old segment can go.
+    /// A copy of an existing entry, written so that its old segment can be freed.
     Again(Entry),
     TruncateAfter(Option<LogId>),
     Purge(LogId),
@@ -58,7 +58,7 @@ impl Record {
         }
     }
 
-    /// Appends the record to `buffer`. An entry's payload is copied once, as it is.
+    /// Appends the encoded record to `buffer`. An entry's payload is copied once and not re-encoded.
     pub(super) fn encode(&self, shard: ShardId, seed: u32, buffer: &mut Vec<u8>) {
         let start = buffer.len();
         buffer.extend_from_slice(&[self.kind(), 0]);
@@ -66,7 +66,7 @@ impl Record {
         buffer.extend_from_slice(&[0; 8]);
         self.encode_body(buffer);
         let body = buffer.len() - start - HEADER_BYTES;
-        let body = u32::try_from(body).expect("a record fits a segment, at most 1 GiB");
+        let body = u32::try_from(body).expect("record fits in a segment of at most 1 GiB");
         buffer[start + 4..start + 8].copy_from_slice(&body.to_le_bytes());
         let crc = checksum(seed, &buffer[start..]);
         buffer[start + 8..start + 12].copy_from_slice(&crc.to_le_bytes());
@@ -89,18 +89,18 @@ impl Record {
         }
     }
 
-    /// Reads the record at the beginning of `bytes`, and how many bytes it has.
+    /// Decodes the record at the start of `bytes`. Returns its shard, the record and its encoded length.
     ///
     /// # Errors
-    /// Says what is wrong; any bytes may come in.
+    /// Describes why the record is invalid. Arbitrary input is safe.
     pub(super) fn decode(bytes: &Bytes, seed: u32) -> Result<(ShardId, Record, usize), String> {
-        let header: &[u8; HEADER_BYTES] = bytes.first_chunk().ok_or("a record's header is cut off")?;
+        let header: &[u8; HEADER_BYTES] = bytes.first_chunk().ok_or("truncated record header")?;
         let len = HEADER_BYTES + u32::from_le_bytes([header[4], header[5], header[6], header[7]]) as usize;
         if len > bytes.len() {
-            return Err(format!("a record claims {len} bytes where {} are left", bytes.len()));
+            return Err(format!("record length is {len} bytes, but only {} remain", bytes.len()));
         }
         if checksum(seed, &bytes[..len]).to_le_bytes() != header[8..12] {
-            return Err("a record does not match its checksum".to_owned());
+            return Err("record checksum mismatch".to_owned());
         }
         let shard = ShardId(u16::from_le_bytes([header[2], header[3]]));
         let record = decode_body(header[0], bytes.slice(HEADER_BYTES..len))?;
@@ -127,12 +127,12 @@ fn decode_body(kind: u8, mut body: Bytes) -> Result<Record, String> {
             Record::Checkpoint(codec::decode(&whole).map_err(|error| error.to_string())?)
         }
         _ if kind & AGAIN != 0 => Record::Again(decode_entry(kind & !AGAIN, &mut body)?),
-        _ => return Err(format!("record kind {kind} is not known")),
+        _ => return Err(format!("unknown record kind {kind}")),
     };
-    if body.is_empty() { Ok(record) } else { Err(format!("{} bytes are left over in a record", body.len())) }
+    if body.is_empty() { Ok(record) } else { Err(format!("{} trailing bytes in record", body.len())) }
 }
 
-/// Whether the bytes are what can stand behind the header of some kind of record, which is the first of them.
+/// Returns `true` if `bytes` is a kind byte followed by a valid record body of that kind.
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) fn is_body(bytes: &Bytes) -> bool {
     bytes.first().is_some_and(|&kind| decode_body(kind, bytes.slice(1..)).is_ok())
@@ -161,7 +161,7 @@ fn decode_entry(kind: u8, body: &mut Bytes) -> Result<Entry, String> {
                 mirror.try_into().map_err(|error: Contradictory| error.to_string())?;
             EntryPayload::Membership(membership)
         }
-        _ => return Err(format!("an entry of kind {kind} with {} bytes is not known", rest.len())),
+        _ => return Err(format!("invalid entry of kind {kind} with {} payload bytes", rest.len())),
     };
     Ok(Entry { log_id, payload })
 }
@@ -191,7 +191,7 @@ fn decode_optional(body: &mut Bytes) -> Result<Option<LogId>, String> {
 }
 
 fn take<const N: usize>(body: &mut Bytes) -> Result<[u8; N], String> {
-    let taken = *body.first_chunk().ok_or("a record's body is cut off")?;
+    let taken = *body.first_chunk().ok_or("truncated record body")?;
     bytes::Buf::advance(body, N);
     Ok(taken)
 }

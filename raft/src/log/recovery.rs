@@ -1,4 +1,4 @@
-//! Where the log ends: a torn frame at the very end is cut, damage before it refuses.
+//! Finds the end of the log at startup. A torn final frame is discarded; any earlier corruption is an error.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -13,26 +13,26 @@ use super::replay::{Replay, frame_at};
 use super::segment::{self, PAGE_BYTES, Segment};
 use crate::disk::Disk;
 
-/// A log that was read to its end.
+/// The result of reading a log to its end.
 pub(super) struct Recovered {
     pub(super) replay: Replay,
-    /// The segments with frames, oldest first; the last one is to be written on. None if nothing was ever written.
+    /// Segments that contain frames, oldest first. Writing resumes in the last one. Empty for a new log.
     pub(super) segments: VecDeque<Arc<Segment>>,
-    /// Prepared segments behind them.
+    /// Unused segments that follow `segments`.
     pub(super) left_over: VecDeque<Segment>,
-    /// Where the next frame begins in the last of `segments`.
+    /// Offset of the next frame in the last of `segments`.
     pub(super) offset: u32,
-    /// The last frame. None if nothing was ever written.
+    /// The last frame, or `None` for a new log.
     pub(super) end: Option<End>,
-    /// In which segment, and where, something begins behind the end that was to be a frame. Nothing was written since
-    /// it was torn: what comes next either takes its place or its sequence number.
+    /// Segment and offset of a torn frame after `end`. Nothing has been written since it was torn, because
+    /// the next frame would have overwritten it or reused its sequence number.
     pub(super) torn: Option<(u64, u32)>,
 }
 
-/// Reads the segments in `dir`.
+/// Reads and replays the segments in `dir`.
 ///
 /// # Errors
-/// If anything that was ever synced is damaged or missing.
+/// Fails if any synced data is corrupt or missing.
 pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<Recovered, Error> {
     let numbers = segment::numbers(disk, dir)?;
     let segments = numbers.into_iter().map(|number| Segment::open(disk, dir, number).map(Arc::new));
@@ -51,9 +51,9 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<Recovered, Error> {
 struct Reader<'a> {
     segments: &'a [Arc<Segment>],
     replay: Replay,
-    /// The segment that holds the last frame read.
+    /// Index of the segment that contains the last frame read.
     at: usize,
-    /// Where that frame ends.
+    /// Offset just past that frame.
     offset: u32,
     end: Option<End>,
     torn: Option<(u64, u32)>,
@@ -72,11 +72,11 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Reads the frames of one segment up to the first place where there is none.
+    /// Replays a segment's frames up to the first offset that has no valid frame.
     fn read_segment(&mut self, segment: &Arc<Segment>, bytes: &Bytes) -> Result<(), Error> {
         while let Some(frame) = frame_at(segment, bytes, self.offset, self.replay.next_sequence) {
             self.replay.apply(&frame)?;
-            self.offset += u32::try_from(frame.bytes.len()).expect("a frame is within its segment");
+            self.offset += u32::try_from(frame.bytes.len()).expect("frame fits in its segment");
             self.end = Some(End {
                 segment: segment.number,
                 offset: self.offset,
@@ -88,8 +88,10 @@ impl Reader<'_> {
         self.check_nothing_follows(segment, bytes, self.offset)
     }
 
-    /// Nothing may follow a place where no frame is: frame n + 1 was never written before frame n was synced. A header
-    /// is proof enough, for what it heads may be damaged as well.
+    /// Checks that no later frame exists at or after `from`, and records a torn frame at `from`.
+    ///
+    /// Frame n + 1 is written only after frame n is synced, so a later frame means that synced data was lost.
+    /// A valid header is sufficient evidence, because its body may be corrupt too.
     fn check_nothing_follows(&mut self, segment: &Segment, bytes: &Bytes, from: u32) -> Result<(), Error> {
         let torn = bytes.get(from as usize..).and_then(|bytes| frame::Header::decode(bytes, segment.seed));
         if torn.is_some_and(|header| header.sequence == self.expected()) {
@@ -97,14 +99,14 @@ impl Reader<'_> {
         }
         match self.first_later_frame(segment, bytes, from) {
             Some((offset, sequence)) => Err(self.damaged(format!(
-                "no frame can be read here, but {} holds frame {sequence} at byte {offset}",
+                "no valid frame at this offset, but {} contains later frame {sequence} at byte {offset}",
                 segment.path.display()
             ))),
             None => Ok(()),
         }
     }
 
-    /// The sequence number that the next frame has, if there is one; a log begins with 1.
+    /// Returns the sequence number of the next frame. A new log starts at 1.
     fn expected(&self) -> u64 {
         self.replay.next_sequence.unwrap_or(1)
     }
@@ -121,17 +123,18 @@ impl Reader<'_> {
         self.segments[self.at].damaged(self.offset, what)
     }
 
-    /// The log ends before segment `at`, unless frames later than the last one read are there or behind.
+    /// Checks that the log ends before the segment at `index`: neither it nor any later segment may contain a
+    /// later frame.
     fn end_before(&mut self, at: usize) -> Result<(), Error> {
         let nothing_read = self.replay.next_sequence.is_none();
         if nothing_read && self.segments[0].number != 1 {
-            return Err(self.damaged("the oldest segment does not begin with a frame".to_owned()));
+            return Err(self.damaged("the oldest segment does not start with a valid frame".to_owned()));
         }
         for (later, segment) in self.segments.iter().enumerate().skip(at) {
             let bytes = read_whole(segment)?;
             let found = self.first_later_frame(segment, &bytes, PAGE_BYTES);
             if later == at && found.is_some_and(|(offset, _)| offset != PAGE_BYTES) {
-                // The segment has later frames but not its first one, so the damage is there.
+                // The segment has later frames but not its first, so report the corruption in this segment.
                 (self.at, self.offset) = (at, PAGE_BYTES);
             }
             self.check_nothing_follows(segment, &bytes, PAGE_BYTES)?;
@@ -140,13 +143,15 @@ impl Reader<'_> {
     }
 }
 
-/// Reads what the device has. A process that was killed may have left its last frame unsynced, and one that died of a
-/// failed sync may have left it in memory only, where it looks as if it were on the device and later syncs pass it by:
-/// nobody may rely on either.
+/// Reads a whole segment from the device, bypassing the page cache.
+///
+/// Recovery must not rely on data that is not durable. A killed process may have left its last frame
+/// unsynced. After a failed sync, a frame may exist only in the page cache, where it is marked clean and
+/// later syncs skip it.
 fn read_whole(segment: &Segment) -> Result<Bytes, Error> {
     let mut bytes = vec![0; segment.bytes as usize];
     segment.file.sync().map_err(Error::sync(&segment.path))?;
-    segment.file.forget_cached().map_err(Error::io("read around the cache of", &segment.path))?;
+    segment.file.forget_cached().map_err(Error::io("drop cached pages of", &segment.path))?;
     segment.file.read_at(0, &mut bytes).map_err(Error::io("read", &segment.path))?;
     Ok(bytes.into())
 }

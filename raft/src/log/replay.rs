@@ -1,4 +1,4 @@
-//! Opening a log: every record of every segment, in order, gives the shards as they were.
+//! Rebuilds the state of every shard by applying all records in order.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
@@ -14,23 +14,24 @@ use super::segment::{PAGE_BYTES, Segment};
 use super::shard::{Location, Shard, State};
 use super::view::View;
 
-/// What the frames read so far add up to.
+/// The state produced by the frames replayed so far.
 #[derive(Default)]
 pub(super) struct Replay {
     pub(super) views: BTreeMap<ShardId, View>,
     places: BTreeMap<ShardId, Places>,
-    /// The sequence number that the next frame must have; unknown before the first.
+    /// Required sequence number of the next frame, or `None` before the first frame.
     pub(super) next_sequence: Option<u64>,
 }
 
-/// Where the entries of one shard's extent are: `None` until a segment is found that holds the entry.
+/// Locations of the entries in one shard's extent. A location is `None` until replay finds the entry in a
+/// segment.
 #[derive(Default)]
 struct Places {
     first: u64,
     locations: VecDeque<Option<Location>>,
 }
 
-/// A frame that was read, and proved whole by its checksum.
+/// A frame whose checksum has been verified.
 pub(super) struct Frame<'a> {
     pub(super) segment: &'a Arc<Segment>,
     pub(super) offset: u32,
@@ -39,10 +40,11 @@ pub(super) struct Frame<'a> {
 }
 
 impl Replay {
-    /// Takes in the next frame.
+    /// Applies the next frame.
     ///
     /// # Errors
-    /// If its records contradict those before: what is missing or changed had been synced.
+    /// Fails if its records are inconsistent with earlier ones, which means that synced data was lost or
+    /// altered.
     pub(super) fn apply(&mut self, frame: &Frame<'_>) -> Result<(), Error> {
         let damaged = |at: usize, what: String| frame.segment.damaged(frame.offset + narrow(at), what);
         let end = frame::HEADER_BYTES + frame.header.body_bytes as usize;
@@ -54,7 +56,7 @@ impl Replay {
                 Record::decode(&rest, frame.segment.seed).map_err(|what| damaged(at, what))?;
             match record {
                 Record::Checkpoint(_) if !frame.header.opens_segment => {
-                    return Err(damaged(at, "a checkpoint stands inside a segment".to_owned()));
+                    return Err(damaged(at, "checkpoint outside the first frame of the segment".to_owned()));
                 }
                 Record::Checkpoint(checkpoint) => {
                     let view = View::of_checkpoint(&checkpoint);
@@ -73,22 +75,22 @@ impl Replay {
             at += len;
         }
         if at != end {
-            return Err(damaged(at, "bytes are left over behind a frame's records".to_owned()));
+            return Err(damaged(at, "trailing bytes after the last record of the frame".to_owned()));
         }
         if let Some(shard) = unmet.first() {
-            return Err(damaged(frame::HEADER_BYTES, format!("there is no checkpoint of shard {shard}")));
+            return Err(damaged(frame::HEADER_BYTES, format!("missing checkpoint for shard {shard}")));
         }
         self.next_sequence = Some(frame.header.sequence + 1);
         Ok(())
     }
 
-    /// The shards that a frame must have checkpoints of.
+    /// Returns the shards for which `frame` must contain a checkpoint.
     fn shards_to_meet(&self, frame: &Frame<'_>) -> BTreeSet<ShardId> {
         if frame.header.opens_segment { self.views.keys().copied().collect() } else { BTreeSet::new() }
     }
 
-    /// The first checkpoint of a shard in the oldest segment is where it begins. Every later one must say what the
-    /// records before it came to.
+    /// Initializes a shard from a checkpoint in the oldest segment. Any later checkpoint must match the state
+    /// replayed so far.
     fn meet_checkpoint(&mut self, shard: ShardId, of_checkpoint: View) -> Result<(), String> {
         if self.next_sequence.is_none() {
             let places = Places::missing(&of_checkpoint);
@@ -100,7 +102,7 @@ impl Replay {
         if known.checkpoint() == of_checkpoint.checkpoint() {
             Ok(())
         } else {
-            Err(format!("the checkpoint of shard {shard} does not follow from the records before it"))
+            Err(format!("checkpoint for shard {shard} does not match the preceding records"))
         }
     }
 
@@ -115,10 +117,10 @@ impl Replay {
         Ok(())
     }
 
-    /// The shards, once all frames are read.
+    /// Builds the shards after all frames have been applied.
     ///
     /// # Errors
-    /// If an entry that a shard has is in none of the segments.
+    /// Fails if an entry in a shard's extent is not in any segment.
     pub(super) fn shards(&mut self, dir: &Path) -> Result<BTreeMap<ShardId, Arc<Shard>>, Error> {
         let mut shards = BTreeMap::new();
         for (&id, view) in &self.views {
@@ -137,14 +139,16 @@ impl Replay {
 }
 
 impl Places {
-    /// Of a checkpoint nothing but the extent is known; the entries must follow, written again.
+    /// Creates unknown locations for a checkpoint's extent. Relocation records later in the log must fill
+    /// them in.
     fn missing(view: &View) -> Places {
         let mut places = Places { first: view.extent.first, locations: VecDeque::new() };
         places.fit(view);
         places
     }
 
-    /// Follows the view's extent: forgets what was purged or truncated, and makes room for what was appended.
+    /// Resizes to match the view's extent, dropping purged and truncated entries and adding slots for
+    /// appended ones.
     fn fit(&mut self, view: &View) {
         let (first, next) = (view.extent.first, view.extent.next);
         if self.locations.is_empty() {
@@ -153,17 +157,17 @@ impl Places {
         let gone = usize::try_from(first - self.first).unwrap_or(usize::MAX).min(self.locations.len());
         self.locations.drain(..gone);
         self.first = first;
-        self.locations.resize(usize::try_from(next - first).expect("it was counted in memory"), None);
+        self.locations.resize(usize::try_from(next - first).expect("entry count fits in usize"), None);
     }
 
     fn set(&mut self, index: u64, location: Location) {
-        let at = usize::try_from(index - self.first).expect("it was counted in memory");
+        let at = usize::try_from(index - self.first).expect("entry position fits in usize");
         self.locations[at] = Some(location);
     }
 }
 
-/// Reads the frame at `offset` in `bytes`, the whole of `segment`, if it is whole and has the expected sequence
-/// number; `None` expects any.
+/// Returns the frame at `offset` if it is intact and has the `expected` sequence number (any, if `None`).
+/// `bytes` must be the full contents of `segment`.
 pub(super) fn frame_at<'a>(
     segment: &'a Arc<Segment>,
     bytes: &Bytes,
@@ -183,5 +187,5 @@ pub(super) fn frame_at<'a>(
 }
 
 fn narrow(bytes: usize) -> u32 {
-    u32::try_from(bytes).expect("a segment has at most 1 GiB")
+    u32::try_from(bytes).expect("segment is at most 1 GiB")
 }

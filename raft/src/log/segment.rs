@@ -1,4 +1,4 @@
-//! One file of the log: a header page, then frames.
+//! Segment files: a header page followed by frames.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -6,40 +6,41 @@ use std::sync::Arc;
 use super::error::Error;
 use crate::disk::{Disk, File};
 
-/// Frames begin at multiples of this, so that no page or sector that holds an acknowledged frame is written again,
-/// and none has to be read before it is written.
+/// Alignment of frames. It ensures that a page or sector holding an acknowledged frame is never rewritten,
+/// and that no write needs a read first.
 pub const PAGE_BYTES: u32 = 4096;
 
-/// The format that is written; also the newest that is read.
+/// The format version that is written, and the newest that can be read.
 pub(super) const FORMAT: u32 = 1;
 
 const MAGIC: [u8; 8] = *b"FLASHLOG";
 const SUFFIX: &str = ".log";
 
-/// A segment that exists on the disk, header and all.
+/// An open segment file with a valid header.
 pub(super) struct Segment {
-    /// Counts up from 1 without gaps.
+    /// Segment number. Numbers are consecutive and start at 1.
     pub(super) number: u64,
-    /// The file's length.
+    /// File size.
     pub(super) bytes: u32,
-    /// Where every checksum in this segment starts: what an earlier life of the file left behind does not pass, and
-    /// what a client sends cannot be made to pass.
+    /// Seed of every frame and record checksum in this segment. It prevents stale data in a recycled file, or
+    /// a payload crafted by a client, from being accepted as a frame.
     pub(super) seed: u32,
     pub(super) path: PathBuf,
     pub(super) file: Arc<dyn File>,
 }
 
-/// The header of a segment, as laid out in its first page.
+/// The header in the first page of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) number: u64,
     pub(super) bytes: u32,
-    /// Random, so that nobody can make bytes today that are a frame of a segment to come.
+    /// Random value that prevents a client from forging frames for a future segment.
     pub(super) salt: u64,
 }
 
 impl Header {
-    /// magic, format (4 bytes), number (8), bytes (4), salt (8), checksum (4): little endian; zeros to the page's end.
+    /// Encodes the header page. Layout (little-endian): magic (8 bytes), format (4), number (8), size (4),
+    /// salt (8), checksum (4), zero padding.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut page = Vec::with_capacity(PAGE_BYTES as usize);
         page.extend_from_slice(&MAGIC);
@@ -56,10 +57,10 @@ impl Header {
         let damaged = |what: &str| Error::Damaged { path: path.to_owned(), offset: 0, what: what.to_owned() };
         let (covered, rest) = page.split_at(32);
         if crc32c::crc32c(covered).to_le_bytes() != rest[..4] {
-            return Err(damaged("the segment's header does not match its checksum"));
+            return Err(damaged("segment header checksum mismatch"));
         }
         if covered[..8] != MAGIC {
-            return Err(damaged("this is not a segment of the log"));
+            return Err(damaged("not a log segment"));
         }
         let word = |at: usize| u32::from_le_bytes(covered[at..at + 4].try_into().expect("four bytes"));
         let long = |at: usize| u64::from_le_bytes(covered[at..at + 8].try_into().expect("eight bytes"));
@@ -67,7 +68,7 @@ impl Header {
             return Err(Error::UnknownFormat { path: path.to_owned(), found: word(8), known: FORMAT });
         }
         if rest[4..].iter().any(|&byte| byte != 0) {
-            return Err(damaged("the rest of the header's page is not zero"));
+            return Err(damaged("non-zero padding in the header page"));
         }
         Ok(Header { number: long(12), bytes: word(20), salt: long(24) })
     }
@@ -82,23 +83,26 @@ impl Segment {
         Segment { number: header.number, bytes: header.bytes, seed: header.seed(), path, file }
     }
 
-    /// Opens segment `number` in `dir` and checks its header.
+    /// Opens segment `number` in `dir` and validates its header.
     pub(super) fn open(disk: &dyn Disk, dir: &Path, number: u64) -> Result<Segment, Error> {
         let path = path(dir, number);
         let file = disk.open(&path).map_err(Error::io("open", &path))?;
         let damaged = |what: String| Error::Damaged { path: path.clone(), offset: 0, what };
-        let len = file.len().map_err(Error::io("measure", &path))?;
+        let len = file.len().map_err(Error::io("stat", &path))?;
         if len < u64::from(PAGE_BYTES) {
-            return Err(damaged(format!("the file has {len} bytes and no room for its header")));
+            return Err(damaged(format!("file is {len} bytes, too short for a segment header")));
         }
         let mut page = vec![0; PAGE_BYTES as usize];
         file.read_at(0, &mut page).map_err(Error::io("read", &path))?;
         let header = Header::decode(&page, &path)?;
         if header.number != number {
-            return Err(damaged(format!("the file holds segment {}", header.number)));
+            return Err(damaged(format!(
+                "file contains segment {}, which does not match its name",
+                header.number
+            )));
         }
         if len != u64::from(header.bytes) {
-            return Err(damaged(format!("the file has {len} bytes instead of {}", header.bytes)));
+            return Err(damaged(format!("file is {len} bytes, expected {}", header.bytes)));
         }
         Ok(Segment::new(header, path, file))
     }
@@ -108,12 +112,12 @@ impl Segment {
     }
 }
 
-/// Where segment `number` is in `dir`.
+/// Returns the path of segment `number` in `dir`.
 pub(super) fn path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("{number:020}{SUFFIX}"))
 }
 
-/// The numbers of the segments in `dir`, without gaps, sorted.
+/// Returns the sorted numbers of the segments in `dir`. Fails if there is a gap.
 pub(super) fn numbers(disk: &dyn Disk, dir: &Path) -> Result<Vec<u64>, Error> {
     let names = disk.list(dir).map_err(Error::io("list", dir))?;
     let mut numbers: Vec<u64> =
@@ -132,10 +136,7 @@ mod tests {
     #[test]
     fn every_life_of_a_file_has_its_own_checksums() {
         let header = Header { number: 7, bytes: 1 << 16, salt: 9 };
-        assert_eq!(
-            Header::decode(&header.encode(), Path::new("seven")).expect("it was just written"),
-            header
-        );
+        assert_eq!(Header::decode(&header.encode(), Path::new("seven")).expect("header is valid"), header);
         assert_ne!(header.seed(), Header { number: 8, ..header }.seed());
         assert_ne!(header.seed(), Header { salt: 10, ..header }.seed());
     }

@@ -1,4 +1,4 @@
-//! A shard's log as callers see it: what was appended is readable at once, written or not.
+//! In-memory state of a shard's log. Appended entries are readable immediately, before they are written.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -12,10 +12,10 @@ use super::record;
 use super::segment::Segment;
 use crate::types::{Entry, LogId, Vote};
 
-/// What an entry's record takes beside its payload.
+/// Size of an entry's record without its payload.
 const ENTRY_OVERHEAD_BYTES: usize = record::HEADER_BYTES + 24;
 
-/// One shard of the log, shared by its callers and the writer.
+/// One shard's log state, shared by callers and the writer.
 pub(super) struct Shard {
     pub(super) id: ShardId,
     state: Mutex<State>,
@@ -25,30 +25,30 @@ pub(super) struct Shard {
 pub(super) struct State {
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
-    /// `committed` has moved since it was last queued for writing.
+    /// Whether `committed` has changed since it was last queued for writing.
     pub(super) committed_moved: bool,
     pub(super) extent: Extent,
-    /// The newest entry that says who votes, of those appended since the node started; also if it was removed since.
+    /// The latest membership entry appended since the node started, even if it has since been removed.
     pub(super) newest_members: Option<LogId>,
-    /// Where the entries of `extent` are.
+    /// One slot for each entry in `extent`.
     places: VecDeque<Place>,
-    /// The last entries of `extent`, in memory.
+    /// The most recent entries in `extent`.
     recent: VecDeque<Entry>,
     recent_bytes: usize,
     tickets: u64,
 }
 
-/// Where an entry is.
+/// The storage state of an entry.
 #[derive(Clone)]
 enum Place {
-    /// On its way to the disk. The ticket tells it from an entry that had the same index and was truncated.
+    /// Not yet durable. The append id distinguishes it from a truncated entry with the same index.
     Queued {
         ticket: u64,
     },
     Stored(Location),
 }
 
-/// The record of an entry in a segment, which stays readable while this is held.
+/// The position of an entry's record in a segment. Holding it keeps the segment readable.
 #[derive(Clone)]
 pub(super) struct Location {
     pub(super) segment: Arc<Segment>,
@@ -56,7 +56,7 @@ pub(super) struct Location {
     pub(super) bytes: u32,
 }
 
-/// An entry as a reader gets it: at hand, or to be read from a segment.
+/// A cached entry, or the index and location of an entry that must be read from a segment.
 pub(super) enum Found {
     Recent(Entry),
     Stored(u64, Location),
@@ -73,7 +73,7 @@ impl Shard {
 }
 
 impl State {
-    /// A shard as it was found on the disk. `places` are those of all entries of `extent`.
+    /// Creates the state of a recovered shard. Requires one location for each entry in `extent`.
     pub(super) fn recovered(
         vote: Option<Vote>,
         committed: Option<LogId>,
@@ -81,14 +81,14 @@ impl State {
         places: impl IntoIterator<Item = Location>,
     ) -> State {
         let places: VecDeque<Place> = places.into_iter().map(Place::Stored).collect();
-        debug_assert_eq!(places.len() as u64, extent.next - extent.first, "every entry has its place");
+        debug_assert_eq!(places.len() as u64, extent.next - extent.first, "every entry must have a slot");
         State { vote, committed, extent, places, ..State::default() }
     }
 
-    /// Adds the next entry; the ticket is for [`State::stored`].
+    /// Appends an entry and returns the append id to pass to [`State::mark_stored`].
     ///
     /// # Errors
-    /// Says why the entry is not the next.
+    /// Fails if the entry is out of sequence.
     pub(super) fn append(&mut self, entry: Entry) -> Result<u64, String> {
         self.extent.append(entry.log_id)?;
         if matches!(entry.payload, EntryPayload::Membership(_)) {
@@ -114,10 +114,9 @@ impl State {
         self.forget_outside();
     }
 
-    /// Drops what is held for entries that the extent no longer has: places at the end, memory at both ends.
+    /// Drops trailing slots and any cached entries that are outside the extent.
     fn forget_outside(&mut self) {
-        let len =
-            usize::try_from(self.extent.next - self.extent.first).expect("the entries have places in memory");
+        let len = usize::try_from(self.extent.next - self.extent.first).expect("entry count fits in usize");
         self.places.truncate(len);
         while self.recent.back().is_some_and(|entry| entry.log_id.index >= self.extent.next) {
             self.recent_bytes -= self.recent.pop_back().as_ref().map_or(0, entry_bytes);
@@ -131,7 +130,8 @@ impl State {
         self.recent_bytes -= self.recent.pop_front().as_ref().map_or(0, entry_bytes);
     }
 
-    /// The entry at `index` that got `ticket` is durable at `location`; no matter if it was removed meanwhile.
+    /// Records that the entry at `index` with `append_id` is durable at `location`. Does nothing if the entry
+    /// has been removed or replaced.
     pub(super) fn stored(&mut self, index: u64, ticket: u64, location: Location) {
         if let Some(place @ Place::Queued { .. }) = self.place_mut(index)
             && matches!(place, Place::Queued { ticket: queued } if *queued == ticket)
@@ -140,8 +140,8 @@ impl State {
         }
     }
 
-    /// The entry at `index` was written again at `location`; no matter if it was removed meanwhile. One that replaced
-    /// it is still queued then, behind.
+    /// Records that the entry at `index` was copied to `location`. Does nothing if the entry has been
+    /// removed: any replacement is written after the copy, so it is still queued.
     pub(super) fn moved(&mut self, index: u64, location: Location) {
         if let Some(place @ Place::Stored(_)) = self.place_mut(index) {
             *place = Place::Stored(location);
@@ -158,7 +158,7 @@ impl State {
         self.places.get(usize::try_from(at).ok()?)
     }
 
-    /// The entry at `index`, from memory if it is there.
+    /// Returns the entry at `index` if it is cached, or else its location.
     pub(super) fn find(&self, index: u64) -> Option<Found> {
         let place = self.place(index)?;
         let recent_from = self.extent.next - self.recent.len() as u64;
@@ -168,12 +168,12 @@ impl State {
                 self.recent.get(at).cloned().map(Found::Recent)
             }
             (None, Place::Stored(location)) => Some(Found::Stored(index, location.clone())),
-            (None, Place::Queued { .. }) => unreachable!("an entry leaves memory only once it is stored"),
+            (None, Place::Queued { .. }) => unreachable!("entries are evicted only after they are stored"),
         }
     }
 
-    /// The entry at `index` if its record is in segment `number`: not if it was removed, or replaced by one that is
-    /// still to be written there.
+    /// Looks up the entry at `index` if it is stored in segment `number`. Returns `None` if it was removed or
+    /// replaced by an entry that is still queued.
     pub(super) fn find_in_segment(&self, index: u64, number: u64) -> Option<Found> {
         match self.place(index)? {
             Place::Stored(location) if location.segment.number == number => self.find(index),
@@ -181,13 +181,12 @@ impl State {
         }
     }
 
-    /// What the entries in memory take, in bytes.
     pub(super) fn recent_bytes(&self) -> usize {
         self.recent_bytes
     }
 
-    /// Drops the oldest entries from memory until `bytes` are freed or those come that are not stored yet. Returns
-    /// how many bytes were freed.
+    /// Evicts the oldest cached entries until `bytes` are freed or an entry that is not yet stored is
+    /// reached. Returns the number of bytes freed.
     pub(super) fn evict(&mut self, bytes: usize) -> usize {
         let before = self.recent_bytes;
         while before - self.recent_bytes < bytes {
@@ -201,7 +200,7 @@ impl State {
     }
 }
 
-/// What an entry takes, in the log and (about) in memory.
+/// Returns the approximate size of an entry, both in the log and in memory.
 pub(super) fn entry_bytes(entry: &Entry) -> usize {
     ENTRY_OVERHEAD_BYTES
         + match &entry.payload {

@@ -1,4 +1,4 @@
-//! The log of one shard, as openraft writes it.
+//! openraft's [`RaftLogStorage`] implementation for one shard.
 
 use std::io;
 use std::sync::Arc;
@@ -13,10 +13,11 @@ use super::record::Record;
 use super::shard::{Shard, State, entry_bytes};
 use crate::types::{Entry, LogId, Types, Vote};
 
-/// The log of one shard. Clones are the same log; openraft writes through one and reads through others.
+/// A handle to one shard's log. Clones share the log; openraft writes through one and reads through others.
 ///
-/// All changes of a shard stand in one order, in memory at once and on the disk a moment later. What returns before it
-/// is synced (truncation, purge, the commit) is durable before anything that is acknowledged after it.
+/// A shard's changes are totally ordered. They take effect in memory immediately and reach the disk in the
+/// same order. A change that returns before it is synced (a purge or the commit index) becomes durable before
+/// any later change is acknowledged.
 #[derive(Clone)]
 pub struct ShardLog {
     pub(super) driver: Arc<Driver>,
@@ -24,19 +25,23 @@ pub struct ShardLog {
 }
 
 impl ShardLog {
-    /// Whom this node votes for, whether that is synced or not: nobody has heard of it before.
+    /// Returns this node's latest vote, which may not be synced yet. No peer learns of a vote before it is
+    /// visible here.
     pub fn vote(&self) -> Option<Vote> {
         self.shard.state().vote
     }
 
-    /// The newest entry that says who votes, of those appended since the node started; also if it was removed since.
+    /// Returns the id of the latest membership entry appended since the node started, even if it has since
+    /// been removed.
     pub fn newest_members(&self) -> Option<LogId> {
         self.shard.state().newest_members
     }
 
-    /// Changes the shard and queues `record`, as one step. The last known commit rides along: it costs no sync of its
-    /// own, and needs none, since it is only a hint of how far entries, which are synced, can be applied again at start.
-    /// It stays in the shard's order, or it could be found beside entries that it does not speak of.
+    /// Atomically updates the shard and queues `record`, preceded by the commit index if that has changed.
+    ///
+    /// The commit index needs no sync of its own: it is only a hint of how many synced entries can be
+    /// reapplied at startup. It must stay in order with the shard's other records, or recovery could
+    /// associate it with the wrong entries.
     fn change(&self, waiter: Waiter, record: Record, change: impl FnOnce(&mut State)) {
         self.driver.shared.change(&self.shard, |state| {
             change(state);
@@ -46,7 +51,7 @@ impl ShardLog {
         self.driver.drive();
     }
 
-    /// The same with a record that has no entry; returns once it is synced.
+    /// Updates the shard, queues a record that has no entry, and waits until it is synced.
     async fn change_synced(&self, record: Record, change: impl FnOnce(&mut State)) -> io::Result<()> {
         let (sender, synced) = Types::oneshot();
         let waiter = self.wait_for_room(CONTROL_BYTES, Some(IOFlushed::signal(sender))).await?;
@@ -75,7 +80,7 @@ impl ShardLog {
         }
     }
 
-    /// Makes `entries` readable and queues them, as one step: all, or none if they do not follow the last one.
+    /// Atomically makes `entries` readable and queues them. Appends none if they are out of sequence.
     fn append_now(&self, entries: Vec<Entry>, waiter: Waiter) -> io::Result<()> {
         let mut waiter = Some(waiter);
         let mut requests = Vec::with_capacity(entries.len() + 1);
@@ -85,7 +90,7 @@ impl ShardLog {
             let last = entries.len() - 1;
             for (at, entry) in entries.into_iter().enumerate() {
                 let record = Record::Append(entry.clone());
-                let ticket = state.append(entry).expect("the entries were checked to follow each other");
+                let ticket = state.append(entry).expect("entries were checked to be contiguous");
                 requests.push(self.request(record, ticket, waiter.take_if(|_| at == last)));
             }
             self.driver.shared.queue.push(requests.drain(..));
@@ -132,7 +137,7 @@ impl RaftLogStorage<Types> for ShardLog {
         self.change_synced(Record::Vote(*vote), |state| state.vote = Some(*vote)).await
     }
 
-    /// Costs nothing: it is written with the shard's next record.
+    /// Does no I/O. The commit index is written with the shard's next record.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let mut state = self.shard.state();
         state.committed = committed;
@@ -144,7 +149,7 @@ impl RaftLogStorage<Types> for ShardLog {
         Ok(self.shard.state().committed)
     }
 
-    /// The entries are readable when this returns; the callback is called from the writer once they are synced. Waits
+    /// Makes the entries readable before returning. The writer calls `callback` once they are synced. Waits
     /// while the queue is full.
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
     where
@@ -161,14 +166,16 @@ impl RaftLogStorage<Types> for ShardLog {
         let largest = entries.iter().map(entry_bytes).max().unwrap_or_default();
         let allowed = self.driver.shared.options.entry_bytes_max();
         if largest > allowed {
-            let what = format!("an entry has {largest} bytes; half a segment, {allowed} bytes, is the most");
+            let what = format!(
+                "entry of {largest} bytes exceeds the limit of {allowed} bytes (about half a segment)"
+            );
             return Err(self.refuse(Some(waiter), what));
         }
         self.append_now(entries, waiter)
     }
 
-    /// Returns once that is synced: a snapshot may hold what stands in the place of these entries, and be on the disk before
-    /// the log is. After a crash the two would contradict each other.
+    /// Returns once the truncation is synced. Otherwise a snapshot that replaces these entries could become
+    /// durable first, and after a crash it would conflict with the log.
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         self.change_synced(Record::TruncateAfter(last), |state| state.truncate_after(last)).await
     }
@@ -180,5 +187,5 @@ impl RaftLogStorage<Types> for ShardLog {
     }
 }
 
-/// What a record without an entry takes of the queue's room, in bytes.
+/// Queue capacity reserved for a record that has no entry.
 const CONTROL_BYTES: usize = 64;

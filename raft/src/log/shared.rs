@@ -1,4 +1,4 @@
-//! What callers, writer and preparing thread share.
+//! State shared by callers, the writer and the allocator thread.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -39,13 +39,13 @@ impl Shared {
         })
     }
 
-    /// The shard `id`; a new one is empty.
+    /// Returns shard `id`, creating an empty one if needed.
     pub(super) fn shard(&self, id: ShardId) -> Arc<Shard> {
         let mut shards = lock(&self.shards);
         Arc::clone(shards.entry(id).or_insert_with(|| Shard::new(id, State::default())))
     }
 
-    /// Changes a shard, and keeps count of the bytes in memory.
+    /// Updates a shard's state and adjusts the total cache size.
     pub(super) fn change<T>(&self, shard: &Shard, change: impl FnOnce(&mut State) -> T) -> T {
         let mut state = shard.state();
         let before = state.recent_bytes();
@@ -55,8 +55,8 @@ impl Shared {
         result
     }
 
-    /// Drops entries from memory if there are too many, from the shard that has most. An eighth more than needed goes,
-    /// so that looking at all shards pays.
+    /// Evicts entries if the cache is over its limit, starting with the shard that caches the most. Evicts
+    /// down to seven eighths of the limit to amortize the scan of all shards.
     pub(super) fn evict(&self) {
         if self.recent_bytes.load(Relaxed) <= self.options.cache_bytes {
             return;
@@ -73,7 +73,7 @@ impl Shared {
         }
     }
 
-    /// Queues the last known commit of every shard that has one which did not ride along with another record.
+    /// Queues the commit index of every shard that has not yet written it with another record.
     pub(super) fn queue_committed(&self) {
         for shard in lock(&self.shards).values() {
             let mut state = shard.state();
@@ -89,8 +89,8 @@ impl Shared {
         }
     }
 
-    /// Ends the log: the hook is called, once, then everybody who waits is told. In that order, so that what a process says
-    /// at its end is why, and not what followed from it.
+    /// Fails the log: calls the fatal-error hook once, then fails all queued waiters. The hook runs first so
+    /// that the process reports the root cause instead of a secondary error.
     pub(super) fn fail(&self, error: &Error) {
         self.queue.close();
         if !self.failed.swap(true, Relaxed) {
@@ -103,7 +103,7 @@ impl Shared {
         }
     }
 
-    /// The next segment cannot be prepared, for this reason, or could be after all.
+    /// Sets or clears the error that prevents allocating the next segment.
     pub(super) fn short(&self, why: Option<&Error>) {
         let why = why.map(|why| Arc::from(why.to_string()));
         self.shortage.send_if_modified(|shortage| {
@@ -117,7 +117,7 @@ impl Shared {
         self.shortage.subscribe()
     }
 
-    /// Whether [`Shared::fail`] was called.
+    /// Returns `true` if [`Shared::fail`] has been called.
     pub(super) fn has_failed(&self) -> bool {
         self.failed.load(Relaxed)
     }

@@ -1,36 +1,38 @@
-//! What the log counts.
+//! Write-ahead log statistics.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use meters::{Histogram, Reading, Scale};
 
-/// A sync takes tenths of a millisecond on a good disk, and seconds on one that is ill.
+/// Histogram buckets for sync latency, from a fraction of a millisecond on a healthy disk to seconds on a
+/// failing one.
 const SYNCS: Scale = Scale::micros(&[
     50, 100, 150, 200, 300, 500, 750, 1_000, 2_000, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
     1_000_000, 5_000_000,
 ]);
 
-/// Counters of one node's log since it was opened, and what it holds now. Cost of a snapshot: a few dozen loads.
+/// Counters since the log was opened, and current gauges. Reading them costs a few dozen atomic loads.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Stats {
-    /// Frames written; each cost one sync.
+    /// Frames written, each with one sync.
     pub frames: u64,
-    /// Records in them, checkpoints and what was written again included. Divided by `frames`: how well syncs are shared.
+    /// Records written, including checkpoints and relocated entries. Divide by `frames` for the average batch
+    /// size.
     pub records: u64,
-    /// Bytes written, with the zeros that fill pages.
+    /// Bytes written, including padding.
     pub bytes: u64,
-    /// Entries that were written again so that their old segment could go.
+    /// Entries copied by segment cleaning.
     pub entries_again: u64,
-    /// Entries that were read from segments because they were no longer in memory.
+    /// Entries read from segments because they were not cached.
     pub entries_reread: u64,
-    /// How long write and sync of a frame took.
+    /// Time taken to write and sync each frame.
     pub syncs: Reading,
-    /// Segments that hold frames.
+    /// Segments that contain frames.
     pub segments: u64,
-    /// Bytes of entries in memory.
+    /// Bytes of cached entries.
     pub recent_bytes: usize,
-    /// Bytes that wait to be written, or are being written.
+    /// Bytes queued or being written.
     pub queued_bytes: usize,
 }
 

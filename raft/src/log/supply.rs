@@ -1,7 +1,8 @@
-//! The next segment, when the writer needs it: prepared by a thread of its own, or on the spot.
+//! Provides the writer with its next segment, allocated either by a background thread or on demand.
 //!
-//! It is prepared while the one before is being written. So when the disk is full, a part of a segment is left to write
-//! into, the more the faster the disk is beside the log: the node is told, and the thread goes on trying.
+//! The thread allocates the next segment while the current one is being written. If the disk is full, the
+//! unused part of the current segment gives the node time to react; the faster allocation is relative to log
+//! writes, the larger that part. Meanwhile the thread publishes the error and keeps retrying.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -17,17 +18,17 @@ use super::segment::Segment;
 use super::shared::Shared;
 use crate::leisure::{Haste, Waiting};
 
-/// How often preparing is tried again while there is no room.
+/// Interval between allocation retries while the disk is full.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
-/// Gives the writer new segments and takes used ones.
+/// Provides new segments to the writer and recycles freed ones.
 pub(super) struct Supply {
-    /// Segments that an earlier run prepared and did not use.
+    /// Unused segments allocated by an earlier run.
     left_over: VecDeque<Segment>,
     dir: PathBuf,
-    /// Of the preparer, who need not hurry but for this.
+    /// Handle that disables the allocator's throttle.
     haste: Haste,
-    /// While the next segment will soon be needed.
+    /// Guard that bypasses the throttle while the current segment is nearly full.
     urging: Option<Waiting>,
     source: Source,
 }
@@ -41,10 +42,10 @@ enum Source {
     },
 }
 
-/// What the preparing thread is asked for. There are never more orders than segments.
+/// A request to the allocator thread. The number of segments bounds the number of pending requests.
 enum Order {
     Prepare,
-    /// The writer waits for what it ordered: it is given it, or told why not.
+    /// The writer is blocked on the requested segment and needs either the segment or the error.
     Hurry,
     Free(Arc<Segment>),
 }
@@ -82,18 +83,18 @@ impl Supply {
         Ok(supply)
     }
 
-    /// Takes into account that `left` bytes are free of the `all` of the segment that is being written. With the last quarter there is no
-    /// more leisure for the next one: on a slow disk the writer would else stand still for it.
+    /// Reports that `remaining` of the current segment's `total` bytes are free. Bypasses the allocator's
+    /// throttle in the last quarter, so that the writer does not stall on a slow disk.
     pub(super) fn foresee(&mut self, left: u32, all: u32) {
         if left < all / 4 {
             self.urging.get_or_insert_with(|| self.haste.wait());
         }
     }
 
-    /// The next segment. Waits if it is not prepared yet.
+    /// Returns the next segment, blocking until it is allocated.
     ///
     /// # Errors
-    /// If there is no room for one now, or preparing failed otherwise.
+    /// Fails if the disk is full or allocation fails for another reason.
     pub(super) fn next(&mut self) -> Result<Segment, Error> {
         let segment = match self.left_over.pop_front() {
             Some(segment) => segment,
@@ -112,7 +113,7 @@ impl Supply {
             Source::Caller(preparer) => preparer.prepare(),
             Source::Thread { orders, prepared, .. } => match prepared.try_recv() {
                 Err(TryRecvError::Empty) => {
-                    // If the thread is gone it has said why, and waiting finds out.
+                    // If the thread has exited, it has reported the cause, and `recv` fails.
                     let _gone = orders.as_ref().map(|orders| orders.send(Order::Hurry));
                     prepared.recv().unwrap_or_else(|_| Err(Error::ThreadEnded { path: self.dir.clone() }))
                 }
@@ -126,7 +127,7 @@ impl Supply {
         })
     }
 
-    /// Takes a segment that the log no longer needs; in the order of their numbers.
+    /// Releases a segment that the log no longer needs. Segments must be freed in ascending order.
     pub(super) fn free(&mut self, segment: Arc<Segment>) -> Result<(), Error> {
         match &mut self.source {
             Source::Caller(preparer) => preparer.free(segment),
@@ -139,7 +140,7 @@ impl Supply {
 
     fn order(&self, order: Order) {
         if let Source::Thread { orders: Some(orders), .. } = &self.source {
-            // If the thread is gone it has said why, and `receive` finds out.
+            // If the thread has exited, it has reported the cause, and `receive` fails.
             let _gone = orders.send(order);
         }
     }
@@ -157,17 +158,17 @@ impl Drop for Supply {
     }
 }
 
-/// The preparing thread.
+/// State of the allocator thread.
 struct Serving {
     preparer: Preparer,
     prepared: Sender<Result<Segment, Error>>,
     shared: Arc<Shared>,
-    /// Whether a segment was ordered that is not delivered.
+    /// Whether a requested segment has not been delivered yet.
     owes: bool,
 }
 
 impl Serving {
-    /// Does what is ordered until the writer is gone or the disk fails.
+    /// Handles requests until the writer is dropped or the disk fails.
     fn serve(mut self, orders: &Receiver<Order>) {
         loop {
             let next = if self.owes {
@@ -181,7 +182,7 @@ impl Serving {
                     self.try_to_deliver(false)
                 }
                 Ok(Order::Hurry) => self.try_to_deliver(true),
-                // What was freed may be what is missing.
+                // Freeing a segment may provide the space that a pending allocation needs.
                 Ok(Order::Free(segment)) => {
                     self.preparer.free(segment).and_then(|()| self.try_to_deliver(false))
                 }
@@ -195,8 +196,8 @@ impl Serving {
         }
     }
 
-    /// Prepares what is owed. If there is no room, that is told, and tried again later; the writer hears of it only if it
-    /// `waits`.
+    /// Allocates the pending segment, if any. A retryable error, such as a full disk, is published and
+    /// retried later; it is sent to the writer only if `is_writer_blocked`.
     fn try_to_deliver(&mut self, waits: bool) -> Result<(), Error> {
         if !self.owes {
             return Ok(());
@@ -235,12 +236,13 @@ mod tests {
         let preparer = preparer(&SimDisk::new());
         let leisure = Leisure::new(preparer.haste());
         let shared = Shared::new(Options { drive: Drive::Caller, ..Options::default() }, BTreeMap::new());
-        let mut supply = Supply::start(preparer, VecDeque::new(), shared).expect("it takes no thread");
+        let mut supply =
+            Supply::start(preparer, VecDeque::new(), shared).expect("caller mode spawns no thread");
         supply.foresee(25, 100);
         assert!(leisure.has_time());
         supply.foresee(24, 100);
         assert!(!leisure.has_time());
-        supply.next().expect("the disk works");
+        supply.next().expect("allocate segment");
         assert!(leisure.has_time());
     }
 }

@@ -1,7 +1,7 @@
-//! The tally: the newest segment that was ever made. Without it the newest ones could be missing after a crash, and the log
-//! would seem to end earlier.
+//! The segment high-water mark (the file `made`), which records the newest segment created. Without it,
+//! losing the newest segments after a crash would look like a log that ends earlier.
 //!
-//! It has two slots, of which the older one is written: whatever a crash makes of that, the other one is whole.
+//! The file has two slots. Each update overwrites the older one, so a torn write leaves the other intact.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,28 +15,28 @@ const MAGIC: [u8; 8] = *b"FLASHTAL";
 const BYTES: usize = 28;
 const NAME: &str = "made";
 const UNFINISHED: &str = "made.unfinished";
-/// Slots share no sector.
+/// Slots are a page apart so that they never share a sector.
 const SLOT_BYTES: u64 = PAGE_BYTES as u64;
 const FILE_BYTES: u64 = 2 * SLOT_BYTES;
 
-/// The tally of a log's directory.
+/// The high-water mark file of a log directory.
 pub(super) struct Tally {
     path: PathBuf,
     file: Arc<dyn File>,
     latest: Entry,
 }
 
-/// What stands in a slot.
+/// The contents of one slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {
-    /// Counts what was written: the greater one counts.
+    /// Update counter. The slot with the higher generation is current.
     count: u64,
-    /// The newest segment.
+    /// Number of the newest segment.
     newest: u64,
 }
 
 impl Entry {
-    /// magic, count (8 bytes), segment (8), checksum (4): little endian.
+    /// Encodes the slot. Layout (little-endian): magic (8 bytes), generation (8), segment (8), checksum (4).
     fn encode(self) -> [u8; BYTES] {
         let mut bytes = [0; BYTES];
         bytes[..8].copy_from_slice(&MAGIC);
@@ -59,10 +59,10 @@ impl Entry {
 }
 
 impl Tally {
-    /// Opens the tally of a log whose newest segment is `newest`, 0 if it has none; begins one if there is none.
+    /// Opens or creates the high-water mark. `newest` is the newest segment on disk, or 0 if there is none.
     ///
     /// # Errors
-    /// If a newer segment was made than there is, or the tally is damaged; what the disk says.
+    /// Fails if a recorded segment is missing, if the file is corrupt, or on an I/O error.
     pub(super) fn open(disk: &dyn Disk, dir: &Path, newest: u64) -> Result<Tally, Error> {
         let path = dir.join(NAME);
         let file = match disk.open(&path) {
@@ -70,8 +70,8 @@ impl Tally {
             other => other.map_err(Error::io("open", &path))?,
         };
         let damaged = |what| Error::DamagedMark { path: path.clone(), what };
-        if file.len().map_err(Error::io("measure", &path))? != FILE_BYTES {
-            return Err(damaged("its length cannot be right"));
+        if file.len().map_err(Error::io("stat", &path))? != FILE_BYTES {
+            return Err(damaged("invalid file length"));
         }
         let mut latest = None;
         for slot in [0, SLOT_BYTES] {
@@ -79,12 +79,12 @@ impl Tally {
             file.read_at(slot, &mut bytes).map_err(Error::io("read", &path))?;
             latest = latest.max(Entry::decode(&bytes));
         }
-        let latest = latest.ok_or_else(|| damaged("it does not match its checksum"))?;
+        let latest = latest.ok_or_else(|| damaged("checksum mismatch"))?;
         if latest.newest > newest {
             return Err(Error::MissingSegment { path: segment::path(dir, newest + 1) });
         }
         let mut tally = Tally { path, file, latest };
-        // A crash came between the two, or what the newer slot said is lost.
+        // Either the node crashed between creating a segment and recording it, or the newer slot is corrupt.
         if latest.newest < newest {
             tally.write(newest)?;
         }
@@ -103,7 +103,7 @@ impl Tally {
         Ok(Tally { path, file, latest })
     }
 
-    /// Takes down that `newest` is the newest segment; durable when this returns. Takes no room, and one sync.
+    /// Durably records `newest` as the newest segment. Costs one sync and needs no additional disk space.
     pub(super) fn write(&mut self, newest: u64) -> Result<(), Error> {
         let next = Entry { count: self.latest.count + 1, newest };
         self.file.write_at(next.slot(), &next.encode()).map_err(Error::io("write", &self.path))?;

@@ -1,4 +1,5 @@
-//! A shard as replaying everything written so far would give it. The writer keeps one; opening the log makes one.
+//! A shard's state according to the records written so far. Recovery rebuilds it and the writer keeps it up
+//! to date.
 
 use std::collections::VecDeque;
 
@@ -7,23 +8,24 @@ use super::extent::Extent;
 use super::record::Record;
 use crate::types::{LogId, Vote};
 
-/// What the written records of a shard add up to, and which segments hold its entries.
+/// The result of applying a shard's written records, including which segments hold its entries.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct View {
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
     pub(super) extent: Extent,
-    /// Where the entries of `extent` are, by index; opening an incomplete log leaves gaps.
+    /// The segments that hold the entries of `extent`, ordered by index. Replaying an incomplete log leaves
+    /// gaps.
     pub(super) spans: VecDeque<Span>,
 }
 
-/// Entries of one shard, next to each other by index, that are in one segment.
+/// A range of consecutive entries of one shard that are stored in the same segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Span {
     pub(super) segment: u64,
     pub(super) first: u64,
     pub(super) next: u64,
-    /// What their records take; an estimate once some of them were purged or truncated.
+    /// Total size of the entries' records. It is an estimate once the span has been shrunk.
     pub(super) bytes: u64,
 }
 
@@ -32,7 +34,7 @@ impl Span {
         let (before, after) = (self.next - self.first, next - first);
         self.bytes = (u128::from(self.bytes) * u128::from(after) / u128::from(before.max(1)))
             .try_into()
-            .expect("a part is no larger than the whole");
+            .expect("span only shrinks");
         (self.first, self.next) = (first, next);
     }
 }
@@ -51,10 +53,10 @@ impl View {
         Checkpoint::new(self.vote.map(Into::into), self.committed, &self.extent)
     }
 
-    /// Takes in `record`, of `bytes` bytes in `segment`.
+    /// Applies `record`, which occupies `bytes` bytes in `segment`.
     ///
     /// # Errors
-    /// Says why the record cannot follow those before it.
+    /// Fails if the record is inconsistent with the preceding ones.
     pub(super) fn apply(&mut self, record: &Record, segment: u64, bytes: u64) -> Result<(), String> {
         match record {
             Record::Vote(vote) => self.vote = Some(*vote),
@@ -65,7 +67,7 @@ impl View {
             }
             Record::Again(entry) => {
                 if self.extent.log_id(entry.log_id.index) != Some(entry.log_id) {
-                    return Err(format!("entry {} was written again but is not in the log", entry.log_id));
+                    return Err(format!("relocated entry {} is not in the log", entry.log_id));
                 }
                 self.relocate(entry.log_id.index, segment, bytes);
             }
@@ -77,22 +79,22 @@ impl View {
                 self.extent.purge(*last);
                 self.trim();
             }
-            Record::Checkpoint(_) => return Err("a checkpoint stands among other records".to_owned()),
+            Record::Checkpoint(_) => return Err("unexpected checkpoint record".to_owned()),
         }
         Ok(())
     }
 
-    /// The oldest segment that holds an entry of this shard.
+    /// Returns the oldest segment that holds an entry of this shard.
     pub(super) fn oldest_segment(&self) -> Option<u64> {
         self.spans.iter().map(|span| span.segment).min()
     }
 
-    /// What the entries in the log take, in bytes.
+    /// Returns the total size of the shard's live entries.
     pub(super) fn live_bytes(&self) -> u64 {
         self.spans.iter().map(|span| span.bytes).sum()
     }
 
-    /// The entry at `index`, the last one, stands in `segment`.
+    /// Records that the newly appended entry at `index` is in `segment`.
     fn locate(&mut self, index: u64, segment: u64, bytes: u64) {
         match self.spans.back_mut() {
             Some(last) if last.segment == segment && last.next == index => {
@@ -103,8 +105,8 @@ impl View {
         }
     }
 
-    /// The entry at `index` now stands in `segment`. Entries are written again in the order of their indexes, so the
-    /// span before grows and the one that held the entry shrinks at its front.
+    /// Records that the entry at `index` moved to `segment`. Entries are relocated in index order, so
+    /// typically the preceding span grows and the entry's old span shrinks from the front.
     fn relocate(&mut self, index: u64, segment: u64, bytes: u64) {
         let mut at = self.spans.partition_point(|span| span.next <= index);
         if let Some(span) = self.spans.get_mut(at).filter(|span| span.first <= index) {
@@ -158,14 +160,14 @@ mod tests {
     fn entries_written_again_leave_their_old_segment_one_by_one() {
         let mut view = View::default();
         for index in 0..6 {
-            view.apply(&Record::Append(entry(index)), 1 + index / 3, 10).expect("in order");
+            view.apply(&Record::Append(entry(index)), 1 + index / 3, 10).expect("entries are contiguous");
         }
         assert_eq!(places(&view), [(1, 0, 3, 30), (2, 3, 6, 30)]);
-        view.apply(&Record::Again(entry(0)), 5, 10).expect("it is in the log");
-        view.apply(&Record::Again(entry(1)), 5, 10).expect("it is in the log");
+        view.apply(&Record::Again(entry(0)), 5, 10).expect("entry is in the log");
+        view.apply(&Record::Again(entry(1)), 5, 10).expect("entry is in the log");
         assert_eq!(places(&view), [(5, 0, 2, 20), (1, 2, 3, 10), (2, 3, 6, 30)]);
-        view.apply(&Record::Again(entry(2)), 6, 10).expect("it is in the log");
-        view.apply(&Record::Again(entry(4)), 6, 10).expect("it is in the log");
+        view.apply(&Record::Again(entry(2)), 6, 10).expect("entry is in the log");
+        view.apply(&Record::Again(entry(4)), 6, 10).expect("entry is in the log");
         assert_eq!(
             places(&view),
             [(5, 0, 2, 20), (6, 2, 3, 10), (2, 3, 4, 10), (6, 4, 5, 10), (2, 5, 6, 10)]
@@ -177,7 +179,7 @@ mod tests {
     fn purge_and_truncation_let_segments_go() {
         let mut view = View::default();
         for index in 0..9 {
-            view.apply(&Record::Append(entry(index)), 1 + index / 3, 10).expect("in order");
+            view.apply(&Record::Append(entry(index)), 1 + index / 3, 10).expect("entries are contiguous");
         }
         view.apply(&Record::Purge(entry(3).log_id), 4, 10).expect("a purge always applies");
         view.apply(&Record::TruncateAfter(Some(entry(6).log_id)), 4, 10)
@@ -190,7 +192,7 @@ mod tests {
     #[test]
     fn an_entry_that_is_not_in_the_log_cannot_be_written_again() {
         let mut view = View::default();
-        view.apply(&Record::Append(entry(0)), 1, 10).expect("in order");
+        view.apply(&Record::Append(entry(0)), 1, 10).expect("entries are contiguous");
         assert!(view.apply(&Record::Again(entry(1)), 2, 10).is_err());
     }
 }

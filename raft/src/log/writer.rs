@@ -1,7 +1,7 @@
-//! Writes what is queued: one frame, one sync, then the next.
+//! Writes queued records as frames, with one sync per frame.
 //!
-//! Frame n + 1 is written only after the sync of frame n returned. So a frame that is followed by another was synced,
-//! and only the very last one can be torn.
+//! Frame n + 1 is written only after the sync of frame n has returned. Every frame that has a successor is
+//! therefore durable, and only the last frame can be torn.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -22,16 +22,16 @@ use super::shared::Shared;
 use super::supply::Supply;
 use super::view::View;
 
-/// The one writer of a log; no threads or queues in it.
+/// The log's single writer. The driver decides which thread it runs on.
 pub(super) struct Writer {
     pub(super) shared: Arc<Shared>,
     supply: Supply,
-    /// The segments in use, oldest first; the last one is being written.
+    /// Segments in use, oldest first. New frames go to the last one.
     pub(super) segments: VecDeque<Arc<Segment>>,
-    /// Where the next frame begins in the last segment.
+    /// Offset of the next frame in the last segment.
     offset: u32,
     sequence: u64,
-    /// The last frame, unless there is none, or what was torn behind it is still to be written over.
+    /// The last frame. `None` if the log is empty or a torn frame has not been overwritten yet.
     end: Option<End>,
     mark: Mark,
     pub(super) views: BTreeMap<ShardId, View>,
@@ -39,7 +39,7 @@ pub(super) struct Writer {
     pub(super) cleaning: bool,
 }
 
-/// Where writing goes on.
+/// The state from which the writer resumes after recovery.
 pub(super) struct Position {
     pub(super) segments: VecDeque<Arc<Segment>>,
     pub(super) offset: u32,
@@ -56,23 +56,25 @@ impl Writer {
         Writer { shared, supply, segments, offset, sequence, end, mark, views, draft, cleaning }
     }
 
-    /// Ends the log in order, with nothing left to write, and leaves the mark that says so. Without a mark the log opens
-    /// all the same, so a failure to leave it is only told.
+    /// Shuts down the writer and writes the clean shutdown marker. All records must have been written. The
+    /// log can be opened without a marker, so a failure to write it is only logged.
     pub(super) fn close(self) {
         let Writer { shared, supply, end, mark, .. } = self;
-        // Waits for the preparing thread, which may still find that the disk fails.
+        // Join the allocator thread first, because it may still report a disk failure.
         drop(supply);
         if let Some(end) = end.filter(|_| !shared.has_failed())
             && let Err(error) = mark.leave(end)
         {
-            tracing::error!("the log was closed in order, but the mark of it could not be left: {error}");
+            tracing::error!(
+                "the log was shut down cleanly, but the shutdown marker could not be written: {error}"
+            );
         }
     }
 
-    /// Writes all of `batch`, in as few frames as it fits.
+    /// Writes all of `batch` in as few frames as possible.
     ///
     /// # Errors
-    /// If a write or sync fails. Everybody who waited has been told then, and the writer must not be used again.
+    /// If a write or sync fails, all waiters receive the error and the writer must not be used again.
     pub(super) fn write(&mut self, batch: &mut VecDeque<Request>) -> Result<(), Error> {
         while !batch.is_empty() {
             if let Err(error) = self.write_frame(batch) {
@@ -87,7 +89,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes one frame with the first of `batch`.
+    /// Writes one frame, filled from the front of `batch`.
     fn write_frame(&mut self, batch: &mut VecDeque<Request>) -> Result<(), Error> {
         self.begin_frame()?;
         while let Some(request) = batch.front() {
@@ -110,14 +112,14 @@ impl Writer {
     }
 
     fn current(&self) -> &Arc<Segment> {
-        self.segments.back().expect("there is always a segment to write to")
+        self.segments.back().expect("the log always has a current segment")
     }
 
     fn room(&self) -> usize {
         (self.current().bytes - self.offset) as usize
     }
 
-    /// Starts a draft; in a fresh segment, with the checkpoint.
+    /// Starts a frame. The first frame of a segment starts with a checkpoint of every shard.
     fn begin_frame(&mut self) -> Result<(), Error> {
         self.draft.clear();
         if self.room() == 0 {
@@ -139,7 +141,8 @@ impl Writer {
 
     fn rotate(&mut self) -> Result<(), Error> {
         if self.offset == PAGE_BYTES {
-            // Entries are bounded so that they fit behind any checkpoint that is let through.
+            // The segment is already empty. The entry size limit guarantees that any entry fits after
+            // checkpoints of the allowed size.
             return Err(Error::CheckpointTooLarge { shards: self.views.len(), bytes: self.draft.bytes() });
         }
         let segment = self.supply.next()?;
@@ -150,7 +153,7 @@ impl Writer {
         self.begin_frame()
     }
 
-    /// Adds a request to the frame; `false` if it does not fit.
+    /// Adds a request to the frame. Returns `false` if it does not fit in the segment.
     fn add(&mut self, request: &Request) -> bool {
         let Some((offset, bytes)) = self.encode(request.shard.id, &request.record) else { return false };
         match &request.record {
@@ -167,7 +170,7 @@ impl Writer {
         true
     }
 
-    /// Adds a record to the frame, and says where it is in the segment; `None` if it does not fit.
+    /// Adds a record to the frame and returns its segment offset and size, or `None` if it does not fit.
     pub(super) fn encode(&mut self, shard: ShardId, record: &Record) -> Option<(u32, u32)> {
         let (seed, segment, room) = (self.current().seed, self.current().number, self.room());
         let start = self.draft.bytes();
@@ -181,12 +184,12 @@ impl Writer {
             .entry(shard)
             .or_default()
             .apply(record, segment, bytes as u64)
-            .expect("a record is checked against the shard before it is queued");
-        let start = u32::try_from(start).expect("a frame fits a segment, at most 1 GiB");
-        Some((self.offset + start, u32::try_from(bytes).expect("it fits a segment too")))
+            .expect("records are validated before they are queued");
+        let start = u32::try_from(start).expect("frame fits in a segment of at most 1 GiB");
+        Some((self.offset + start, u32::try_from(bytes).expect("record fits in a segment")))
     }
 
-    /// Writes and syncs the draft, then tells everybody.
+    /// Writes and syncs the frame, then notifies its waiters.
     fn finish_frame(&mut self) -> Result<(), Error> {
         let segment = Arc::clone(self.current());
         let frame = self.draft.seal(self.sequence, self.offset == PAGE_BYTES, segment.seed);
@@ -197,7 +200,7 @@ impl Writer {
             segment.file.sync().map_err(Error::sync(&segment.path))?;
         }
         self.shared.counters.frame(self.draft.records, self.draft.bytes(), started.elapsed());
-        self.offset += u32::try_from(self.draft.bytes()).expect("a frame fits a segment, at most 1 GiB");
+        self.offset += u32::try_from(self.draft.bytes()).expect("frame fits in a segment of at most 1 GiB");
         self.end =
             Some(End { segment: segment.number, offset: self.offset, sequence: self.sequence, checksum });
         self.sequence += 1;
@@ -210,7 +213,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Readers may drop entries from memory only once they find them in the segment, so places come before waiters.
+    /// Publishes the entries' locations, then completes the waiters. An entry can be evicted from the cache
+    /// only once its location is known.
     fn publish(&mut self, segment: &Arc<Segment>) {
         for placed in self.draft.placed.drain(..) {
             let location =
@@ -226,8 +230,8 @@ impl Writer {
         }
     }
 
-    /// Lets the oldest segments go that hold no entry of any shard any more. What was written is synced, so no crash
-    /// brings back a state that needs them.
+    /// Frees the oldest segments that hold no live entries. The records that made them obsolete are synced,
+    /// so recovery will never need them.
     fn free_segments(&mut self) -> Result<(), Error> {
         let current = self.current().number;
         let needed = self.views.values().filter_map(View::oldest_segment).min().unwrap_or(current);
@@ -240,7 +244,7 @@ impl Writer {
     }
 }
 
-/// Every frame is synced before anybody is told of it, unless a bug is planted.
+/// Returns `true` unless the injected bug that acknowledges before syncing is enabled.
 fn must_sync() -> bool {
     #[cfg(feature = "planted")]
     if engine::planted::has(engine::planted::Bug::AckBeforeSync) {
@@ -262,15 +266,15 @@ mod tests {
         let disk = SimDisk::new();
         let mut preparer = preparer(&disk);
         let (leisure, mark) = (Leisure::new(preparer.haste()), Mark::new(disk.process(), preparer.dir()));
-        let segment = Arc::new(preparer.prepare().expect("the disk works"));
+        let segment = Arc::new(preparer.prepare().expect("allocate segment"));
         let shared = Shared::new(Options { drive: Drive::Caller, ..Options::default() }, BTreeMap::new());
-        let supply =
-            Supply::start(preparer, VecDeque::new(), Arc::clone(&shared)).expect("it takes no thread");
+        let supply = Supply::start(preparer, VecDeque::new(), Arc::clone(&shared))
+            .expect("caller mode spawns no thread");
         let (offset, segments) = (segment.bytes / 4 * 3 - PAGE_BYTES, [segment].into());
         let position = Position { segments, offset, sequence: 1, end: None, views: BTreeMap::new() };
         let mut writer = Writer::new(shared, supply, mark, position);
         for has_time in [true, false] {
-            writer.begin_frame().and_then(|()| writer.finish_frame()).expect("the disk works");
+            writer.begin_frame().and_then(|()| writer.finish_frame()).expect("write frame");
             assert_eq!(leisure.has_time(), has_time);
         }
     }

@@ -4,17 +4,17 @@ use bincode::{Decode, Encode};
 
 use crate::types::{self, LeaderId, NodeId};
 
-/// The place of an entry, and the leader that proposed it.
+/// An entry's index and the leader that proposed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub(crate) struct LogId {
-    // The order of the fields is the order of log ids.
+    // Field order determines the derived ordering of log ids.
     pub(crate) term: u64,
     pub(crate) node: NodeId,
     pub(crate) index: u64,
 }
 
 impl LogId {
-    /// `(term, node)` of the leader that proposed the entry.
+    /// Returns the `(term, node)` of the leader that proposed the entry.
     pub(crate) fn leader(self) -> (u64, NodeId) {
         (self.term, self.node)
     }
@@ -32,7 +32,7 @@ impl From<LogId> for types::LogId {
     }
 }
 
-/// A vote.
+/// A Raft vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Vote {
     pub(crate) term: u64,
@@ -41,7 +41,7 @@ pub(crate) struct Vote {
 }
 
 impl Vote {
-    /// `(term, node)` of the leader that the vote is for.
+    /// Returns the `(term, node)` that the vote is for.
     pub(crate) fn leader(self) -> (u64, NodeId) {
         (self.term, self.node)
     }

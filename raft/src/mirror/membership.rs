@@ -1,4 +1,4 @@
-//! Memberships.
+//! Raft group membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,25 +7,26 @@ use openraft::BasicNode;
 
 use crate::types::NodeId;
 
-/// A membership as openraft instantiates it here.
+/// openraft's membership type with this crate's type parameters.
 pub(crate) type RaftMembership = openraft::Membership<NodeId, BasicNode>;
 
-/// Who votes, and where everybody is.
+/// The voters of a group and the addresses of all members.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Membership {
-    /// More than one set: a joint configuration.
+    /// Voter sets. A joint configuration has more than one.
     voters: Vec<BTreeSet<NodeId>>,
-    /// Of learners too.
+    /// Addresses of voters and learners.
     addresses: BTreeMap<NodeId, String>,
 }
 
-/// A membership that cannot be. It decodes, so it was not torn: it was never written by us.
+/// A membership that decodes but is inconsistent. It is not the result of a torn write, and this software
+/// never produces one.
 #[derive(Debug, thiserror::Error)]
-#[error("a membership that cannot be: {0}")]
+#[error("invalid membership: {0}")]
 pub(crate) struct Contradictory(String);
 
 impl Membership {
-    /// How many bytes a membership takes, at most.
+    /// Returns an upper bound on the encoded size of `membership`.
     pub(crate) fn bytes_max(membership: &RaftMembership) -> usize {
         let voters: usize = membership.get_joint_config().iter().map(|set| 9 + 9 * set.len()).sum();
         let nodes: usize = membership.nodes().map(|(_, node)| 18 + node.addr.len()).sum();

@@ -1,8 +1,8 @@
-//! openraft's types as they stand on disks and travel between nodes: mirrors of our own, so that its releases change
-//! neither format.
+//! Stable copies of openraft's types for storage and peer messages, so that an openraft upgrade cannot change
+//! either format.
 //!
-//! The write-ahead log's records are laid out by hand instead (`log/record.rs`): they are of fixed width, and each
-//! begins with a header of its own and not with the codec's format byte.
+//! Write-ahead log records are encoded manually instead (`log/record.rs`): their fields have fixed widths,
+//! and each record starts with its own header instead of the codec's format byte.
 
 mod ids;
 mod membership;

@@ -1,11 +1,11 @@
-//! What is known of a snapshot beside its content.
+//! Snapshot metadata.
 
 use bincode::{Decode, Encode};
 
 use super::{Contradictory, LogId, Membership};
 use crate::types::{self, StoredMembership};
 
-/// What a snapshot covers, and who was in the group by then.
+/// The last entry that a snapshot covers and the membership at that point.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct SnapshotMeta {
     last: Option<LogId>,
@@ -14,7 +14,7 @@ pub(crate) struct SnapshotMeta {
 }
 
 impl SnapshotMeta {
-    /// The newest entry that it speaks of.
+    /// Returns the highest log id in the metadata.
     pub(crate) fn newest(&self) -> Option<LogId> {
         self.last.max(self.membership_at)
     }

@@ -1,4 +1,4 @@
-//! Frames of the calls beside Raft: forwarded requests and their replies, the time, reports.
+//! Samples of non-Raft RPCs, such as request forwarding, clock estimates and reports.
 
 use engine::command::Reserve;
 use engine::snapshot::{Fault, First, Mismatch, OpenAlarm, OpenAlarms, Payments};
@@ -188,7 +188,7 @@ fn audited() -> Audited {
 
 fn payments() -> Payments {
     let takings = Takings {
-        currency: "usd".parse().expect("a currency"),
+        currency: "usd".parse().expect("valid currency"),
         pending: 1,
         captured: 300,
         refunded: 70_000,
@@ -206,7 +206,7 @@ fn payments() -> Payments {
     }
 }
 
-/// With an alarm of each kind, and each fault.
+/// Returns an audit with every kind of alarm and fault.
 fn payment_audit() -> PaymentAudit {
     let alarm = |attempt, intent: Option<&str>| First {
         count: 300,
@@ -240,12 +240,13 @@ fn payment_audit() -> PaymentAudit {
     PaymentAudit { alarms, mismatches: First { count: 7, first: mismatches.collect() } }
 }
 
-/// With the reply that came later than the others.
+/// Returns the reply for a fenced key, which has its own sample because [`forward_reply`]'s bytes must not
+/// change.
 fn settled() -> ForwardReply {
     ForwardReply { told: None, replies: vec![Reply::NotDone(Obstacle::Settled)] }
 }
 
-/// With a reply of each other kind.
+/// Returns a response that contains every other kind of reply.
 fn forward_reply(told: Option<Told>) -> ForwardReply {
     let replies = vec![
         Reply::Done { answer: Answer::Nothing, replayed: false },

@@ -1,4 +1,4 @@
-//! Frames of a connection itself.
+//! Samples of connection-level frames: handshake, ping and refusals.
 
 use super::Sample;
 use crate::peer::Refusal;

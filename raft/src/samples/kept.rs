@@ -1,4 +1,4 @@
-//! The file that keeps the samples: a name, and a frame as hexadecimal digits, on each line.
+//! Reads and extends the golden file, which has one `name = hex` line per frame.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -10,8 +10,8 @@ fn path() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples/peer-protocol-1.hex")
 }
 
-/// What was kept, by name. `WRITE_SAMPLES=1` first adds those of `samples` that are not there yet; none is ever written
-/// anew.
+/// Returns the stored frames by name. With `WRITE_SAMPLES=1`, first appends any of `samples` that are
+/// missing. Existing frames are never overwritten.
 pub(super) fn kept(samples: &[Sample]) -> BTreeMap<String, Vec<u8>> {
     let mut text = std::fs::read_to_string(path()).unwrap_or_default();
     if std::env::var_os("WRITE_SAMPLES").is_some() {
@@ -27,7 +27,7 @@ pub(super) fn kept(samples: &[Sample]) -> BTreeMap<String, Vec<u8>> {
 
 fn read(text: &str) -> BTreeMap<String, Vec<u8>> {
     let line = |line: &str| {
-        let (name, digits) = line.split_once(" = ").expect("a name and a frame");
+        let (name, digits) = line.split_once(" = ").expect("line has the form `name = hex`");
         (name.to_owned(), unhex(digits))
     };
     text.lines().map(line).collect()

@@ -1,8 +1,7 @@
-//! Samples of everything that nodes send each other: `tests/samples/peer-protocol-1.hex` keeps the bytes of each frame.
+//! Golden samples of every peer message. `tests/samples/peer-protocol-1.hex` stores the bytes of each frame.
 //!
-//! Nodes of two versions talk to each other while a cluster is upgraded, so what one version sends the other must read:
-//! a message that is encoded otherwise than its sample needs another number, of its kind or of the protocol. That holds from
-//! the first release on.
+//! During a rolling upgrade, nodes of two versions must be able to read each other's messages. Changing the
+//! encoding of a released message therefore requires a new message kind or protocol version.
 
 mod calls;
 mod handshake;
@@ -14,7 +13,7 @@ mod tests;
 
 use sample::{Sample, shared};
 
-/// The bytes of a frame of each message.
+/// Returns the encoded frame of every sample.
 pub(crate) fn frames() -> Vec<Vec<u8>> {
     samples().iter().map(Sample::bytes).collect()
 }

@@ -1,4 +1,4 @@
-//! Frames of Raft, but for snapshots.
+//! Samples of Raft messages other than snapshot transfers.
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use crate::peer::stream::Kind;
 use crate::peer::wire;
 use crate::types::{Entry, LogId, Payload, Types, Vote};
 
-/// An append in parts that can be compared.
+/// The stream id and fields of an append request, as a tuple that supports `PartialEq`.
 type Append = (u64, Vote, Option<LogId>, Option<LogId>, Vec<Entry>);
 
 pub(super) fn samples() -> Vec<Sample> {
@@ -64,7 +64,7 @@ fn append(kind: Kind, name: &'static str, append: Append) -> Sample {
     Sample::of(kind, name, append, encode, decode)
 }
 
-/// A message of openraft's, through its mirror `W`.
+/// Creates a sample of an openraft message that is encoded as the wire type `W`.
 fn mirrored<M, W>(kind: Kind, name: &'static str, message: M) -> Sample
 where
     M: Clone + PartialEq + std::fmt::Debug + From<W> + 'static,

@@ -1,4 +1,4 @@
-//! One frame, and the message in it.
+//! A sample frame and the message that it encodes.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -10,18 +10,18 @@ use smallvec::smallvec;
 use crate::peer::stream::{Body, Frame, Header, Kind, Outgoing};
 use crate::peer::{CallKind, wire};
 
-/// A frame under a name.
+/// A named sample frame.
 pub(super) struct Sample {
     pub(super) name: &'static str,
     pub(super) header: Header,
-    /// As it is encoded today.
+    /// The body produced by the current encoder.
     pub(super) body: Bytes,
-    /// Decodes a body, and fails if that is not the sample's message.
+    /// Decodes a body and panics if it differs from the sample's message.
     pub(super) check: Box<dyn Fn(&Bytes)>,
 }
 
 impl Sample {
-    /// A message that is encoded and decoded in its own way.
+    /// Creates a sample with a custom encoder and decoder.
     pub(super) fn of<M: PartialEq + Debug + 'static>(
         kind: Kind,
         name: &'static str,
@@ -34,7 +34,7 @@ impl Sample {
         Sample { name, header: header(kind), body, check }
     }
 
-    /// A message that goes through the codec as it is.
+    /// Creates a sample that uses the standard codec.
     pub(super) fn coded<M>(kind: Kind, name: &'static str, message: M) -> Sample
     where
         M: bincode::Encode + bincode::Decode<()> + PartialEq + Debug + 'static,
@@ -43,7 +43,7 @@ impl Sample {
         Sample::of(kind, name, message, |message| wire::encode(message), decode)
     }
 
-    /// A call, whose body begins with what is called.
+    /// Creates a sample RPC request, whose body starts with the call kind.
     pub(super) fn call<M>(call: CallKind, name: &'static str, message: M) -> Sample
     where
         M: bincode::Encode + bincode::Decode<()> + PartialEq + Debug + 'static,
@@ -57,25 +57,25 @@ impl Sample {
         Sample::of(Kind::Call, name, message, encode, decode)
     }
 
-    /// A frame without a body, but for `prefix`.
+    /// Creates a sample whose body is only `prefix`.
     pub(super) fn bare(kind: Kind, name: &'static str, prefix: &'static [u8]) -> Sample {
         Sample::of(kind, name, Bytes::from_static(prefix), |body| smallvec![body.clone()], Bytes::clone)
     }
 
-    /// The whole frame, as it is encoded today.
+    /// Encodes the whole frame with the current encoder.
     pub(super) fn bytes(&self) -> Vec<u8> {
         let (head, body) = Outgoing::new(self.header, smallvec![self.body.clone()]).into_parts();
         head.into_iter().chain(body.into_iter().flatten()).collect()
     }
 
-    /// Checks a frame that was read.
+    /// Asserts that a decoded frame matches this sample.
     pub(super) fn matches(&self, frame: &Frame) {
         assert_eq!(frame.header, self.header, "{}", self.name);
         (self.check)(&frame.body);
     }
 }
 
-/// Answers have neither a shard nor a time.
+/// Returns a header for `kind`. Responses and connection-level frames have no shard or timeout.
 fn header(kind: Kind) -> Header {
     match kind {
         Kind::Hello | Kind::Welcome | Kind::TurnedAway => Header::bare(kind, 0),
@@ -90,7 +90,7 @@ fn joined(body: Body) -> Bytes {
     bytes.freeze()
 }
 
-/// What several messages carry.
+/// Values used by several samples.
 pub(super) mod shared {
     use std::collections::{BTreeMap, BTreeSet};
 
@@ -106,7 +106,7 @@ pub(super) mod shared {
         Vote::new_committed(term, node)
     }
 
-    /// A joint configuration with a learner.
+    /// Returns a joint configuration with a learner.
     pub(in crate::samples) fn membership() -> Membership<u64, BasicNode> {
         let nodes: BTreeMap<u64, BasicNode> =
             [1, 2, 3, 300].map(|id| (id, BasicNode::new(format!("node-{id}:7000")))).into();

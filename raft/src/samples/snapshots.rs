@@ -1,4 +1,4 @@
-//! Frames of a snapshot's transfer.
+//! Samples of snapshot transfer messages.
 
 use bytes::Bytes;
 

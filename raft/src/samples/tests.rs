@@ -1,4 +1,4 @@
-//! Every message against its sample.
+//! Checks every message against its golden sample.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,13 +19,13 @@ async fn what_was_sent_ever_is_read_and_what_is_sent_is_as_it_was() {
     let samples = samples();
     let kept = kept(&samples);
     for sample in &samples {
-        let bytes = kept.get(sample.name).unwrap_or_else(|| panic!("no sample of {:?} is kept", sample.name));
+        let bytes = kept.get(sample.name).unwrap_or_else(|| panic!("no golden sample for {:?}", sample.name));
         sample.matches(&read(bytes).await);
-        assert_eq!(sample.bytes(), *bytes, "{}: it is encoded in another way now", sample.name);
+        assert_eq!(sample.bytes(), *bytes, "{}: encoding differs from the golden sample", sample.name);
     }
     let names: BTreeSet<&str> = samples.iter().map(|sample| sample.name).collect();
-    assert_eq!(names.len(), samples.len(), "names are not used twice");
-    assert!(kept.keys().all(|name| names.contains(&**name)), "what is kept is still checked");
+    assert_eq!(names.len(), samples.len(), "sample names must be unique");
+    assert!(kept.keys().all(|name| names.contains(&**name)), "every golden frame must have a sample");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The directory that the snapshots are in: which file is current, and what is in the making.
+//! Tracks the current and temporary files in the snapshot directory.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,20 +12,20 @@ use super::error::Error;
 use super::file::SnapshotFile;
 use crate::disk::{Disk, File};
 
-/// What the name of a snapshot in the making ends in.
+/// File name suffix of a snapshot that is being written.
 const UNFINISHED: &str = ".unfinished";
 
-/// The directory of a node's snapshots.
+/// A node's snapshot directory.
 pub(super) struct Directory {
     disk: Arc<dyn Disk>,
     path: PathBuf,
-    /// The current snapshots that were checked or written since the directory was opened.
+    /// Current snapshots that have been verified or written since the directory was opened.
     current: Mutex<BTreeMap<ShardId, SnapshotFile>>,
     started: AtomicU64,
 }
 
 impl Directory {
-    /// Opens the directory, which is created if need be, and removes what an earlier run left unfinished.
+    /// Opens the directory, creating it if needed, and removes temporary files left by an earlier run.
     pub(super) fn open(disk: Arc<dyn Disk>, dir: &Path) -> Result<Directory, Error> {
         disk.create_dir(dir).map_err(Error::io("create", dir))?;
         for name in disk.list(dir).map_err(Error::io("list", dir))? {
@@ -38,12 +38,11 @@ impl Directory {
         Ok(Directory { disk, path: dir.to_owned(), current: Mutex::default(), started: AtomicU64::new(0) })
     }
 
-    /// Where it is.
     pub(super) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// A file for a snapshot in the making, and where it is.
+    /// Creates a temporary file for a new snapshot and returns it with its path.
     pub(super) fn begin(&self, shard: ShardId) -> Result<(Arc<dyn File>, PathBuf), Error> {
         let number = self.started.fetch_add(1, Relaxed);
         let path = self.path.join(format!("shard-{:05}.{number}{UNFINISHED}", shard.0));
@@ -51,7 +50,7 @@ impl Directory {
         Ok((file, path))
     }
 
-    /// The current snapshot of `shard`, checked whole when it is first asked for.
+    /// Returns the current snapshot of `shard`, verifying the whole file on first access.
     pub(super) fn current(&self, shard: ShardId) -> Result<Option<SnapshotFile>, Error> {
         if let Some(known) = self.known().get(&shard) {
             return Ok(Some(known.clone()));
@@ -63,7 +62,8 @@ impl Directory {
         }
     }
 
-    /// Puts the synced file at `path` in its place. `false` if a newer one is there, which stays.
+    /// Makes the synced file at `path` the current snapshot. Returns `false` and changes nothing if a newer
+    /// snapshot exists.
     pub(super) fn put(&self, shard: ShardId, path: &Path, file: &SnapshotFile) -> Result<bool, Error> {
         self.current(shard)?;
         let mut known = self.known();
@@ -76,16 +76,16 @@ impl Directory {
         Ok(true)
     }
 
-    /// Removes an unfinished file; if that fails, opening the directory will.
+    /// Removes a temporary file. If that fails, the next [`Directory::open`] removes it.
     pub(super) fn discard(&self, path: &Path) {
         if let Err(error) = self.disk.remove(path)
             && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!("the unfinished snapshot {} cannot be removed: {error}", path.display());
+            tracing::warn!("cannot remove incomplete snapshot {}: {error}", path.display());
         }
     }
 
-    /// Where the current snapshot of `shard` is.
+    /// Returns the path of the current snapshot of `shard`.
     pub(super) fn path_of(&self, shard: ShardId) -> PathBuf {
         self.path.join(format!("shard-{:05}.snapshot", shard.0))
     }

@@ -1,53 +1,54 @@
-//! Why a snapshot cannot be written or read.
+//! Snapshot storage errors.
 
 use std::io;
 use std::path::PathBuf;
 
 use crate::disk;
 
-/// Why a snapshot cannot be written or read. Every message names the file and says what to do.
+/// An error reading or writing a snapshot. Every message names the file.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The operating system refused something.
+    /// A file system operation failed.
     #[error("cannot {what} {path}: {source}", path = .path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// On which file or directory.
+        /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// A sync failed, and asking again would not tell what is on the disk.
-    #[error("syncing {path} failed: {source}; this node must not trust the disk: check it, then start again", path = .path.display())]
+    /// A sync failed. A retry cannot determine whether the data is durable.
+    #[error("syncing {path} failed: {source}; the disk may be faulty: check it before restarting this node", path = .path.display())]
     Sync {
         /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The bytes are not what was written.
+    /// The file is corrupt.
     #[error(
-        "the snapshot {path} is damaged at byte {offset}: {what}; if it is a backup's, take another backup; if it is \
-         a node's own, replace that node by a new one: the others go on without it",
+        "snapshot {path} is corrupt at byte {offset}: {what}; if it is part of a backup, use another \
+         backup; if it belongs to a node, replace that node with a new one (the other nodes continue \
+         without it)",
         path = .path.display()
     )]
     Damaged {
-        /// The snapshot.
+        /// The snapshot file.
         path: PathBuf,
-        /// Where in the file.
+        /// The byte offset in the file.
         offset: u64,
-        /// What is wrong there.
+        /// A description of the corruption.
         what: String,
     },
-    /// The file was made by a newer version of this software.
-    #[error("{path} has format {found}; this version knows format {known}: start the newer version", path = .path.display())]
+    /// The file was written by a newer version.
+    #[error("{path} has format {found}, but this version supports format {known}; run a newer version", path = .path.display())]
     UnknownFormat {
-        /// The snapshot.
+        /// The snapshot file.
         path: PathBuf,
-        /// The format it names.
+        /// The file's format version.
         found: u32,
-        /// The newest format known here.
+        /// The newest supported format version.
         known: u32,
     },
 }
@@ -63,19 +64,19 @@ impl From<Error> for io::Error {
 }
 
 impl Error {
-    /// Whether there was no room for it: the same may succeed later.
+    /// Returns `true` if the error indicates a lack of disk space, in which case a retry may succeed.
     pub fn is_full(&self) -> bool {
         let (Error::Io { source, .. } | Error::Sync { source, .. }) = self else { return false };
         disk::is_full(source)
     }
 
-    /// For `map_err` on a call to the disk.
+    /// Returns a `map_err` adapter for a file system operation.
     pub(super) fn io(what: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
         let path = path.into();
         move |source| Error::Io { what, path, source }
     }
 
-    /// For `map_err` on a sync.
+    /// Returns a `map_err` adapter for a sync.
     pub(super) fn sync(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
         let path = path.into();
         move |source| Error::Sync { path, source }

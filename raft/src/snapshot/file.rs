@@ -1,4 +1,4 @@
-//! A snapshot that is whole.
+//! Reads and verifies complete snapshot files.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use super::layout::{self, CHECKSUM_BYTES, CHUNK_BYTES, FOOTER_BYTES, PREFIX_BYTE
 use crate::disk::{Disk, File};
 use crate::types::SnapshotMeta;
 
-/// A whole snapshot, open for reading. Clones share it; it stays readable while one is held.
+/// A complete snapshot, open for reading. Clones share the file, which stays readable while any clone exists.
 #[derive(Clone)]
 pub struct SnapshotFile {
     inner: Arc<Inner>,
@@ -22,9 +22,9 @@ pub(super) struct Inner {
     pub(super) file: Arc<dyn File>,
     pub(super) path: PathBuf,
     pub(super) meta: SnapshotMeta,
-    /// What every checksum starts from.
+    /// Header checksum, which seeds all other checksums.
     pub(super) header_crc: u32,
-    /// Where the first chunk begins.
+    /// Offset of the first chunk.
     pub(super) chunks_at: u64,
     pub(super) content_bytes: u64,
 }
@@ -34,31 +34,34 @@ impl SnapshotFile {
         SnapshotFile { inner: Arc::new(inner) }
     }
 
-    /// What is known of the snapshot beside its content.
+    /// Returns the snapshot's metadata.
     pub fn meta(&self) -> &SnapshotMeta {
         &self.inner.meta
     }
 
-    /// The content's length in bytes.
+    /// Returns the content length in bytes.
     pub fn len(&self) -> u64 {
         self.inner.content_bytes
     }
 
-    /// Whether there is no content.
+    /// Returns `true` if the content is empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Up to `max` bytes of content from `offset` on, fewer only at the end, none behind it. Blocks; reads and checks
-    /// whole chunks of 64 KiB, so a multiple of that is read best.
+    /// Reads up to `max` bytes of content at `offset` with blocking I/O. Returns fewer only at the end of the
+    /// content.
+    ///
+    /// Reads and verifies whole 64 KiB chunks, so reading multiples of that size is most efficient.
     ///
     /// # Errors
-    /// If the bytes are not what was written, naming the file and the place; what the disk says.
+    /// Fails on an I/O error or a corrupt chunk. The error names the file and, for corruption, the offset.
     pub fn read_at(&self, offset: u64, max: usize) -> Result<Bytes, Error> {
         let left = self.len().saturating_sub(offset);
         let wanted = usize::try_from(left).unwrap_or(usize::MAX).min(max);
         let mut number = offset / CHUNK_BYTES as u64;
-        let skipped = usize::try_from(offset % CHUNK_BYTES as u64).expect("it is below a chunk's length");
+        let skipped =
+            usize::try_from(offset % CHUNK_BYTES as u64).expect("offset within a chunk fits in usize");
         let mut content = BytesMut::with_capacity(wanted);
         let mut skipped = if wanted == 0 { return Ok(content.freeze()) } else { skipped };
         while content.len() < wanted {
@@ -70,17 +73,16 @@ impl SnapshotFile {
         Ok(content.freeze())
     }
 
-    /// The file's length in bytes, header and checksums included.
+    /// Returns the file size in bytes, including the header, checksums and footer.
     pub fn file_bytes(&self) -> u64 {
-        let stored = layout::stored_bytes(self.len()).expect("it fits a file");
+        let stored = layout::stored_bytes(self.len()).expect("stored size fits in u64");
         self.inner.chunks_at + stored + FOOTER_BYTES as u64
     }
 
-    /// Up to `max` bytes of the file as it lies on the disk, from `offset` on, fewer only at the end, none behind it.
-    /// Blocks. Nothing is checked: whoever opens the copy does.
+    /// Reads up to `max` raw bytes of the file at `offset` with blocking I/O. Returns fewer only at the end
+    /// of the file.
     ///
-    /// # Errors
-    /// What the disk says.
+    /// The bytes are not verified. A copy made from them is verified when it is opened.
     pub fn file_at(&self, offset: u64, max: usize) -> Result<Bytes, Error> {
         let left = self.file_bytes().saturating_sub(offset);
         let mut bytes = vec![0; usize::try_from(left).unwrap_or(usize::MAX).min(max)];
@@ -88,13 +90,13 @@ impl SnapshotFile {
         Ok(bytes.into())
     }
 
-    /// Opens the snapshot of `shard` at `path` and reads all of it, to be sure. Blocks.
+    /// Opens the snapshot of `shard` at `path` and verifies the whole file with blocking I/O.
     ///
     /// # Errors
-    /// If the bytes are not what was written, naming the file and the place; what the disk says.
+    /// Fails on an I/O error or corruption. The error names the file and, for corruption, the offset.
     pub fn open(disk: &dyn Disk, path: &Path, shard: ShardId) -> Result<SnapshotFile, Error> {
         let file = disk.open(path).map_err(Error::io("open", path))?;
-        let stored = file.len().map_err(Error::io("measure", path))?;
+        let stored = file.len().map_err(Error::io("stat", path))?;
         let inner = Inner::open(file, path, shard, stored)?;
         inner.check_chunks()?;
         Ok(SnapshotFile::new(inner))
@@ -102,13 +104,13 @@ impl SnapshotFile {
 }
 
 impl Inner {
-    /// Reads header and footer.
+    /// Reads and validates the header and footer.
     fn open(file: Arc<dyn File>, path: &Path, shard: ShardId, stored: u64) -> Result<Inner, Error> {
         let wrong = |offset: u64| move |wrong: Wrong| wrong_at(path, offset, wrong);
         let read = |offset: u64, bytes: &mut [u8]| {
             let end = offset + bytes.len() as u64;
             if end > stored {
-                return Err(wrong_at(path, stored, Wrong::Damaged("the file ends here, too early")));
+                return Err(wrong_at(path, stored, Wrong::Damaged("unexpected end of file")));
             }
             file.read_at(offset, bytes).map_err(Error::io("read", path))
         };
@@ -116,13 +118,13 @@ impl Inner {
         read(0, &mut prefix)?;
         let header_bytes = layout::header_bytes(&prefix).map_err(wrong(0))?;
         if header_bytes as u64 > stored {
-            return Err(wrong_at(path, 0, Wrong::Damaged("the header claims to be longer than the file")));
+            return Err(wrong_at(path, 0, Wrong::Damaged("header length exceeds the file size")));
         }
         let mut header = vec![0; header_bytes];
         read(0, &mut header)?;
         let (found, meta, header_crc) = layout::decode_header(&header).map_err(wrong(0))?;
         if found != shard {
-            return Err(wrong_at(path, 12, Wrong::Damaged("the snapshot is of another shard")));
+            return Err(wrong_at(path, 12, Wrong::Damaged("snapshot of another shard")));
         }
         let chunks_at = header.len() as u64;
         let footer_at = stored.saturating_sub(FOOTER_BYTES as u64).max(chunks_at);
@@ -130,11 +132,7 @@ impl Inner {
         read(footer_at, &mut footer)?;
         let (content_bytes, _) = layout::decode_footer(header_crc, &footer).map_err(wrong(footer_at))?;
         if layout::stored_bytes(content_bytes) != Some(footer_at - chunks_at) {
-            return Err(wrong_at(
-                path,
-                footer_at,
-                Wrong::Damaged("the file's length contradicts its footer"),
-            ));
+            return Err(wrong_at(path, footer_at, Wrong::Damaged("file size does not match the footer")));
         }
         Ok(Inner { file, path: path.to_owned(), meta, header_crc, chunks_at, content_bytes })
     }
@@ -145,17 +143,18 @@ impl Inner {
             let (_, checksum) = self.chunk(number)?;
             total = crc32c::crc32c_append(total, &checksum);
         }
-        let footer_at = self.chunks_at + layout::stored_bytes(self.content_bytes).expect("it fits a file");
+        let footer_at =
+            self.chunks_at + layout::stored_bytes(self.content_bytes).expect("stored size fits in u64");
         let mut footer = [0; FOOTER_BYTES];
         self.file.read_at(footer_at, &mut footer).map_err(Error::io("read", &self.path))?;
         match layout::decode_footer(self.header_crc, &footer) {
             Ok((_, expected)) if expected == total => Ok(()),
-            Ok(_) => Err(self.damaged(footer_at, "the chunks do not match the total checksum")),
+            Ok(_) => Err(self.damaged(footer_at, "total checksum mismatch")),
             Err(wrong) => Err(wrong_at(&self.path, footer_at, wrong)),
         }
     }
 
-    /// The content of chunk `number`, and its checksum.
+    /// Reads and verifies chunk `number`. Returns its content and checksum.
     fn chunk(&self, number: u64) -> Result<(Bytes, [u8; CHECKSUM_BYTES]), Error> {
         let left = self.content_bytes - number * CHUNK_BYTES as u64;
         let len = usize::try_from(left).unwrap_or(usize::MAX).min(CHUNK_BYTES);
@@ -166,7 +165,7 @@ impl Inner {
         let stored = content.split_off(len);
         let checksum = layout::chunk_checksum(self.header_crc, number, &content).to_le_bytes();
         if stored != checksum[..] {
-            return Err(self.damaged(at, "a chunk does not match its checksum"));
+            return Err(self.damaged(at, "chunk checksum mismatch"));
         }
         Ok((content, checksum))
     }

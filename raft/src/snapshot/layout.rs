@@ -1,34 +1,35 @@
-//! How a snapshot looks as bytes.
+//! Snapshot file format. All integers are little-endian.
 //!
-//! header: magic (8 bytes), format (4), shard (2), zero (2), meta bytes (4), meta, checksum (4);
-//! chunks of 64 KiB of content, the last one shorter, each followed by its checksum (4);
-//! footer: magic (8), content bytes (8), checksum over all chunk checksums (4), checksum (4). Little endian.
-//! Each checksum starts from that of the header, a chunk's also from its number: no piece passes in another place.
+//! - Header: magic (8 bytes), format (4), shard (2), zero (2), metadata length (4), metadata, checksum (4).
+//! - Chunks: 64 KiB of content (the last may be shorter), each followed by its checksum (4).
+//! - Footer: magic (8), content length (8), checksum of all chunk checksums (4), checksum (4).
+//!
+//! The header checksum seeds all other checksums, and a chunk's checksum also covers its number, so a
+//! misplaced chunk fails verification.
 
 use engine::{ShardId, codec};
 
 use crate::mirror;
 use crate::types::SnapshotMeta;
 
-/// The format that is written; also the newest that is read.
+/// The format version that is written, and the newest that can be read.
 pub(super) const FORMAT: u32 = 1;
-/// The content bytes of a chunk.
+/// Content bytes per chunk.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
-/// The bytes of a checksum.
 pub(super) const CHECKSUM_BYTES: usize = 4;
 pub(super) const FOOTER_BYTES: usize = 24;
-/// The header's bytes before the meta.
+/// Size of the fixed part of the header, before the metadata.
 pub(super) const PREFIX_BYTES: usize = 20;
-/// A meta is at most this long: a membership of many thousand nodes.
+/// Maximum metadata size, enough for a membership of thousands of nodes.
 pub(super) const META_BYTES_MAX: usize = 1 << 20;
 
 const MAGIC: [u8; 8] = *b"FLASHSNP";
 const FOOTER_MAGIC: [u8; 8] = *b"FLASHEND";
 
-/// Header bytes, and the checksum that everything behind them starts from.
+/// Returns the encoded header and its checksum, which seeds all other checksums.
 pub(super) fn encode_header(shard: ShardId, meta: &SnapshotMeta) -> (Vec<u8>, u32) {
     let meta = codec::encode(&mirror::SnapshotMeta::from(meta));
-    let meta_bytes = u32::try_from(meta.len()).expect("a membership is far below 4 GiB");
+    let meta_bytes = u32::try_from(meta.len()).expect("metadata is smaller than 4 GiB");
     let mut bytes = MAGIC.to_vec();
     bytes.extend_from_slice(&FORMAT.to_le_bytes());
     bytes.extend_from_slice(&shard.0.to_le_bytes());
@@ -40,17 +41,17 @@ pub(super) fn encode_header(shard: ShardId, meta: &SnapshotMeta) -> (Vec<u8>, u3
     (bytes, crc)
 }
 
-/// Why a header or footer is not one.
+/// An error decoding a header or footer.
 #[derive(Debug)]
 pub(super) enum Wrong {
     Format(u32),
     Damaged(&'static str),
 }
 
-/// The whole header's length, read from its first [`PREFIX_BYTES`].
+/// Returns the total header length, given its first [`PREFIX_BYTES`] bytes.
 pub(super) fn header_bytes(prefix: &[u8; PREFIX_BYTES]) -> Result<usize, Wrong> {
     if prefix[..8] != MAGIC {
-        return Err(Wrong::Damaged("this is not a snapshot"));
+        return Err(Wrong::Damaged("not a snapshot file"));
     }
     let word = |at: usize| u32::from_le_bytes([prefix[at], prefix[at + 1], prefix[at + 2], prefix[at + 3]]);
     let meta_bytes = word(16) as usize;
@@ -58,26 +59,26 @@ pub(super) fn header_bytes(prefix: &[u8; PREFIX_BYTES]) -> Result<usize, Wrong> 
         return Err(Wrong::Format(word(8)));
     }
     if meta_bytes > META_BYTES_MAX {
-        return Err(Wrong::Damaged("the header claims to be larger than any can be"));
+        return Err(Wrong::Damaged("header length exceeds the maximum"));
     }
     Ok(PREFIX_BYTES + meta_bytes + CHECKSUM_BYTES)
 }
 
-/// Shard, meta and checksum of a whole header.
+/// Decodes a complete header into its shard, metadata and checksum.
 pub(super) fn decode_header(header: &[u8]) -> Result<(ShardId, SnapshotMeta, u32), Wrong> {
     let (covered, stored) = header.split_at(header.len() - CHECKSUM_BYTES);
     let crc = crc32c::crc32c(covered);
     if crc.to_le_bytes() != *stored {
-        return Err(Wrong::Damaged("the header does not match its checksum"));
+        return Err(Wrong::Damaged("header checksum mismatch"));
     }
     let shard = ShardId(u16::from_le_bytes([covered[12], covered[13]]));
     let mirror: mirror::SnapshotMeta =
-        codec::decode(&covered[PREFIX_BYTES..]).map_err(|_| Wrong::Damaged("the meta does not decode"))?;
-    let meta = mirror.try_into().map_err(|_| Wrong::Damaged("the membership contradicts itself"))?;
+        codec::decode(&covered[PREFIX_BYTES..]).map_err(|_| Wrong::Damaged("cannot decode metadata"))?;
+    let meta = mirror.try_into().map_err(|_| Wrong::Damaged("invalid membership"))?;
     Ok((shard, meta, crc))
 }
 
-/// The checksum of chunk `number`.
+/// Returns the checksum of chunk `number`.
 pub(super) fn chunk_checksum(header_crc: u32, number: u64, content: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c_append(header_crc, &number.to_le_bytes()), content)
 }
@@ -90,24 +91,24 @@ pub(super) fn encode_footer(header_crc: u32, content_bytes: u64, total: u32) -> 
     bytes
 }
 
-/// Content bytes and total of a footer.
+/// Decodes a footer into the content length and the checksum of all chunk checksums.
 pub(super) fn decode_footer(header_crc: u32, footer: &[u8; FOOTER_BYTES]) -> Result<(u64, u32), Wrong> {
     let checksum = crc32c::crc32c_append(header_crc, &footer[..20]);
     if footer[..8] != FOOTER_MAGIC || checksum.to_le_bytes() != footer[20..] {
-        return Err(Wrong::Damaged("the footer does not match its checksum"));
+        return Err(Wrong::Damaged("footer checksum mismatch"));
     }
     let content = u64::from_le_bytes(footer[8..16].try_into().expect("eight bytes"));
     let total = u32::from_le_bytes(footer[16..20].try_into().expect("four bytes"));
     Ok((content, total))
 }
 
-/// How far the chunks of `content_bytes` reach, with their checksums.
+/// Returns the size of `content_bytes` of content plus its chunk checksums, or `None` on overflow.
 pub(super) fn stored_bytes(content_bytes: u64) -> Option<u64> {
     let chunks = content_bytes.div_ceil(CHUNK_BYTES as u64);
     content_bytes.checked_add(chunks.checked_mul(CHECKSUM_BYTES as u64)?)
 }
 
-/// Where chunk `number` begins, from the first chunk on.
+/// Returns the offset of chunk `number` relative to the first chunk.
 pub(super) fn chunk_offset(number: u64) -> u64 {
     number * (CHUNK_BYTES + CHECKSUM_BYTES) as u64
 }

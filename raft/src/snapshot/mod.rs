@@ -1,7 +1,7 @@
-//! Snapshots of shards on the disk: one current file a shard, checked whole before it is trusted.
+//! On-disk shard snapshots. Each shard has one current file, which is fully verified before use.
 //!
-//! A snapshot is written aside, synced, renamed over its predecessor, and the directory synced. Who holds a
-//! [`SnapshotFile`] can go on reading it, also after it was superseded.
+//! A snapshot is written to a temporary file, synced and renamed over its predecessor, and then the directory
+//! is synced. An open [`SnapshotFile`] stays readable after it is superseded.
 
 mod directory;
 mod error;

@@ -1,4 +1,4 @@
-//! The snapshots of a node.
+//! A node's snapshot store.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::disk::Disk;
 use crate::leisure::Haste;
 use crate::types::SnapshotMeta;
 
-/// The snapshots of a node: at most one current file a shard. Clones are the same store.
+/// A node's snapshots, with at most one current file per shard. Clones share the store.
 #[derive(Clone)]
 pub struct SnapshotStore {
     directory: Arc<Directory>,
@@ -21,39 +21,37 @@ pub struct SnapshotStore {
 }
 
 impl SnapshotStore {
-    /// Opens the store in `dir`, which is created if need be. What an earlier run left unfinished is removed. Nobody
-    /// else may use the directory: see [`crate::data_dir::DataDir`].
+    /// Opens the store in `dir`, creating the directory if needed and removing temporary files left by an
+    /// earlier run.
     ///
-    /// # Errors
-    /// What the disk says.
+    /// The caller must have exclusive use of the directory; see [`crate::data_dir::DataDir`].
     pub fn open(disk: Arc<dyn Disk>, dir: &Path) -> Result<SnapshotStore, Error> {
         Ok(SnapshotStore { directory: Arc::new(Directory::open(disk, dir)?), haste: Haste::default() })
     }
 
-    /// Where the files are.
+    /// Returns the snapshot directory.
     pub fn dir(&self) -> &Path {
         self.directory.path()
     }
 
-    /// Where it is told that somebody waits for a snapshot, which is made at leisure otherwise.
+    /// Returns the handle that disables write throttling while a snapshot is needed urgently.
     pub(crate) fn haste(&self) -> &Haste {
         &self.haste
     }
 
-    /// Starts a snapshot of `shard`. Several may be written at once.
-    ///
-    /// # Errors
-    /// What the disk says.
+    /// Starts writing a snapshot of `shard`. Several snapshots can be written concurrently.
     pub fn create(&self, shard: ShardId, meta: SnapshotMeta) -> Result<SnapshotWriter, Error> {
         SnapshotWriter::new(Arc::clone(&self.directory), shard, meta)
     }
 
-    /// The current snapshot of `shard`, if there is one. Blocks: the first call for a shard reads and checks all of it
-    /// (about a second a gigabyte), later ones cost nothing.
+    /// Returns the current snapshot of `shard`, if any.
+    ///
+    /// The first call for a shard blocks while it verifies the whole file, which takes about one second per
+    /// gigabyte. Later calls return the cached handle.
     ///
     /// # Errors
-    /// If the snapshot is damaged, naming the file and the place: what the log had up to it is purged, so going on
-    /// without it would be forgetting. What the disk says.
+    /// Fails on an I/O error or if the snapshot is corrupt. A corrupt snapshot cannot be ignored, because the
+    /// log entries that it covers have been purged.
     pub fn current(&self, shard: ShardId) -> Result<Option<SnapshotFile>, Error> {
         self.directory.current(shard)
     }

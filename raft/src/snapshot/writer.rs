@@ -1,4 +1,4 @@
-//! Writing a snapshot aside, then putting it in its place.
+//! Writes a snapshot to a temporary file and renames it into place.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,14 +13,14 @@ use crate::disk::File;
 use crate::leisure;
 use crate::types::SnapshotMeta;
 
-/// What is written at once is a multiple of this: whole blocks, which need not go through the system's cache.
+/// Writes are multiples of this size, so they consist of whole blocks and can use direct I/O.
 const PIECE_BYTES: usize = leisure::PIECE_BYTES as usize;
-/// So many bytes are gathered before they are written, unless that is asked for earlier.
+/// Buffer size that triggers a write, unless the caller flushes earlier.
 const WRITE_BYTES: usize = 256 << 10;
-/// So many bytes are synced at a time, so that the log's small syncs never queue behind a whole snapshot.
+/// Bytes written between syncs, so that the log's small syncs never queue behind a whole snapshot.
 const SYNC_EVERY_BYTES: u64 = 8 << 20;
 
-/// Takes a snapshot's content piece by piece. Dropped before [`SnapshotWriter::finish`], it leaves nothing behind.
+/// Writes a snapshot incrementally. Dropping it before [`SnapshotWriter::finish`] removes the temporary file.
 pub struct SnapshotWriter {
     directory: Arc<Directory>,
     shard: ShardId,
@@ -29,10 +29,10 @@ pub struct SnapshotWriter {
     meta: SnapshotMeta,
     header_crc: u32,
     chunks_at: u64,
-    /// How much of the file is written, and what comes behind that.
+    /// Bytes written to the file so far. `buffer` holds the bytes that follow.
     written: u64,
     buffer: Vec<u8>,
-    /// The checksum of the chunk that is being filled, as far as it goes.
+    /// Running checksum of the current chunk.
     checksum: u32,
     total: u32,
     content_bytes: u64,
@@ -68,10 +68,10 @@ impl SnapshotWriter {
         })
     }
 
-    /// Adds `bytes` to the content. Blocks while it writes; memory stays below a megabyte.
+    /// Appends `bytes` to the content with blocking I/O. Buffers less than one megabyte.
     ///
     /// # Errors
-    /// What the disk says, for example that it is full. The writer is of no use then; drop it.
+    /// After an I/O error, such as a full disk, the writer is unusable and must be dropped.
     pub fn write(&mut self, mut bytes: &[u8]) -> Result<(), Error> {
         while !bytes.is_empty() {
             let (now, later) = bytes.split_at(bytes.len().min(CHUNK_BYTES - self.chunk_bytes()));
@@ -89,11 +89,12 @@ impl SnapshotWriter {
         Ok(())
     }
 
-    /// Makes the snapshot durable and, unless a newer one came meanwhile, the shard's current one; its predecessor is
-    /// gone only then. Blocks for several syncs.
+    /// Makes the snapshot durable and then replaces the shard's current snapshot, unless that one is newer.
+    /// Blocks for several syncs.
     ///
     /// # Errors
-    /// What the disk says. The predecessor stays current then, and nothing is left behind.
+    /// After an I/O error, the store still returns the previous snapshot and no temporary file remains. If
+    /// only the directory sync failed, either snapshot may be current after a restart.
     pub fn finish(mut self) -> Result<SnapshotFile, Error> {
         if self.chunk_bytes() > 0 {
             self.end_chunk();
@@ -114,9 +115,9 @@ impl SnapshotWriter {
         Ok(file)
     }
 
-    /// How much there is of the chunk that is being filled.
+    /// Returns the number of content bytes in the current chunk.
     fn chunk_bytes(&self) -> usize {
-        usize::try_from(self.content_bytes % CHUNK_BYTES as u64).expect("it is below a chunk's length")
+        usize::try_from(self.content_bytes % CHUNK_BYTES as u64).expect("offset within a chunk fits in usize")
     }
 
     fn end_chunk(&mut self) {
@@ -127,11 +128,11 @@ impl SnapshotWriter {
         self.checksum = layout::chunk_checksum(self.header_crc, chunks, &[]);
     }
 
-    /// Writes what is gathered, as far as it is whole pieces of 64 KiB. Small writes take longer together, and keep others from the disk
-    /// for less time each.
+    /// Writes buffered data in multiples of 64 KiB and keeps the remainder. Frequent flushes lower
+    /// throughput, but each write delays other disk I/O less.
     ///
     /// # Errors
-    /// As those of [`SnapshotWriter::write`].
+    /// See [`SnapshotWriter::write`].
     pub fn write_pieces(&mut self) -> Result<(), Error> {
         let bytes = self.buffer.len() / PIECE_BYTES * PIECE_BYTES;
         if bytes == 0 {

@@ -1,4 +1,4 @@
-//! What a log promises when nothing goes wrong.
+//! Log behaviour in the absence of faults.
 
 use std::time::Duration;
 
@@ -44,7 +44,7 @@ async fn entries_are_readable_before_and_acknowledged_only_after_the_sync() {
     let mut synced = start_append(&mut one, entries(1, 1..3, 10)).await.unwrap();
     assert_eq!(last(&mut one).await, Some(id(1, 2)));
     assert_eq!(all(&mut one).await.len(), 3);
-    assert!(synced.try_recv().is_err(), "nobody may be told before the sync returned");
+    assert!(synced.try_recv().is_err(), "append must not be acknowledged before the sync returns");
     drop(held);
     synced.await.unwrap().unwrap();
 }
@@ -67,7 +67,7 @@ async fn what_arrives_during_a_sync_shares_the_next_one() {
         synced.await.unwrap().unwrap();
     }
     let frames = log.stats().frames - before.1;
-    assert!(frames <= 2, "twenty shards that wait together need two frames at most, not {frames}");
+    assert!(frames <= 2, "20 concurrent appends should need at most 2 frames, got {frames}");
     log.close().await;
 }
 
@@ -110,19 +110,20 @@ async fn what_replaces_an_entry_on_its_way_is_not_taken_for_it() {
     let first = start_append(&mut one, entries(1, 1..4, 100)).await.unwrap();
     let mut other = one.clone();
     let mut truncated = Box::pin(other.truncate_after(Some(id(1, 0))));
-    assert!(futures_util::poll!(&mut truncated).is_pending(), "it is not on the disk yet");
+    assert!(futures_util::poll!(&mut truncated).is_pending(), "truncation must wait for the sync");
     let second = start_append(&mut one, entries(2, 1..4, 100)).await.unwrap();
     drop(held);
     truncated.await.unwrap();
     first.await.unwrap().unwrap();
     assert_eq!(one.try_get_log_entries(1..).await.unwrap(), entries(2, 1..4, 100));
     second.await.unwrap().unwrap();
-    // With the next frame, what was written before has surely left memory.
+    // After one more frame, the earlier entries are certain to have been evicted from the cache.
     append(&mut one, entries(2, 4..5, 100)).await.unwrap();
     assert_eq!(one.try_get_log_entries(1..).await.unwrap(), entries(2, 1..5, 100));
 }
 
-/// What stands in the place of the entries may be in a snapshot that is on the disk before any more of the log is.
+/// Truncation must be durable on return, because a snapshot that replaces the entries may reach the disk
+/// before the next frame.
 #[tokio::test]
 async fn what_was_truncated_is_gone_after_a_crash() {
     let disk = SimDisk::new();
@@ -243,9 +244,7 @@ async fn a_full_queue_makes_callers_wait_and_not_memory_grow() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(10), filled)
-        .await
-        .expect("the queue fills while syncs are held");
+    tokio::time::timeout(Duration::from_secs(10), filled).await.expect("queue fills while syncs are stalled");
     for _ in 0..100 {
         tokio::task::yield_now().await;
     }

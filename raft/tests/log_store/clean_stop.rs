@@ -1,4 +1,5 @@
-//! After an orderly close nothing was torn: a log that ends elsewhere than it did then refuses to start.
+//! Clean shutdown marker tests. No frame can be torn after a clean shutdown, so a log that ends anywhere else
+//! must fail to open.
 
 use std::path::PathBuf;
 
@@ -23,14 +24,14 @@ async fn closed() -> SimDisk {
     disk
 }
 
-/// Overwrites bytes of a file, durably.
+/// Durably overwrites part of a file.
 fn overwrite(disk: &SimDisk, path: &std::path::Path, offset: usize, bytes: &[u8]) {
     let file = disk.open(path).unwrap();
     file.write_at(offset as u64, bytes).unwrap();
     file.sync().unwrap();
 }
 
-/// The last segment, and where its last frame begins and how long it is.
+/// Returns the segment path, offset and length of the last frame.
 fn last_frame(disk: &SimDisk) -> (PathBuf, usize, usize) {
     let used = segments(disk).into_iter().rfind(|segment| !frames(disk, segment).is_empty()).unwrap();
     let (start, len) = *frames(disk, &used).last().unwrap();
@@ -38,7 +39,7 @@ fn last_frame(disk: &SimDisk) -> (PathBuf, usize, usize) {
 }
 
 fn refused(disk: &SimDisk) -> Error {
-    open(disk, Drive::Caller).err().expect("a damaged log does not open")
+    open(disk, Drive::Caller).err().expect("corrupt log must not open")
 }
 
 async fn entries_in(log: &Log) -> usize {
@@ -55,13 +56,13 @@ async fn the_mark_is_there_after_an_orderly_close_only_and_gone_before_the_log_i
         append(&mut shard(&log, 1), entries(1, 40..41, 10)).await.unwrap();
         disk.kill();
         drop(log);
-        assert!(!is_marked(&disk), "this process was killed");
+        assert!(!is_marked(&disk), "a killed process must not leave a marker");
         let log = open(&disk, drive).unwrap();
         assert_eq!(entries_in(&log).await, 41);
         log.close().await;
         assert!(is_marked(&disk));
         disk.crash(1);
-        assert!(is_marked(&disk), "it is durable");
+        assert!(is_marked(&disk), "marker must be durable");
     }
 }
 
@@ -82,9 +83,9 @@ async fn a_page_of_the_last_frame_that_went_missing_refuses_and_is_named() {
         let error = refused(&disk);
         let Error::Damaged { path, offset, what } = &error else { panic!("{error}") };
         assert_eq!((path, *offset), (&segment, start as u64), "{error}");
-        assert!(what.contains("closed in order behind frame 40"), "{error}");
-        assert!(error.to_string().contains("the others go on without it"), "{error}");
-        assert!(is_marked(&disk), "the next start refuses as well");
+        assert!(what.contains("shut down cleanly after frame 40"), "{error}");
+        assert!(error.to_string().contains("flashsale restore"), "{error}");
+        assert!(is_marked(&disk), "marker must remain so that the next start also fails");
         refused(&disk);
     }
 }
@@ -106,7 +107,7 @@ async fn a_last_segment_that_went_missing_refuses() {
     assert!(matches!(&error, Error::Damaged { path, .. } if *path == last), "{error}");
 }
 
-/// What an earlier version of this software would do, which knows no mark.
+/// Simulates an older version that appends to the log without removing the marker.
 #[tokio::test]
 async fn a_log_that_went_on_without_taking_the_mark_away_refuses() {
     for torn in [false, true] {
@@ -198,7 +199,7 @@ async fn what_was_cut_and_never_written_over_is_no_reason_to_refuse_later() {
     let (segment, start, _) = last_frame(&disk);
     disk.flip_bit(&segment, start + 100, 1);
     open(&disk, Drive::Caller).unwrap().close().await;
-    assert!(!is_marked(&disk), "the torn frame is still there");
+    assert!(!is_marked(&disk), "no marker may be written while the torn frame remains");
     let log = open(&disk, Drive::Caller).unwrap();
     assert_eq!(entries_in(&log).await, 39);
     append(&mut shard(&log, 1), entries(2, 39..40, 10)).await.unwrap();

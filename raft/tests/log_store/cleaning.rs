@@ -1,4 +1,4 @@
-//! Segments come and go: rotation, purge, use again, and shards that rarely write.
+//! Segment rotation, purging, recycling and cleaning.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -65,10 +65,10 @@ async fn what_an_earlier_life_of_a_file_left_never_comes_up() {
         one.purge(id(1, index)).await.unwrap();
     }
     let used_again = segments(&disk).into_iter().next_back().unwrap();
-    assert!(frames(&disk, &used_again).len() > 1, "the file was in use before");
+    assert!(frames(&disk, &used_again).len() > 1, "segment file should have been recycled");
     let writes = disk.writes();
     drop(log);
-    assert_eq!(disk.writes(), writes + 1, "closing has nothing left to write but its mark");
+    assert_eq!(disk.writes(), writes + 1, "closing should write only the shutdown marker");
     let log = open(&disk, Drive::Caller).unwrap();
     assert_eq!(all(&mut shard(&log, 1)).await, []);
     assert_eq!(last(&mut shard(&log, 1)).await, Some(id(1, 99)));

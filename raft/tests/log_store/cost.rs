@@ -1,4 +1,4 @@
-//! What an append costs on this machine's disk. Run by hand:
+//! Measures append latency and throughput on this machine's disk. Run manually:
 //! `cargo test --release -p raft --test log_store cost -- --ignored --nocapture`.
 
 use std::sync::Arc;
@@ -46,7 +46,7 @@ async fn measure(shards: u16, appends: u64, entry_bytes: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "measures this machine"]
+#[ignore = "manual benchmark"]
 async fn appends_and_syncs() {
     measure(1, 3000, 100).await;
     measure(1, 3000, 4000).await;

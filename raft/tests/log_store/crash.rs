@@ -1,7 +1,9 @@
-//! By seed: random calls, a crash at a random moment that loses and tears what was not synced, and a look at what is left.
+//! Seeded crash tests: run random operations, crash at a random point, and check the recovered state against
+//! a model.
 //!
-//! The model keeps what each shard was after every step. What is found after a crash must be one of those, no older
-//! than what was last acknowledged: so nothing acknowledged is lost, votes never go back, and nothing old comes up.
+//! The model records each shard's state after every step. The recovered state must be one of those and no
+//! older than the last acknowledged one. This shows that no acknowledged write is lost, votes never regress,
+//! and stale data never reappears.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -45,12 +47,12 @@ impl fmt::Display for Model {
     }
 }
 
-/// What a shard was after each step, of which those before `acknowledged` can no longer come back.
+/// A shard's state after each step. Recovery must not return a state before index `acknowledged`.
 #[derive(Default)]
 struct History {
     states: Vec<Model>,
     acknowledged: usize,
-    /// Saved, but not in the stream yet.
+    /// The last saved commit index, which may not be queued for writing yet.
     committed: Option<LogId>,
 }
 
@@ -59,7 +61,7 @@ impl History {
         self.states.last().cloned().unwrap_or_default()
     }
 
-    /// One more step; the last known commit rides along.
+    /// Records one step, preceded by the commit index if that has changed.
     fn step(&mut self, change: impl FnOnce(&mut Model)) {
         let mut state = self.now();
         if self.states.is_empty() {
@@ -77,7 +79,7 @@ impl History {
         self.acknowledged = self.states.len() - 1;
     }
 
-    /// Takes what was found as what is, if it may be.
+    /// Checks that `recovered` is an allowed state and restarts the history from it.
     fn accept(&mut self, found: Model) -> Result<(), String> {
         if self.states.is_empty() {
             self.states.push(Model::default());
@@ -85,7 +87,10 @@ impl History {
         if !self.states[self.acknowledged..].contains(&found) {
             let expected: String =
                 self.states[self.acknowledged..].iter().map(|state| format!("\n{state}")).collect();
-            return Err(format!("found\n{found}\nwhich is no state since the acknowledged{expected}"));
+            return Err(format!(
+                "recovered\n{found}\nbut expected one of these states since the last \
+                 acknowledgement:{expected}"
+            ));
         }
         *self = History { committed: found.committed, states: vec![found], acknowledged: 0 };
         Ok(())
@@ -102,7 +107,7 @@ struct Run {
     happened: Happened,
 }
 
-/// How often it came to what the runs are about: a run without is no test.
+/// Counts of the events that the runs must trigger for the test to be meaningful.
 #[derive(Debug, Default)]
 struct Happened {
     failures: usize,
@@ -141,7 +146,7 @@ impl Run {
         self.happened.segments_freed += usize::from(first.is_some_and(|first| !first.ends_with(FIRST)));
     }
 
-    /// Opens the log, perhaps after crashes in the middle of opening, and compares.
+    /// Opens the log, sometimes after crashing during earlier attempts, and checks it against the model.
     async fn open(&mut self) -> Result<Log, String> {
         while self.dice.roll(4) == 0 {
             self.disk.cut_power_after(self.dice.roll(12));
@@ -157,7 +162,7 @@ impl Run {
         Ok(log)
     }
 
-    /// Random calls until the log fails or enough is done.
+    /// Runs a random number of random operations, stopping early if the log fails.
     async fn work(&mut self, log: &Log) {
         let calls = 5 + self.dice.roll(60);
         for _ in 0..calls {
@@ -221,7 +226,7 @@ impl Run {
         let waits = self.dice.roll(3) > 0;
         let synced = start_append(log, new).await?;
         if waits {
-            synced.await.expect("every caller is told")?;
+            synced.await.expect("sync callback always runs")?;
             history.acknowledge();
         }
         Ok(())
@@ -234,7 +239,7 @@ async fn look(log: &mut ShardLog) -> io::Result<Model> {
     Ok(Model { vote: log.read_vote().await?, committed: log.read_committed().await?, purged, entries })
 }
 
-/// Some lives of one node, each ending in another kind of death.
+/// Runs a node through several restarts, each after a random clean shutdown, kill or power loss.
 async fn live(seed: u64, drive: Drive) -> Result<Happened, String> {
     let mut run = Run::new(seed, drive);
     for _ in 0..6 {
@@ -258,7 +263,8 @@ async fn live(seed: u64, drive: Drive) -> Result<Happened, String> {
                 run.die_then_drop(log, |disk| disk.crash(seed));
             }
         }
-        // The next process may trust only what the device has, whatever the page cache shows.
+        // Recovery must rely only on data on the device, not on the page cache, so its result must survive a
+        // power loss.
         if run.dice.roll(2) == 0 {
             drop(run.open().await?);
             run.disk.crash(run.dice.roll(u64::MAX));
@@ -274,7 +280,7 @@ impl Run {
         drop(log);
     }
 
-    /// The machine goes on, unless its power failed; what was ordered to fail is over.
+    /// Restarts the process, or the machine if its power was cut. Clears any injected faults.
     fn restart(&mut self) {
         if self.disk.power_is_off() {
             self.disk.crash(self.dice.roll(u64::MAX));
@@ -283,7 +289,8 @@ impl Run {
         }
     }
 
-    /// Closing writes the last commits as well; if the log had failed, it does not.
+    /// Records that closing writes each shard's commit index. The step is not acknowledged, because a failed
+    /// log skips it.
     fn closed(&mut self) {
         for history in self.shards.values_mut() {
             history.step(|_| {});
@@ -291,10 +298,10 @@ impl Run {
     }
 }
 
-/// `LOG_CRASH_SEEDS=first..last` runs other seeds than the few that every build does.
+/// Returns the seed range from `LOG_CRASH_SEEDS=first..last`, or `default` if it is unset.
 fn seeds(usual: std::ops::Range<u64>) -> std::ops::Range<u64> {
     let Ok(asked) = std::env::var("LOG_CRASH_SEEDS") else { return usual };
-    let (first, last) = asked.split_once("..").expect("LOG_CRASH_SEEDS is first..last");
+    let (first, last) = asked.split_once("..").expect("LOG_CRASH_SEEDS must have the form first..last");
     first.parse().unwrap()..last.parse().unwrap()
 }
 

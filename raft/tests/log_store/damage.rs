@@ -1,4 +1,5 @@
-//! Damage to a log whose process was killed: a torn end is cut, anything before refuses to start, naming file and place.
+//! Corruption after a process kill. A torn final frame is discarded; earlier corruption fails with the file
+//! and offset.
 
 use raft::disk::{Disk, SimDisk};
 use raft::log::{Drive, Error};
@@ -56,7 +57,7 @@ async fn a_damaged_last_frame_is_cut_wherever_it_is_torn() {
         let disk = written().await;
         disk.flip_bit(segment, offset, 0);
         assert_eq!(found(&disk).await, 39, "{offset}");
-        // What is written in its place stays, and is told from what was torn.
+        // The frame that overwrites the torn one must survive and not be confused with it.
         let log = open(&disk, Drive::Caller).unwrap();
         append(&mut shard(&log, 1), entries(2, 39..40, 10)).await.unwrap();
         drop(log);
@@ -90,7 +91,7 @@ async fn the_tally_of_segments_refuses_if_neither_of_its_slots_can_be_read() {
                 assert_eq!(damaged.len(), 1);
                 disk.kill();
                 drop(log);
-                // What was lost stands there again.
+                // Opening restored the high-water mark, so a missing segment is still detected.
                 let newest = segments(&disk).pop().unwrap();
                 disk.remove(&newest).unwrap();
                 let error = open(&disk, Drive::Caller).err().unwrap();

@@ -95,14 +95,11 @@ fn a_log_that_was_begun_and_is_gone_refuses() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
     let data = DataDir::open(&disk, path(), &owner("shop", 3)).unwrap();
     drop(data);
-    let data = DataDir::open(&disk, path(), &owner("shop", 3)).expect("no log was begun");
+    let data = DataDir::open(&disk, path(), &owner("shop", 3)).expect("no log has been created yet");
     drop(Log::open(Arc::clone(&disk), &data.log(), Options::default()).unwrap());
     data.log_begun(&*disk).unwrap();
     drop(data);
-    drop(
-        DataDir::open(&disk, path(), &owner("shop", 3))
-            .expect("the log is there, though nothing was written"),
-    );
+    drop(DataDir::open(&disk, path(), &owner("shop", 3)).expect("an empty log is accepted"));
     for name in disk.list(&path().join("log")).unwrap() {
         disk.remove(&path().join("log").join(name)).unwrap();
     }

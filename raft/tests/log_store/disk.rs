@@ -1,4 +1,4 @@
-//! Both disks keep the same promises, and the simulated one breaks exactly those that it is told to.
+//! Contract tests for the real and simulated disks, and tests of the simulated disk's fault injection.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -32,7 +32,7 @@ fn keeps_the_contract(disk: &dyn Disk, dir: &Path) {
     assert_eq!(&bytes, b"\0\0tail");
     assert_eq!(file.read_at(99_997, &mut bytes).unwrap_err().kind(), ErrorKind::UnexpectedEof);
 
-    // Whole blocks may take another way than what is more or less than that, wherever either lies in the file and in memory.
+    // Whole blocks may use direct I/O, so cover aligned and unaligned offsets, lengths and buffer addresses.
     let bytes: Vec<u8> = (0..=250).cycle().take(600_000).collect();
     for (offset, from, length) in
         [(0, 1, 300_000), (8_192, 7, 8_192), (100, 0, 20_000), (4_096, 3, 599_990), (0, 5, 4_096)]
@@ -49,7 +49,7 @@ fn keeps_the_contract(disk: &dyn Disk, dir: &Path) {
     disk.rename(&two, &one).unwrap();
     disk.sync_dir(dir).unwrap();
     assert_eq!((disk.list(dir).unwrap(), read(disk, &one)), (vec!["one".to_owned()], b"two".to_vec()));
-    assert_eq!(file.len().unwrap(), 604_086, "who has a file open keeps it");
+    assert_eq!(file.len().unwrap(), 604_086, "an open handle keeps the replaced file readable");
     assert!(disk.create(&one).unwrap().is_empty().unwrap());
     disk.remove(&one).unwrap();
     assert_eq!(disk.remove(&one).unwrap_err().kind(), ErrorKind::NotFound);
@@ -82,7 +82,7 @@ fn a_crash_keeps_what_was_synced_and_anything_of_the_rest() {
         disk.create(new).unwrap();
         disk.crash(seed);
 
-        assert!(file.len().is_err(), "a file does not outlive its process");
+        assert!(file.len().is_err(), "a crash must invalidate open files");
         let bytes = read(&disk, path);
         assert_eq!((&bytes[..1024], &bytes[3072..]), (&[1; 1024][..], &[1; 1024][..]), "seed {seed}");
         match &bytes[1024..3072] {

@@ -1,4 +1,4 @@
-//! A failing disk: everybody is told, the log ends once, and what was acknowledged is there afterwards.
+//! Disk failures: every waiter receives an error, the fatal hook runs once, and acknowledged writes survive.
 
 use std::io;
 use std::path::Path;
@@ -27,7 +27,7 @@ async fn a_failed_sync_tells_everybody_and_ends_the_log_once() {
         assert_eq!(messages.len(), 1, "{messages:?}");
         assert!(messages[0].contains("syncing /node/log/00000000000000000001.log failed"), "{messages:?}");
 
-        // The page cache still shows the failed frame. It may come back, but then it has to stay.
+        // The page cache still holds the failed frame. Recovery may return it, but then it must be durable.
         disk.kill();
         let log = open(&disk, drive).unwrap();
         let shown = all(&mut shard(&log, 1)).await;
@@ -52,7 +52,7 @@ async fn all_that_waited_for_a_failed_sync_are_told() {
     disk.fail_next_sync_of(&segments(&disk)[0]);
     drop(held);
     for synced in waiting {
-        assert!(synced.await.expect("every caller is told").is_err());
+        assert!(synced.await.expect("sync callback always runs").is_err());
     }
     drop(log);
     assert_eq!(fatal.messages().len(), 1);
@@ -95,7 +95,7 @@ async fn a_shortage_is_told_while_there_is_a_segment_left_and_passes_when_there_
     }
     let why = shortage.wait_for(Option::is_some).await.unwrap().clone().unwrap();
     assert!(why.contains("cannot allocate"), "{why}");
-    // Most of a segment is left: 16 pages, of which one entry takes two.
+    // Most of the segment is still free: it has 16 pages and each entry uses two.
     for _ in 0..5 {
         append(&mut one, entries(1, written..written + 1, 5000)).await.unwrap();
         written += 1;
@@ -121,19 +121,19 @@ async fn a_full_disk_does_not_matter_while_segments_are_used_again() {
             append(&mut one, entries(1, index..index + 1, 5000)).await.unwrap();
             one.purge(id(1, index)).await.unwrap();
             if index == 50 {
-                // Room for what is there and nothing more; a prepared segment may be in the making.
+                // Leave space only for the existing segments and one that may be being allocated.
                 disk.set_capacity(Some(4 * SEGMENT as usize + TALLY));
             }
         }
     }
 }
 
-/// A disk that is ill on demand.
+/// A disk that fails on demand.
 struct Ill {
     disk: SimDisk,
-    /// Syncs panic.
+    /// Makes syncs panic.
     panics: Arc<AtomicBool>,
-    /// Writes to files that are created from now on fail.
+    /// Makes writes fail for files created while it is set.
     refuses: Arc<AtomicBool>,
 }
 
@@ -184,12 +184,12 @@ impl File for IllFile {
     }
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         if self.refuses {
-            return Err(io::Error::other("the device does not answer"));
+            return Err(io::Error::other("injected write failure"));
         }
         self.file.write_at(offset, bytes)
     }
     fn sync(&self) -> io::Result<()> {
-        assert!(!self.panics.load(Ordering::SeqCst), "the test asked for this panic");
+        assert!(!self.panics.load(Ordering::SeqCst), "injected sync panic");
         self.file.sync()
     }
     fn forget_cached(&self) -> io::Result<()> {
@@ -230,6 +230,6 @@ async fn a_segment_that_cannot_be_made_on_an_ill_disk_ends_the_log_and_is_no_wan
         }
         drop((one, log));
         let messages = fatal.messages();
-        assert!(messages[0].contains("must not trust the disk"), "{messages:?}");
+        assert!(messages[0].contains("the disk may be faulty"), "{messages:?}");
     }
 }

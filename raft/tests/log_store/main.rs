@@ -1,5 +1,5 @@
-//! The write-ahead log, on a simulated disk that loses, tears and fails, and on the real one.
-#![allow(clippy::unwrap_used, reason = "a test may stop where it stands")]
+//! Write-ahead log tests, on the real disk and on a simulated disk with fault injection.
+#![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 mod basics;
 mod clean_stop;

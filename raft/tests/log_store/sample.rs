@@ -1,4 +1,4 @@
-//! Bytes of every format ever written stay readable: `tests/samples` keeps them.
+//! Checks that every log format remains readable, using the golden files in `tests/samples`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -32,7 +32,7 @@ fn kept() -> Vec<Entry> {
     ]
 }
 
-/// The mark that a node left when it closed the log of the other sample. `WRITE_SAMPLES=1` writes one that is not there.
+/// Returns the golden shutdown marker for the sample log. `WRITE_SAMPLES=1` creates it if it is missing.
 fn mark_sample(disk: &SimDisk) -> Vec<u8> {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/samples/closed-format-1.bin");
     if !path.exists() && std::env::var_os("WRITE_SAMPLES").is_some() {
@@ -44,7 +44,7 @@ fn mark_sample(disk: &SimDisk) -> Vec<u8> {
 
 fn restore_log(disk: &SimDisk) {
     disk.create_dir(&dir()).unwrap();
-    // The sample leaves out the zeros at the end of the file.
+    // The sample omits the segment's trailing zeros.
     let mut bytes = fs::read(sample()).unwrap();
     bytes.resize(SEGMENT as usize, 0);
     disk.create(&dir().join("00000000000000000001.log")).unwrap().write_at(0, &bytes).unwrap();
@@ -74,12 +74,12 @@ async fn the_mark_of_format_1_is_read_and_heeded() {
     let kept = mark_sample(&disk);
     disk.create(&mark).unwrap().write_at(0, &kept).unwrap();
     check(&disk).await;
-    assert_eq!(disk.bytes(&mark), kept, "the same end is marked by the same bytes");
+    assert_eq!(disk.bytes(&mark), kept, "the same log end must produce the same marker bytes");
     disk.flip_bit(&segments(&disk)[0], frames(&disk, &segments(&disk)[0]).last().unwrap().0, 0);
     assert!(open(&disk, Drive::Caller).is_err());
 }
 
-/// Run by hand when a new format is made, after its number was raised and the name above changed.
+/// Run manually for a new format, after incrementing the format version and updating the sample's file name.
 #[tokio::test]
 #[ignore = "writes a sample into the source tree"]
 async fn write_a_sample() {

@@ -1,4 +1,4 @@
-//! openraft's own suite for stores, with the least state machine that it needs.
+//! Runs openraft's storage test suite with a minimal state machine.
 
 use std::io;
 use std::path::Path;
@@ -17,7 +17,7 @@ use raft::types::{LogId, SnapshotMeta, StoredMembership, Types};
 
 use crate::support::*;
 
-/// Remembers what was applied last, and no more. Its snapshots are their meta.
+/// A state machine that tracks only the last applied id and membership. Its snapshots contain only metadata.
 #[derive(Clone, Default)]
 struct Machine {
     applied: Option<LogId>,
@@ -75,7 +75,7 @@ impl RaftSnapshotBuilder<Types> for Machine {
     }
 }
 
-/// Each test gets a fresh shard. With `reopens`, of a log that was closed and opened again just before.
+/// Gives each test an empty shard. If `reopens` is set, the log is first written to, closed and reopened.
 struct Builder {
     disk: Arc<dyn Disk>,
     dir: tempfile::TempDir,

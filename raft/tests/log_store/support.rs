@@ -1,4 +1,4 @@
-//! What the tests of the log share: small logs on simulated disks, entries, and ways to look inside.
+//! Fixtures for the log tests: small logs on simulated disks, entry builders and inspection functions.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -13,14 +13,14 @@ use raft::disk::SimDisk;
 use raft::log::{Drive, Error, Log, OnFatal, Options, ShardLog};
 use raft::types::{Entry, LeaderId, LogId, Payload, Types, Vote};
 
-/// A page, and the length of a segment's header.
+/// Page size, which is also the size of a segment header.
 pub(crate) const PAGE: usize = 4096;
-/// What the tally of segments takes.
+/// Size of the high-water mark file.
 pub(crate) const TALLY: usize = 2 * PAGE;
-/// The smallest segments there are, so that tests see many.
+/// The minimum segment size, so that tests rotate segments often.
 pub(crate) const SEGMENT: u32 = 64 << 10;
 
-/// What a test is told when the log cannot go on.
+/// Collects the errors passed to the log's fatal-error hook.
 #[derive(Clone, Default)]
 pub(crate) struct Fatal(Arc<Mutex<Vec<String>>>);
 
@@ -36,11 +36,11 @@ impl Fatal {
 }
 
 pub(crate) fn options(drive: Drive) -> Options {
-    let on_fatal = OnFatal::call(|error| eprintln!("the log ended: {error}"));
+    let on_fatal = OnFatal::call(|error| eprintln!("fatal log error: {error}"));
     Options { segment_bytes: SEGMENT, cache_bytes: 1 << 20, drive, on_fatal, ..Options::default() }
 }
 
-/// Holds all syncs until it is dropped, also by a test that fails: closing the log would wait for them.
+/// Stalls all syncs until dropped. The guard keeps a failing test from hanging when it closes the log.
 pub(crate) struct HeldSyncs(SimDisk);
 
 pub(crate) fn hold_syncs(disk: &SimDisk) -> HeldSyncs {
@@ -82,7 +82,7 @@ pub(crate) fn entry(term: u64, index: u64, payload: impl Into<Bytes>) -> Entry {
     Entry { log_id: id(term, index), payload: EntryPayload::Normal(Payload::from(payload.into())) }
 }
 
-/// Entries `indexes` of `term` with `bytes` of payload each, every one different.
+/// Returns entries of `term` at `indexes`, each with a distinct payload padded to `bytes` bytes.
 pub(crate) fn entries(term: u64, indexes: std::ops::Range<u64>, bytes: usize) -> Vec<Entry> {
     let payload = |index: u64| {
         let mut payload = format!("{term}.{index}.").into_bytes();
@@ -94,7 +94,7 @@ pub(crate) fn entries(term: u64, indexes: std::ops::Range<u64>, bytes: usize) ->
 
 pub(crate) type Synced = OneshotReceiverOf<Types, Result<(), std::io::Error>>;
 
-/// Appends and returns what tells when the entries are synced.
+/// Appends entries and returns a receiver that resolves once they are synced.
 pub(crate) async fn start_append(log: &mut ShardLog, entries: Vec<Entry>) -> Result<Synced, std::io::Error> {
     let (sender, synced) = Types::oneshot();
     log.append(entries, IOFlushed::signal(sender)).await?;
@@ -103,10 +103,10 @@ pub(crate) async fn start_append(log: &mut ShardLog, entries: Vec<Entry>) -> Res
 
 /// Appends and waits for the sync.
 pub(crate) async fn append(log: &mut ShardLog, entries: Vec<Entry>) -> Result<(), std::io::Error> {
-    start_append(log, entries).await?.await.expect("every caller is told")
+    start_append(log, entries).await?.await.expect("sync callback always runs")
 }
 
-/// A log of several segments, 40 entries in all, whose last frame has several pages.
+/// Creates a log with 40 entries across several segments. Its last frame spans several pages.
 pub(crate) async fn several_segments() -> (SimDisk, Log) {
     let disk = SimDisk::new();
     let log = open(&disk, Drive::Caller).unwrap();
@@ -130,12 +130,12 @@ pub(crate) async fn purged(log: &mut ShardLog) -> Option<LogId> {
     log.get_log_state().await.unwrap().last_purged_log_id
 }
 
-/// The segment files, oldest first.
+/// Returns the segment files, oldest first.
 pub(crate) fn segments(disk: &SimDisk) -> Vec<PathBuf> {
     disk.files().into_iter().filter(|path| path.extension().is_some_and(|suffix| suffix == "log")).collect()
 }
 
-/// Where frames begin in a segment, with their lengths: whatever looks like one.
+/// Returns the offset and length of every frame in a segment, identified by its magic bytes only.
 pub(crate) fn frames(disk: &SimDisk, segment: &Path) -> Vec<(usize, usize)> {
     let bytes = disk.bytes(segment);
     let is_frame = |at: &usize| bytes[*at..].starts_with(b"FRAM");
@@ -146,7 +146,7 @@ pub(crate) fn frames(disk: &SimDisk, segment: &Path) -> Vec<(usize, usize)> {
     (PAGE..bytes.len()).step_by(PAGE).filter(is_frame).map(|at| (at, len(at))).collect()
 }
 
-/// Numbers from a seed, which failures print.
+/// A seeded pseudorandom number generator.
 pub(crate) struct Dice(pub(crate) u64);
 
 impl Dice {

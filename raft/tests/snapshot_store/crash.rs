@@ -1,4 +1,4 @@
-//! Crashes, failed syncs and a full disk, at every moment of writing a snapshot.
+//! Crashes, failed syncs and a full disk at each step of writing a snapshot.
 
 use raft::disk::SimDisk;
 use raft::snapshot::Error;
@@ -19,7 +19,7 @@ fn after_a_crash_the_new_snapshot_or_its_predecessor_is_current_and_whole() {
             let store = open(&disk);
             let file =
                 store.current(SHARD).unwrap_or_else(|error| panic!("{operations}, seed {seed}: {error}"));
-            let file = file.expect("the first snapshot was finished long before");
+            let file = file.expect("the first snapshot is durable");
             let index = current_index(&store).unwrap();
             assert!(index == 2 || !finished, "{operations}, seed {seed}");
             let expected = if index == 2 { content(2, 700_000) } else { content(1, 150_000) };
@@ -39,7 +39,7 @@ fn a_failed_sync_leaves_the_predecessor() {
         let error = write(&store, 2, b"second").unwrap_err();
         assert!(matches!(error, Error::Sync { .. }), "{error}");
         assert_eq!(current_index(&store), Some(1));
-        // The name may have changed already; then the file behind it is whole.
+        // The rename may already have happened, in which case the new file is complete.
         disk.crash(1);
         let found = current_index(&open(&disk)).unwrap();
         assert!(found == 1 || syncs == 1, "{found}");

@@ -1,4 +1,4 @@
-//! A damaged snapshot is an error that names file and place, never a snapshot, never silence.
+//! A corrupt snapshot always produces an error that names the file and offset.
 
 use raft::disk::SimDisk;
 use raft::snapshot::Error;
@@ -11,7 +11,7 @@ fn damaged(change: impl FnOnce(&SimDisk)) -> Error {
     let disk = SimDisk::new();
     write(&open(&disk), 1, &content(1, BYTES)).unwrap();
     change(&disk);
-    open(&disk).current(SHARD).expect_err("the damage is noticed")
+    open(&disk).current(SHARD).expect_err("corruption must be detected")
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Snapshots on the disk: whole or refused, the newest or its predecessor, readable while held.
-#![allow(clippy::unwrap_used, reason = "a test may stop where it stands")]
+//! Snapshot store tests: corruption detection, atomic replacement and reads of superseded files.
+#![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 mod crash;
 mod damage;

@@ -1,4 +1,4 @@
-//! Bytes of every format ever written stay readable: `tests/samples` keeps them.
+//! Checks that every snapshot format remains readable, using the golden files in `tests/samples`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -29,7 +29,7 @@ fn format_1_is_written() {
     assert_eq!(disk.bytes(&current_path()), fs::read(sample()).unwrap());
 }
 
-/// Run by hand when a new format is made, after its number was raised and the name above changed.
+/// Run manually for a new format, after incrementing the format version and updating the sample's file name.
 #[test]
 #[ignore = "writes a sample into the source tree"]
 fn write_a_sample() {

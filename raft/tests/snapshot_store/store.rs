@@ -1,4 +1,4 @@
-//! What the store promises when nothing goes wrong.
+//! Snapshot store behaviour in the absence of faults.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use raft::types::SnapshotMeta;
 use crate::support::*;
 
 const CHUNK: usize = 64 << 10;
-/// So much is written at once at most.
+/// Buffer size at which the writer flushes.
 const WRITE: usize = 256 << 10;
 
 #[test]

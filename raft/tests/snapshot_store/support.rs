@@ -1,4 +1,4 @@
-//! What the tests of snapshots share.
+//! Fixtures for the snapshot tests.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ pub(crate) fn dir() -> &'static Path {
     Path::new("/node/snapshots")
 }
 
-/// Where the current snapshot of [`SHARD`] is.
+/// Returns the path of the current snapshot of [`SHARD`].
 pub(crate) fn current_path() -> PathBuf {
     dir().join("shard-00007.snapshot")
 }
@@ -37,12 +37,12 @@ pub(crate) fn meta(index: u64) -> SnapshotMeta {
     }
 }
 
-/// Content that differs at every place and by `salt`.
+/// Returns test content that varies with the offset and with `salt`.
 pub(crate) fn content(salt: u8, bytes: usize) -> Vec<u8> {
     (0..bytes).map(|at| salt ^ u8::try_from((at * 31 + at / 251) % 256).unwrap()).collect()
 }
 
-/// Writes a snapshot in pieces of different lengths.
+/// Writes a snapshot in slices of increasing length.
 pub(crate) fn write(store: &SnapshotStore, index: u64, content: &[u8]) -> Result<SnapshotFile, Error> {
     let mut writer = store.create(SHARD, meta(index))?;
     let mut rest = content;
@@ -66,7 +66,7 @@ pub(crate) fn read(file: &SnapshotFile) -> Vec<u8> {
     }
 }
 
-/// The index of the current snapshot, which must be whole.
+/// Returns the last log index of the current snapshot. Panics if the snapshot is corrupt.
 pub(crate) fn current_index(store: &SnapshotStore) -> Option<u64> {
     let file = store.current(SHARD).unwrap()?;
     Some(file.meta().last_log_id.unwrap().index)

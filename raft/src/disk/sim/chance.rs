@@ -1,6 +1,6 @@
-//! Reproducible chance: the same seed, the same crash.
+//! Seeded random numbers for reproducible crashes.
 
-/// A stream of numbers from a seed (splitmix64).
+/// The SplitMix64 pseudorandom number generator.
 pub(super) struct Chance(u64);
 
 impl Chance {
@@ -16,10 +16,10 @@ impl Chance {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `bound`, which is at least 1.
+    /// Returns a number in `0..bound`. `bound` must not be zero.
     pub(super) fn below(&mut self, bound: usize) -> usize {
         let bound = bound as u64;
-        usize::try_from(self.next() % bound).expect("it is below a usize")
+        usize::try_from(self.next() % bound).expect("result is less than a usize bound")
     }
 
     pub(super) fn coin(&mut self) -> bool {

@@ -1,12 +1,14 @@
-//! What is left after the power failed, or only the process died.
+//! Simulated power loss and process kills.
 
 use super::SimDisk;
 use super::chance::Chance;
 use super::state::State;
 
 impl SimDisk {
-    /// The machine loses power and comes back. Synced bytes and names are as they were; of each change since then the
-    /// `seed` decides whether it was lost, kept, torn or garbled. Files opened before are dead, locks are free.
+    /// Simulates a power loss and reboot.
+    ///
+    /// Synced data and directory entries survive. For each unsynced change, `seed` determines whether it is
+    /// lost, kept, torn or garbled. Open files become invalid and locks are released.
     pub fn crash(&self, seed: u64) {
         let mut chance = Chance::new(seed);
         let mut state = self.shared.state();
@@ -22,8 +24,8 @@ impl SimDisk {
         self.reboot(state);
     }
 
-    /// The process dies (`kill -9`) and the machine lives on: all that was written is there to read, though not synced.
-    /// Files opened before are dead, locks are free.
+    /// Simulates `kill -9` on a machine that keeps running. Unsynced writes remain readable but are still not
+    /// durable. Open files become invalid and locks are released.
     pub fn kill(&self) {
         let state = self.shared.state();
         self.reboot(state);

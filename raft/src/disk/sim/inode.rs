@@ -1,21 +1,21 @@
-//! The bytes of one file: what is seen, what is durable, and what was written in between.
+//! Contents of a simulated file: visible bytes, durable bytes and unsynced writes.
 
 use std::io;
 
 use super::chance::Chance;
 
-/// Devices promise that this much is written whole or not at all; the simulation does not always keep it.
+/// Sector size. Devices promise atomic sector writes, but some simulated crashes break that promise.
 const SECTOR_BYTES: usize = 512;
 
 pub(super) type InodeId = u64;
 
 #[derive(Default)]
 pub(super) struct Inode {
-    /// What reads return.
+    /// Contents as returned by reads (the page cache).
     pub(super) visible: Vec<u8>,
-    /// What is on the medium.
+    /// Contents on the device.
     durable: Vec<u8>,
-    /// What was written since the last sync, in order.
+    /// Writes since the last sync, oldest first.
     unsynced: Vec<Write>,
 }
 
@@ -44,12 +44,12 @@ impl Inode {
         }
     }
 
-    /// What a failed sync leaves behind: pages that look clean, are read back, and were never written.
+    /// Models a failed sync: unsynced pages stay readable but are marked clean and never reach the device.
     pub(super) fn forget_unsynced(&mut self) {
         self.unsynced.clear();
     }
 
-    /// Reads see the medium again, but for what is still to be written to it.
+    /// Resets the visible contents to the durable contents plus the unsynced writes.
     pub(super) fn forget_cached(&mut self) {
         self.visible.clone_from(&self.durable);
         for write in &self.unsynced {
@@ -65,14 +65,15 @@ impl Inode {
         }
     }
 
-    /// Cuts the file to `len` bytes on the medium too.
+    /// Truncates both the visible and the durable contents to `len` bytes.
     pub(super) fn shorten(&mut self, len: usize) {
         self.visible.truncate(len);
         self.durable.truncate(len);
         self.unsynced.clear();
     }
 
-    /// Of each unsynced write the medium has nothing, all, a beginning, some sectors, or garbage in its place.
+    /// Picks an outcome for each unsynced write: lost, complete, a prefix only, some sectors only, or
+    /// garbled.
     pub(super) fn crash(&mut self, chance: &mut Chance) {
         for write in std::mem::take(&mut self.unsynced) {
             match chance.below(5) {

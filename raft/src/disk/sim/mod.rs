@@ -1,4 +1,5 @@
-//! A disk in memory that fails on demand and, at a crash, keeps of what was not synced only what the seed decides.
+//! An in-memory disk with fault injection. In a simulated crash, a seed determines which unsynced changes
+//! survive.
 
 mod chance;
 mod crash;
@@ -14,12 +15,12 @@ use super::{Disk, File, Lock};
 use inode::InodeId;
 use state::State;
 
-/// A simulated disk. Clones share it, like processes share a machine's disk: what one wrote, the next one reads, and
-/// [`SimDisk::crash`] decides what of it was ever durable.
+/// A simulated disk. Clones share the same files, as processes on one machine do, and [`SimDisk::crash`]
+/// determines which unsynced changes survive.
 #[derive(Clone, Default)]
 pub struct SimDisk {
     shared: Arc<Shared>,
-    /// Which run of the machine the process lives in that uses this; none outlives them all.
+    /// The boot that this handle belongs to, or `None` if the handle stays valid across reboots.
     boot: Option<u64>,
 }
 
@@ -34,7 +35,7 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits while syncs are held; see [`SimDisk::hold_syncs`].
+    /// Locks the state, blocking while syncs are stalled by [`SimDisk::stall_syncs`].
     fn state_once_released(&self) -> MutexGuard<'_, State> {
         let state = self.state();
         self.syncs_released
@@ -44,13 +45,13 @@ impl Shared {
 }
 
 impl SimDisk {
-    /// An empty disk without limits or faults.
+    /// Creates an empty disk with no capacity limit and no faults.
     pub fn new() -> SimDisk {
         SimDisk::default()
     }
 
-    /// The disk as a process sees that starts now: after the next [`SimDisk::crash`] or [`SimDisk::kill`] it can do
-    /// nothing any more, whatever its threads still try.
+    /// Returns a handle for a newly started process. All operations on it fail after the next
+    /// [`SimDisk::crash`] or [`SimDisk::kill`], even if the process's threads keep running.
     pub fn process(&self) -> Arc<dyn Disk> {
         let boot = Some(self.shared.state().boot);
         Arc::new(SimDisk { shared: Arc::clone(&self.shared), boot })
@@ -112,7 +113,7 @@ impl Disk for SimDisk {
     }
 }
 
-/// An open file. After a crash it is dead, as its process is.
+/// An open file. All operations on it fail after a crash or kill.
 struct SimFile {
     shared: Arc<Shared>,
     inode: InodeId,

@@ -1,4 +1,4 @@
-//! Names, files and counters of a simulated disk.
+//! Directories, inodes and counters of a simulated disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -9,14 +9,14 @@ use super::inode::{Inode, InodeId};
 
 #[derive(Default)]
 pub(super) struct State {
-    /// Counts crashes, so that files opened before one are dead after it.
+    /// Boot counter. Each crash or kill increments it, which invalidates files opened earlier.
     pub(super) boot: u64,
     pub(super) dirs: BTreeSet<PathBuf>,
-    /// The names that programs see.
+    /// Visible directory entries.
     pub(super) names: BTreeMap<PathBuf, InodeId>,
-    /// The names on the medium.
+    /// Directory entries on the device.
     pub(super) durable_names: BTreeMap<PathBuf, InodeId>,
-    /// What happened to names since their directory was synced, in order.
+    /// Directory changes since the last sync of their directory, oldest first.
     pub(super) unsynced_names: Vec<NameChange>,
     pub(super) inodes: BTreeMap<InodeId, Inode>,
     handles: BTreeMap<InodeId, u32>,
@@ -25,7 +25,7 @@ pub(super) struct State {
     pub(super) faults: Faults,
 }
 
-/// A change of names, whole or not at all: a rename takes one name and gives another.
+/// An atomic directory change. A rename removes one entry and adds another.
 pub(super) struct NameChange {
     dir: PathBuf,
     pub(super) gone: Option<PathBuf>,
@@ -33,13 +33,13 @@ pub(super) struct NameChange {
 }
 
 impl State {
-    /// Whether the power is on, and a process of run `boot` is alive.
+    /// Fails if the power is off or if `boot` is not the current boot.
     pub(super) fn alive(&self, boot: Option<u64>) -> io::Result<()> {
         if self.faults.power_is_off() {
-            return Err(io::Error::other("simulated: the power is off"));
+            return Err(io::Error::other("simulated power failure"));
         }
         if boot.is_some_and(|boot| boot != self.boot) {
-            return Err(io::Error::other("simulated: this process is dead"));
+            return Err(io::Error::other("simulated process has terminated"));
         }
         Ok(())
     }
@@ -131,15 +131,15 @@ impl State {
         let power = self.faults.step();
         self.check_capacity(id, offset + bytes.len())?;
         self.faults.writes += 1;
-        // A write that the power failed under may have reached the medium.
-        self.inodes.get_mut(&id).expect("it was found above").write(offset, bytes);
+        // A write interrupted by a power failure may still reach the device.
+        self.inodes.get_mut(&id).expect("inode was looked up above").write(offset, bytes);
         power
     }
 
     pub(super) fn sync(&mut self, id: InodeId, boot: u64) -> io::Result<()> {
         self.inode(id, boot)?;
         self.faults.step()?;
-        let inode = self.inodes.get_mut(&id).expect("it was found above");
+        let inode = self.inodes.get_mut(&id).expect("inode was looked up above");
         let targeted = self.faults.failing.take_if(|failing| *failing == id);
         if let Err(error) = targeted.map_or_else(|| self.faults.next_sync(), |_| Err(device_error())) {
             inode.forget_unsynced();
@@ -151,7 +151,7 @@ impl State {
 
     pub(super) fn forget_cached(&mut self, id: InodeId, boot: u64) -> io::Result<()> {
         self.inode(id, boot)?;
-        self.inodes.get_mut(&id).expect("it was found above").forget_cached();
+        self.inodes.get_mut(&id).expect("inode was looked up above").forget_cached();
         Ok(())
     }
 
@@ -168,7 +168,7 @@ impl State {
         }
     }
 
-    /// Frees the files that no name, no possible crash and no open file leads to.
+    /// Frees inodes that have no open handle and no visible, durable or unsynced directory entry.
     pub(super) fn drop_orphans(&mut self) {
         let State { inodes, names, durable_names, unsynced_names, handles, .. } = self;
         let mut kept: BTreeSet<InodeId> = names.values().chain(durable_names.values()).copied().collect();
