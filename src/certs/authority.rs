@@ -1,4 +1,4 @@
-//! The CA: who vouches for nodes.
+//! The cluster's certificate authority.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
@@ -15,12 +15,12 @@ use super::Error;
 use super::files::{self, Readers};
 use crate::tls::pem;
 
-/// How long a CA is good.
+/// Validity period of a CA certificate.
 const LIFETIME: Duration = Duration::from_secs(3_650 * 86_400);
-/// From how long before now on a certificate is good, so that it is for machines whose clocks are days behind.
+/// Certificates are backdated so that machines with slow clocks accept them.
 const BACKDATED: Duration = Duration::from_secs(2 * 86_400);
 
-/// The CA that signs, and those beside it that are believed too.
+/// The signing CA and the bundle of all trusted CA certificates.
 pub(super) struct Authority {
     files: Place,
     issuer: Issuer<'static, KeyPair>,
@@ -28,7 +28,7 @@ pub(super) struct Authority {
     believed: Vec<CertificateDer<'static>>,
 }
 
-/// Where a CA is.
+/// Paths of the CA bundle and the CA key.
 #[derive(Clone, Debug)]
 pub(super) struct Place {
     pub(super) certificates: PathBuf,
@@ -36,14 +36,14 @@ pub(super) struct Place {
 }
 
 impl Place {
-    /// Beside the certificates is their key.
+    /// Derives the key path from the bundle path.
     pub(super) fn of(certificates: &Path) -> Place {
         Place { certificates: certificates.to_owned(), key: certificates.with_extension("key") }
     }
 }
 
 impl Authority {
-    /// The CA that is there, if there is one. Blocks.
+    /// Loads the CA, or returns `None` if neither file exists. Blocks.
     pub(super) fn open(files: &Place) -> Result<Option<Authority>, Error> {
         let Place { certificates, key } = files;
         let half =
@@ -56,7 +56,7 @@ impl Authority {
         }
         let believed = pem::certificates(certificates)?;
         let private = pem::key(key)?;
-        // The library knows whether a key belongs to a certificate.
+        // `CertifiedKey::from_der` fails if the key does not match the certificate.
         let fits = |certificate: &&CertificateDer<'static>| {
             let (chain, provider) = (vec![(*certificate).clone()], ring::default_provider());
             CertifiedKey::from_der(chain, private.clone_key(), &provider).is_ok()
@@ -70,7 +70,8 @@ impl Authority {
         Ok(Some(Authority { files: files.clone(), issuer, own, believed }))
     }
 
-    /// Makes a CA for `cluster`, which signs from now on; those that were `believed` still are. Blocks.
+    /// Creates and writes a new signing CA for `cluster`. The `trusted` certificates stay in the bundle.
+    /// Blocks.
     pub(super) fn make(
         files: &Place,
         cluster: &str,
@@ -92,29 +93,30 @@ impl Authority {
             believed: [vec![own.clone()], believed].concat(),
             own,
         };
-        // In this order: whoever is interrupted in between still has a key that fits.
+        // Write the bundle first: after a crash in between, the old key still matches a certificate in it.
         authority.write_certificates()?;
         files::write(&files.key, &key, Readers::Owner)?;
         Ok(authority)
     }
 
-    /// Those that are believed.
+    /// Returns all trusted CA certificates.
     pub(super) fn believed(&self) -> &[CertificateDer<'static>] {
         &self.believed
     }
 
-    /// The certificate of the CA that signs.
+    /// Returns the certificate of the signing CA.
     pub(super) fn own(&self) -> &CertificateDer<'static> {
         &self.own
     }
 
-    /// From now on only the one that signs is believed. Blocks.
+    /// Removes all certificates except the signing CA's from the bundle. Blocks.
     pub(super) fn drop_others(&mut self) -> Result<(), Error> {
         self.believed = vec![self.own.clone()];
         self.write_certificates()
     }
 
-    /// Signs a certificate, good for `lifetime`; gives it with its key, in PEM.
+    /// Generates a key and signs a certificate valid for `lifetime`. Returns the certificate and the key in
+    /// PEM.
     pub(super) fn sign(
         &self,
         mut params: CertificateParams,
@@ -132,7 +134,7 @@ impl Authority {
     }
 }
 
-/// The name of a subject.
+/// Returns a distinguished name with only a common name.
 pub(super) fn named(name: &str) -> DistinguishedName {
     let mut names = DistinguishedName::new();
     names.push(DnType::CommonName, name);

@@ -1,39 +1,40 @@
-//! Why certificates were not made.
+//! Errors of `flashsale certs`.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Why certificates were not made.
+/// Error issuing certificates.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error(transparent)]
     Config(#[from] crate::config::Error),
-    #[error("{path}: it has no `tls.directory`; set it to where nodes find their certificates, or use --out", path = .path.display())]
+    #[error("{path}: `tls.directory` is not set; set it to the nodes' certificate directory, or use --out", path = .path.display())]
     Nowhere { path: PathBuf },
     #[error(transparent)]
     Pem(#[from] crate::tls::Error),
     #[error("cannot {what} {path}: {source}", path = .path.display())]
     Io { what: &'static str, path: PathBuf, source: io::Error },
     #[error(
-        "{there} is there, and {missing} is not: certificates are made where the CA's key is, or by a CA that is made anew in \
+        "{there} exists but {missing} does not; run this command where the CA key is, or create a new CA in \
          another directory",
         there = .there.display(), missing = .missing.display()
     )]
     HalfACa { there: PathBuf, missing: PathBuf },
     #[error(
-        "{path} was signed by the old CA, and nobody would believe that node any more: run --renew first, and bring the new \
+        "{path} was signed by the old CA and would no longer be trusted; run --renew first and copy the new \
          certificates to the nodes",
         path = .path.display()
     )]
     StillOld { path: PathBuf },
-    #[error("{path} is not for {name}: add --renew, which makes new certificates", path = .path.display())]
+    #[error("{path} is not valid for {name}; add --renew to issue new certificates", path = .path.display())]
     Unnamed { path: PathBuf, name: String },
-    #[error("{key} is the key of no certificate in {certificates}", key = .key.display(), certificates = .certificates.display())]
+    #[error("{key} does not match any certificate in {certificates}", key = .key.display(), certificates = .certificates.display())]
     OtherKey { key: PathBuf, certificates: PathBuf },
     #[error("{path}: the CA cannot sign: {source}", path = .path.display())]
     Ca { path: PathBuf, source: rcgen::Error },
     #[error(
-        "the certificate of node {node} cannot be made: {source}; --name and `advertise` take names of hosts and addresses"
+        "cannot create the certificate of node {node}: {source}; --name and `advertise` must be host names \
+         or IP addresses"
     )]
     Node { node: u64, source: rcgen::Error },
 }
@@ -44,7 +45,7 @@ impl Error {
         move |source| Error::Io { what, path, source }
     }
 
-    /// Whether the caller has to say something else.
+    /// Returns whether this is a usage error.
     pub(crate) fn is_misuse(&self) -> bool {
         match self {
             Error::Config(_)

@@ -1,4 +1,4 @@
-//! Writing files whole: whoever reads one meanwhile has the old one or the new one.
+//! Atomic file writes: a concurrent reader sees either the old or the new content.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -7,20 +7,20 @@ use std::path::Path;
 
 use super::Error;
 
-/// Who may read a file.
+/// Read permission of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Readers {
-    /// Its owner alone.
+    /// Only the file's owner.
     Owner,
     Anybody,
 }
 
-/// Writes a file, in the place of what is there.
+/// Atomically creates or replaces a file.
 pub(super) fn write(path: &Path, text: &str, readers: Readers) -> Result<(), Error> {
     let mut aside = path.as_os_str().to_owned();
     aside.push(".unfinished");
     let aside = Path::new(&aside);
-    // One that was left behind may have been made for other readers.
+    // A leftover temporary file may have different permissions.
     match std::fs::remove_file(aside) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             return Err(Error::io("remove", aside)(error));

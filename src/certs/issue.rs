@@ -1,4 +1,4 @@
-//! Making certificates: what is missing, or what is to be new.
+//! Issues missing certificates and renews existing ones.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -15,36 +15,36 @@ use crate::backup::private;
 use crate::config::{Node, Tls};
 use crate::tls::{Certificate, pem};
 
-/// By what a node is reached from its own machine.
+/// Loopback names included in every node certificate.
 const HERE: [&str; 2] = ["localhost", "127.0.0.1"];
 
-/// What is to be made.
+/// Parameters for [`issue`].
 pub(crate) struct Order<'o> {
     pub(crate) cluster: &'o str,
     pub(crate) nodes: Vec<&'o Node>,
-    /// Where it goes.
+    /// Output paths.
     pub(crate) tls: &'o Tls,
-    /// Names of hosts beside those that the nodes have.
+    /// Host names in addition to the nodes' own.
     pub(crate) names: &'o [String],
-    /// How long a node's certificate is good.
+    /// Validity period of a node certificate.
     pub(crate) lifetime: Duration,
     pub(crate) change: Change,
 }
 
-/// What becomes of what is there.
+/// Treatment of existing certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// It stays.
+    /// Keep existing files and create the missing ones.
     Complete,
-    /// Nodes get new certificates.
+    /// Replace the node certificates.
     Renew,
-    /// A new CA signs, and the old one is still believed.
+    /// Create a new signing CA and keep trusting the old one.
     NewCa,
-    /// Only the CA that signs is believed.
+    /// Trust only the signing CA.
     DropOldCa,
 }
 
-/// Makes certificates. Blocks.
+/// Issues certificates. Blocks.
 pub(crate) fn issue(order: &Order<'_>) -> Result<Made, Error> {
     private::create_dir(&order.tls.directory).map_err(Error::io("create", &order.tls.directory))?;
     let files = Place::of(&order.tls.files(0).ca);
@@ -53,7 +53,7 @@ pub(crate) fn issue(order: &Order<'_>) -> Result<Made, Error> {
         Change::Complete | Change::Renew => {
             order.nodes.iter().map(|node| of_node(order, node, &authority)).collect()
         }
-        // Nodes keep what they have until all of them believe whoever signs next.
+        // Node certificates stay unchanged until every node trusts the new CA.
         Change::NewCa | Change::DropOldCa => Ok(Vec::new()),
     };
     Ok(Made { cluster: order.cluster.to_owned(), change: order.change, ca, nodes: nodes? })
@@ -78,7 +78,8 @@ fn authority(order: &Order<'_>, files: &Place) -> Result<(Ca, Authority), Error>
     Ok((Ca { file, key, is_new, expires }, authority))
 }
 
-/// Nobody would believe a node any more whose certificate the old CA signed.
+/// Fails if a node certificate is still signed by an old CA, because dropping that CA would lock the node
+/// out.
 fn expect_renewed(order: &Order<'_>, authority: &Authority, file: &Path) -> Result<(), Error> {
     let ca = Certificate::read(authority.own(), file)?;
     let certificates = order.nodes.iter().map(|node| order.tls.files(node.id).own.certificate);
@@ -116,7 +117,7 @@ fn of_node(order: &Order<'_>, node: &Node, authority: &Authority) -> Result<OfNo
     })
 }
 
-/// Whether a certificate is for `name`, however it is written: addresses have several forms, and hosts any case.
+/// Returns whether `names` contains `name`. Compares IP addresses by value and host names case-insensitively.
 fn is_among(name: &str, names: &[String]) -> bool {
     match name.parse::<IpAddr>() {
         Ok(address) => names.iter().any(|known| known.parse() == Ok(address)),
@@ -131,7 +132,8 @@ fn read(path: &Path) -> Result<(Vec<String>, String), Error> {
     Ok((certificate.names, expires))
 }
 
-/// What a node's certificate says: which node it is, to others, and where it is reached, to clients.
+/// Builds the certificate parameters: a URI that identifies the node to its peers, and host names for
+/// clients.
 fn params(order: &Order<'_>, node: &Node) -> Result<CertificateParams, rcgen::Error> {
     let mut hosts: Vec<String> = Vec::new();
     let own = node.endpoints().filter_map(|(_, endpoint)| endpoint.host());

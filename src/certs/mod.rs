@@ -1,4 +1,4 @@
-//! `flashsale certs`: a cluster's own CA, and a certificate for each of its nodes.
+//! `flashsale certs`: creates a cluster CA and node certificates.
 
 mod authority;
 mod error;
@@ -15,39 +15,40 @@ pub(crate) use issue::{Change, Order, issue};
 use crate::config::Outline;
 use crate::output;
 
-/// Makes certificates for the nodes of a configuration, and the CA that vouches for them.
+/// Create a CA and a certificate for each node in a configuration.
 ///
-/// What is there stays: run again, it makes what is missing, such as the certificate of a node that is new. Files go to
-/// `tls.directory`, private keys readable by their owner alone; what belongs on which machine is said. The CA's key belongs on
-/// none of them: whoever has it can be any node.
+/// Existing files are kept, so running it again creates only what is missing, such as the certificate of a
+/// new node. Files are written to `tls.directory`, with private keys readable only by their owner. The output
+/// lists the files to copy to each node. Do not copy the CA key to any node: it can be used to impersonate
+/// every node.
 ///
-/// A node takes new certificates by itself within seconds. Another CA takes three steps, each brought to all nodes before the
-/// next: `--new-ca`, `--renew`, `--drop-old-ca`.
+/// Nodes reload changed certificates within seconds. To rotate the CA, run `--new-ca`, `--renew` and
+/// `--drop-old-ca` in that order, and copy the files to all nodes after each step.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The cluster's configuration; its secrets need not be here.
+    /// Cluster configuration file. Its secrets do not have to be available.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Write here, and not to the configuration's `tls.directory`.
+    /// Write to DIR instead of the configuration's `tls.directory`.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Only for this node; can be repeated.
+    /// Issue a certificate only for this node; can be repeated.
     #[arg(long = "node", value_name = "ID")]
     nodes: Vec<u64>,
-    /// Another name or address by which clients reach the nodes, as that of a load balancer; can be repeated. Those that the
-    /// configuration has are there without it.
+    /// Additional host name or IP address for the certificates, such as a load balancer's; can be repeated.
+    /// Addresses in the configuration are always included.
     #[arg(long = "name", value_name = "HOST")]
     names: Vec<String>,
-    /// How long the nodes' certificates are good.
+    /// Validity period of the node certificates.
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3_650))]
     days: u32,
-    /// Make new certificates, with new keys, in the place of those that are there.
+    /// Replace existing node certificates and keys with new ones.
     #[arg(long)]
     renew: bool,
-    /// Make a new CA beside the one that is there: nodes that have its `ca.crt` believe both. From then on the new one signs.
+    /// Create a new CA that signs from now on. The updated `ca.crt` trusts both the old and the new CA.
     #[arg(long, conflicts_with_all = ["renew", "drop_old_ca"])]
     new_ca: bool,
-    /// Leave only the CA that signs: nodes that have its `ca.crt` believe no older one.
+    /// Remove all CAs except the signing one from `ca.crt`.
     #[arg(long, conflicts_with_all = ["renew", "nodes"])]
     drop_old_ca: bool,
     /// Print one JSON object.
@@ -55,7 +56,7 @@ pub(crate) struct Args {
     json: bool,
 }
 
-/// Makes certificates, and says what to do with them.
+/// Issues the certificates and prints the next steps.
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let mut outline = Outline::load(&args.config)?;
     let tls = match (&args.out, outline.tls.take()) {

@@ -1,4 +1,4 @@
-//! What was made, and what to do with it.
+//! Output of `flashsale certs`.
 
 use std::fmt::{self, Display};
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::Change;
 
-/// What was made, and what was there.
+/// Created and existing files.
 #[derive(Debug, Serialize)]
 pub(crate) struct Made {
     pub(super) cluster: String,
@@ -17,22 +17,22 @@ pub(crate) struct Made {
     pub(super) nodes: Vec<OfNode>,
 }
 
-/// The CA.
+/// The CA files.
 #[derive(Debug, Serialize)]
 pub(super) struct Ca {
     pub(super) file: PathBuf,
     pub(super) key: PathBuf,
-    /// Whether it was made just now.
+    /// Whether this run created the CA.
     pub(super) is_new: bool,
-    /// When those that are believed expire, the one that signs first.
+    /// Expiry dates of the trusted CAs, signing CA first.
     pub(super) expires: Vec<String>,
 }
 
-/// The certificate of a node.
+/// Certificate files of one node.
 #[derive(Debug, Serialize)]
 pub(super) struct OfNode {
     pub(super) node: u64,
-    /// Whether it was made just now.
+    /// Whether this run created the certificate.
     pub(super) is_new: bool,
     pub(super) ca: PathBuf,
     pub(super) certificate: PathBuf,
@@ -45,12 +45,17 @@ impl Display for Made {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Made { ca, nodes, change, .. } = self;
         let believed = if *change == Change::DropOldCa { "changed" } else { word(ca.is_new) };
-        writeln!(f, "{believed:<7} {}, good until {}", shown(&ca.file), ca.expires.join(" and "))?;
-        writeln!(f, "{:<7} {}, which belongs on no node: keep it safe", word(ca.is_new), shown(&ca.key))?;
+        writeln!(f, "{believed:<7} {}, valid until {}", shown(&ca.file), ca.expires.join(" and "))?;
+        writeln!(
+            f,
+            "{:<7} {}, keep it safe and do not copy it to any node",
+            word(ca.is_new),
+            shown(&ca.key)
+        )?;
         for node in nodes {
             let OfNode { is_new, certificate, key, names, expires, .. } = node;
             let (certificate, key, names) = (shown(certificate), shown(key), names.join(", "));
-            writeln!(f, "{:<7} {certificate} and {key}, good until {expires}, for {names}", word(*is_new))?;
+            writeln!(f, "{:<7} {certificate} and {key}, valid until {expires}, for {names}", word(*is_new))?;
         }
         for node in nodes {
             let files = [&node.ca, &node.certificate, &node.key].map(|file| shown(file)).join(" ");
@@ -61,23 +66,23 @@ impl Display for Made {
 }
 
 impl Made {
-    /// What comes next.
+    /// Returns instructions for the next step.
     fn next(&self) -> String {
         let ca = shown(&self.ca.file);
         match self.change {
-            Change::NewCa => format!(
-                "next: copy {ca} to all nodes and clients, in the place of theirs; when all have it, run --renew"
-            ),
-            Change::DropOldCa => format!("next: copy {ca} to all nodes and clients, in the place of theirs"),
+            Change::NewCa => {
+                format!("next: replace the CA file on all nodes and clients with {ca}, then run --renew")
+            }
+            Change::DropOldCa => format!("next: replace the CA file on all nodes and clients with {ca}"),
             Change::Complete | Change::Renew => {
-                format!("clients believe the nodes by {ca}: curl --cacert {ca}, flashsale --ca {ca}")
+                format!("clients verify the nodes with {ca}: curl --cacert {ca}, flashsale --ca {ca}")
             }
         }
     }
 }
 
 fn word(is_new: bool) -> &'static str {
-    if is_new { "made" } else { "kept" }
+    if is_new { "created" } else { "kept" }
 }
 
 fn shown(path: &Path) -> String {

@@ -1,4 +1,4 @@
-//! From settings to types.
+//! Builds the typed configuration from raw settings.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use super::schema::NODES;
 use super::settings::Settings;
 use super::{Error, callers, jwt, provider, tls, traces, webhook};
 
-/// Makes types of what was found.
+/// Builds the full configuration.
 pub(super) fn config(settings: &Settings) -> Result<Config, Error> {
     Ok(Config {
         cluster: cluster(settings)?,
@@ -23,7 +23,7 @@ pub(super) fn config(settings: &Settings) -> Result<Config, Error> {
     })
 }
 
-/// Makes types of as much as can be known without the cluster's secrets.
+/// Builds the cluster topology without resolving any secret.
 pub(super) fn outline(settings: &Settings) -> Result<Outline, Error> {
     Ok(Outline { cluster: cluster(settings)?.name, nodes: nodes(settings)?, tls: tls::config(settings)? })
 }
@@ -95,7 +95,7 @@ fn cors(settings: &Settings) -> Result<gateway::Cors, Error> {
     let mut cors = gateway::Cors::default();
     for origin in settings.texts(KEY)? {
         let got = format!("{origin:?}");
-        // Browsers send an origin in lower case, without the slash that their address bar shows.
+        // Browsers send the origin in lower case and without a trailing slash.
         cors.allow(&origin.trim_end_matches('/').to_ascii_lowercase()).map_err(|source| Error::Origin {
             origin: settings.origin(KEY),
             got,

@@ -1,4 +1,4 @@
-//! What the configuration says of how often who may ask.
+//! Rate limit and challenge settings in `[limits]`.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -32,11 +32,11 @@ pub(super) fn limits(settings: &Settings) -> Result<Limits, Error> {
     })
 }
 
-/// Whose attempts take a challenge that was solved.
+/// Reads the challenge settings.
 pub(super) fn challenges(settings: &Settings) -> Result<Challenges, Error> {
     let key = "limits.challenge_always";
     let always = settings.texts(key)?;
-    // A group's name has the form of a product's id.
+    // Group names have the same syntax as product ids.
     let good = always.iter().all(|product| engine::ProductId::new(product).is_ok());
     if !good {
         return Err(settings.wrong(key));
@@ -48,7 +48,7 @@ pub(super) fn challenges(settings: &Settings) -> Result<Challenges, Error> {
     })
 }
 
-/// Who tells people from programs, if not a proof of work.
+/// Reads the external CAPTCHA service settings, if any.
 pub(super) fn verifier(settings: &Settings) -> Result<Option<Verifier>, Error> {
     if !settings.has_section("limits.verifier") {
         return Ok(None);
@@ -58,7 +58,7 @@ pub(super) fn verifier(settings: &Settings) -> Result<Option<Verifier>, Error> {
     let is_here = url.host().is_some_and(|host| host == "127.0.0.1" || host == "localhost");
     match url.scheme_str() {
         Some("https") => {}
-        // The secret goes with each call.
+        // Every call carries the secret, so plain HTTP is allowed only on loopback.
         Some("http") if is_here => {}
         _ => return Err(settings.wrong(key)),
     }

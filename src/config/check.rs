@@ -1,4 +1,4 @@
-//! `flashsale config check`: what a configuration means, setting by setting.
+//! `flashsale config check`: validates a configuration and prints its effective settings.
 
 use std::path::Path;
 
@@ -11,37 +11,37 @@ use super::settings::Settings;
 use super::{Error, Node, warnings};
 use crate::tls::survey::{self, Found};
 
-/// What a configuration means.
+/// Output of `flashsale config check`.
 #[derive(Debug, Serialize)]
 pub(crate) struct Report {
-    /// That it can be used: one that cannot is an error.
+    /// Always `true`: an invalid configuration is reported as an error.
     pub(crate) ok: bool,
-    /// The file.
+    /// Path of the configuration file.
     pub(crate) path: String,
-    /// What can be used all the same, and better is not.
+    /// Valid but risky choices.
     pub(crate) warnings: Vec<String>,
     pub(crate) settings: Vec<Line>,
-    /// The certificates of the nodes, as far as they are here.
+    /// Node certificates found on this machine.
     pub(crate) certificates: Vec<Found>,
 }
 
-/// A setting's value, and where it comes from.
+/// Effective value of a setting and its origin.
 #[derive(Debug, Serialize)]
 pub(crate) struct Line {
     pub(crate) key: String,
-    /// Null if nobody says and nothing follows from other settings; secrets masked.
+    /// Null if unset and not derivable. Secrets are masked.
     pub(crate) value: Json,
-    /// The value for people.
+    /// The value as printed in the table.
     #[serde(skip)]
     pub(crate) shown: String,
-    /// `path:line`, the name of a variable, or `default`.
+    /// `path:line`, an environment variable name or `default`.
     pub(crate) from: String,
-    /// `node` where nodes may differ, `cluster` where they must not.
+    /// `node` if nodes may differ in this setting, `cluster` if they must agree.
     pub(crate) scope: &'static str,
     pub(crate) takes: &'static str,
 }
 
-/// Checks the configuration at `path`, and tells what it means, to `node` alone if one is given.
+/// Validates the configuration at `path` and reports its settings, restricted to `node` if given.
 pub(crate) fn report(path: &Path, node: Option<u64>) -> Result<Report, Error> {
     let settings = Settings::load(path, std::env::vars_os())?;
     let config = Config::of(&settings)?;
@@ -64,7 +64,7 @@ pub(crate) fn report(path: &Path, node: Option<u64>) -> Result<Report, Error> {
     Ok(Report { ok: true, path: path.display().to_string(), warnings, settings: lines, certificates })
 }
 
-/// What an item of a list means.
+/// Returns the rows for one item of a list.
 fn item(list: &List, name: &str, node: Option<&Node>, settings: &Settings) -> impl Iterator<Item = Line> {
     let own = SETTINGS.iter().filter(|setting| list.split(setting.key).is_some());
     own.map(move |setting| line(setting, setting.key.replace('*', name), node, settings))
@@ -94,7 +94,7 @@ fn default(setting: &Setting, node: Option<&Node>) -> Json {
     }
 }
 
-/// A value as it would stand in the file, or how it follows from others.
+/// Formats a value for the table. An unset derived value is shown as a description of its default.
 fn shown(value: &Json, setting: &Setting) -> String {
     match (value, setting.fallback) {
         (Json::Null, Fallback::Derived(how)) => how.to_owned(),
@@ -107,7 +107,7 @@ fn shown(value: &Json, setting: &Setting) -> String {
     }
 }
 
-/// What a setting that follows from others comes to for a node.
+/// Returns the value of a derived setting for `node`.
 fn derived(setting: &Setting, node: &Node) -> Option<String> {
     let endpoint = match setting.key {
         "node.*.data" => return Some(node.data.display().to_string()),
@@ -119,7 +119,7 @@ fn derived(setting: &Setting, node: &Node) -> Option<String> {
     Some(endpoint.advertise.clone())
 }
 
-/// A table for people, the node's own settings marked.
+/// Formats the report as a table with each setting's scope in the first column.
 impl std::fmt::Display for Report {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let widest = |text: fn(&Line) -> &str| {
@@ -136,6 +136,6 @@ impl std::fmt::Display for Report {
         for warning in &self.warnings {
             writeln!(f, "warning: {warning}")?;
         }
-        write!(f, "{} is a configuration that can be used", self.path)
+        write!(f, "{} is a valid configuration", self.path)
     }
 }

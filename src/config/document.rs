@@ -1,4 +1,4 @@
-//! The file: TOML, flattened to keys with the line that each stands on.
+//! Parses the TOML file into flat keys with line numbers.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use super::schema::List;
 use super::settings::{Entry, Origin, Settings, Value};
 use super::{Error, schema};
 
-/// Reads the file's text into `settings`.
+/// Parses `text` into `settings`.
 pub(super) fn read(text: &str, settings: &mut Settings) -> Result<(), Error> {
     let document = Document { text, path: settings.path.clone() };
     let root = DeTable::parse(text).map_err(|error| {
@@ -40,7 +40,7 @@ struct Document<'t> {
 }
 
 impl Document<'_> {
-    /// Takes the items of a list. Its name starts at `start`.
+    /// Reads the items of a list whose key is at byte offset `start`.
     fn list(
         &self,
         list: &'static List,
@@ -70,7 +70,7 @@ impl Document<'_> {
         Ok(())
     }
 
-    /// What an item of a list, which starts at `start`, is called.
+    /// Returns the name of the list item at byte offset `start`.
     fn name(&self, list: &List, start: usize, item: &DeTable<'_>) -> Result<String, Error> {
         let key = list.item(list.name);
         let takes =
@@ -83,7 +83,7 @@ impl Document<'_> {
                 Ok(number.to_string())
             }
             Some(Value::Text(name)) if is_name(&name) => Ok(name),
-            // What a thing is called is no secret, though secrets stand beside it.
+            // An item name is safe to print, even though its section may hold secrets.
             _ => Err(self.error(name.span().start, &key, shown(name.get_ref()), takes)),
         }
     }
@@ -94,7 +94,7 @@ impl Document<'_> {
         })
     }
 
-    /// Takes what stands under `key`, whose name starts at `start`.
+    /// Reads the value of `key`, which is at byte offset `start`.
     fn take(
         &self,
         key: &str,
@@ -124,7 +124,7 @@ impl Document<'_> {
 
     fn wrong(&self, start: usize, key: &str, got: &DeValue<'_>, takes: &str) -> Error {
         let hides = schema::may_hold_secrets(key) && value_of(got).is_some();
-        self.error(start, key, if hides { "what it is".to_owned() } else { shown(got) }, takes)
+        self.error(start, key, if hides { "the given value".to_owned() } else { shown(got) }, takes)
     }
 
     fn error(&self, start: usize, key: &str, got: String, takes: &str) -> Error {
@@ -145,14 +145,14 @@ fn shown(value: &DeValue<'_>) -> String {
     }
 }
 
-/// A name that can stand in the name of an environment variable, in whatever case that is written.
+/// Returns whether `text` can be part of an environment variable name and survive case folding.
 fn is_name(text: &str) -> bool {
     let allowed =
         |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'_' | b'-');
     (1..=64).contains(&text.len()) && text.bytes().all(allowed) && !text.contains("__")
 }
 
-/// A TOML value as one that settings have; nothing if no setting has such a one.
+/// Converts a TOML value, or returns `None` if no setting has that type.
 fn value_of(value: &DeValue<'_>) -> Option<Value> {
     match value {
         DeValue::String(text) => Some(Value::Text(text.to_string())),

@@ -1,94 +1,95 @@
-//! What can be wrong with a configuration: each names what, where, and what it takes, in one line.
+//! Configuration errors. Each is one line that gives the location, the problem and the expected value.
 
 use std::path::PathBuf;
 
 use super::secret;
 use super::settings::Origin;
 
-/// Why a configuration cannot be used.
+/// Error loading or validating a configuration.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
-    #[error("{path}: cannot be read: {source}; --config takes the path of a cluster's TOML file", path = .path.display())]
+    #[error("{path}: cannot be read: {source}; --config must be the path of the cluster's TOML file", path = .path.display())]
     Unreadable { path: PathBuf, source: std::io::Error },
-    #[error("{origin}: {message}; a configuration is TOML")]
+    #[error("{origin}: {message}; the configuration must be valid TOML")]
     Syntax { origin: Origin, message: String },
     #[error("{origin}: {}", unknown(key, nearest))]
     Unknown { origin: Origin, key: String, nearest: String },
-    #[error("{origin}: `{key}` is missing; it takes {takes}")]
+    #[error("{origin}: `{key}` is missing; expected {takes}")]
     Missing { origin: Origin, key: String, takes: String },
-    #[error("{origin}: `{key}` cannot be {got}; it takes {takes}")]
+    #[error("{origin}: `{key}` cannot be {got}; expected {takes}")]
     Wrong { origin: Origin, key: String, got: String, takes: String },
-    #[error("{origin}: `{key}`: {source}; it takes {takes}")]
+    #[error("{origin}: `{key}`: {source}; expected {takes}")]
     Secret { origin: Origin, key: String, source: secret::Error, takes: String },
-    #[error("{origin}: {list} {name} is there twice; every [[{list}]] takes its own `{key}`")]
+    #[error("{origin}: {list} {name} is defined twice; each [[{list}]] needs a unique `{key}`")]
     TwiceItem { origin: Origin, list: &'static str, name: String, key: &'static str },
-    #[error("{path}: it has {count} [[node]] sections; a cluster has 1, 3, 5 or 7 nodes", path = .path.display())]
+    #[error("{path}: found {count} [[node]] sections; a cluster must have 1, 3, 5 or 7 nodes", path = .path.display())]
     NodeCount { path: PathBuf, count: usize },
-    #[error("{origin}: `{key}` is {address} like `{other}`; every listener takes an address of its own")]
+    #[error("{origin}: `{key}` is {address}, the same as `{other}`; each listener needs its own address")]
     TwiceAddress { origin: Origin, key: String, other: String, address: String },
     #[error(
-        "{origin}: `auth.buyers` = \"open\" lets anyone buy as anyone, and node {node} listens on {listen}, which is \
-         not loopback; it takes \"service\", or cluster.insecure = true"
+        "{origin}: `auth.buyers` = \"open\" lets anyone buy as any buyer, and node {node} listens on \
+         {listen}, which is not loopback; use \"service\", or set cluster.insecure = true"
     )]
     OpenBuyers { origin: Origin, node: u64, listen: String },
     #[error(
-        "{origin}: `{key}` is {listen}, which is not loopback, and without `tls.directory` peers talk unencrypted; it takes \
-         certificates (`flashsale certs` makes them), or cluster.insecure = true on a network of the cluster's own"
+        "{origin}: `{key}` is {listen}, which is not loopback, and peer traffic is unencrypted without \
+         `tls.directory`; create certificates with `flashsale certs`, or set cluster.insecure = true on a \
+         dedicated network"
     )]
     PlainPeers { origin: Origin, key: String, listen: String },
     #[error(
-        "{path}: `auth.tokens.admin` is empty, and node {node} listens on {listen}, which is not loopback; it takes at \
-         least one token",
+        "{path}: `auth.tokens.admin` is empty, and node {node} listens on {listen}, which is not loopback; \
+         add at least one token",
         path = .path.display()
     )]
     NoAdmin { path: PathBuf, node: u64, listen: String },
     #[error(
-        "{path}: `auth.buyers` = \"service\", and `auth.tokens.service` and `auth.tokens.admin` are empty, so nobody \
-         could buy; it takes at least one service token",
+        "{path}: `auth.buyers` = \"service\", but `auth.tokens.service` and `auth.tokens.admin` are empty, \
+         so no client can buy; add at least one service token",
         path = .path.display()
     )]
     NoService { path: PathBuf },
     #[error(
-        "{origin}: `{key}` has a token of {length} characters, and node {node} listens on {listen}, which is not \
-         loopback; a token takes at least {least}"
+        "{origin}: `{key}` has a token of {length} characters, and node {node} listens on {listen}, which \
+         is not loopback; use at least {least} characters"
     )]
     ShortToken { origin: Origin, key: String, length: usize, least: usize, node: u64, listen: String },
     #[error(
-        "{origin}: `auth.buyers` = \"jwt\", and nothing says what buyers' tokens are signed with; it takes `auth.jwt.keys` or \
+        "{origin}: `auth.buyers` = \"jwt\", but no verification key is configured; set `auth.jwt.keys` or \
          `auth.jwt.secrets`"
     )]
     NoJwtKey { origin: Origin },
-    #[error("{origin}: `auth.jwt.secrets`: {source}; `openssl rand -hex 32` makes a good one")]
+    #[error("{origin}: `auth.jwt.secrets`: {source}; generate a secret with `openssl rand -hex 32`")]
     JwtSecret { origin: Origin, source: gateway::jwt::BadKey },
     #[error("{origin}: `auth.jwt.keys`: {source}")]
     JwtKeys { origin: Origin, source: gateway::jwt::BadKeyFile },
-    #[error("{origin}: `cors.origins` cannot have {got}: {source}")]
+    #[error("{origin}: `cors.origins` cannot contain {got}: {source}")]
     Origin { origin: Origin, got: String, source: gateway::NoOrigin },
-    #[error("{origin}: `{key}` has a token that `{other}` has too; every token takes one place")]
+    #[error("{origin}: `{key}` has a token that is also in `{other}`; each token may appear only once")]
     TwiceToken { origin: Origin, key: String, other: String },
-    #[error("{origin}: `cluster.{key}` = {got} is too short; it takes more than {least}, which is {why}")]
+    #[error("{origin}: `cluster.{key}` = {got} is too short; it must be more than {least} ({why})")]
     Times { origin: Origin, key: &'static str, got: String, least: String, why: &'static str },
     #[error("{origin}: `payment.base_url` cannot be {got}: {source}")]
     BaseUrl { origin: Origin, got: String, source: payment::config::NotABaseUrl },
     #[error("{path}: [payment]: {source}", path = .path.display())]
     Accounts { path: PathBuf, source: payment::config::BadAccounts },
     #[error(
-        "{path}: [payment] has no `webhook_secrets`, so the provider's events could not be told from forged ones; it \
-         takes at least one",
+        "{path}: [payment] has no `webhook_secrets`, so the provider's events cannot be authenticated; add \
+         at least one",
         path = .path.display()
     )]
     NoWebhookSecret { path: PathBuf },
-    #[error("{path}: it has {count} [[webhook]] sections; it takes {most} at most", path = .path.display())]
+    #[error("{path}: found {count} [[webhook]] sections; at most {most} are allowed", path = .path.display())]
     TooManyWebhooks { path: PathBuf, count: usize, most: usize },
     #[error(transparent)]
     Certificates(#[from] crate::tls::Error),
-    #[error("--node {node}: there is no such node; the configuration has {known}")]
+    #[error("--node {node}: no such node; the configuration has {known}")]
     NoSuchNode { node: u64, known: String },
 }
 
 fn unknown(key: &str, nearest: &str) -> String {
     match key == nearest {
-        true => format!("`{key}` is a section: name one of the settings in it"),
+        true => format!("`{key}` is a section; specify one of its settings"),
         false => format!("`{key}` is not a setting; the nearest is `{nearest}`"),
     }
 }

@@ -1,4 +1,4 @@
-//! What the configuration says of buyers' own tokens.
+//! The `[auth.jwt]` section.
 
 use std::time::Duration;
 
@@ -7,20 +7,20 @@ use gateway::jwt::{KeyFile, Keys, Terms};
 use super::Error;
 use super::settings::Settings;
 
-/// What buyers' own tokens are judged by.
+/// Settings for verifying buyer JWTs.
 #[derive(Clone, Debug)]
 pub(crate) struct Jwt {
     pub(crate) terms: Terms,
-    /// Secrets that whoever makes tokens shares.
+    /// HS256 secrets shared with the issuer.
     pub(crate) secrets: Keys,
-    /// A file of keys, and those that were in it.
+    /// The key file and the keys that it held at startup.
     pub(crate) file: Option<(KeyFile, Keys)>,
 }
 
 const SECRETS: &str = "auth.jwt.secrets";
 const KEYS: &str = "auth.jwt.keys";
 
-/// Reads the section, and the file of keys that it names.
+/// Reads the section and loads its key file.
 pub(super) fn config(settings: &Settings) -> Result<Jwt, Error> {
     let mut secrets = Keys::default();
     for secret in settings.secrets(SECRETS)? {

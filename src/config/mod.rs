@@ -1,8 +1,8 @@
-//! The configuration of a cluster: one file for all nodes, overridden value by value from the environment.
+//! Cluster configuration: one file for all nodes, with per-setting overrides from the environment.
 //!
-//! [`schema`] is the one list of settings. The file ([`document`]) and the environment ([`overrides`]) are flattened to
-//! its keys, [`values`] reads each, [`build`] makes types of them, and [`rules`] checks what no value can say alone;
-//! [`warnings`] tells what passes the rules and could be better.
+//! [`schema`] lists all settings. The file ([`document`]) and the environment ([`overrides`]) are flattened
+//! to its keys. [`values`] parses single values, [`build`] assembles the typed configuration, [`validate`]
+//! checks constraints across settings, and [`warnings`] reports valid but risky choices.
 
 mod build;
 mod callers;

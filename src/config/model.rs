@@ -1,4 +1,4 @@
-//! What a configuration says, in types. Whatever exists of these was checked.
+//! Typed configuration. Values of these types have been validated.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -9,68 +9,66 @@ use super::settings::Settings;
 use super::tls::Tls;
 use super::{Error, Jwt, Secret, Traces, Webhook, build, rules, warnings};
 
-/// A cluster as all its nodes are told of it.
+/// Cluster configuration, shared by all nodes.
 #[derive(Clone, Debug)]
 pub(crate) struct Config {
     pub(crate) cluster: Cluster,
-    /// In the order of their ids.
+    /// Sorted by id.
     pub(crate) nodes: Vec<Node>,
-    /// Certificates, if there are any.
     pub(crate) tls: Option<Tls>,
     pub(crate) storage: Storage,
     pub(crate) auth: Auth,
-    /// Which web pages may talk to a node from a browser.
+    /// Origins that may call a node from a browser.
     pub(crate) cors: gateway::Cors,
     pub(crate) limits: Limits,
-    /// Who collects traces, if somebody does.
+    /// Trace export, if enabled.
     pub(crate) traces: Option<Traces>,
-    /// The payment provider, if there is one.
+    /// Payment provider, if configured.
     pub(crate) payment: Option<payment::config::Config>,
-    /// Who is told what happens.
+    /// Outbound webhook endpoints.
     pub(crate) webhooks: Vec<Webhook>,
 }
 
-/// Who belongs to a cluster: what can be known of it without its secrets.
+/// The part of the configuration that can be loaded without the cluster's secrets.
 #[derive(Clone, Debug)]
 pub(crate) struct Outline {
-    /// Its name.
+    /// Cluster name.
     pub(crate) cluster: String,
-    /// In the order of their ids.
+    /// Sorted by id.
     pub(crate) nodes: Vec<Node>,
-    /// Certificates, if there are any.
     pub(crate) tls: Option<Tls>,
 }
 
-/// What all nodes must agree on.
+/// Settings that must be identical on all nodes.
 #[derive(Clone, Debug)]
 pub(crate) struct Cluster {
-    /// Guards against a node that joins the wrong cluster.
+    /// Prevents a node from joining the wrong cluster.
     pub(crate) name: String,
-    /// Fixed when the cluster is made: a product's shard is a hash modulo this.
+    /// Fixed at cluster creation, because a product's shard is a hash modulo this number.
     pub(crate) shards: u16,
     pub(crate) heartbeat: Duration,
     pub(crate) election_timeout_min: Duration,
     pub(crate) election_timeout_max: Duration,
-    /// Off loopback, take open buyers and unencrypted peers all the same.
+    /// Allows `open` buyers and unencrypted peer traffic on non-loopback addresses.
     pub(crate) insecure: bool,
-    /// Keep the newest events, for whoever asks for them.
+    /// Retains recent events for `GET /v1/events`.
     pub(crate) keep_events: bool,
 }
 
-/// A node.
+/// One `[[node]]` section.
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
     pub(crate) id: u64,
     pub(crate) http: Endpoint,
     /// `None` for a single node, which opens no peer port.
     pub(crate) peer: Option<Endpoint>,
-    /// Where operator routes and metrics answer; with the others if there is none.
+    /// Separate listener for operator routes and metrics. If `None`, they are served on `http`.
     pub(crate) admin: Option<Endpoint>,
-    /// The node's own directory.
+    /// Data directory.
     pub(crate) data: PathBuf,
 }
 
-/// An address twice: where a node listens, and where others reach it.
+/// Listen address and advertised address of a listener.
 #[derive(Clone, Debug)]
 pub(crate) struct Endpoint {
     pub(crate) listen: SocketAddr,
@@ -78,104 +76,104 @@ pub(crate) struct Endpoint {
     pub(crate) advertise: String,
 }
 
-/// What lies on disk, and how much of it in memory.
+/// Disk and memory settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Storage {
-    /// The size of one file of the write-ahead log.
+    /// Size of a write-ahead log segment.
     pub(crate) segment_bytes: u64,
-    /// How much of the newest log is kept in memory.
+    /// Size of the in-memory cache of recent log entries.
     pub(crate) cache_bytes: u64,
-    /// How much log is written between two snapshots at least.
+    /// Minimum amount of log written between snapshots.
     pub(crate) snapshot_log_bytes: u64,
-    /// How much memory is taken from the system at the start, if any.
+    /// Memory to prefault at startup; 0 disables prefaulting.
     pub(crate) prefault_bytes: u64,
 }
 
-/// Who may do what.
+/// Authentication settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Auth {
     pub(crate) buyers: Buyers,
-    /// Any of these reads.
+    /// Tokens with read access.
     pub(crate) viewer: Vec<Secret>,
-    /// Any of these acts for buyers.
+    /// Tokens that can act on behalf of buyers.
     pub(crate) service: Vec<Secret>,
-    /// Any of these does everything.
+    /// Tokens with full access.
     pub(crate) admin: Vec<Secret>,
 }
 
-/// How a buyer is known.
+/// Method of authenticating buyers.
 #[derive(Clone, Debug)]
 pub(crate) enum Buyers {
-    /// By the header `Buyer-Id` alone.
+    /// The `Buyer-Id` header, unauthenticated.
     Open,
-    /// By the header `Buyer-Id` on the word of a service token.
+    /// The `Buyer-Id` header together with a service token.
     Service,
-    /// By a token of their own, or as with `Service`.
+    /// The buyer's own JWT, or as with `Service`.
     Jwt(Box<Jwt>),
 }
 
-/// How much a node takes on.
+/// Resource limits of a node.
 #[derive(Clone, Debug)]
 pub(crate) struct Limits {
     pub(crate) body_bytes: usize,
-    /// Requests being worked on at one time.
+    /// Maximum concurrent requests.
     pub(crate) in_flight: usize,
     pub(crate) request_timeout: Duration,
-    /// Connections of clients at one time.
+    /// Maximum open client connections.
     pub(crate) connections: usize,
-    /// Streams that are open at one time.
+    /// Maximum open streams.
     pub(crate) streams: usize,
-    /// How many threads the node runs on; at least one.
+    /// Number of worker threads; at least one.
     pub(crate) threads: usize,
-    /// How long connections are still accepted after the signal to stop, while `/readyz` says no.
+    /// Time for which connections are still accepted after the shutdown signal, while `/readyz` fails.
     pub(crate) drain_notice: Duration,
-    /// How long a client may take to send the headers of its next request, or to take an answer in.
+    /// Timeout for a client to send the headers of its next request or to read a response.
     pub(crate) client_timeout: Duration,
-    /// How often who may ask.
+    /// Rate limits and per-client limits.
     pub(crate) callers: gateway::Limits,
-    /// Whose attempts take a challenge that was solved.
+    /// Rules for which attempts require a challenge.
     pub(crate) challenges: gateway::Challenges,
-    /// Who tells people from programs instead.
+    /// External CAPTCHA service to use instead of the proof of work.
     pub(crate) verifier: Option<Verifier>,
 }
 
-/// Turnstile, hCaptcha or the like.
+/// External CAPTCHA service, such as Turnstile or hCaptcha.
 #[derive(Clone, Debug)]
 pub(crate) struct Verifier {
-    /// Where their `siteverify` is called.
+    /// URL of the `siteverify` endpoint.
     pub(crate) url: http::Uri,
-    /// What browsers tell them.
+    /// Public key that browsers send to the service.
     pub(crate) site_key: String,
-    /// What nodes tell them.
+    /// Secret that nodes send to the service.
     pub(crate) secret: Secret,
 }
 
 impl Config {
-    /// Reads the file at `path`, with the process's environment over it.
+    /// Loads the file at `path` and applies environment overrides.
     pub(crate) fn load(path: &Path) -> Result<Config, Error> {
         Config::of(&Settings::load(path, std::env::vars_os())?)
     }
 
-    /// Makes types of settings, and checks them together.
+    /// Builds and validates the configuration.
     pub(super) fn of(settings: &Settings) -> Result<Config, Error> {
         let config = build::config(settings)?;
         rules::check(&config, settings)?;
         Ok(config)
     }
 
-    /// What node `id` can be started with, and better was not.
+    /// Returns the warnings that apply to node `id`.
     pub(crate) fn warnings(&self, id: u64) -> Vec<String> {
         let nodes: Vec<&Node> = self.nodes.iter().filter(|node| node.id == id).collect();
         warnings::of(self, &nodes)
     }
 
-    /// The peer address of every node. That of a single node is empty.
+    /// Returns the peer address of every node. The address is empty in a single-node cluster.
     pub(crate) fn members(&self) -> BTreeMap<u64, String> {
         let address = |node: &Node| node.peer.as_ref().map(|peer| peer.advertise.clone()).unwrap_or_default();
         self.nodes.iter().map(|node| (node.id, address(node))).collect()
     }
 
-    /// The node with this id.
+    /// Returns the node with this id.
     pub(crate) fn node(&self, id: u64) -> Result<&Node, Error> {
         find(&self.nodes, id)
     }
@@ -189,12 +187,12 @@ fn find(nodes: &[Node], id: u64) -> Result<&Node, Error> {
 }
 
 impl Outline {
-    /// Reads the file at `path`, with the process's environment over it, and resolves no secret.
+    /// Loads the file at `path` and applies environment overrides, without resolving secrets.
     pub(crate) fn load(path: &Path) -> Result<Outline, Error> {
         build::outline(&Settings::load(path, std::env::vars_os())?)
     }
 
-    /// The nodes with these ids; all if there are none.
+    /// Returns the nodes with these ids, or all nodes if `ids` is empty.
     pub(crate) fn chosen(&self, ids: &[u64]) -> Result<Vec<&Node>, Error> {
         if ids.is_empty() {
             return Ok(self.nodes.iter().collect());
@@ -204,14 +202,14 @@ impl Outline {
 }
 
 impl Storage {
-    /// Reads the file at `path`, with the process's environment over it, and resolves no secret.
+    /// Loads the file at `path` and applies environment overrides, without resolving secrets.
     pub(crate) fn load(path: &Path) -> Result<Storage, Error> {
         build::storage(&Settings::load(path, std::env::vars_os())?)
     }
 }
 
 impl Node {
-    /// Every endpoint that it has, with the name of its section.
+    /// Returns the node's endpoints with their section names.
     pub(crate) fn endpoints(&self) -> impl Iterator<Item = (&'static str, &Endpoint)> {
         let admin = self.admin.as_ref().map(|admin| ("admin", admin));
         let peer = self.peer.as_ref().map(|peer| ("peer", peer));
@@ -220,12 +218,12 @@ impl Node {
 }
 
 impl Endpoint {
-    /// Whether only this machine can reach it.
+    /// Returns whether the listen address is loopback.
     pub(crate) fn is_loopback(&self) -> bool {
         self.listen.ip().is_loopback()
     }
 
-    /// The host that others reach it by, without the brackets of an address of version 6.
+    /// Returns the advertised host, without IPv6 brackets.
     pub(crate) fn host(&self) -> Option<String> {
         let (host, _port) = self.advertise.rsplit_once(':')?;
         Some(host.trim_start_matches('[').trim_end_matches(']').to_owned())

@@ -1,4 +1,4 @@
-//! The environment: `FLASHSALE__SECTION__KEY` says what `section.key` is, whatever the file says.
+//! Environment overrides: `FLASHSALE__SECTION__KEY` overrides `section.key` from the file.
 
 use std::ffi::{OsStr, OsString};
 
@@ -8,7 +8,7 @@ use super::settings::{Entry, Origin, Settings, Value};
 
 const PREFIX: &str = "FLASHSALE__";
 
-/// Puts over `settings` what of `env` is meant for them.
+/// Applies the `FLASHSALE__` variables in `env` to `settings`.
 pub(super) fn apply(
     env: impl IntoIterator<Item = (OsString, OsString)>,
     settings: &mut Settings,
@@ -18,7 +18,7 @@ pub(super) fn apply(
         .filter_map(|(name, value)| Some((name.into_string().ok()?, decode(&value))))
         .filter(|(name, _)| name.starts_with(PREFIX))
         .collect();
-    // So that which of several errors is told does not depend on the environment's order.
+    // Sort, so that the first reported error does not depend on the order of the environment.
     meant.sort();
     meant.into_iter().try_for_each(|(name, value)| apply_one(&name, &value, settings))
 }
@@ -46,7 +46,7 @@ fn apply_one(name: &str, text: &str, settings: &mut Settings) -> Result<(), Erro
     };
     check_item(&key, &origin, settings)?;
     let Some(value) = parse(setting, text) else {
-        let got = if setting.kind.is_secret() { "what it is".to_owned() } else { format!("{text:?}") };
+        let got = if setting.kind.is_secret() { "the given value".to_owned() } else { format!("{text:?}") };
         return Err(Error::Wrong { origin, key, got, takes: setting.takes.to_owned() });
     };
     settings.put(&key, Entry { value, origin });
@@ -57,7 +57,7 @@ fn names_an_item(setting: &Setting) -> bool {
     LISTS.iter().any(|list| list.split(setting.key).is_some_and(|(_, name)| name == list.name))
 }
 
-/// The environment overrides items of the file's lists; it adds none.
+/// Checks that `key` refers to an existing list item. The environment can override items but not add them.
 fn check_item(key: &str, origin: &Origin, settings: &Settings) -> Result<(), Error> {
     let found = LISTS.iter().find_map(|list| Some((list, list.split(key)?.0)));
     let Some((list, name)) = found else { return Ok(()) };
@@ -70,7 +70,7 @@ fn check_item(key: &str, origin: &Origin, settings: &Settings) -> Result<(), Err
         origin: origin.clone(),
         key: list.item(list.name),
         got: name.to_owned(),
-        takes: format!("the {} of a [[{}]] of {}: {known}", list.name, list.path, settings.path.display()),
+        takes: format!("the {} of a [[{}]] in {}: {known}", list.name, list.path, settings.path.display()),
     })
 }
 
@@ -85,7 +85,7 @@ fn parse(setting: &Setting, text: &str) -> Option<Value> {
     }
 }
 
-/// The items of a list, with commas between them.
+/// Splits a comma-separated list.
 fn items(text: &str) -> Vec<String> {
     text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()
 }

@@ -1,4 +1,4 @@
-//! What the configuration says of the payment provider.
+//! The `[payment]` section.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use super::schema::ACCOUNTS;
 use super::settings::Settings;
 use super::{Error, Secret};
 
-/// The payment provider, where there is an account at it.
+/// Reads the payment provider settings, or returns `None` if there are none.
 pub(super) fn config(settings: &Settings) -> Result<Option<payment::config::Config>, Error> {
     let names = settings.items(&ACCOUNTS);
     if names.is_empty() && !settings.has_section("payment") {
@@ -34,9 +34,9 @@ pub(super) fn config(settings: &Settings) -> Result<Option<payment::config::Conf
     }))
 }
 
-/// A URL that is none, as far as it can be shown: in front of an `@` there may be a password.
+/// Formats an invalid URL for an error message. Hides a URL with an `@`, which may contain a password.
 pub(super) fn shown(url: &str) -> String {
-    if url.contains('@') { "a URL with a user in it".to_owned() } else { format!("{url:?}") }
+    if url.contains('@') { "a URL with credentials".to_owned() } else { format!("{url:?}") }
 }
 
 fn account(settings: &Settings, name: &str) -> Result<payment::config::Account, Error> {
@@ -64,7 +64,8 @@ fn webhook_secrets(
     account: Option<&engine::AccountName>,
 ) -> Result<Vec<payment::config::WebhookSecret>, Error> {
     let secrets = settings.secrets(key)?;
-    // An API key in this place signs nothing; with a publishable one anybody could.
+    // Reject API keys pasted here by mistake: they verify no real event, and with a publishable key anyone
+    // could forge events.
     let is_a_key =
         |secret: &Secret| ["pk_", "sk_", "rk_"].iter().any(|begin| secret.expose().starts_with(begin));
     if secrets.iter().any(is_a_key) {
@@ -77,7 +78,8 @@ fn webhook_secrets(
     Ok(secrets.into_iter().map(secret).collect())
 }
 
-/// A secret as the payment provider's client keeps it.
+/// Converts a secret to the payment client's type.
 fn handed_over(secret: &Secret) -> payment::config::Secret {
-    payment::config::Secret::new(secret.expose()).expect("both take 1 to 256 visible ASCII characters")
+    payment::config::Secret::new(secret.expose())
+        .expect("both types accept 1 to 256 visible ASCII characters")
 }

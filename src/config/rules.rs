@@ -1,4 +1,4 @@
-//! What no value can say alone: addresses that must differ, times that must fit, doors that must not stand open.
+//! Validation across settings: distinct addresses, consistent timeouts and secured listeners.
 
 use super::model::{Buyers, Config, Node};
 use super::settings::Settings;
@@ -6,10 +6,10 @@ use super::{Error, Secret};
 
 /// Supported cluster sizes. An even size tolerates no more failures than the odd size below it.
 pub(crate) const SIZES: [u64; 4] = [1, 3, 5, 7];
-/// The shortest token off loopback; on loopback, a shorter one is warned of.
+/// Minimum token length on non-loopback listeners. On loopback, a shorter token causes a warning.
 pub(super) const TOKEN_MIN: usize = 16;
 
-/// Checks a configuration as a whole.
+/// Validates the configuration as a whole.
 pub(super) fn check(config: &Config, settings: &Settings) -> Result<(), Error> {
     if !SIZES.contains(&(config.nodes.len() as u64)) {
         return Err(Error::NodeCount { path: settings.path.clone(), count: config.nodes.len() });
@@ -27,7 +27,12 @@ fn check_times(config: &Config, settings: &Settings) -> Result<(), Error> {
     let cluster = &config.cluster;
     let rules = [
         ("election_timeout_min", cluster.election_timeout_min, cluster.heartbeat * 2, "two heartbeats"),
-        ("election_timeout_max", cluster.election_timeout_max, cluster.election_timeout_min, "the minimum"),
+        (
+            "election_timeout_max",
+            cluster.election_timeout_max,
+            cluster.election_timeout_min,
+            "`cluster.election_timeout_min`",
+        ),
     ];
     let broken = rules.into_iter().find(|(_, value, least, _)| value <= least);
     broken.map_or(Ok(()), |(key, value, least, why)| {
@@ -41,8 +46,9 @@ fn check_times(config: &Config, settings: &Settings) -> Result<(), Error> {
     })
 }
 
-/// No two listeners of the cluster are reached at one address, and no two of a node listen on one. Listeners of
-/// different nodes may: on different machines, `0.0.0.0:8080` is not the same.
+/// Checks that advertised addresses are unique in the cluster and listen addresses are unique per node.
+/// Different nodes may share a listen address such as `0.0.0.0:8080`, because they can run on different
+/// machines.
 fn check_addresses(config: &Config, settings: &Settings) -> Result<(), Error> {
     let mut advertised: Vec<(String, String)> = Vec::new();
     for node in &config.nodes {
@@ -101,7 +107,7 @@ fn check_webhooks(config: &Config, settings: &Settings) -> Result<(), Error> {
     }
 }
 
-/// What holds for a node that others than this machine can reach.
+/// Checks the authentication requirements for a node with a non-loopback HTTP or admin listener.
 fn check_doors(node: &Node, config: &Config, settings: &Settings) -> Result<(), Error> {
     let exposed =
         [Some(&node.http), node.admin.as_ref()].into_iter().flatten().find(|door| !door.is_loopback());
@@ -121,7 +127,7 @@ fn check_doors(node: &Node, config: &Config, settings: &Settings) -> Result<(), 
     })
 }
 
-/// A token in two places would have a role that nobody chose.
+/// Rejects duplicate tokens, whose role would be ambiguous.
 fn check_tokens_differ(config: &Config, settings: &Settings) -> Result<(), Error> {
     let mut seen: Vec<(&str, &Secret)> = Vec::new();
     for (role, token) in tokens(config) {
@@ -134,7 +140,7 @@ fn check_tokens_differ(config: &Config, settings: &Settings) -> Result<(), Error
     Ok(())
 }
 
-/// Every token with the name of its role.
+/// Returns every token with the name of its role.
 pub(super) fn tokens(config: &Config) -> impl Iterator<Item = (&'static str, &Secret)> {
     let auth = &config.auth;
     let roles = [("viewer", &auth.viewer), ("service", &auth.service), ("admin", &auth.admin)];

@@ -1,65 +1,65 @@
-//! The list of all settings: what each is called, what it takes, and what it is if nobody says.
+//! Schema of all settings: key, type, default and accepted values.
 
 use super::tls;
 
-/// A setting.
+/// Definition of one setting.
 #[derive(Debug)]
 pub(super) struct Setting {
-    /// Its path in the file; `*` stands for what an item of a [`List`] is called.
+    /// Dotted path in the file. `*` stands for the name of a [`SectionList`] item.
     pub(super) key: &'static str,
     pub(super) kind: Kind,
     pub(super) fallback: Fallback,
-    /// What it takes, for people.
+    /// Description of the accepted values, for error messages.
     pub(super) takes: &'static str,
 }
 
-/// The form of a setting's value.
+/// Type of a setting's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Text,
     Integer,
     Flag,
-    /// Texts that anybody may see.
+    /// List of non-secret strings.
     Texts,
-    /// A text that is a secret.
+    /// A secret string.
     Secret,
-    /// Texts that are secrets.
+    /// List of secret strings.
     Secrets,
 }
 
 impl Kind {
-    /// Whether it is not to be shown.
+    /// Returns whether the value must be masked in output.
     pub(super) fn is_secret(self) -> bool {
         matches!(self, Kind::Secret | Kind::Secrets)
     }
 }
 
-/// What a setting is if nobody says.
+/// Default of a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fallback {
-    /// Somebody must say.
+    /// No default.
     Required,
-    /// A text, a duration or the like.
+    /// A string, such as a duration or a rate.
     Text(&'static str),
     Integer(i64),
     Flag(bool),
     /// An empty list.
     Nothing,
-    /// It follows from other settings, as the sentence says.
+    /// Derived from other settings, as the string describes.
     Derived(&'static str),
 }
 
-/// Whether nodes may differ in a setting.
+/// Whether a setting may differ between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
-    /// A node's own.
+    /// May differ between nodes.
     Node,
-    /// The same on all nodes.
+    /// Must be identical on all nodes.
     Cluster,
 }
 
 impl Setting {
-    /// Where nodes that differ would disagree about facts, the setting is the cluster's.
+    /// Returns `Cluster` for settings where a difference would make nodes behave inconsistently.
     pub(super) fn scope(&self) -> Scope {
         let shared =
             ["cluster.", "auth.", "payment.", "webhook."].iter().any(|section| self.key.starts_with(section));
@@ -67,39 +67,37 @@ impl Setting {
     }
 }
 
-/// A list of sections, whose items are told apart by one of their settings.
+/// TOML array of tables whose items are identified by one of their settings.
 #[derive(Debug)]
 pub(super) struct List {
-    /// Its path in the file.
+    /// Dotted path in the file.
     pub(super) path: &'static str,
-    /// The setting that an item is called by.
+    /// The setting that identifies an item.
     pub(super) name: &'static str,
     pub(super) takes: &'static str,
 }
 
-/// Every list there is.
 pub(super) const LISTS: &[List] = &[NODES, ACCOUNTS, WEBHOOKS];
-/// The nodes.
 pub(super) const NODES: List =
     List { path: "node", name: "id", takes: "[[node]] sections, one for each node" };
-/// The accounts at the payment provider.
+/// Payment provider accounts.
 pub(super) const ACCOUNTS: List = List {
     path: "payment.account",
     name: "name",
     takes: "[[payment.account]] sections, one for each account",
 };
 
-/// Who is told what happens.
+/// Outbound webhook endpoints.
 pub(super) const WEBHOOKS: List =
     List { path: "webhook", name: "name", takes: "[[webhook]] sections, one for each URL" };
 
 impl List {
-    /// The key of an item's section.
+    /// Returns the section key of the item `name`.
     pub(super) fn item(&self, name: &str) -> String {
         format!("{}.{name}", self.path)
     }
 
-    /// What an item is called, and what stands behind that, if `key` is in this list.
+    /// Splits `key` into the item name and the remainder, if it belongs to this list.
     pub(super) fn split<'k>(&self, key: &'k str) -> Option<(&'k str, &'k str)> {
         let rest = key.strip_prefix(self.path)?.strip_prefix('.')?;
         Some(rest.split_once('.').unwrap_or((rest, "")))
@@ -108,27 +106,28 @@ impl List {
 
 const LISTEN: &str = "an IP address and a port from 1 to 65535, like \"127.0.0.1:8080\"";
 const ADVERTISE: &str = "a host and a port from 1 to 65535, like \"node-1.example.net:8080\"";
-const AS_LISTEN: &str = "as `listen`, unless that is a wildcard";
-const FILE: &str = "a file in PEM, relative to `tls.directory`; {node} in it stands for the node's id";
+const AS_LISTEN: &str = "same as `listen`, unless that is a wildcard";
+const FILE: &str = "a PEM file, relative to `tls.directory`; {node} is replaced with the node id";
 const SECRET: &str = "a secret: plain, \"file:PATH\" or \"env:NAME\"";
-const SIGNING: &str = "a list of what events are signed with (whsec_...), no API keys, each plain, \"file:PATH\" or \"env:NAME\"";
-const SIGNED_WITH: &str =
-    "a list of `whsec_` and 24 to 64 bytes in base64, each plain, \"file:PATH\" or \"env:NAME\"";
+const SIGNING: &str =
+    "a list of webhook signing secrets (whsec_..., no API keys), each plain, \"file:PATH\" or \"env:NAME\"";
+const SIGNED_WITH: &str = "a list of signing secrets (`whsec_` followed by 24 to 64 bytes in base64), each plain, \"file:PATH\" \
+     or \"env:NAME\"";
 const TOKENS: &str = "a list of secrets, each plain, \"file:PATH\" or \"env:NAME\"";
 
 const RATE: &str =
     "a rate like \"10/s\", \"100/m\" or \"10/s burst 20\", each number from 1 to 1000000, or \"off\"";
-const NETWORKS: &str = "a list of networks like \"10.0.0.0/8\" and addresses";
+const NETWORKS: &str = "a list of IP addresses or networks like \"10.0.0.0/8\"";
 
 const fn setting(key: &'static str, kind: Kind, fallback: Fallback, takes: &'static str) -> Setting {
     Setting { key, kind, fallback, takes }
 }
 
-/// Every setting there is, in the order in which `config check` shows them.
+/// All settings, in the order in which `config check` prints them.
 #[rustfmt::skip]
 pub(super) const SETTINGS: &[Setting] = &[
     setting("cluster.name", Kind::Text, Fallback::Required, "1 to 64 characters of A-Z a-z 0-9 _ . -"),
-    setting("cluster.shards", Kind::Integer, Fallback::Integer(3), "a number from 1 to 4096, fixed when the cluster is made"),
+    setting("cluster.shards", Kind::Integer, Fallback::Integer(3), "a number from 1 to 4096, fixed at cluster creation"),
     setting("cluster.heartbeat", Kind::Text, Fallback::Text("100ms"), "a duration from \"5ms\" to \"10s\""),
     setting("cluster.election_timeout_min", Kind::Text, Fallback::Text("300ms"), "a duration from \"20ms\" to \"60s\""),
     setting("cluster.election_timeout_max", Kind::Text, Fallback::Text("600ms"), "a duration from \"20ms\" to \"60s\""),
@@ -139,37 +138,37 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("node.*.http.advertise", Kind::Text, Fallback::Derived(AS_LISTEN), ADVERTISE),
     setting("node.*.peer.listen", Kind::Text, Fallback::Required, LISTEN),
     setting("node.*.peer.advertise", Kind::Text, Fallback::Derived(AS_LISTEN), ADVERTISE),
-    setting("node.*.admin.listen", Kind::Text, Fallback::Derived("none: operator routes answer with the others"), LISTEN),
+    setting("node.*.admin.listen", Kind::Text, Fallback::Derived("none: operator routes use `http.listen`"), LISTEN),
     setting("node.*.admin.advertise", Kind::Text, Fallback::Derived(AS_LISTEN), ADVERTISE),
     setting("node.*.data", Kind::Text, Fallback::Derived("node-ID in `storage.data`"), "a directory"),
-    setting("storage.data", Kind::Text, Fallback::Required, "a directory, relative to the configuration's own"),
+    setting("storage.data", Kind::Text, Fallback::Required, "a directory, relative to the configuration file"),
     setting("storage.segment_bytes", Kind::Integer, Fallback::Integer(64 << 20), "a multiple of 4096 bytes from 1048576 to 1073741824"),
     setting("storage.cache_bytes", Kind::Integer, Fallback::Integer(64 << 20), "a number of bytes from 1048576 to 68719476736"),
     setting("storage.snapshot_log_bytes", Kind::Integer, Fallback::Integer(64 << 20), "a number of bytes from 1048576 to 68719476736"),
     setting("storage.prefault_bytes", Kind::Integer, Fallback::Integer(0), "a number of bytes from 0 to 68719476736"),
     setting("auth.buyers", Kind::Text, Fallback::Text("service"), "\"service\", \"jwt\" or \"open\""),
-    setting("tls.directory", Kind::Text, Fallback::Derived("none: nothing is encrypted"), "a directory, relative to the configuration's own"),
+    setting("tls.directory", Kind::Text, Fallback::Derived("none: TLS is disabled"), "a directory, relative to the configuration file"),
     setting("tls.ca", Kind::Text, Fallback::Text(tls::CA), FILE),
     setting("tls.certificate", Kind::Text, Fallback::Text(tls::CERTIFICATE), FILE),
     setting("tls.key", Kind::Text, Fallback::Text(tls::KEY), FILE),
     setting("tls.http", Kind::Flag, Fallback::Flag(true), "true or false"),
-    setting("tls.http_certificate", Kind::Text, Fallback::Derived("as `tls.certificate`"), FILE),
-    setting("tls.http_key", Kind::Text, Fallback::Derived("as `tls.key`"), FILE),
+    setting("tls.http_certificate", Kind::Text, Fallback::Derived("same as `tls.certificate`"), FILE),
+    setting("tls.http_key", Kind::Text, Fallback::Derived("same as `tls.key`"), FILE),
     setting("auth.tokens.viewer", Kind::Secrets, Fallback::Nothing, TOKENS),
     setting("auth.tokens.service", Kind::Secrets, Fallback::Nothing, TOKENS),
     setting("auth.tokens.admin", Kind::Secrets, Fallback::Nothing, TOKENS),
-    setting("auth.jwt.keys", Kind::Text, Fallback::Derived("none"), "a file of public keys, JWKS or PEM, relative to the configuration's directory"),
+    setting("auth.jwt.keys", Kind::Text, Fallback::Derived("none"), "a JWKS or PEM file of public keys, relative to the configuration file"),
     setting("auth.jwt.secrets", Kind::Secrets, Fallback::Nothing, "a list of secrets of 32 characters or more, each plain, \"file:PATH\" or \"env:NAME\""),
-    setting("auth.jwt.issuers", Kind::Texts, Fallback::Nothing, "a list of what tokens may have as `iss`"),
-    setting("auth.jwt.audiences", Kind::Texts, Fallback::Nothing, "a list of what tokens may have in `aud`"),
+    setting("auth.jwt.issuers", Kind::Texts, Fallback::Nothing, "a list of accepted `iss` values"),
+    setting("auth.jwt.audiences", Kind::Texts, Fallback::Nothing, "a list of accepted `aud` values"),
     setting("auth.jwt.leeway", Kind::Text, Fallback::Text("30s"), "a duration from \"0s\" to \"5m\""),
-    setting("cors.origins", Kind::Texts, Fallback::Nothing, "a list of origins, like \"https://shop.example\", or of \"*\" for all"),
+    setting("cors.origins", Kind::Texts, Fallback::Nothing, "a list of origins like \"https://shop.example\", or \"*\" for all"),
     setting("limits.body_bytes", Kind::Integer, Fallback::Integer(16 << 10), "a number of bytes from 1024 to 1048576"),
     setting("limits.in_flight", Kind::Integer, Fallback::Integer(20_000), "a number from 1 to 1000000"),
     setting("limits.request_timeout", Kind::Text, Fallback::Text("5s"), "a duration from \"100ms\" to \"60s\""),
     setting("limits.connections", Kind::Integer, Fallback::Integer(20_000), "a number from 1 to 1000000"),
     setting("limits.streams", Kind::Integer, Fallback::Integer(10_000), "a number from 0 to 1000000"),
-    setting("limits.threads", Kind::Integer, Fallback::Integer(0), "a number from 1 to 1024, or 0 for one a processor"),
+    setting("limits.threads", Kind::Integer, Fallback::Integer(0), "a number from 1 to 1024, or 0 for one per CPU"),
     setting("limits.drain_notice", Kind::Text, Fallback::Text("0s"), "a duration from \"0s\" to \"5m\""),
     setting("limits.client_timeout", Kind::Text, Fallback::Text("30s"), "a duration from \"1s\" to \"10m\""),
     setting("limits.per_ip", Kind::Text, Fallback::Text("10/s burst 20"), RATE),
@@ -178,16 +177,16 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("limits.connections_per_ip", Kind::Integer, Fallback::Integer(256), "a number from 1 to 1000000"),
     setting("limits.queue_delay", Kind::Text, Fallback::Text("500ms"), "a duration from \"10ms\" to \"60s\""),
     setting("limits.suspicious", Kind::Text, Fallback::Text("100/m"), RATE),
-    setting("limits.challenge_always", Kind::Texts, Fallback::Nothing, "a list of products, and of groups for all their products"),
-    setting("limits.verifier.url", Kind::Text, Fallback::Derived("none: browsers solve a proof of work"), "the https:// URL of a `siteverify` call"),
+    setting("limits.challenge_always", Kind::Texts, Fallback::Nothing, "a list of product ids or group names"),
+    setting("limits.verifier.url", Kind::Text, Fallback::Derived("none: browsers solve a proof of work"), "the https:// URL of a `siteverify` endpoint"),
     setting("limits.verifier.site_key", Kind::Text, Fallback::Required, "1 to 256 visible ASCII characters"),
     setting("limits.verifier.secret", Kind::Secret, Fallback::Required, SECRET),
     setting("limits.unlimited", Kind::Texts, Fallback::Nothing, NETWORKS),
     setting("limits.trusted_proxies", Kind::Texts, Fallback::Nothing, NETWORKS),
     setting("limits.forwarded_by", Kind::Text, Fallback::Text("x-forwarded-for"), "\"x-forwarded-for\" or \"forwarded\""),
-    setting("traces.collector", Kind::Text, Fallback::Derived("none: nothing is traced"), "http://HOST:PORT of a collector that takes OTLP over HTTP"),
+    setting("traces.collector", Kind::Text, Fallback::Derived("none: tracing is disabled"), "http://HOST:PORT of an OTLP/HTTP collector"),
     setting("traces.one_in", Kind::Integer, Fallback::Integer(1_000), "a number from 1 to 1000000000"),
-    setting("payment.base_url", Kind::Text, Fallback::Text("https://api.stripe.com"), "https://HOST, or http:// on loopback, perhaps with a port"),
+    setting("payment.base_url", Kind::Text, Fallback::Text("https://api.stripe.com"), "https://HOST, or http:// on loopback, with an optional port"),
     setting("payment.webhook_secrets", Kind::Secrets, Fallback::Nothing, SIGNING),
     setting("payment.refund_recheck", Kind::Text, Fallback::Text("24h"), "a duration from \"1s\" to \"7d\""),
     setting("payment.account.*.name", Kind::Text, Fallback::Required, "1 to 64 characters of a-z 0-9 _ -"),
@@ -200,28 +199,28 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("webhook.*.name", Kind::Text, Fallback::Required, "1 to 48 characters of a-z 0-9 _ -"),
     setting("webhook.*.url", Kind::Text, Fallback::Required, "an https:// or http:// URL"),
     setting("webhook.*.secrets", Kind::Secrets, Fallback::Required, SIGNED_WITH),
-    setting("webhook.*.events", Kind::Texts, Fallback::Nothing, "a list of \"product\", \"adjustment\", \"reservation\", \"order\" and \"refund\"; all if it is empty"),
+    setting("webhook.*.events", Kind::Texts, Fallback::Nothing, "a list of \"product\", \"adjustment\", \"reservation\", \"order\" and \"refund\"; empty means all"),
 ];
 
-/// The setting that a key like `node.1.http.listen` means.
+/// Returns the setting for a concrete key like `node.1.http.listen`.
 pub(super) fn find(key: &str) -> Option<&'static Setting> {
     let pattern = pattern(key);
     SETTINGS.iter().find(|setting| setting.key == pattern)
 }
 
-/// The list that stands at a key.
+/// Returns the list whose path is `key`.
 pub(super) fn list(key: &str) -> Option<&'static List> {
     LISTS.iter().find(|list| list.path == key)
 }
 
-/// Whether a key is above settings, as a section is.
+/// Returns whether `key` is a section that contains settings.
 pub(super) fn is_section(key: &str) -> bool {
     let prefix = format!("{}.", pattern(key));
     SETTINGS.iter().any(|setting| setting.key.starts_with(&prefix))
 }
 
-/// Whether what stands at a key, a setting or a section, may be or contain a secret: then it is not repeated, in whatever
-/// form it was given.
+/// Returns whether `key` is a secret setting or a section that contains one. Errors must not echo the value
+/// of such a key, whatever its type.
 pub(super) fn may_hold_secrets(key: &str) -> bool {
     let pattern = pattern(key);
     let within = |setting: &Setting| {
@@ -230,7 +229,7 @@ pub(super) fn may_hold_secrets(key: &str) -> bool {
     SETTINGS.iter().any(|setting| setting.kind.is_secret() && within(setting))
 }
 
-/// The known key, section or setting, that is nearest to an unknown one.
+/// Returns the known section or setting with the smallest edit distance to `key`.
 pub(super) fn nearest(key: &str) -> String {
     let wanted = pattern(key);
     let depth = wanted.split('.').count();
@@ -247,12 +246,12 @@ pub(super) fn nearest(key: &str) -> String {
     }
 }
 
-/// A key and all sections above it.
+/// Returns all parent sections of `key`, followed by `key`.
 fn prefixes(key: &str) -> impl Iterator<Item = &str> {
     key.match_indices('.').map(|(dot, _)| &key[..dot]).chain([key])
 }
 
-/// A key with `*` for what an item of a list is called.
+/// Replaces the list item name in `key` with `*`.
 fn pattern(key: &str) -> String {
     let Some((list, (_, rest))) = LISTS.iter().find_map(|list| Some((list, list.split(key)?))) else {
         return key.to_owned();
@@ -286,7 +285,7 @@ mod tests {
         assert!(find("node.7.http").is_none());
     }
 
-    /// What `cluster.toml` shows behind a `#` is what its first lines say: the default.
+    /// The values in `cluster.toml`, including commented-out ones, must match the defaults.
     #[test]
     fn the_example_tells_the_defaults() {
         let (mut section, mut told) = (String::new(), 0);
@@ -310,6 +309,6 @@ mod tests {
             assert_eq!(value, default, "{section}.{key}");
             told += 1;
         }
-        assert!(told > 30, "{told} defaults are told");
+        assert!(told > 30, "only {told} defaults are documented");
     }
 }

@@ -1,34 +1,33 @@
-//! Secrets: what must not be shown.
+//! Secret values and their sources.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use super::env_var;
 
-/// The longest secret.
 const LENGTH_MAX: usize = 256;
 
-/// A secret. Neither `Debug` nor a log ever shows it.
+/// A secret string, redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Secret(String);
 
-/// A secret could not be had.
+/// Error resolving a secret.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("cannot read the file {path}: {source}", path = .path.display())]
     File { path: PathBuf, source: std::io::Error },
     #[error("the environment variable {name} is not set")]
     Env { name: String },
-    #[error("it is empty")]
+    #[error("the secret is empty")]
     Empty,
-    #[error("it has other than 1 to 256 visible ASCII characters")]
+    #[error("the secret must be 1 to 256 visible ASCII characters")]
     Malformed,
-    #[error("it is no signing key; `echo whsec_$(openssl rand -base64 32)` makes a good one")]
+    #[error("invalid signing key; generate one with `echo whsec_$(openssl rand -base64 32)`")]
     NoSigningKey,
 }
 
 impl Secret {
-    /// The secret that `text` gives or points to: itself, `file:PATH` relative to `base`, or `env:NAME`.
+    /// Resolves `text`, which is a literal secret, `file:PATH` (relative to `base`) or `env:NAME`.
     pub(super) fn resolve(text: &str, base: &Path) -> Result<Secret, Error> {
         let found = if let Some(path) = text.strip_prefix("file:") {
             let path = base.join(path);
@@ -41,7 +40,7 @@ impl Secret {
         Secret::new(&found)
     }
 
-    /// Checks that `text` can stand in an HTTP header. Drops a byte order mark and surrounding whitespace.
+    /// Checks that `text` is valid in an HTTP header. Drops a byte order mark and surrounding whitespace.
     pub(crate) fn new(text: &str) -> Result<Secret, Error> {
         let text = text.trim_start_matches('\u{feff}').trim();
         match text {
@@ -53,12 +52,13 @@ impl Secret {
         }
     }
 
-    /// The secret itself, for the one place that compares or sends it.
+    /// Returns the secret value. Use it only to compare or send the secret.
     pub(crate) fn expose(&self) -> &str {
         &self.0
     }
 
-    /// How `text`, as it stands in a configuration, may be shown: where a secret comes from is none.
+    /// Masks a literal secret for display. `file:` and `env:` references are not secret and are returned
+    /// unchanged.
     pub(super) fn mask(text: &str) -> &str {
         if text.starts_with("file:") || text.starts_with("env:") { text } else { "(secret)" }
     }

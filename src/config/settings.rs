@@ -1,4 +1,4 @@
-//! Settings as they were found: values by key, each with where it comes from.
+//! Raw settings: values by key, each with its origin.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use super::schema::{Kind, List};
 use super::{Error, document, overrides};
 
-/// A value of one of the forms that settings have.
+/// Value of a setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Value {
     Text(String),
@@ -19,37 +19,37 @@ pub(super) enum Value {
     Secrets(Vec<String>),
 }
 
-/// Where a value comes from.
+/// Source of a value, for error messages and `config check`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
     File {
         path: PathBuf,
         line: usize,
     },
-    /// Nowhere in the file, where it should be.
+    /// The key is missing from this file.
     Absent(PathBuf),
     Env(String),
 }
 
-/// A value and where it comes from.
+/// A value and its origin.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) value: Value,
     pub(super) origin: Origin,
 }
 
-/// What the file and the environment say together.
+/// Merged settings from the file and the environment.
 #[derive(Debug)]
 pub(super) struct Settings {
-    /// The file.
+    /// Path of the configuration file.
     pub(super) path: PathBuf,
-    /// What the items of its lists are called, in its order, by the list's path.
+    /// Item names by list path, in file order.
     items: BTreeMap<&'static str, Vec<String>>,
     entries: BTreeMap<String, Entry>,
 }
 
 impl Settings {
-    /// Reads the file at `path`, and puts over it what of `env` is meant for it.
+    /// Reads the file at `path` and applies the overrides in `env`.
     pub(super) fn load(
         path: &Path,
         env: impl IntoIterator<Item = (OsString, OsString)>,
@@ -63,12 +63,12 @@ impl Settings {
         Ok(settings)
     }
 
-    /// What the items of a list are called, in the order of the file.
+    /// Returns the item names of `list` in file order.
     pub(super) fn items(&self, list: &List) -> &[String] {
         self.items.get(list.path).map_or(&[], Vec::as_slice)
     }
 
-    /// Takes an item of a list. `false` if there is one of its name.
+    /// Adds an item to `list`. Returns `false` if the name already exists.
     pub(super) fn add_item(&mut self, list: &List, name: &str) -> bool {
         let items = self.items.entry(list.path).or_default();
         let is_new = !items.iter().any(|item| item == name);
@@ -78,35 +78,35 @@ impl Settings {
         is_new
     }
 
-    /// What was found under a key; nothing if it is left to its default.
+    /// Returns the entry for `key`, or `None` if it is not set explicitly.
     pub(super) fn get(&self, key: &str) -> Option<&Entry> {
         self.entries.get(key)
     }
 
-    /// Takes a value; the last one stays.
+    /// Sets a value, replacing any previous one.
     pub(super) fn put(&mut self, key: &str, entry: Entry) {
         self.entries.insert(key.to_owned(), entry);
     }
 
-    /// Whether anything was found under a section.
+    /// Returns whether any key in `section` is set.
     pub(super) fn has_section(&self, section: &str) -> bool {
         let prefix = format!("{section}.");
         self.entries.range(prefix.clone()..).next().is_some_and(|(key, _)| key.starts_with(&prefix))
     }
 
-    /// Where a key's value comes from; the file as a whole if it is left to its default.
+    /// Returns the origin of a key's value, or just the file if the key is not set.
     pub(super) fn origin(&self, key: &str) -> Origin {
         self.get(key).map_or_else(|| Origin::Absent(self.path.clone()), |entry| entry.origin.clone())
     }
 
-    /// The directory that paths in the file are relative to.
+    /// Returns the directory against which relative paths are resolved.
     pub(super) fn base(&self) -> &Path {
         self.path.parent().unwrap_or(Path::new(""))
     }
 }
 
 impl Value {
-    /// The value in the form that a setting of `kind` takes, if it can have it.
+    /// Converts the value to `kind`, or returns `None` if the types are incompatible.
     pub(super) fn into(self, kind: Kind) -> Option<Value> {
         match (self, kind) {
             (Value::Text(secret), Kind::Secret) => Some(Value::Secret(secret)),
@@ -121,7 +121,7 @@ impl Value {
 }
 
 impl Value {
-    /// The value in JSON, without secrets.
+    /// Converts the value to JSON with secrets masked.
     pub(super) fn to_json(&self) -> serde_json::Value {
         let mask = |secret: &String| super::Secret::mask(secret).to_owned();
         match self {
@@ -135,7 +135,7 @@ impl Value {
     }
 }
 
-/// As it would stand in the file, without secrets.
+/// Formats the value as in the file, with secrets masked.
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,53 +1,53 @@
-//! What the configuration says of certificates: where they are, and what is encrypted with them.
+//! The `[tls]` section: certificate paths and their uses.
 
 use std::path::{Path, PathBuf};
 
 use super::Error;
 use super::settings::Settings;
 
-/// What stands for a node's id in the name of a file.
+/// Placeholder for the node id in file names.
 const NODE: &str = "{node}";
-/// What files are called where nobody says otherwise.
+/// Default file names.
 pub(super) const CA: &str = "ca.crt";
 pub(super) const CERTIFICATE: &str = "node-{node}.crt";
 pub(super) const KEY: &str = "node-{node}.key";
 
-/// Where certificates are, and what is encrypted with them. Nothing of it was looked at yet.
+/// TLS settings. The files have not been read or checked yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Tls {
-    /// Where all files are whose names do not say otherwise.
+    /// Base directory for relative file names.
     pub(crate) directory: PathBuf,
     ca: String,
     own: Names,
     http: Option<Names>,
 }
 
-/// What a certificate's file and its key's are called.
+/// File name templates of a certificate and its key.
 #[derive(Clone, Debug)]
 struct Names {
     certificate: String,
     key: String,
 }
 
-/// The files of a node.
+/// Resolved TLS paths of one node.
 #[derive(Clone, Debug)]
 pub(crate) struct Files {
-    /// The authorities that vouch for nodes.
+    /// Bundle of trusted CA certificates.
     pub(crate) ca: PathBuf,
-    /// What the node shows to others.
+    /// Certificate presented to peers.
     pub(crate) own: Pair,
-    /// What it shows to clients; nothing where they speak plain HTTP.
+    /// Certificate presented to clients; `None` if they use plain HTTP.
     pub(crate) http: Option<Pair>,
 }
 
-/// A certificate and its key; one file may have both.
+/// Paths of a certificate and its key, which may be the same file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Pair {
     pub(crate) certificate: PathBuf,
     pub(crate) key: PathBuf,
 }
 
-/// Where certificates are, if there are any.
+/// Reads the section, if present.
 pub(super) fn config(settings: &Settings) -> Result<Option<Tls>, Error> {
     if !settings.has_section("tls") {
         return Ok(None);
@@ -67,7 +67,7 @@ pub(super) fn config(settings: &Settings) -> Result<Option<Tls>, Error> {
 }
 
 impl Default for Tls {
-    /// The usual names, in the directory that is the current one.
+    /// Uses the default file names in the current directory.
     fn default() -> Tls {
         let own = Names { certificate: CERTIFICATE.to_owned(), key: KEY.to_owned() };
         Tls { directory: PathBuf::new(), ca: CA.to_owned(), http: Some(own.clone()), own }
@@ -75,17 +75,17 @@ impl Default for Tls {
 }
 
 impl Tls {
-    /// The same in another directory.
+    /// Replaces the base directory.
     pub(crate) fn at(self, directory: &Path) -> Tls {
         Tls { directory: directory.to_owned(), ..self }
     }
 
-    /// Whether clients speak HTTPS.
+    /// Returns whether clients connect over HTTPS.
     pub(crate) fn serves_clients(&self) -> bool {
         self.http.is_some()
     }
 
-    /// The files of a node.
+    /// Returns the paths for `node`.
     pub(crate) fn files(&self, node: u64) -> Files {
         let file = |name: &str| self.directory.join(name.replace(NODE, &node.to_string()));
         let pair = |names: &Names| Pair { certificate: file(&names.certificate), key: file(&names.key) };

@@ -1,20 +1,20 @@
-//! What the configuration says of traces.
+//! The `[traces]` section.
 
 use super::settings::Settings;
 use super::{Error, provider};
 
-/// Who collects traces, and how many.
+/// Trace export settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Traces {
-    /// Where the collector takes them.
+    /// OTLP/HTTP URL of the collector.
     pub(crate) endpoint: String,
-    /// One in how many requests is traced.
+    /// Sampling ratio: one in this many requests is traced.
     pub(crate) one_in: u64,
 }
 
 const COLLECTOR: &str = "traces.collector";
 
-/// The collector, if there is one.
+/// Reads the section. Returns `None` if no collector is set.
 pub(super) fn config(settings: &Settings) -> Result<Option<Traces>, Error> {
     let one_in = settings.number("traces.one_in", 1..=1_000_000_000)?;
     if settings.get(COLLECTOR).is_none() {

@@ -1,4 +1,4 @@
-//! Values of settings, each checked alone.
+//! Typed accessors that parse and validate single settings.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use super::settings::{Settings, Value};
 use super::{Error, Secret, SecretError};
 
 impl Settings {
-    /// The value of a key, or its default.
+    /// Returns the value of `key`, or its default.
     fn value(&self, key: &str) -> Result<Value, Error> {
         if let Some(entry) = self.get(key) {
             return Ok(entry.value.clone());
@@ -24,17 +24,17 @@ impl Settings {
         }
     }
 
-    /// The error that nobody said what a key is, found out at another or at none.
+    /// Returns the error for a missing `key`, located at the origin of the key `at`.
     fn missing(&self, key: &str, at: &str) -> Error {
         Error::Missing { origin: self.origin(at), key: key.to_owned(), takes: takes(key) }
     }
 
-    /// The error that the value of a key is not what it takes.
+    /// Returns the error for an invalid value of `key`.
     pub(super) fn wrong(&self, key: &str) -> Error {
         self.wrong_but_shown(key, self.get(key).map(|entry| entry.value.to_string()).unwrap_or_default())
     }
 
-    /// The same, where the value is to be shown otherwise.
+    /// Like `invalid`, but prints `got` instead of the value.
     pub(super) fn wrong_but_shown(&self, key: &str, got: String) -> Error {
         Error::Wrong { origin: self.origin(key), key: key.to_owned(), got, takes: takes(key) }
     }
@@ -74,7 +74,7 @@ impl Settings {
 
     pub(super) fn name(&self, key: &str) -> Result<String, Error> {
         let name = self.text(key)?;
-        // A cluster's name has the form of a product's id.
+        // Cluster names have the same syntax as product ids.
         if engine::ProductId::new(&name).is_ok() { Ok(name) } else { Err(self.wrong(key)) }
     }
 
@@ -86,7 +86,7 @@ impl Settings {
             return Err(self.wrong(&listen_key));
         }
         if self.get(&advertise_key).is_none() {
-            // Nobody can reach a wildcard, so then somebody must say where.
+            // A wildcard address is not reachable, so `advertise` is required.
             return match listen.ip().is_unspecified() {
                 true => Err(self.missing(&advertise_key, &listen_key)),
                 false => Ok(Endpoint { listen, advertise: listen.to_string() }),
@@ -100,7 +100,7 @@ impl Settings {
         }
     }
 
-    /// A path, relative to the configuration's own directory.
+    /// Returns a path, resolved against the configuration file's directory.
     pub(super) fn path(&self, key: &str) -> Result<PathBuf, Error> {
         match self.text(key)?.as_str() {
             "" => Err(self.wrong(key)),
@@ -117,7 +117,7 @@ impl Settings {
         }
     }
 
-    /// A list of texts that anybody may see, none of them empty.
+    /// Returns a list of non-secret, non-empty strings.
     pub(super) fn texts(&self, key: &str) -> Result<Vec<String>, Error> {
         match self.value(key)? {
             Value::Texts(texts) if texts.iter().all(|text| !text.is_empty()) => Ok(texts),
@@ -128,8 +128,8 @@ impl Settings {
     pub(super) fn publishable(&self, key: &str) -> Result<String, Error> {
         let text = self.text(key)?;
         let good = (1..=256).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
-        // By mistake it may be a secret, so it is not shown.
-        if good { Ok(text) } else { Err(self.wrong_but_shown(key, "what it is".to_owned())) }
+        // Do not echo the value: it may be a secret pasted here by mistake.
+        if good { Ok(text) } else { Err(self.wrong_but_shown(key, "the given value".to_owned())) }
     }
 
     pub(super) fn secret(&self, key: &str) -> Result<Secret, Error> {
@@ -155,7 +155,8 @@ fn takes(key: &str) -> String {
     schema::find(key).map_or("nothing", |setting| setting.takes).to_owned()
 }
 
-/// Whether a text is `host:port`, the host a name or an address (of version 6 in brackets).
+/// Returns whether `text` is `host:port`, where the host is a name, an IPv4 address or a bracketed IPv6
+/// address.
 fn is_host_and_port(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else { return false };
     let name = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_'));

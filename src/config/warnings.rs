@@ -1,4 +1,4 @@
-//! What a configuration may say, and better would not.
+//! Warnings about valid but risky configurations.
 
 use super::model::{Buyers, Config, Node};
 use super::rules::{TOKEN_MIN, tokens};
@@ -8,7 +8,7 @@ use super::tls::Tls;
 pub(crate) const NO_FAILOVER: &str = "a single node has no failover: sales stop while it is down, and its disk holds the \
                                       only copy of the data; run `flashsale backup` regularly";
 
-/// Warnings of what `config` means to `nodes`, in sentences.
+/// Returns the warnings for `config` that apply to `nodes`.
 pub(super) fn of(config: &Config, nodes: &[&Node]) -> Vec<String> {
     let short = tokens(config).filter(|(_, token)| token.expose().len() < TOKEN_MIN);
     let short = short.map(|(role, token)| short_token(role, token.expose().len()));
@@ -39,28 +39,28 @@ fn single_node(config: &Config) -> Vec<String> {
 
 fn short_token(role: &str, length: usize) -> String {
     format!(
-        "`auth.tokens.{role}` has a token of {length} characters, which can be guessed; off loopback it takes at least \
-         {TOKEN_MIN}"
+        "`auth.tokens.{role}` has a token of {length} characters, which is guessable; non-loopback \
+         listeners require at least {TOKEN_MIN}"
     )
 }
 
-/// An identity provider signs tokens for other services with the same keys.
+/// Warns if `aud` is unchecked: an identity provider signs tokens for other services with the same keys.
 fn other_audiences(config: &Config) -> Option<String> {
     let Buyers::Jwt(jwt) = &config.auth.buyers else { return None };
     jwt.terms.audiences.is_empty().then(|| {
-        "`auth.jwt.audiences` is empty, so a token that the identity provider made for another service shows a buyer here, \
-         too; it takes what your provider writes into `aud`"
+        "`auth.jwt.audiences` is empty, so tokens that the identity provider issued for other services are \
+         accepted too; set it to the `aud` value of your buyers' tokens"
             .to_owned()
     })
 }
 
-/// The listeners of a node that tokens come to in plain HTTP over a network.
+/// Warns about each non-loopback listener of `node` that receives tokens over plain HTTP.
 fn plain_doors(node: &Node) -> impl Iterator<Item = String> {
     let doors = node.endpoints().filter(|(section, door)| *section != "peer" && !door.is_loopback());
     doors.map(|(section, door)| {
         format!(
-            "`node.{}.{section}.listen` is {}, and tokens travel to it in plain HTTP; have TLS there (`tls.directory`, \
-             `tls.http`), or put a proxy that speaks it in front",
+            "`node.{}.{section}.listen` is {}, and tokens are sent to it in plain HTTP; enable TLS \
+             (`tls.directory`, `tls.http`) or use a TLS-terminating proxy",
             node.id, door.listen
         )
     })

@@ -1,4 +1,4 @@
-//! What the configuration says of shops that are told what happens.
+//! The `[[webhook]]` sections.
 
 use gateway::EventType;
 use http::Uri;
@@ -8,19 +8,19 @@ use super::schema::WEBHOOKS;
 use super::settings::Settings;
 use super::{Error, Secret, SecretError};
 
-/// How many there can be: a shard tells so many consumers, and keeps events for whoever reads them, too.
+/// Maximum number of webhooks. One of a shard's outbox consumers is reserved for `GET /v1/events`.
 const COUNT_MAX: usize = engine::limits::CONSUMERS_MAX - 1;
 
-/// A shop that is told what happens.
+/// An outbound webhook.
 #[derive(Clone, Debug)]
 pub(crate) struct Webhook {
-    /// Where, and by whose word.
+    /// Name, URL and signing keys.
     pub(crate) endpoint: Endpoint,
-    /// Of what it is told.
+    /// Event types to deliver.
     pub(crate) events: Vec<EventType>,
 }
 
-/// All of them, in the order of the file.
+/// Reads all webhooks in file order.
 pub(super) fn config(settings: &Settings) -> Result<Vec<Webhook>, Error> {
     let names = settings.items(&WEBHOOKS);
     if names.len() > COUNT_MAX {
@@ -49,11 +49,11 @@ fn webhook(settings: &Settings, name: &str) -> Result<Webhook, Error> {
 fn url(settings: &Settings, key: &str) -> Result<Uri, Error> {
     let url: Uri = settings.text(key)?.parse().map_err(|_| settings.wrong(key))?;
     let is_one = matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some();
-    // In front of an `@` there may be a password, which would not be sent.
+    // Reject credentials in the URL: they would not be sent, and the error must not echo them.
     let has_user = url.authority().is_some_and(|authority| authority.as_str().contains('@'));
     match (is_one, has_user) {
         (true, false) => Ok(url),
-        (_, true) => Err(settings.wrong_but_shown(key, "a URL with a user in it".to_owned())),
+        (_, true) => Err(settings.wrong_but_shown(key, "a URL with credentials".to_owned())),
         _ => Err(settings.wrong(key)),
     }
 }

@@ -1,4 +1,4 @@
-//! What a certificate says.
+//! X.509 certificate parsing.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -10,23 +10,23 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::Error;
 
-/// From when on it is said that a certificate expires.
+/// Number of days before expiry at which warnings start.
 pub(super) const WARN_DAYS: u64 = 30;
 
-/// What a certificate says. Nobody has vouched for it yet.
+/// Fields of a parsed certificate. Its signature has not been verified.
 #[derive(Clone, Debug)]
 pub(crate) struct Certificate {
-    /// Whom it is for: hosts, addresses, nodes.
+    /// Subject alternative names: hosts, IP addresses and node URIs.
     pub(crate) names: Vec<String>,
-    /// Until when it is good, since the Unix epoch.
+    /// Expiry, as time since the Unix epoch.
     pub(crate) until: Duration,
-    /// How it names its key, and the one that it was signed with.
+    /// Subject and authority key identifiers.
     key: Option<Vec<u8>>,
     signer: Option<Vec<u8>>,
 }
 
 impl Certificate {
-    /// Reads a certificate that is in the file at `path`.
+    /// Parses a certificate. `path` is used in error messages.
     pub(crate) fn read(certificate: &CertificateDer<'_>, path: &Path) -> Result<Certificate, Error> {
         let garbled = |reason: String| Error::Garbled { path: path.to_owned(), reason };
         let (_, read) = X509Certificate::from_der(certificate).map_err(|error| garbled(error.to_string()))?;
@@ -46,18 +46,19 @@ impl Certificate {
         Ok(Certificate { names, until: Duration::from_secs(until), key, signer })
     }
 
-    /// Whether it says that somebody else than `ca` signed it.
+    /// Returns whether the key identifiers show an issuer other than `ca`. Returns `false` if either is
+    /// missing.
     pub(crate) fn is_of_another(&self, ca: &Certificate) -> bool {
         matches!((&self.signer, &ca.key), (Some(signer), Some(key)) if signer != key)
     }
 
-    /// Until when it is good, for people: the day.
+    /// Returns the expiry date as `YYYY-MM-DD`.
     pub(crate) fn last_day(&self) -> String {
         let moment = humantime::format_rfc3339_seconds(UNIX_EPOCH + self.until).to_string();
         moment.split('T').next().unwrap_or_default().to_owned()
     }
 
-    /// How many days it is still good; nothing if it has expired.
+    /// Returns the number of whole days until expiry, or `None` if the certificate has expired.
     pub(crate) fn days_left(&self) -> Option<u64> {
         Some(self.until.checked_sub(wall_clock::now())?.as_secs() / 86_400)
     }

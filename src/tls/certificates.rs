@@ -1,4 +1,4 @@
-//! The certificates of a node that runs.
+//! Certificates of a running node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,37 +17,37 @@ use super::kept::Kept;
 use super::{Certificate, Error, pem};
 use crate::config::{Config, Files, Pair};
 
-/// How often it is looked whether files have changed.
+/// Interval between checks for changed files.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How often it is said that a certificate expires soon.
+/// Interval between expiry warnings.
 const WARN_EVERY: Duration = Duration::from_secs(86_400);
 
-/// The certificates of a node that runs.
+/// Reloadable peer and client-facing certificates of a running node.
 pub(crate) struct Certificates {
     peer: Option<Kept<Arc<Credentials>>>,
     http: Option<Kept<Arc<CertifiedKey>>>,
     expiry: Expiry,
 }
 
-/// When the certificates expire, in seconds since the Unix epoch.
+/// Gauges of certificate expiry, in seconds since the Unix epoch.
 #[derive(Clone, Debug, Default)]
 struct Expiry(Family<Shown, Gauge>);
 
-/// To whom a certificate is shown.
+/// Metric label: whether a certificate is presented to nodes or to clients.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Shown {
     to: &'static str,
 }
 
 impl Certificates {
-    /// Reads the certificates of node `id`; nothing if the configuration has none. Blocks for a moment.
+    /// Loads the certificates of node `id`, or returns `None` if TLS is not configured. Blocks briefly.
     pub(crate) fn open(config: &Config, id: u64) -> Result<Option<Certificates>, Error> {
         let Some(files) = config.tls.as_ref().map(|tls| tls.files(id)) else { return Ok(None) };
         let (expiry, cluster) = (Expiry::default(), config.cluster.name.clone());
         let Files { ca, own: Pair { certificate, key }, http } = files.clone();
         let noted = expiry.clone();
         let peer = (config.nodes.len() > 1).then(|| {
-            Kept::open("the certificates for other nodes", vec![ca, certificate, key], move || {
+            Kept::open("the peer certificates", vec![ca, certificate, key], move || {
                 let (credentials, certificate) = credentials(&files, &cluster, id)?;
                 noted.note("nodes", &certificate);
                 Ok(Arc::new(credentials))
@@ -56,7 +56,7 @@ impl Certificates {
         let noted = expiry.clone();
         let http = http.map(|pair| {
             let files = vec![pair.certificate.clone(), pair.key.clone()];
-            Kept::open("the certificate for clients", files, move || {
+            Kept::open("the HTTPS certificate", files, move || {
                 let (shown, certificate) = shown_to_clients(&pair)?;
                 noted.note("clients", &certificate);
                 Ok(Arc::new(shown))
@@ -65,23 +65,23 @@ impl Certificates {
         Ok(Some(Certificates { peer: peer.transpose()?, http: http.transpose()?, expiry }))
     }
 
-    /// What nodes prove to each other who they are with. `None` for a single node.
+    /// Returns the mutual TLS configuration for peer connections, or `None` for a single node.
     pub(crate) fn peer(&self) -> Option<raft::peer::Tls> {
         self.peer.as_ref().map(|kept| raft::peer::Tls::new(kept.subscribe()))
     }
 
-    /// What connections of clients are encrypted with, if they are.
+    /// Returns the TLS acceptor for client connections, if HTTPS is enabled.
     pub(crate) fn http(&self) -> Option<gateway::Tls> {
         self.http.as_ref().map(|kept| gateway::Tls::new(kept.subscribe()))
     }
 
-    /// Registers when they expire.
+    /// Registers the expiry metric.
     pub(crate) fn register(&self, registry: &mut Registry) {
-        let help = "When the certificate that is shown expires, in seconds since the Unix epoch";
+        let help = "Expiry time of the presented certificate, in seconds since the Unix epoch";
         registry.register("flashsale_certificate_expiry_timestamp_seconds", help, self.expiry.0.clone());
     }
 
-    /// Reads what changes, and says in time what is about to expire, until `stop`.
+    /// Reloads changed files and logs expiry warnings until `stop` is cancelled.
     pub(crate) async fn keep(mut self, stop: CancellationToken) {
         let mut looks = tokio::time::interval(LOOK_EVERY);
         let mut warnings = tokio::time::interval(WARN_EVERY);
@@ -104,7 +104,7 @@ impl Certificates {
     }
 }
 
-/// What a node proves with who it is, and its certificate. Blocks.
+/// Loads a node's peer credentials and parses its certificate. Blocks.
 pub(super) fn credentials(
     files: &Files,
     cluster: &str,
@@ -118,7 +118,7 @@ pub(super) fn credentials(
     Ok((credentials, certificate))
 }
 
-/// What clients are shown. Blocks.
+/// Loads and parses the certificate presented to clients. Blocks.
 pub(super) fn shown_to_clients(pair: &Pair) -> Result<(CertifiedKey, Certificate), Error> {
     let path = &pair.certificate;
     let (chain, key) = (pem::certificates(path)?, pem::key(&pair.key)?);
@@ -134,18 +134,16 @@ impl Expiry {
         self.0.get_or_create(&Shown { to }).set(until);
     }
 
-    /// Says which certificates expire soon, or have.
+    /// Logs certificates that have expired or expire soon.
     fn warn(&self) {
         let now = i64::try_from(wall_clock::now().as_secs()).unwrap_or(0);
         for to in ["nodes", "clients"] {
             let Some(until) = self.0.get(&Shown { to }).map(|until| until.get()) else { continue };
             let days = (until - now).div_euclid(86_400);
             if days < 0 {
-                tracing::error!(
-                    "the certificate that is shown to {to} has expired: put a new one in its place"
-                );
+                tracing::error!("the certificate presented to {to} has expired; replace it");
             } else if days < i64::try_from(WARN_DAYS).unwrap_or(i64::MAX) {
-                tracing::warn!("the certificate that is shown to {to} expires in {days} days: renew it");
+                tracing::warn!("the certificate presented to {to} expires in {days} days; renew it");
             }
         }
     }

@@ -1,21 +1,21 @@
-//! What can be wrong with certificates.
+//! Certificate loading errors.
 
 use std::io;
 use std::path::PathBuf;
 
-/// What can be wrong with certificates. Each names the file.
+/// Error loading a certificate or key. Every variant names the file.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
-    #[error("{path}: {source}; `flashsale certs` makes it", path = .path.display())]
+    #[error("{path}: {source}; create it with `flashsale certs`", path = .path.display())]
     Unreadable { path: PathBuf, source: io::Error },
-    #[error("{path}: it has more than {most} bytes, which no certificate or key takes", path = .path.display())]
+    #[error("{path}: larger than {most} bytes, which is too large for a certificate or key", path = .path.display())]
     TooLong { path: PathBuf, most: u64 },
-    #[error("{path}: it has no {what} in PEM", path = .path.display())]
+    #[error("{path}: no PEM {what} found", path = .path.display())]
     Missing { path: PathBuf, what: &'static str },
     #[error("{path}: {source}", path = .path.display())]
     Unfit { path: PathBuf, source: raft::peer::tls::Unfit },
-    #[error("{path}: the certificate and its key cannot be used: {source}", path = .path.display())]
+    #[error("{path}: unusable certificate or key: {source}", path = .path.display())]
     Key { path: PathBuf, source: rustls::Error },
-    #[error("{path}: it is no certificate: {reason}", path = .path.display())]
+    #[error("{path}: invalid certificate: {reason}", path = .path.display())]
     Garbled { path: PathBuf, reason: String },
 }

@@ -1,4 +1,4 @@
-//! What is made of files, and made anew when they change.
+//! Reloads a value when its source files change.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
@@ -8,24 +8,24 @@ use tokio::sync::watch;
 
 use super::Error;
 
-/// What is made of files. A change that cannot be used is told once, and what was there stays.
+/// Value loaded from files. If a reload fails, the error is logged once and the previous value stays in use.
 pub(super) struct Kept<T> {
-    /// What it is, for people.
+    /// Description for log messages.
     what: &'static str,
     files: Vec<PathBuf>,
     make: Box<dyn Fn() -> Result<T, Error> + Send>,
-    /// What the files looked like when they were read.
+    /// File stamps at the last load.
     read: Vec<Option<Stamp>>,
-    /// What they looked like at the last look.
+    /// File stamps at the last poll.
     seen: Vec<Option<Stamp>>,
     newest: watch::Sender<T>,
 }
 
-/// What tells a file from what it was: its inode, its length, and when it was written.
+/// Inode, length and modification time (seconds and nanoseconds) of a file.
 type Stamp = (u64, u64, i64, i64);
 
 impl<T: Send + Sync + 'static> Kept<T> {
-    /// Reads the files for the first time. Blocks.
+    /// Loads the initial value. Blocks.
     pub(super) fn open(
         what: &'static str,
         files: Vec<PathBuf>,
@@ -36,13 +36,13 @@ impl<T: Send + Sync + 'static> Kept<T> {
         Ok(Kept { what, files, make: Box::new(make), read: stamps.clone(), seen: stamps, newest })
     }
 
-    /// The newest of it, at any time.
+    /// Returns a receiver of the latest value.
     pub(super) fn subscribe(&self) -> watch::Receiver<T> {
         self.newest.subscribe()
     }
 
-    /// Reads the files again if they changed, and have stopped changing: whoever copies a certificate and then its key, or a long
-    /// file in pieces, is not to be interrupted. Blocks.
+    /// Reloads if the files have changed and were stable since the previous poll. Waiting avoids reading a
+    /// partly copied file, or a new certificate with its old key. Blocks.
     pub(super) fn look(&mut self) {
         let now = stamps(&self.files);
         let is_settled = now == self.seen;
@@ -55,10 +55,10 @@ impl<T: Send + Sync + 'static> Kept<T> {
         match (self.make)() {
             Ok(new) => {
                 self.newest.send_replace(new);
-                tracing::info!("has read {what} anew");
+                tracing::info!("reloaded {what}");
             }
             Err(error) => {
-                tracing::error!("cannot take {what} that changed, and goes on with what it had: {error}")
+                tracing::error!("failed to reload {what}, keeping the previous version: {error}")
             }
         }
     }
@@ -88,10 +88,10 @@ mod tests {
         write("1");
         let read = file.clone();
         let make = move || {
-            let text = std::fs::read_to_string(&read).expect("it is there");
+            let text = std::fs::read_to_string(&read).expect("file exists");
             text.parse::<u32>().map_err(|_| Error::Missing { path: read.clone(), what: "number" })
         };
-        let mut kept = Kept::open("a number", vec![file.clone()], make).expect("it is good");
+        let mut kept = Kept::open("a number", vec![file.clone()], make).expect("valid initial value");
         let newest = kept.subscribe();
         let mut after_a_look = || {
             kept.look();
@@ -99,7 +99,7 @@ mod tests {
         };
         assert_eq!(after_a_look(), 1);
         write("2");
-        assert_eq!([after_a_look(), after_a_look()], [1, 2], "a change is let settle");
+        assert_eq!([after_a_look(), after_a_look()], [1, 2], "a change is loaded on the second poll");
         write("three");
         assert_eq!([after_a_look(), after_a_look(), after_a_look()], [2, 2, 2]);
         write("4");

@@ -1,7 +1,7 @@
-//! The certificates of a node: read from files, and read anew when these change.
+//! Loads a node's certificates and reloads them when the files change.
 //!
-//! `pem` reads files, `certificate` tells what a certificate says, `kept` notices changes, and [`Certificates`] is what a node
-//! that runs has of all this. What is encrypted with them, and how, is up to `raft` and `gateway`.
+//! `pem` reads files, `certificate` parses certificates, `reloader` detects changes, and [`NodeCertificates`]
+//! combines them for a running node. The `raft` and `gateway` crates do the encryption.
 
 mod certificate;
 mod certificates;

@@ -1,4 +1,4 @@
-//! Files in PEM.
+//! PEM file reading and encoding.
 
 use std::fs::File;
 use std::io::Read;
@@ -12,12 +12,12 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::Error;
 
-/// The longest file: thousands of certificates.
+/// Maximum file size, enough for thousands of certificates.
 const BYTES_MAX: u64 = 4 << 20;
-/// How long a line is.
+/// Base64 characters per line.
 const LINE: usize = 64;
 
-/// The certificates in a file, at least one. Blocks.
+/// Reads the certificates in a file, and fails if there are none. Blocks.
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
     let missing = || Error::Missing { path: path.to_owned(), what: "certificate" };
     let text = read(path)?;
@@ -26,13 +26,13 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, 
     if found.is_empty() { Err(missing()) } else { Ok(found) }
 }
 
-/// The first private key in a file. Blocks.
+/// Reads the first private key in a file. Blocks.
 pub(crate) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, Error> {
     let missing = |_| Error::Missing { path: path.to_owned(), what: "private key" };
     PrivateKeyDer::from_pem_slice(&read(path)?).map_err(missing)
 }
 
-/// Certificates in PEM.
+/// Encodes certificates as PEM.
 pub(crate) fn text(certificates: &[CertificateDer<'_>]) -> String {
     let text = |certificate: &CertificateDer<'_>| {
         let body = STANDARD.encode(certificate);

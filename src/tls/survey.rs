@@ -1,4 +1,4 @@
-//! What `flashsale config check` tells of certificates.
+//! Certificate inspection for `flashsale config check`.
 
 use serde::Serialize;
 
@@ -7,21 +7,21 @@ use super::certificates::{credentials, shown_to_clients};
 use super::{Certificate, Error};
 use crate::config::{Config, Node};
 
-/// A certificate of a node.
+/// Summary of one node certificate.
 #[derive(Debug, Serialize)]
 pub(crate) struct Found {
     pub(crate) node: u64,
-    /// To whom it is shown.
+    /// `nodes`, `clients` or `nodes and clients`.
     pub(crate) shown_to: &'static str,
     pub(crate) file: String,
-    /// Whom it names.
+    /// Subject alternative names.
     pub(crate) names: Vec<String>,
-    /// The day on which it expires.
+    /// Expiry date.
     pub(crate) expires: String,
 }
 
-/// Looks at the certificates of `nodes`, and what is to be said of them. Those of other machines need not be here, unless
-/// `all_here`. Blocks.
+/// Loads the certificates of `nodes` and returns their summaries and warnings. Skips nodes whose certificate
+/// is not on this machine, unless `require_all` is set. Blocks.
 pub(crate) fn look(
     config: &Config,
     nodes: &[&Node],
@@ -51,7 +51,8 @@ pub(crate) fn look(
     }
     if found.is_empty() {
         let directory = tls.directory.display();
-        warnings.push(format!("there is no node's certificate in {directory}; `flashsale certs` makes them"));
+        warnings
+            .push(format!("no node certificates found in {directory}; create them with `flashsale certs`"));
     }
     Ok((found, warnings))
 }
@@ -59,8 +60,8 @@ pub(crate) fn look(
 fn warning(certificate: &Certificate, path: &std::path::Path) -> Option<String> {
     let path = path.display();
     match certificate.days_left() {
-        None => Some(format!("{path} has expired: nobody believes it any more")),
-        Some(days) if days < WARN_DAYS => Some(format!("{path} expires in {days} days: renew it")),
+        None => Some(format!("{path} has expired and is no longer trusted")),
+        Some(days) if days < WARN_DAYS => Some(format!("{path} expires in {days} days; renew it")),
         Some(_) => None,
     }
 }
@@ -75,6 +76,10 @@ impl Found {
 impl std::fmt::Display for Found {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Found { node, shown_to, file, names, expires } = self;
-        write!(f, "node {node} shows {shown_to} {file}, good until {expires}, for {}", names.join(", "))
+        write!(
+            f,
+            "node {node} presents to {shown_to}: {file}, valid until {expires}, for {}",
+            names.join(", ")
+        )
     }
 }

@@ -1,4 +1,4 @@
-//! Asks for a solution where one is due.
+//! Enforces challenges on the attempts that require one.
 
 use std::sync::Arc;
 
@@ -18,15 +18,16 @@ use crate::problem::{Code, Member, Problem};
 const CHALLENGE_SOLUTION: HeaderName = HeaderName::from_static("challenge-solution");
 const TAKES: &str = "a solved challenge";
 const ASK: &str =
-    "solve `challenge`, and send the same request with the solution in the header `Challenge-Solution`";
-const ASK_TOKEN: &str = "get a token for the `site_key` of `challenge`, and send the same request with it in the header `Challenge-Solution`";
-/// Those of Turnstile have up to 2,048 characters, those of hCaptcha some more.
+    "solve `challenge` and resend the request with the solution in the `Challenge-Solution` header";
+const ASK_TOKEN: &str = "get a token for the `site_key` in `challenge` and resend the request with it in the \
+     `Challenge-Solution` header";
+/// Maximum CAPTCHA token length. Turnstile tokens have up to 2,048 characters; hCaptcha tokens can be longer.
 const TOKEN_BYTES_MAX: usize = 8_192;
 
-/// Gives out challenges, and takes solutions.
+/// Issuer and verifier of challenges.
 pub(crate) struct Challenger {
     challenges: Challenges,
-    /// By the cluster's secret, which a node knows when it has its state.
+    /// Initialized lazily, because the cluster secret is only known once the node has loaded its state.
     proofs: OnceCell<Proofs>,
     passes: Passes,
     metrics: Metrics,
@@ -37,8 +38,10 @@ impl Challenger {
         Challenger { challenges, proofs: OnceCell::new(), passes: Passes::default(), metrics }
     }
 
-    /// Makes sure that an attempt has its solution, if it takes one. `too_many` is how many times too many attempts there were
-    /// lately: each time that it doubles, so does the work.
+    /// Checks the attempt's solution, if the attempt requires one.
+    ///
+    /// `suspicion_level` is the number of bursts, rounded up, by which the caller exceeds the suspicious
+    /// rate. The work doubles each time the level doubles.
     pub(crate) async fn expect<S: Sale>(
         &self,
         sale: &S,
@@ -46,7 +49,7 @@ impl Challenger {
         purpose: Purpose<'_>,
         too_many: u32,
     ) -> Result<(), Problem> {
-        // What is not there is not found, and takes no work.
+        // An unknown product needs no challenge: the request fails with `not_found`.
         if (too_many == 0 && !self.challenges.always(purpose.product))
             || sale.product(purpose.product).is_none()
         {
@@ -73,7 +76,8 @@ impl Challenger {
         Err(self.required(detail, Task::Proof(Box::new(proofs.challenge(purpose, step)))))
     }
 
-    /// A token is asked about once: whoever gave it out may not say again that it is good, and the same request may come again.
+    /// Verifies a CAPTCHA token and caches success. Tokens are single-use at the CAPTCHA service, but the
+    /// client may retry the request.
     async fn expect_token(
         &self,
         verifier: &Arc<dyn Verifier>,

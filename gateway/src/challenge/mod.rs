@@ -1,10 +1,11 @@
-//! Challenges: work that a browser does in a moment and a crowd of programs does not, for those who behave suspiciously.
+//! Anti-bot challenges for suspicious clients: work that is cheap for one browser and expensive at scale.
 //!
-//! A challenge is ALTCHA's proof of work, version 2, signed with a secret that all nodes share. Nothing is kept of it: what
-//! is signed says which attempt it is for, by its route, buyer, product and idempotency key, and until when. So any node can check
-//! any other's, and to use a solution again gains no more than what it was for: one reservation, or one purchase.
+//! A challenge is an ALTCHA v2 proof of work, signed with a secret that all nodes share. Challenges are
+//! stateless: the signature covers the attempt (route, buyer, product and idempotency key) and the expiry
+//! time. Any node can therefore verify another node's challenge, and replaying a solution yields only the one
+//! reservation or purchase it was issued for.
 //!
-//! Somebody outside may tell people from programs instead ([`crate::port::Verifier`]).
+//! An external CAPTCHA service ([`crate::port::Verifier`]) can replace the proof of work.
 
 mod challenger;
 mod passes;

@@ -1,4 +1,5 @@
-//! Tokens that were found good, for a while: whoever gave one out says so but once, and a request may have to be sent again.
+//! Cache of verified CAPTCHA tokens. The service accepts a token only once, but the client may retry the
+//! request.
 
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -9,12 +10,11 @@ use uuid::Uuid;
 
 use crate::limits::{Keys, Table};
 
-/// As long as a solution of our own challenges.
+/// Same lifetime as a proof-of-work solution.
 const GOOD_FOR: Duration = Duration::from_mins(10);
 
-/// What tokens were good for, at this node.
+/// Node-local set of attempts whose token was verified recently.
 pub(super) struct Passes {
-    /// Until when.
     ends: Table,
     keys: Keys,
     since: Instant,
@@ -27,12 +27,12 @@ impl Default for Passes {
 }
 
 impl Passes {
-    /// Whether a token was found good for this attempt.
+    /// Returns whether `id`, which identifies an attempt and its token, was verified recently.
     pub(super) fn has(&self, name: Uuid) -> bool {
         self.has_at(self.since.elapsed(), name)
     }
 
-    /// A token was found good for this attempt.
+    /// Records a successful verification.
     pub(super) fn note(&self, name: Uuid) {
         self.note_at(self.since.elapsed(), name);
     }

@@ -1,4 +1,4 @@
-//! Challenges made, and solutions checked.
+//! Creation and verification of proof-of-work challenges.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,30 +13,31 @@ use serde_json::Value;
 use super::purpose::Purpose;
 use crate::time;
 
-/// How long a solution is good for: long enough to be found by an old telephone, and to be used for a while after that.
+/// Challenge lifetime: long enough for a slow phone to solve it and then retry for a while.
 const GOOD_FOR_SECS: i64 = 600;
-/// Each try is a hash of a hash and so on, until the result begins with the prefix. It takes 256 tries in the mean to find
-/// one, and one to check it.
+/// Each try computes an iterated hash and succeeds if the result starts with `PREFIX`. Solving takes 256
+/// tries on average; verifying takes one.
 const ALGORITHM: &str = "SHA-256";
 const PREFIX: &str = "00";
-/// The hashes of one try at the first step: 51,200 to find a solution, in the mean.
+/// Hash iterations per try at difficulty 0, which makes 51,200 hashes per solution on average.
 const COST: u32 = 200;
-/// A challenge and its solution in base64 take some 700 bytes.
+/// A challenge with its solution is about 700 bytes in base64.
 const SOLUTION_BYTES_MAX: usize = 2_048;
 
-/// Makes challenges and checks solutions, by a secret of the cluster's.
+/// Creates challenges and verifies solutions with the cluster secret.
 #[derive(Clone)]
 pub(crate) struct Proofs(String);
 
-/// Why something is no solution.
+/// Reason for rejecting a solution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Unproven {
-    #[error("the header `Challenge-Solution` takes a solved challenge, as ALTCHA's libraries encode it")]
+    #[error("the `Challenge-Solution` header must be a solved challenge as encoded by the ALTCHA libraries")]
     Malformed,
-    #[error("the challenge that was solved has expired")]
+    #[error("the solved challenge has expired")]
     Expired,
     #[error(
-        "the challenge that was solved was for another buyer, product or `Idempotency-Key`, or for fewer attempts"
+        "the solved challenge was issued for another buyer, product or `Idempotency-Key`, or at a lower \
+         difficulty"
     )]
     Otherwise,
     #[error("the solution is wrong")]
@@ -44,12 +45,12 @@ pub(crate) enum Unproven {
 }
 
 impl Proofs {
-    /// By a secret that all nodes share, in hexadecimal digits.
+    /// Creates an instance from the hex-encoded secret that all nodes share.
     pub(crate) fn new(secret: String) -> Proofs {
         Proofs(secret)
     }
 
-    /// A new challenge. Each `step` doubles the work.
+    /// Creates a challenge. Each `difficulty` step doubles the work.
     pub(crate) fn challenge(&self, purpose: Purpose<'_>, step: u32) -> Challenge {
         let made = create_challenge(CreateChallengeOptions {
             algorithm: ALGORITHM.to_owned(),
@@ -60,11 +61,11 @@ impl Proofs {
             key_prefix: PREFIX.to_owned(),
             ..CreateChallengeOptions::default()
         });
-        made.expect("the algorithm is known, and the prefix is hexadecimal")
+        made.expect("the algorithm is supported and the prefix is hexadecimal")
     }
 
-    /// Checks what came in `Challenge-Solution`. What was begun at the step before counts too: others' attempts, or more of
-    /// one's own, can make it harder meanwhile.
+    /// Verifies a `Challenge-Solution` header value. Also accepts the previous difficulty, because further
+    /// attempts from the same buyer or address can raise it while the client is solving.
     pub(crate) fn check(&self, solution: &[u8], purpose: Purpose<'_>, step: u32) -> Result<(), Unproven> {
         if solution.len() > SOLUTION_BYTES_MAX {
             return Err(Unproven::Malformed);
@@ -76,7 +77,7 @@ impl Proofs {
         if parameters.data.as_ref() != Some(&data(purpose)) || parameters.cost < (COST << step) / 2 {
             return Err(Unproven::Otherwise);
         }
-        // It looks at the signature before it does any work that the challenge asks for.
+        // `verify_solution` checks the signature before doing the work that the challenge specifies.
         let checked = verify_solution(VerifySolutionOptions::new(&challenge, &solution, self.0.as_str()));
         match checked {
             Ok(checked) if checked.verified => Ok(()),
@@ -88,11 +89,11 @@ impl Proofs {
 
 impl fmt::Debug for Proofs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Proofs(_)")
+        f.write_str("ProofOfWork(_)")
     }
 }
 
-/// What is signed with a challenge.
+/// Returns the data that is signed with a challenge.
 fn data(purpose: Purpose<'_>) -> BTreeMap<String, Value> {
     BTreeMap::from([("attempt".to_owned(), Value::from(purpose.name().to_string()))])
 }
@@ -117,8 +118,8 @@ mod tests {
     impl Attempt {
         fn of(buyer: &str, product: &str, key: &'static str) -> Attempt {
             let headers = HeaderMap::from_iter([(IDEMPOTENCY_KEY, HeaderValue::from_static(key))]);
-            let key = Key::required(&headers).unwrap_or_else(|_| panic!("{key} is a key"));
-            Attempt(buyer.parse().expect("an id"), product.parse().expect("an id"), key)
+            let key = Key::required(&headers).unwrap_or_else(|_| panic!("invalid key {key}"));
+            Attempt(buyer.parse().expect("valid id"), product.parse().expect("valid id"), key)
         }
 
         fn purpose(&self) -> Purpose<'_> {
@@ -127,8 +128,8 @@ mod tests {
     }
 
     fn solved(challenge: Challenge) -> Vec<u8> {
-        let solution = solve_challenge(SolveChallengeOptions::new(&challenge)).expect("a challenge");
-        let payload = Payload { challenge, solution: solution.expect("in time") };
+        let solution = solve_challenge(SolveChallengeOptions::new(&challenge)).expect("valid challenge");
+        let payload = Payload { challenge, solution: solution.expect("solved before the timeout") };
         STANDARD.encode(serde_json::to_vec(&payload).expect("JSON")).into_bytes()
     }
 
@@ -139,8 +140,8 @@ mod tests {
         let solution = solved(proofs.challenge(attempt.purpose(), 1));
         let check = |attempt: &Attempt, step| proofs.check(&solution, attempt.purpose(), step);
         assert_eq!(check(&attempt, 1), Ok(()));
-        assert_eq!(check(&attempt, 1), Ok(()), "again");
-        assert_eq!(check(&attempt, 2), Ok(()), "it got harder meanwhile");
+        assert_eq!(check(&attempt, 1), Ok(()), "a solution is reusable");
+        assert_eq!(check(&attempt, 2), Ok(()), "the previous difficulty is accepted");
         assert_eq!(check(&attempt, 3), Err(Unproven::Otherwise));
         for (buyer, product, key) in
             [("b-2", "phone", "k-1"), ("b-1", "shoe", "k-1"), ("b-1", "phone", "k-2")]
@@ -164,7 +165,7 @@ mod tests {
         }
         let encoded = |change: &dyn Fn(&mut Payload)| {
             let json = STANDARD.decode(solved(proofs.challenge(purpose, 0))).expect("base64");
-            let mut payload: Payload = serde_json::from_slice(&json).expect("a payload");
+            let mut payload: Payload = serde_json::from_slice(&json).expect("valid payload");
             change(&mut payload);
             STANDARD.encode(serde_json::to_vec(&payload).expect("JSON"))
         };

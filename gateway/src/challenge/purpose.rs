@@ -1,4 +1,4 @@
-//! What a challenge is for.
+//! The attempt that a challenge is bound to.
 
 use engine::{BuyerId, ProductId};
 use sha2::{Digest, Sha256};
@@ -6,10 +6,10 @@ use uuid::{Builder, Uuid};
 
 use crate::idempotency::Key;
 
-/// An attempt, however often it is sent: what is solved for it is good for nothing else.
+/// Identity of an attempt across retries. A solution is valid only within its scope.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Purpose<'a> {
-    /// Where it is sent: a key means another request there.
+    /// Included because idempotency keys are scoped by route.
     pub(crate) route: &'static str,
     pub(crate) buyer: &'a BuyerId,
     pub(crate) product: &'a ProductId,
@@ -17,15 +17,15 @@ pub(crate) struct Purpose<'a> {
 }
 
 impl Purpose<'_> {
-    /// A name of this attempt alone, the same at every node.
+    /// Returns an id for this attempt that is the same on every node.
     pub(super) fn name(self) -> Uuid {
         self.name_with(b"")
     }
 
-    /// A name of this attempt with what was got for it.
+    /// Returns an id for the combination of this attempt and a CAPTCHA token.
     pub(super) fn name_with(self, token: &[u8]) -> Uuid {
         let parts: [&str; 4] = [self.route, self.buyer, self.product, self.key.as_str()];
-        // None of them has a line's end in it.
+        // No part can contain a newline, so the encoding is unambiguous.
         let digest =
             parts.iter().fold(Sha256::new(), |digest, part| digest.chain_update(part).chain_update("\n"));
         let digest: [u8; 32] = digest.chain_update(token).finalize().into();

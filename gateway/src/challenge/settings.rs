@@ -1,4 +1,4 @@
-//! Who is to solve a challenge.
+//! Challenge configuration.
 
 use std::sync::Arc;
 
@@ -7,19 +7,19 @@ use engine::ProductId;
 use crate::limits::Rate;
 use crate::port::Verifier;
 
-/// Whose attempts take a challenge that was solved.
+/// Rules for which attempts require a solved challenge.
 #[derive(Clone, Debug, Default)]
 pub struct Challenges {
-    /// How often a buyer, or a client, may attempt to buy before they are suspicious.
+    /// Attempt rate above which a buyer or client address is challenged.
     pub suspicious: Option<Rate>,
-    /// The products for which everybody solves one; a group's name means all its products.
+    /// Products that always require a challenge. A group name matches all products of the group.
     pub always: Vec<String>,
-    /// Who tells people from programs, if not a proof of work.
+    /// External CAPTCHA service to use instead of the proof of work.
     pub verifier: Option<Arc<dyn Verifier>>,
 }
 
 impl Challenges {
-    /// Whether every attempt at a product takes one.
+    /// Returns whether every attempt at `product` requires a challenge.
     pub(crate) fn always(&self, product: &ProductId) -> bool {
         self.always.iter().any(|known| **known == **product || known == product.group())
     }

@@ -1,4 +1,4 @@
-//! What a browser is to do, as a problem tells it.
+//! The `challenge` member of a `challenge_required` problem.
 
 use std::sync::Arc;
 
@@ -7,12 +7,12 @@ use serde_json::json;
 
 use crate::port::Verifier;
 
-/// What is to be done before an attempt.
+/// Challenge that the client must complete before retrying.
 #[derive(Clone, Debug)]
 pub(crate) enum Task {
-    /// A proof of work.
+    /// An ALTCHA challenge to solve.
     Proof(Box<altcha::Challenge>),
-    /// A token is to be had from somebody outside.
+    /// A token to obtain from the external CAPTCHA service.
     Token(Arc<dyn Verifier>),
 }
 

@@ -1,4 +1,4 @@
-//! The caller of a request, and what they may do.
+//! Identifies the caller of a request and checks its permissions.
 
 use std::borrow::Cow;
 
@@ -16,39 +16,38 @@ use crate::view::Audience;
 
 const BUYER_ID: HeaderName = HeaderName::from_static("buyer-id");
 
-/// Tells who is calling.
+/// Authenticates requests from their headers.
 #[derive(Clone, Debug)]
 pub(crate) struct Identity {
     buyers: Buyers,
     tokens: Tokens,
 }
 
-/// Somebody with a role, acting for a buyer or for nobody in particular.
+/// Caller authenticated by an API token.
 #[derive(Clone, Debug)]
 pub(crate) struct Operator {
-    /// Their role.
     pub(crate) role: Role,
-    /// The buyer they act for.
+    /// Buyer on whose behalf the caller acts, if any.
     pub(crate) buyer: Option<BuyerId>,
 }
 
 impl Operator {
-    /// Whose idempotency keys theirs are.
+    /// Returns the principal that scopes this caller's idempotency keys.
     pub(crate) fn principal(&self) -> &str {
         self.buyer.as_deref().unwrap_or(self.role.principal())
     }
 }
 
-/// Somebody who reads.
+/// Caller of a read endpoint.
 #[derive(Clone, Debug)]
 pub(crate) struct Reader {
-    /// Whose things they get to see: a buyer's, or everybody's.
+    /// Buyer to whose records the read is restricted; `None` allows all records.
     pub(crate) buyer: Option<BuyerId>,
-    /// Whether they are that buyer, or act for them, or look on.
+    /// Whether the caller gets the buyer's own view or a third party's.
     pub(crate) audience: Audience,
 }
 
-/// Who is there: somebody with a role, perhaps for a buyer, or a buyer by themselves.
+/// Credentials of a request: a role, a buyer, both or neither.
 struct Caller {
     role: Option<Role>,
     buyer: Option<BuyerId>,
@@ -63,7 +62,7 @@ impl Identity {
         &self.buyers
     }
 
-    /// The buyer who wants to buy, or for whom a shop does.
+    /// Returns the buyer of an attempt: the caller, or the buyer that a service acts for.
     pub(crate) fn buyer(&self, headers: &HeaderMap) -> Result<BuyerId, Problem> {
         let caller = self.caller(headers)?;
         match (caller.role, caller.buyer) {
@@ -74,7 +73,7 @@ impl Identity {
         }
     }
 
-    /// Who wants to see things: a buyer theirs, or somebody with a role and without a buyer everybody's.
+    /// Authorizes a read. A buyer sees only their own records; a token without `Buyer-Id` sees all records.
     pub(crate) fn reader(&self, headers: &HeaderMap) -> Result<Reader, Problem> {
         let Caller { role, buyer } = self.caller(headers)?;
         let is_buyer = buyer.is_some() && role.is_none_or(|role| self.may_be_a_buyer(role));
@@ -85,7 +84,8 @@ impl Identity {
         }
     }
 
-    /// The buyer who gives something back, or a shop that does so for one or for any.
+    /// Authorizes releasing a hold. Returns the buyer that must own it, or `None` if a service may release
+    /// any hold.
     pub(crate) fn holder(&self, headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
         let Caller { role, buyer } = self.caller(headers)?;
         match (role, buyer) {
@@ -96,7 +96,7 @@ impl Identity {
         }
     }
 
-    /// Anyone who may look at what is on sale: everybody in an open cluster, whoever shows who they are elsewhere.
+    /// Authorizes reading the catalog. This requires credentials unless buyers are `open`.
     pub(crate) fn visitor(&self, headers: &HeaderMap) -> Result<(), Problem> {
         match (&self.buyers, self.caller(headers)?) {
             (Buyers::Service | Buyers::Jwt(_), Caller { role: None, buyer: None }) => Err(self.nobody()),
@@ -104,61 +104,64 @@ impl Identity {
         }
     }
 
-    /// Somebody whose role is at least `needed`.
+    /// Authorizes a caller whose role is at least `required`.
     pub(crate) fn operator(&self, headers: &HeaderMap, needed: Role) -> Result<Operator, Problem> {
         let Caller { role, buyer } = self.caller(headers)?;
         match (role, &self.buyers) {
             (Some(role), _) if role >= needed => Ok(Operator { role, buyer }),
             (Some(_), _) => Err(forbidden(needed)),
             (None, Buyers::Jwt(_)) if buyer.is_some() => Err(forbidden(needed)),
-            (None, _) => Err(unauthenticated("a token is needed")),
+            (None, _) => Err(unauthenticated("a token is required")),
         }
     }
 
-    /// Somebody with a token of this cluster. Nothing else is looked at: this is for what nobody is limited in, and to find out
-    /// that a JWT is good for nothing here takes a look at its signature.
+    /// Requires any API token of this cluster. Ignores JWTs: this guards endpoints without rate limits, where
+    /// even rejecting a JWT would cost a signature check.
     pub(crate) fn viewer(&self, headers: &HeaderMap) -> Result<(), Problem> {
         let role = self.tokens.role_in(headers);
-        role.map(|_| ()).ok_or_else(|| unauthenticated("a token of the role viewer is needed"))
+        role.map(|_| ()).ok_or_else(|| unauthenticated("a token with the viewer role is required"))
     }
 
-    /// Whether a role lets its holder do what a buyer does, in the name of one. In an open cluster everybody may.
+    /// Returns whether `role` may act on behalf of a buyer. With `open` buyers, every role may.
     fn may_be_a_buyer(&self, role: Role) -> bool {
         matches!(self.buyers, Buyers::Open) || role >= Role::Service
     }
 
     fn caller(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
-        // The buyer first, since a malformed header comes before bad credentials.
+        // Parse `Buyer-Id` first: a malformed header takes precedence over bad credentials.
         let said = buyer_id(headers)?;
         let Some(value) = single(headers, &header::AUTHORIZATION, "Bearer and one token")? else {
-            // Where it takes more than to say so, whoever says who they are is nobody yet.
+            // An unauthenticated `Buyer-Id` counts only with `open` buyers.
             let buyer = said.filter(|_| matches!(self.buyers, Buyers::Open));
             return Ok(Caller { role: None, buyer });
         };
         let token = bearer(value.as_bytes())
-            .ok_or_else(|| unauthenticated("the header Authorization takes Bearer and a token"))?;
+            .ok_or_else(|| unauthenticated("the Authorization header must be Bearer followed by a token"))?;
         match (self.tokens.role_of(token), &self.buyers) {
             (role @ Some(_), _) => Ok(Caller { role, buyer: said }),
             (None, Buyers::Jwt(jwt)) => of_jwt(jwt, token, said),
-            (None, _) => Err(unauthenticated("the token is not known")),
+            (None, _) => Err(unauthenticated("unknown token")),
         }
     }
 
-    /// Nobody says who is asking: how that is said here.
+    /// Returns the problem for a request without credentials, naming those that this cluster accepts.
     fn nobody(&self) -> Problem {
         unauthenticated(match self.buyers {
-            Buyers::Open => "the header Buyer-Id, or a token, says who is asking",
-            Buyers::Service => "a service token is needed, with the header Buyer-Id to act for a buyer",
-            Buyers::Jwt(_) => "the header Authorization takes Bearer and the buyer's JWT, or a service token",
+            Buyers::Open => "a Buyer-Id header or a token is required",
+            Buyers::Service => "a service token is required, with a Buyer-Id header to act for a buyer",
+            Buyers::Jwt(_) => {
+                "the Authorization header must be Bearer followed by the buyer's JWT or a service token"
+            }
         })
     }
 }
 
-/// Who brings a token of their own, and says to be nobody else.
+/// Authenticates a buyer by JWT. A `Buyer-Id` header, if present, must match the subject.
 fn of_jwt(jwt: &Jwt, token: &[u8], said: Option<BuyerId>) -> Result<Caller, Problem> {
     let buyer = jwt.buyer(token, time::now()).map_err(|refusal| unauthenticated(refusal.to_string()))?;
     if said.is_some_and(|said| said != buyer) {
-        let detail = "a JWT is good for its own `sub`: another Buyer-Id goes with a service token alone";
+        let detail =
+            "Buyer-Id does not match the JWT's `sub`; acting for another buyer requires a service token";
         return Err(Problem::new(Code::Forbidden, detail));
     }
     Ok(Caller { role: None, buyer: Some(buyer) })
@@ -170,7 +173,7 @@ fn buyer_id(headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
     text.map(Some).ok_or_else(|| Problem::field("Buyer-Id", BuyerId::TAKES))
 }
 
-/// The token in an `Authorization` header.
+/// Extracts the bearer token from an `Authorization` header value.
 pub(crate) fn bearer(authorization: &[u8]) -> Option<&[u8]> {
     let (scheme, token) = authorization.split_at_checked(7)?;
     scheme.eq_ignore_ascii_case(b"bearer ").then(|| token.trim_ascii())
@@ -181,5 +184,5 @@ fn unauthenticated(detail: impl Into<Cow<'static, str>>) -> Problem {
 }
 
 fn forbidden(needed: Role) -> Problem {
-    Problem::new(Code::Forbidden, format!("this takes a token of the role {}", needed.as_str()))
+    Problem::new(Code::Forbidden, format!("a token with the {} role is required", needed.as_str()))
 }

@@ -1,4 +1,4 @@
-//! Who is asking: tokens and their roles, buyers, and what each may do.
+//! Authentication and authorization: API tokens, roles and buyer identity.
 
 mod caller;
 pub mod jwt;

@@ -1,18 +1,18 @@
-//! Roles, in order of what they may do: each may do all that the one before may.
+//! Roles, ordered by privilege: each role includes the permissions of the previous one.
 
-/// What the holder of a token may do.
+/// Permission level of an API token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
-    /// Reads, and metrics.
+    /// Read access, including metrics.
     Viewer,
-    /// Acts for buyers, and confirms external payments.
+    /// Acts on behalf of buyers and confirms external payments.
     Service,
-    /// Everything.
+    /// Full access.
     Admin,
 }
 
 impl Role {
-    /// The role's name in the configuration.
+    /// Returns the role's name in the configuration.
     pub fn as_str(self) -> &'static str {
         match self {
             Role::Viewer => "viewer",
@@ -21,7 +21,8 @@ impl Role {
         }
     }
 
-    /// Whose idempotency keys an operator's are. A buyer's id has no space in it, so no buyer can be called this.
+    /// Returns the principal that scopes this role's idempotency keys. It contains a space, so it cannot
+    /// collide with a buyer id.
     pub(crate) fn principal(self) -> &'static str {
         match self {
             Role::Viewer => "role viewer",

@@ -1,4 +1,4 @@
-//! Tokens, compared so that the time it takes says nothing about them.
+//! API tokens, compared in constant time.
 
 use std::fmt;
 use std::hash::Hasher;
@@ -11,24 +11,24 @@ use subtle::{Choice, ConstantTimeEq};
 use super::caller::bearer;
 use super::role::Role;
 
-/// The longest token.
+/// Maximum token length.
 const BYTES_MAX: usize = 256;
 
-/// The tokens that are known, each with its role; several of one role, for rotation.
+/// Configured API tokens and their roles. A role can have several tokens, to allow rotation.
 #[derive(Clone, Debug, Default)]
 pub struct Tokens {
     known: Vec<(Role, Token)>,
     secret: Secret,
 }
 
-/// Why a token cannot be one. The token itself is never named.
+/// Reason for rejecting a configured token. Never contains the token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    /// Its length or a character is not allowed.
-    #[error("a token takes 1 to 256 visible ASCII characters")]
+    /// The token is empty, too long or contains an invalid character.
+    #[error("a token must be 1 to 256 visible ASCII characters")]
     Malformed,
-    /// It is there already, so its role would not be plain.
-    #[error("a token is given twice")]
+    /// The token was already added, so its role would be ambiguous.
+    #[error("duplicate token")]
     Duplicate,
 }
 
@@ -36,7 +36,7 @@ impl Tokens {
     /// Adds a token.
     ///
     /// # Errors
-    /// [`TokenError`] if it has not the form of a token, or is there already.
+    /// Returns [`TokenError`] if the token is malformed or a duplicate.
     pub fn add(&mut self, role: Role, token: &str) -> Result<(), TokenError> {
         let well_formed = !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic());
         if !well_formed || token.len() > BYTES_MAX {
@@ -49,12 +49,13 @@ impl Tokens {
         Ok(())
     }
 
-    /// The role of the token that a request has, if it is one of these.
+    /// Returns the role of the request's bearer token, if the token is known.
     pub(crate) fn role_in(&self, headers: &HeaderMap) -> Option<Role> {
         self.role_of(bearer(headers.get(AUTHORIZATION)?.as_bytes())?)
     }
 
-    /// The role of the token presented. All tokens are compared, whichever it is, unless it is longer than any can be.
+    /// Returns the role of `presented`. Always compares against every token, unless `presented` is too long
+    /// to be valid.
     pub(crate) fn role_of(&self, presented: &[u8]) -> Option<Role> {
         if self.known.is_empty() || presented.len() > BYTES_MAX {
             return None;
@@ -69,13 +70,13 @@ impl Tokens {
     }
 }
 
-/// A token as a hash of it, keyed by a secret that this process made up: nobody can make a text with the hash of another, and
-/// what comparing hashes takes says nothing of tokens. Each request pays for it, and comparing texts at a fixed length, so
-/// that they do not tell it either, takes several times as long.
+/// Hash of a token under a random per-process key. An attacker cannot construct a collision, and the time to
+/// compare hashes reveals nothing about the tokens. This runs on every request, and comparing the tokens
+/// themselves, padded to hide their length, takes several times as long.
 #[derive(Clone)]
 struct Token([u8; 16]);
 
-/// The secret.
+/// Random key for token hashes.
 #[derive(Clone)]
 struct Secret([u8; 16]);
 

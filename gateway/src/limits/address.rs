@@ -1,11 +1,11 @@
-//! What counts as one client: an IPv4 address, or the first half of an IPv6 one, the least network that anybody is given.
+//! Client identity for limits: an IPv4 address or an IPv6 /64, the smallest network assigned to a subscriber.
 
 use std::net::{IpAddr, Ipv6Addr};
 
-/// The bits of an IPv6 address that say whose network it is.
+/// Mask of an IPv6 /64 prefix.
 const NETWORK: u128 = !(u64::MAX as u128);
 
-/// The address by which limits know a client.
+/// Returns the address under which a client is limited.
 pub(super) fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & NETWORK).into(),

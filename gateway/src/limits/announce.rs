@@ -1,4 +1,4 @@
-//! The headers `RateLimit-Policy` and `RateLimit` (draft-ietf-httpapi-ratelimit-headers-12), written in advance.
+//! Precomputed `RateLimit-Policy` and `RateLimit` headers (draft-ietf-httpapi-ratelimit-headers-12).
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
@@ -7,18 +7,18 @@ use super::rate::Rate;
 const RATELIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
 const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
 
-/// In how many steps what is left is told: of a burst that has more, less is told than there is.
+/// Resolution of the reported remaining quota. With a larger burst, the value is rounded down.
 const STEPS_MAX: u32 = 256;
 
-/// A policy as callers are told of it.
+/// A rate limit as advertised to clients.
 #[derive(Debug)]
 pub(crate) struct Policy {
     name: &'static str,
     burst: u32,
-    /// The time in which one more may come, in seconds.
+    /// Time to refill one token.
     window_secs: u64,
     policy: HeaderValue,
-    /// What is left, by steps.
+    /// `RateLimit` values, indexed by step.
     left: Box<[HeaderValue]>,
 }
 
@@ -36,12 +36,11 @@ impl Policy {
         Policy { name, burst, window_secs, policy, left: left.collect() }
     }
 
-    /// What the policy is called.
     pub(crate) fn name(&self) -> &'static str {
         self.name
     }
 
-    /// Tells that so many more may come at once.
+    /// Appends headers that report `remaining` available requests.
     pub(super) fn tell_left(&self, headers: &mut HeaderMap, left: u32) {
         let steps = self.left.len() - 1;
         let step = left.min(self.burst) as usize * steps / self.burst as usize;
@@ -49,7 +48,7 @@ impl Policy {
         headers.append(RATELIMIT, self.left[step].clone());
     }
 
-    /// Tells that none may come for so many seconds.
+    /// Appends headers that report an exhausted quota for `wait_secs`.
     pub(crate) fn tell_exhausted(&self, headers: &mut HeaderMap, wait_secs: u64) {
         if wait_secs == self.window_secs {
             return self.tell_left(headers, 0);
@@ -63,7 +62,7 @@ fn value(text: &str) -> HeaderValue {
     HeaderValue::from_str(text).expect("names and numbers are visible ASCII")
 }
 
-/// Seconds, rounded up, and at least one: both headers know no shorter time.
+/// Rounds up to whole seconds, with a minimum of one: the headers have no finer resolution.
 pub(super) fn whole_secs(time: std::time::Duration) -> u64 {
     (time.as_secs() + u64::from(time.subsec_nanos() > 0)).max(1)
 }

@@ -1,22 +1,22 @@
-//! How long those who are turned away are told to wait.
+//! Adaptive `Retry-After` for rejected requests.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use super::due::Due;
 
-/// The longest wait that is told on the average, in seconds; nobody is told more than half as much again.
+/// Maximum mean delay. With jitter, a single delay is at most 1.5 times this.
 const MOST: usize = 20;
-/// How often the wait is thought over.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Finds a wait at which most of those who come back are served.
+/// Chooses a retry delay at which most retries succeed.
 ///
-/// Turning somebody away takes a part of what serving somebody does. If a great crowd came back every second, it would take
-/// everything, and nobody would be served at all. So the wait grows while too many come in vain beside those who are served,
-/// and shrinks twice as fast as it could grow once there is room again, lest places stand empty: as TCP finds its rate.
+/// Rejecting a request costs a fraction of serving one, so enough clients retrying every second would use all
+/// capacity and none would be served. The delay grows by one second while rejections are too frequent
+/// relative to served requests. It halves once there is spare capacity, so that capacity does not sit idle.
+/// This resembles TCP congestion control.
 pub(crate) struct Backoff {
-    /// For so many who are served, one may come in vain.
+    /// Target number of served requests per rejection.
     one_for: usize,
     secs: AtomicUsize,
     served: AtomicUsize,
@@ -25,13 +25,15 @@ pub(crate) struct Backoff {
 }
 
 impl Backoff {
-    /// For where turning somebody away takes nothing of what is scarce: seats, connections, a rate, a shard's time.
+    /// Creates a backoff for limits where a rejection uses none of the scarce resource: stream slots,
+    /// connections, a rate or shard time.
     pub(crate) fn new() -> Backoff {
         Backoff::letting_one_come_for(4)
     }
 
-    /// For where the node's own work is scarce, of which even the plainest answer takes much: it is a connection's work too.
-    /// What that gains under overload, and what is still lost, is in docs/performance.md.
+    /// Creates a backoff that allows fewer rejections, for when the node's CPU is scarce. Even a minimal
+    /// response is costly then, because it includes the connection handling. See docs/performance.md for the
+    /// effect under overload.
     pub(crate) fn sparing() -> Backoff {
         Backoff::letting_one_come_for(16)
     }
@@ -46,12 +48,11 @@ impl Backoff {
         }
     }
 
-    /// Takes into account that somebody was served.
     pub(crate) fn serve(&self) {
         self.served.fetch_add(1, Relaxed);
     }
 
-    /// Takes into account that somebody is turned away, and gives how many seconds they are to wait.
+    /// Records a rejection and returns the `Retry-After` delay in seconds.
     pub(crate) fn turn_away(&self) -> u64 {
         self.turn_away_at(self.look.now())
     }
@@ -62,7 +63,7 @@ impl Backoff {
             self.think_over(late > LOOK_EVERY);
         }
         let secs = self.secs.load(Relaxed);
-        // Around the wait, so that who was turned away together does not come back together.
+        // Jitter, so that clients rejected together do not retry together.
         (secs - secs / 2 + number % (secs / 2 * 2 + 1)) as u64
     }
 
@@ -83,8 +84,8 @@ impl Backoff {
 mod tests {
     use super::*;
 
-    /// How many are served in a millisecond, how many may be under way at once, and how many are turned away with as much work
-    /// as serving one takes.
+    /// Simulated server: requests served per millisecond, concurrency limit, and number of rejections that
+    /// cost as much as one served request.
     const SERVED: usize = 25;
     const PLACES: usize = 3_000;
     const TURNED_AWAY: usize = 3;
@@ -95,8 +96,8 @@ mod tests {
         turned_away: usize,
     }
 
-    /// `buyers` come within a second, and whoever is turned away comes back when told to. Those who are served are gone, or
-    /// there again at once. Tells what became of them in `secs` seconds.
+    /// Simulates `secs` seconds in which `buyers` arrive during the first second and honor `Retry-After`.
+    /// With `is_closed_loop`, a served buyer immediately sends another request.
     fn run(backoff: &Backoff, buyers: usize, are_there_again: bool, secs: usize) -> Told {
         let mut coming = vec![0; (secs + 3 * MOST) * 1_000];
         (0..buyers).for_each(|buyer| coming[buyer * 1_000 / buyers] += 1);
@@ -156,7 +157,7 @@ mod tests {
     fn who_comes_after_a_quiet_time_waits_no_longer_than_at_first() {
         let backoff = Backoff::new();
         let longest = (0..60).map(|secs| backoff.turn_away_at(Duration::from_secs(secs))).max();
-        assert!(longest >= Some(10), "nobody is served: {longest:?}");
+        assert!(longest >= Some(10), "the delay must grow while no request is served: {longest:?}");
         assert_eq!(backoff.turn_away_at(Duration::from_secs(600)), 1);
     }
 }

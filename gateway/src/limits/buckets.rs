@@ -1,4 +1,4 @@
-//! Token buckets, one for each key.
+//! Keyed token buckets.
 
 use std::hash::Hash;
 use std::sync::Arc;
@@ -16,7 +16,8 @@ use super::rate::Rate;
 use super::table::{Key, Keys, Table};
 use crate::problem::{Code, Member, Problem};
 
-/// Token buckets of one rate. To take a token costs a hash, a look at the clock, and a row of the table.
+/// One token bucket per key, all with the same rate. Taking a token costs a hash, a clock read and one table
+/// row access.
 pub(super) struct Buckets<C: Clock<Instant = Nanos> = Uptime> {
     limiter: RateLimiter<Key, Table, C, StateInformationMiddleware>,
     keys: Keys,
@@ -25,19 +26,20 @@ pub(super) struct Buckets<C: Clock<Instant = Nanos> = Uptime> {
     refused: Counter,
 }
 
-/// A token was taken, and so many are left.
+/// Quota that remains after taking a token.
 #[derive(Debug)]
 pub(crate) struct Taken<'b> {
     policy: &'b Policy,
     left: u32,
 }
 
-/// The time since the buckets were made.
+/// Clock that measures the time since the buckets were created.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Uptime(Instant);
 
 impl Buckets {
-    /// Buckets that are called `name`; whose is empty is told `refusal`, and counted.
+    /// Creates the buckets of the limit `name`. A rejection has `detail` as its problem detail and increments
+    /// `refused`.
     pub(super) fn new(name: &'static str, rate: Rate, refusal: &'static str, refused: Counter) -> Buckets {
         Buckets::by(Uptime(Instant::now()), Policy::new(name, rate), rate, refusal, refused)
     }
@@ -49,7 +51,7 @@ impl<C: Clock<Instant = Nanos>> Buckets<C> {
         Buckets { limiter, keys: Keys::default(), policy: Arc::new(policy), refusal, refused }
     }
 
-    /// Takes a token out of the bucket of `whose`.
+    /// Takes a token from the bucket of `key`.
     pub(super) fn take(&self, whose: &impl Hash) -> Result<Taken<'_>, Problem> {
         match self.limiter.check_key(&self.keys.of(whose)) {
             Ok(state) => Ok(Taken { policy: &self.policy, left: state.remaining_burst_capacity() }),
@@ -65,7 +67,7 @@ impl<C: Clock<Instant = Nanos>> Buckets<C> {
 }
 
 impl Taken<'_> {
-    /// Tells the caller what is left.
+    /// Appends the rate limit headers to a response.
     pub(crate) fn tell(&self, headers: &mut HeaderMap) {
         self.policy.tell_left(headers, self.left);
     }
@@ -101,11 +103,11 @@ mod tests {
         }
         for _ in 0..3 {
             assert!(buckets.take(&1).is_err());
-            assert!(buckets.take(&1).is_err(), "a refusal costs nothing");
+            assert!(buckets.take(&1).is_err(), "a rejection consumes no token");
             clock.advance(Duration::from_millis(100));
             assert_eq!(buckets.take(&1).expect("a token").left, 0);
         }
-        assert_eq!(buckets.take(&2).expect("somebody else's").left, 19);
+        assert_eq!(buckets.take(&2).expect("another key has its own bucket").left, 19);
         clock.advance(Duration::from_secs(2));
         assert_eq!(buckets.take(&1).expect("a full bucket").left, 19);
     }
@@ -117,7 +119,7 @@ mod tests {
         clock.advance(Duration::from_millis(8_500));
         let refused = buckets.take(&1).expect_err("an empty bucket").into_response();
         let told = refused.headers()["retry-after"].to_str().expect("text").parse().expect("seconds");
-        assert_eq!(told, 22, "of thirty seconds 8.5 have passed");
+        assert_eq!(told, 22, "8.5 of 30 seconds have passed");
         assert_eq!(refused.headers()["ratelimit"], "\"ip\";a=0;w=22");
         clock.advance(Duration::from_secs(told));
         assert!(buckets.take(&1).is_ok());

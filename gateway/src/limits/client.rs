@@ -1,4 +1,4 @@
-//! Who is asking, if a proxy asks for them.
+//! Resolution of the client address behind trusted proxies.
 
 use std::net::IpAddr;
 
@@ -7,28 +7,27 @@ use ipnet::IpNet;
 
 use super::forwarded::ForwardedBy;
 
-/// How many proxies may stand one behind the other.
+/// Maximum length of a proxy chain.
 const PROXIES_MAX: usize = 16;
 
-/// The proxies that are believed when they say for whom they ask.
+/// Proxies whose forwarding header is trusted.
 #[derive(Clone, Debug, Default)]
 pub struct Proxies {
-    /// Their networks. Without any, nobody is believed, and a client is who has connected.
+    /// Networks of the proxies. If empty, the client is always the TCP peer.
     pub trusted: Vec<IpNet>,
-    /// How they say it.
+    /// Header in which the proxies report the client address.
     pub say: ForwardedBy,
 }
 
 impl Proxies {
-    /// Whether an address is a trusted proxy's.
     pub(super) fn trust(&self, address: IpAddr) -> bool {
         contain(&self.trusted, address)
     }
 
-    /// The address of the client for whom `peer` asks: the last one that no trusted proxy has. Where a trusted one does not
-    /// tell who asked it, it counts as the client itself.
+    /// Returns the client address: the rightmost address in the chain that is not a trusted proxy. A trusted
+    /// proxy that reports no valid address counts as the client.
     pub(super) fn client(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
-        // What others say is not even looked at.
+        // Do not parse headers from untrusted peers.
         if !self.trust(peer) {
             return peer;
         }
@@ -43,7 +42,7 @@ impl Proxies {
     }
 }
 
-/// Whether one of the networks has an address, in whichever version that is written.
+/// Returns whether any of `networks` contains `address`. IPv4-mapped IPv6 addresses count as IPv4.
 pub(super) fn contain(networks: &[IpNet], address: IpAddr) -> bool {
     let address = address.to_canonical();
     networks.iter().any(|network| network.contains(&address))
@@ -84,7 +83,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever a client writes into the header, a proxy adds the client's address behind it.
+        /// The proxy appends the real address after anything that the client put in the header.
         #[test]
         fn what_a_client_forged_never_counts(forged in "[ -~]{0,40}") {
             let plain = format!("{forged}, 1.1.1.1");

@@ -1,4 +1,4 @@
-//! What limits cost. Memory is asserted; time means something for a release build alone, and is told by
+//! Memory and CPU cost of the limits. Memory is asserted. Timings are only meaningful in a release build:
 //! `cargo test --release -p gateway --lib limits::cost -- --ignored --nocapture`.
 
 use std::hint::black_box;
@@ -29,7 +29,7 @@ fn limiter() -> Limiter {
 
 fn ask(limiter: &Limiter, client: u32, headers: &HeaderMap) {
     let client = IpAddr::V4(Ipv4Addr::from_bits(client));
-    // Refused or not, it costs about the same.
+    // Admitting and rejecting cost about the same.
     drop(black_box(limiter.admit(Some(client), headers)));
 }
 
@@ -44,7 +44,7 @@ fn a_million_clients_take_no_more_than_17_mib() {
 }
 
 #[test]
-#[ignore = "tells figures, and asserts nothing"]
+#[ignore = "prints timings and asserts nothing"]
 fn time_of_a_check() {
     let plain = HeaderMap::new();
     let mut with_token = HeaderMap::new();
@@ -62,16 +62,14 @@ fn time_of_a_check() {
             let both = [0, 1].map(|_| scope.spawn(|| run(&limiter, clients, headers)));
             both.into_iter().map(|one| one.join().expect("no panic")).collect()
         });
-        eprintln!(
-            "{name}: {alone:.0} ns; two threads at once {threads:.0?} ns; the slowest first one {longest:?}"
-        );
+        eprintln!("{name}: {alone:.0} ns; two threads {threads:.0?} ns; slowest first request {longest:?}");
     }
 }
 
-/// Nanoseconds of this thread that a check takes: the machine may have other things to do.
+/// Returns the nanoseconds per check in thread CPU time, which excludes other load on the machine.
 fn run(limiter: &Limiter, clients: u32, headers: &HeaderMap) -> f64 {
     const CHECKS: u32 = 2_000_000;
-    // A step that has no factor in common with their number comes to all, in no order that the processor could guess.
+    // A stride coprime to `clients` visits every client in an order that defeats prefetching.
     let mut client = 0;
     let took = cpu_time_of(|| {
         for _ in 0..CHECKS {

@@ -1,27 +1,28 @@
-//! When something is due again that any of many threads may do.
+//! Lock-free timer for periodic work shared by many threads.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-/// Something that is due now and then, and done by one of those who ask.
+/// Timer that fires for exactly one polling thread per period.
 pub(super) struct Due {
     since: Instant,
-    /// In microseconds from then.
+    /// Next deadline, in microseconds since `started_at`.
     next: AtomicU64,
 }
 
 impl Due {
-    /// Due at once.
+    /// Creates a timer that is due immediately.
     pub(super) fn new() -> Due {
         Due { since: Instant::now(), next: AtomicU64::new(0) }
     }
 
-    /// How long this has been here: what time it is, to [`Due::is_over`].
+    /// Returns the time since creation, which is the clock that [`PeriodicTimer::try_fire`] expects.
     pub(super) fn now(&self) -> Duration {
         self.since.elapsed()
     }
 
-    /// How long it has been due, for the first of those who ask then; it is due again a `span` later.
+    /// Fires the timer if it is due, rearms it for `period` later and returns how overdue it was. Only one of
+    /// several concurrent callers gets `Some`.
     pub(super) fn is_over(&self, now: Duration, span: Duration) -> Option<Duration> {
         let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         let due = self.next.load(Relaxed);

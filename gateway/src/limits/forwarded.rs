@@ -1,15 +1,14 @@
-//! For whom proxies say that they ask: `X-Forwarded-For`, or `Forwarded` of RFC 7239, read from the right.
+//! Right-to-left parser for `X-Forwarded-For` and `Forwarded` (RFC 7239).
 //!
-//! Each proxy adds the address that it was asked from at the right end; what stands to the left of that, whoever asked may
-//! have written. So nothing is read before what stands to the right of it was understood: a quotation mark that is opened
-//! on the left and never closed would otherwise swallow what a proxy wrote.
+//! Each proxy appends its peer's address on the right, and the client controls everything to the left of
+//! that. Parsing from the left would let an unclosed quote from the client swallow what a proxy appended.
 
 use std::net::{IpAddr, SocketAddr};
 
 use axum::http::{HeaderMap, HeaderName};
 
-/// The header in which trusted proxies say for whom they ask. Only one of the two is ever looked at: the other is passed on
-/// as it came by a proxy that does not know it.
+/// Header in which trusted proxies report the client address. Only the configured one is read, because a
+/// proxy passes the other through unchanged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ForwardedBy {
     /// `X-Forwarded-For`.
@@ -22,13 +21,13 @@ pub enum ForwardedBy {
 const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 
 impl ForwardedBy {
-    /// The addresses that were asked from, the last one first; nothing for one that is not told.
+    /// Returns the forwarded addresses from right to left, with `None` for a hidden or malformed entry.
     pub(super) fn addresses(self, headers: &HeaderMap) -> impl Iterator<Item = Option<IpAddr>> {
         let name = match self {
             ForwardedBy::XForwardedFor => X_FORWARDED_FOR,
             ForwardedBy::Forwarded => axum::http::header::FORWARDED,
         };
-        // Several lines are one list (RFC 9110, 5.3).
+        // Repeated header lines form one list (RFC 9110, section 5.3).
         let lines = headers.get_all(name).iter().rev();
         lines.flat_map(move |line| Elements(Some(line.as_bytes())).map(move |element| self.address(element)))
     }
@@ -42,7 +41,7 @@ impl ForwardedBy {
     }
 }
 
-/// The elements of a list, from the right.
+/// Right-to-left iterator over a comma-separated list.
 struct Elements<'h>(Option<&'h [u8]>);
 
 impl<'h> Iterator for Elements<'h> {
@@ -56,7 +55,7 @@ impl<'h> Iterator for Elements<'h> {
     }
 }
 
-/// The last place of a separator that does not stand in a quoted string, as far as can be told from the right.
+/// Returns the index of the last `separator` outside a quoted string, scanning from the right.
 fn last_outside_quotes(text: &[u8], separator: u8) -> Option<usize> {
     let mut quoted = false;
     for (place, &byte) in text.iter().enumerate().rev() {
@@ -69,12 +68,12 @@ fn last_outside_quotes(text: &[u8], separator: u8) -> Option<usize> {
     None
 }
 
-/// Whether an odd number of backslashes stands before a place.
+/// Returns whether an odd number of backslashes precedes `index`.
 fn is_escaped(text: &[u8], place: usize) -> bool {
     text[..place].iter().rev().take_while(|&&byte| byte == b'\\').count() % 2 == 1
 }
 
-/// What an element says after `for=`, without quotes.
+/// Returns the unquoted value of an element's `for` parameter.
 fn parameter_for(element: &[u8]) -> Option<&[u8]> {
     let mut rest = Some(element);
     while let Some(parameters) = rest {
@@ -91,7 +90,7 @@ fn parameter_for(element: &[u8]) -> Option<&[u8]> {
     None
 }
 
-/// An address, perhaps with a port; one of version 6 perhaps in brackets.
+/// Parses an IP address with an optional port. An IPv6 address may be in brackets.
 fn address(text: &str) -> Option<IpAddr> {
     let bare = || text.parse().ok();
     let with_port = || text.parse().ok().map(|address: SocketAddr| address.ip());

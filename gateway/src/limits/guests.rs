@@ -1,4 +1,4 @@
-//! How many places each client has: connections, streams, or events that it tells.
+//! Per-client concurrency limit for connections, streams or inbound webhooks.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::address::network;
 
-/// The places of one kind that are taken, counted by client. There are at most as many clients as places.
+/// Counts of the permits that each client holds. Clients without permits have no entry, so the map is bounded
+/// by the number of permits.
 #[derive(Clone, Debug)]
 pub(crate) struct Guests {
     most: usize,
@@ -15,17 +16,16 @@ pub(crate) struct Guests {
 
 type Open = Arc<Mutex<HashMap<IpAddr, usize>>>;
 
-/// Somebody who was let in. They count until this is dropped, if they count at all.
+/// Permit that is released on drop. The default permit is for exempt clients and is not counted.
 #[derive(Debug, Default)]
 pub(crate) struct Guest(Option<(Open, IpAddr)>);
 
 impl Guests {
-    /// At most `most` places for each client.
     pub(super) fn new(most: usize) -> Guests {
         Guests { most, open: Arc::default() }
     }
 
-    /// Gives a client one more place; nothing if it has as many as may be.
+    /// Acquires a permit, or returns `None` if the client is at its limit.
     pub(super) fn enter(&self, address: IpAddr) -> Option<Guest> {
         let client = network(address);
         let mut open = locked(&self.open);
@@ -49,7 +49,7 @@ impl Drop for Guest {
     }
 }
 
-/// Nothing panics while it holds the lock, so what a poisoned one guards is whole.
+/// Ignores poisoning: no code panics while holding the lock.
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -62,12 +62,12 @@ mod tests {
     fn each_client_has_places_of_its_own_and_gets_them_back() {
         let guests = Guests::new(2);
         let enter = |address: &str| guests.enter(address.parse().expect("an address"));
-        let first = enter("2001:db8::1").expect("a place");
-        let _second = enter("2001:db8::2").expect("a place");
+        let first = enter("2001:db8::1").expect("a permit");
+        let _second = enter("2001:db8::2").expect("a permit");
         assert!(enter("2001:db8::3").is_none());
-        let other = enter("1.1.1.1").expect("somebody else's place");
+        let other = enter("1.1.1.1").expect("another client has its own limit");
         drop((first, other));
-        assert_eq!(locked(&guests.open).len(), 1, "who has none is forgotten");
+        assert_eq!(locked(&guests.open).len(), 1, "clients without permits are removed");
         assert!(enter("2001:db8::3").is_some());
     }
 }

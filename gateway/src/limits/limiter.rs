@@ -1,4 +1,4 @@
-//! The limits in force, in the order in which a request meets them.
+//! All limits of a node, in the order in which they apply to a request.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -22,14 +22,14 @@ use crate::metrics::Metrics;
 use crate::port::Unsettled;
 use crate::problem::{Code, Member, Problem};
 
-/// What the limit on a client's connections is called.
+/// Name of the per-client connection limit in metrics and problems.
 const CONNECTIONS: &str = "connections";
 
-/// How many events a client may be telling at once. The payment provider has a dozen addresses, tells each event within
-/// milliseconds, and again if it is refused.
+/// Maximum concurrent inbound webhooks per client. The payment provider sends from about a dozen addresses,
+/// completes each request within milliseconds and retries rejected ones.
 const EVENTS_PER_CLIENT: usize = 64;
 
-/// The limits of a node.
+/// Rate limiters, concurrency limits and load shedder of a node.
 pub(crate) struct Limiter {
     limits: Limits,
     tokens: Tokens,
@@ -38,7 +38,7 @@ pub(crate) struct Limiter {
     global: Option<Buckets>,
     everybody: Backoff,
     guests: Guests,
-    /// Connections on which nothing was asked.
+    /// Rate of connections that closed without a request.
     vain: Option<Suspicion>,
     turned_away: Counter,
     viewers: Guests,
@@ -48,23 +48,23 @@ pub(crate) struct Limiter {
     suspicion: Option<Suspicion>,
 }
 
-/// The client by whose address a request is limited, on its way to those who want to know.
+/// Client address used for limits, passed to handlers as a request extension.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Client(pub(crate) IpAddr);
 
-/// A request that was let in.
+/// Result of admitting a request.
 #[derive(Debug, Default)]
 pub(crate) struct Admitted<'l> {
-    /// Whose it is, by address; nothing if that is not limited.
+    /// Client address, or `None` if the client is exempt from limits.
     pub(crate) client: Option<IpAddr>,
-    /// What their bucket has left, if they have one.
+    /// Remaining per-address quota, if that limit applies.
     pub(crate) taken: Option<Taken<'l>>,
-    /// Whether it has the token of a shop's backend or of an operator.
+    /// Whether the request carries an API token.
     pub(crate) is_known: bool,
 }
 
 impl Limiter {
-    /// `usual` is how often somebody may attempt to buy without being suspected.
+    /// Creates the limiter. Attempts above `suspicious_rate` raise the caller's suspicion level.
     pub(crate) fn new(
         limits: Limits,
         usual: Option<Rate>,
@@ -76,14 +76,14 @@ impl Limiter {
             rate.map(|rate| Buckets::new(name, rate, refusal, metrics.refused_by(name)))
         };
         Limiter {
-            per_ip: buckets("ip", limits.per_ip, "more requests came from this address than may"),
-            per_buyer: buckets("buyer", limits.per_buyer, "this buyer attempted more than one may"),
-            global: buckets("global", limits.global, "more requests came from everybody together than may"),
+            per_ip: buckets("ip", limits.per_ip, "too many requests from this address"),
+            per_buyer: buckets("buyer", limits.per_buyer, "too many attempts by this buyer"),
+            global: buckets("global", limits.global, "too many requests to this node"),
             everybody: Backoff::new(),
             guests: Guests::new(limits.connections_per_ip),
             vain: limits.per_ip.map(Suspicion::brief),
             turned_away: metrics.refused_by(CONNECTIONS),
-            // Of several on a connection, no more than if each had one of its own.
+            // Multiplexing streams on one connection must not allow more than separate connections would.
             viewers: Guests::new(limits.connections_per_ip),
             callers: Guests::new(EVENTS_PER_CLIENT),
             valves: Valves::new(shards, limits.queue_delay),
@@ -94,21 +94,21 @@ impl Limiter {
         }
     }
 
-    /// Lets a connection in, unless its client has as many as may be, or asked nothing on too many of late. Those of proxies are
-    /// many people's.
+    /// Admits a connection, unless the client is at its connection limit or recently opened too many without
+    /// sending a request. Trusted proxies are exempt because they carry many clients.
     pub(crate) fn connect(&self, peer: IpAddr) -> Result<Guest, Problem> {
         if self.is_many(peer) {
             return Ok(Guest::default());
         }
         if let Some(wait) = self.vain.as_ref().and_then(|vain| vain.wait(&network(peer))) {
-            let vain = "too many connections came from this address on which nothing was asked";
+            let vain = "too many connections from this address sent no request";
             return Err(self.turn_away(vain).retry_after(whole_secs(wait)));
         }
-        let full = "as many connections are open from this address as may be: nothing happened";
+        let full = "too many open connections from this address; the request was not processed";
         self.guests.enter(peer).ok_or_else(|| self.turn_away(full))
     }
 
-    /// Takes into account that nothing was asked on a connection, or nothing that could be read: it took work all the same.
+    /// Records a connection that closed without a parseable request. Such connections still cost CPU.
     pub(crate) fn asked_nothing(&self, peer: IpAddr) {
         if let Some(vain) = self.vain.as_ref().filter(|_| !self.is_many(peer)) {
             vain.note(&network(peer));
@@ -120,12 +120,12 @@ impl Limiter {
         Problem::new(Code::RateLimited, why).with(Member::Reached(CONNECTIONS)).retry_after(1)
     }
 
-    /// Whether connections from there are not one client's, or of one that is not limited.
+    /// Returns whether `peer` is a trusted proxy or an unlimited address.
     fn is_many(&self, peer: IpAddr) -> bool {
         self.is_unlimited(peer) || self.limits.proxies.trust(peer)
     }
 
-    /// Lets a request in that came from `peer`, before anything of it is read but its headers.
+    /// Applies the per-address and global rate limits, before the request body is read.
     pub(crate) fn admit(&self, peer: Option<IpAddr>, headers: &HeaderMap) -> Result<Admitted<'_>, Problem> {
         let role = self.tokens.role_in(headers);
         let client = peer.filter(|_| role < Some(Role::Service)).and_then(|peer| self.client(peer, headers));
@@ -134,49 +134,48 @@ impl Limiter {
             _ => None,
         };
         if let Some(global) = self.global.as_ref().filter(|_| role != Some(Role::Admin)) {
-            // When the next may come is no answer to a crowd, of which all would come then.
+            // The bucket's own delay would make all rejected clients retry at the same moment.
             global.take(&()).map_err(|refusal| refusal.not_before(self.everybody.turn_away()))?;
             self.everybody.serve();
         }
         Ok(Admitted { client, taken, is_known: role.is_some() })
     }
 
-    /// Lets a request in whoever it came from, and tells who that is: for the payment provider's events.
+    /// Resolves the client address without applying rate limits. Used for the payment provider's webhooks.
     pub(crate) fn recognize(&self, peer: Option<IpAddr>, headers: &HeaderMap) -> Admitted<'_> {
         Admitted { client: peer.and_then(|peer| self.client(peer, headers)), ..Admitted::default() }
     }
 
-    /// Lets a client open one more stream, or nothing if it has as many as it may have connections.
+    /// Acquires a stream permit. A client may have as many streams as connections.
     pub(crate) fn watch(&self, client: Option<IpAddr>) -> Option<Guest> {
         client.map_or_else(|| Some(Guest::default()), |client| self.viewers.enter(client))
     }
 
-    /// Lets a client tell an event, or nothing if it is telling too many: whether they are the provider's shows only when all of
-    /// them is there.
+    /// Acquires a permit for an inbound webhook. The limit is needed because the signature can only be
+    /// checked after the whole body has arrived.
     pub(crate) fn hear(&self, client: Option<IpAddr>) -> Option<Guest> {
         client.map_or_else(|| Some(Guest::default()), |client| self.callers.enter(client))
     }
 
-    /// The client by whose address a request is limited, if it is.
+    /// Returns the client address, or `None` if it is exempt from limits.
     fn client(&self, peer: IpAddr, headers: &HeaderMap) -> Option<IpAddr> {
         let client = self.limits.proxies.client(peer, headers);
         (!self.is_unlimited(client)).then(|| network(client))
     }
 
-    /// Lets a buyer attempt something, whose id is known to be theirs.
+    /// Applies the per-buyer rate limit. `buyer` must be authenticated.
     pub(crate) fn attempt(&self, buyer: &BuyerId) -> Result<Option<Taken<'_>>, Problem> {
         self.per_buyer.as_ref().map(|buckets| buckets.take(buyer)).transpose()
     }
 
-    /// Takes an attempt into account, and gives how many times too many its buyer or its client made lately.
+    /// Records an attempt and returns the higher of the buyer's and the client's suspicion levels.
     pub(crate) fn suspect(&self, buyer: Option<&BuyerId>, client: Option<IpAddr>) -> u32 {
         let Some(suspicion) = &self.suspicion else { return 0 };
         let of_buyer = buyer.map_or(0, |buyer| suspicion.note(buyer));
         of_buyer.max(client.map_or(0, |client| suspicion.note(&client)))
     }
 
-    /// Makes sure that an attempt would be let go to a shard now, at which attempts have waited for so long lately: before more of
-    /// it is read.
+    /// Checks that `shard` would accept an attempt now, so that it can be shed before its body is read.
     pub(crate) fn expect_room(
         &self,
         shard: ShardId,
@@ -185,7 +184,7 @@ impl Limiter {
         self.valves.look(shard, waits).map_err(|secs| self.shed(secs))
     }
 
-    /// Lets an attempt go to a shard, at which attempts have waited for so long lately.
+    /// Acquires a permit to send an attempt to `shard`. `queue_delay` returns the shard's recent queue delay.
     pub(crate) fn enter(
         &self,
         shard: ShardId,
@@ -199,7 +198,8 @@ impl Limiter {
         Problem::from(Unsettled::Overloaded).retry_after(secs)
     }
 
-    /// No definite answer of a shard, as a problem. Whoever found its inbox full is told when there may be room.
+    /// Converts a shard's submit error to a problem. If the shard's inbox was full, adds an adaptive
+    /// `Retry-After`.
     pub(crate) fn unsettled(&self, shard: ShardId, unsettled: Unsettled) -> Problem {
         let problem = Problem::from(unsettled);
         match unsettled {
@@ -208,7 +208,8 @@ impl Limiter {
         }
     }
 
-    /// Whether a request has the token of somebody who looks after the cluster. A shop's backend asks for its buyers.
+    /// Returns whether the request has a viewer or admin token. Service tokens do not count, because they
+    /// carry buyer traffic.
     pub(crate) fn knows_operator(&self, headers: &HeaderMap) -> bool {
         matches!(self.tokens.role_in(headers), Some(Role::Viewer | Role::Admin))
     }

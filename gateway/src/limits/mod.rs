@@ -1,8 +1,12 @@
-//! Limits: who may ask how often, and how much is taken on.
+//! Rate limits, connection limits and load shedding.
 //!
-//! A request meets them in this order, cheapest first, and each before the next thing is read: how many connections its
-//! client has ([`guests`]), how often its client asks ([`buckets`], the client known by [`client`]), how often everybody
-//! does, how often its buyer attempts something, and how long attempts wait at the shard that it is for ([`valve`]).
+//! A request passes the checks in this order, cheapest first, each before more of the request is read:
+//!
+//! 1. Open connections per client ([`per_client`]).
+//! 2. Request rate per client ([`buckets`]; [`proxies`] resolves the client address).
+//! 3. Global request rate.
+//! 4. Attempt rate per buyer.
+//! 5. Queue delay at the target shard ([`load_shedder`]).
 
 mod address;
 mod announce;

@@ -1,4 +1,4 @@
-//! How often: so many in a time, and so many at once.
+//! Rate limit values and their text format.
 
 use std::fmt;
 use std::num::NonZeroU32;
@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use governor::Quota;
 
-/// A rate with a burst, as a token bucket has them. Written `10/s burst 20`: by the second, `m`inute or `h`our; without a
-/// burst as many come at once as in that time.
+/// Token bucket rate and burst size, written like `10/s burst 20`. The unit is `s`, `m` or `h`. The burst
+/// defaults to the count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
     count: NonZeroU32,
@@ -23,34 +23,34 @@ enum Per {
     Hour,
 }
 
-/// A text is not a rate.
+/// Error parsing a [`Rate`].
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a rate is {takes}", takes = Rate::TAKES)]
+#[error("expected a rate {takes}", takes = Rate::TAKES)]
 pub struct NotARate;
 
 impl Rate {
-    /// What a rate is written like, for people.
+    /// Description of the format, for error messages.
     pub const TAKES: &'static str =
         "like \"10/s\", \"100/m\" or \"10/s burst 20\", each number from 1 to 1000000";
     const MOST: u32 = 1_000_000;
 
-    /// How many may come at once.
+    /// Returns the burst size.
     pub fn burst(self) -> u32 {
         self.burst.get()
     }
 
-    /// How many may come in the long run, and in which time.
+    /// Returns the sustained rate as a count per duration.
     pub fn sustained(self) -> (u32, Duration) {
         (self.count.get(), self.per.duration())
     }
 
-    /// The time between two that come steadily.
+    /// Returns the time to refill one token.
     pub(super) fn period(self) -> Duration {
         self.per.duration() / self.count.get()
     }
 
     pub(super) fn quota(self) -> Quota {
-        let quota = Quota::with_period(self.period()).expect("a million an hour is one in 3.6 milliseconds");
+        let quota = Quota::with_period(self.period()).expect("the period is at least one microsecond");
         quota.allow_burst(self.burst)
     }
 }

@@ -1,4 +1,4 @@
-//! What a node is told of its limits.
+//! Limit configuration.
 
 use std::time::Duration;
 
@@ -7,22 +7,23 @@ use ipnet::IpNet;
 use super::client::Proxies;
 use super::rate::Rate;
 
-/// How often who may ask. A gateway that is not told limits nobody; what nodes do by default is the configuration's to say.
+/// Rate and connection limits. `Default` disables them; the node's defaults come from its configuration
+/// schema.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// How often a client may ask, known by its address: an IPv4 address, or an IPv6 network of 64 bits.
+    /// Request rate per IPv4 address or IPv6 /64.
     pub per_ip: Option<Rate>,
-    /// How often a buyer may attempt to buy.
+    /// Attempt rate per buyer.
     pub per_buyer: Option<Rate>,
-    /// How often all together may ask this node.
+    /// Total request rate of this node.
     pub global: Option<Rate>,
-    /// How many connections a client may have open.
+    /// Maximum open connections per client address.
     pub connections_per_ip: usize,
-    /// The addresses whose number of requests and connections is not limited.
+    /// Networks that are exempt from the per-address limits.
     pub unlimited: Vec<IpNet>,
-    /// Who is believed when they ask for others.
+    /// Proxies trusted to report the client address.
     pub proxies: Proxies,
-    /// How long attempts may wait for their turn at a shard, before newcomers are shed.
+    /// Shard queue delay above which new attempts are shed.
     pub queue_delay: Duration,
 }
 

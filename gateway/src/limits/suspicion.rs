@@ -1,4 +1,4 @@
-//! How many more attempts than is usual somebody made lately.
+//! Tracks how far a buyer or client exceeds a normal rate.
 
 use std::convert::Infallible;
 use std::hash::Hash;
@@ -10,24 +10,24 @@ use governor::state::StateStore;
 use super::rate::Rate;
 use super::table::{Keys, Table};
 
-/// Beyond so many times the usual, more is not worse.
+/// Default cap on the tracked backlog, in bursts.
 const TIMES_MAX: u64 = 16;
 
-/// Counts attempts, of buyers and of clients alike. Unlike a bucket it counts what is refused as well: who goes on all the
-/// same gets more suspicious, and who stops is forgotten at the usual rate.
+/// Leaky-bucket counter per buyer or client address. Unlike a token bucket it also counts rejected attempts,
+/// so the suspicion level keeps rising while the caller persists. It decays at the normal rate.
 pub(super) struct Suspicion {
     times: Table,
     keys: Keys,
     since: Instant,
-    /// Nanoseconds in which one attempt is usual, and those in which a burst of them is.
+    /// Nanoseconds in which one attempt drains. `window` is the same for a full burst.
     period: u64,
     window: u64,
-    /// Beyond so many times the usual, more is not worse.
+    /// Cap on the tracked backlog, in bursts.
     times_max: u64,
 }
 
 impl Suspicion {
-    /// `usual` is what nobody is suspected for.
+    /// Creates a tracker that tolerates `normal_rate`.
     pub(super) fn new(usual: Rate) -> Suspicion {
         let period = u64::try_from(usual.period().as_nanos()).unwrap_or(u64::MAX);
         Suspicion {
@@ -40,17 +40,18 @@ impl Suspicion {
         }
     }
 
-    /// The same for what is over soon after it stops: as much as is usual is forgotten by then.
+    /// Creates a tracker that returns to normal within one burst window after the caller stops.
     pub(super) fn brief(usual: Rate) -> Suspicion {
         Suspicion { times_max: 2, ..Suspicion::new(usual) }
     }
 
-    /// Takes an attempt into account, and gives how many times too many there were lately: 0 as long as it is as usual.
+    /// Records an attempt and returns the suspicion level: 0 within the normal rate, plus one for each
+    /// started burst beyond it.
     pub(super) fn note(&self, who: &impl Hash) -> u32 {
         self.note_at(u64::try_from(self.since.elapsed().as_nanos()).unwrap_or(u64::MAX), who)
     }
 
-    /// How long it takes until there were no more lately than is usual, if there were.
+    /// Returns the time until `key` is back within the normal rate, or `None` if it already is.
     pub(super) fn wait(&self, who: &impl Hash) -> Option<Duration> {
         self.wait_at(u64::try_from(self.since.elapsed().as_nanos()).unwrap_or(u64::MAX), who)
     }
@@ -87,15 +88,15 @@ mod tests {
         assert_eq!(suspicion.note_at(SECOND, &1), 1);
         assert_eq!(suspicion.wait_at(SECOND, &1), Some(Duration::from_millis(600)));
         assert_eq!(suspicion.wait_at(2 * SECOND, &1), None);
-        assert_eq!(suspicion.note_at(SECOND, &2), 0, "somebody else");
-        assert_eq!(suspicion.note_at(90 * SECOND, &1), 0, "it is forgotten");
+        assert_eq!(suspicion.note_at(SECOND, &2), 0, "keys are independent");
+        assert_eq!(suspicion.note_at(90 * SECOND, &1), 0, "the level decays");
     }
 
     #[test]
     fn who_attempts_ten_times_as_often_gets_more_suspicious_and_never_without_end() {
         let suspicion = Suspicion::new("100/m".parse().expect("a rate"));
         let after = |from: u64, secs: u64| {
-            // A thousand a minute.
+            // 1,000 attempts per minute.
             let attempts = secs * 1_000 / 60;
             (0..attempts).fold(None, |_, n| Some(suspicion.note_at(from + n * SECOND * 60 / 1_000, &1)))
         };

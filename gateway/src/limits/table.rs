@@ -1,4 +1,4 @@
-//! What is kept of each key, in memory that never grows beyond a bound and never moves.
+//! Fixed-capacity table of per-key rate limiter state. It never rehashes or moves entries.
 
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -6,28 +6,26 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use governor::nanos::Nanos;
 use governor::state::StateStore;
 
-/// Keys in a row: with their times and the lock they fill two lines of the processor's cache, which it fetches together.
+/// Ten tags, their timestamps and the lock fill two cache lines, which the CPU fetches together.
 const ROW: usize = 10;
-/// Rows in a drawer, which is made when the first of its keys comes: 64 KiB, a few microseconds.
+/// A chunk is 64 KiB and is allocated on first use, which takes a few microseconds.
 const DRAWER: usize = 512;
-/// Drawers in a table.
 const DRAWERS: usize = 256;
 
-/// A time for each key: when its bucket will be full again.
+/// Set-associative map from a key to the time at which its bucket is full again.
 ///
-/// A time that has passed says the same as none, so nothing needs to be swept: the key whose time is the earliest makes
-/// room for the next one. Who has used up the most is remembered the longest, however many others come. There are 1.3
-/// million places in 16 MiB.
+/// A past time is equivalent to no entry, so the table needs no sweeping: a new key evicts the entry with the
+/// earliest time in its row. The heaviest users are therefore kept longest, however many other keys arrive.
+/// The table holds 1.3 million entries in 16 MiB.
 ///
-/// Keys are told apart by 49 bits of a keyed hash, so that among a million the chance is one in hundreds of millions that
-/// a newcomer shares somebody's bucket, and nobody can look for such a one.
+/// Keys are distinguished by 49 bits of a keyed hash. With a million entries, the chance that a new key
+/// shares a bucket is one in hundreds of millions, and an attacker cannot search for a collision.
 pub(crate) struct Table(Box<[OnceLock<Box<[Row]>>]>);
 
-/// A key, hashed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Key(u64);
 
-/// Makes keys of anything that can be hashed, by a secret of its own.
+/// Hasher for table keys, with a random seed per instance.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Keys(RandomState);
 
@@ -43,9 +41,9 @@ struct Row(Mutex<Places>);
 
 #[derive(Clone, Copy, Default)]
 struct Places {
-    /// The part of a key by which it is known in its row.
+    /// Low 32 bits of each key.
     tags: [u32; ROW],
-    /// Nanoseconds of the clock of whoever uses the table; 0 where nobody has been.
+    /// Nanoseconds on the caller's clock; 0 for an unused slot.
     times: [u64; ROW],
 }
 
@@ -56,13 +54,13 @@ impl Default for Table {
 }
 
 impl Table {
-    /// The time of a key, if it is known; that changes nothing.
+    /// Returns the time stored for `key` without modifying it.
     pub(crate) fn get(&self, key: Key) -> Option<Nanos> {
         self.measure_and_replace(&key, Err::<((), Nanos), _>).err().flatten()
     }
 
-    /// The rows are chosen by other bits than the tag.
-    #[expect(clippy::cast_possible_truncation, reason = "a part of a hash")]
+    /// Returns the row and tag of `key`, which come from disjoint bits of the hash.
+    #[expect(clippy::cast_possible_truncation, reason = "truncating a hash is intended")]
     fn row(&self, key: Key) -> (&Row, u32) {
         let (place, tag) = ((key.0 >> 32) as usize, key.0 as u32);
         let drawer = &self.0[place % DRAWERS];
@@ -79,7 +77,7 @@ impl StateStore for Table {
         F: Fn(Option<Nanos>) -> Result<(T, Nanos), E>,
     {
         let (row, tag) = self.row(*key);
-        // Nothing panics while it holds the lock, so what a poisoned one guards is whole.
+        // Poisoning is ignored: no code panics while holding the lock.
         let mut places = row.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (place, known) = places.find(tag);
         let (outcome, time) = measure(known.then(|| places.times[place].into()))?;
@@ -90,7 +88,7 @@ impl StateStore for Table {
 }
 
 impl Places {
-    /// The place of a key, or the one that it can have, and whether it was there.
+    /// Returns the slot that holds `tag` and `true`, or the slot to evict and `false`.
     fn find(&self, tag: u32) -> (usize, bool) {
         if let Some(place) = self.tags.iter().position(|known| *known == tag) {
             return (place, true);
@@ -106,7 +104,7 @@ mod tests {
 
     use super::*;
 
-    /// What is known of a key, which from then on has `time`.
+    /// Stores `time` for `key` and returns the previous value.
     fn swap(table: &Table, key: Key, time: u64) -> Option<u64> {
         let known = table.measure_and_replace(&key, |known| Ok::<_, Infallible>((known, time.into())));
         known.map_or_else(|never| match never {}, |known| known.map(u64::from))
@@ -133,7 +131,7 @@ mod tests {
     #[test]
     fn a_full_row_forgets_the_earliest() {
         let table = Table::default();
-        // All in one row: they differ in the tag alone.
+        // These keys share a row and differ only in their tag.
         let key = |tag: u64| Key(7 << 32 | tag);
         for tag in 1..=10 {
             assert_eq!(swap(&table, key(tag), 100 + tag), None);
@@ -142,6 +140,6 @@ mod tests {
         assert_eq!(swap(&table, key(11), 150), None);
         assert_eq!(swap(&table, key(1), 200), Some(200));
         assert_eq!(swap(&table, key(3), 103), Some(103));
-        assert_eq!(swap(&table, key(2), 102), None, "it was the earliest when another one came");
+        assert_eq!(swap(&table, key(2), 102), None, "the earliest entry was evicted");
     }
 }

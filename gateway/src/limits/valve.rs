@@ -1,4 +1,4 @@
-//! Sheds attempts at a shard whose queue has been too long for a while, the newest first.
+//! Sheds new attempts when a shard's queue delay stays above a target.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -8,16 +8,16 @@ use engine::ShardId;
 use super::backoff::Backoff;
 use super::due::Due;
 
-/// However long it takes, so many attempts at a shard are always let in: enough to find out that it is better.
+/// Minimum concurrency limit, which admits enough attempts to detect recovery.
 const LEAST: usize = 64;
-/// No bound of its own.
 const OPEN: usize = usize::MAX;
 
-/// One valve for each shard.
+/// Adaptive concurrency limit per shard.
 ///
-/// While attempts come to their turn within the target, all are let in. Once they do not, no more may be under way than are
-/// served in that time: by Little's law the wait goes with their number, which is known at once, whereas how long a newcomer
-/// waits shows only when it is over. The valve is open again when not even half of those come that may.
+/// There is no limit while the queue delay is within the target. Above it, the limit is the number of
+/// attempts that the shard serves in the target time. By Little's law the delay is proportional to the
+/// in-flight count, which is known immediately, whereas an attempt's delay is only known afterwards. The
+/// limit is lifted once the delay is within the target and less than half of the limit is in use.
 pub(crate) struct Valves {
     target: Duration,
     shards: Box<[Valve]>,
@@ -26,13 +26,13 @@ pub(crate) struct Valves {
 struct Valve {
     under_way: AtomicUsize,
     most: AtomicUsize,
-    /// How many were served since the last look.
+    /// Attempts completed since the last adjustment.
     served: AtomicUsize,
     look: Due,
     backoff: Backoff,
 }
 
-/// An attempt under way, until it is dropped.
+/// Permit for one in-flight attempt, released on drop.
 pub(crate) struct Passage<'v>(&'v Valve);
 
 impl Drop for Passage<'_> {
@@ -44,27 +44,27 @@ impl Drop for Passage<'_> {
 }
 
 impl Valves {
-    /// `target` is to be well above the time in which a proposal commits: that is waited for however few there are.
+    /// Creates a shedder. `target` must be well above the commit latency, which attempts incur at any load.
     pub(super) fn new(shards: u16, target: Duration) -> Valves {
         Valves { target, shards: (0..shards.max(1)).map(|_| Valve::new()).collect() }
     }
 
-    /// Lets an attempt at `shard` in, or tells after how many seconds it may come again. `waits` tells how long attempts have
-    /// waited for their turn there lately.
+    /// Admits an attempt to `shard`, or returns the retry delay in seconds. `queue_delay` returns the shard's
+    /// recent queue delay.
     pub(super) fn enter(&self, shard: ShardId, waits: impl FnOnce() -> Duration) -> Result<Passage<'_>, u64> {
         let valve = self.of(shard);
         valve.enter_at(valve.look.now(), self.target, waits).ok_or_else(|| valve.backoff.turn_away())
     }
 
-    /// Whether an attempt at `shard` would be let in now; if not, this tells as [`Valves::enter`] does.
+    /// Checks for capacity like [`LoadShedder::try_acquire`], without acquiring a permit.
     pub(super) fn look(&self, shard: ShardId, waits: impl FnOnce() -> Duration) -> Result<(), u64> {
         let valve = self.of(shard);
         let is_full = valve.is_full_at(valve.look.now(), self.target, waits);
         if is_full { Err(valve.backoff.turn_away()) } else { Ok(()) }
     }
 
-    /// Takes into account that an attempt was let in at `shard`, but found no room there: after how many seconds it may come
-    /// again.
+    /// Records that `shard` rejected an admitted attempt as overloaded, and returns the retry delay in
+    /// seconds.
     pub(super) fn turn_away(&self, shard: ShardId) -> u64 {
         self.of(shard).backoff.turn_away()
     }
@@ -97,13 +97,14 @@ impl Valve {
         if self.under_way.fetch_add(1, Relaxed) < self.most.load(Relaxed) {
             return Some(Passage(self));
         }
-        // Others came in between.
+        // Other threads took the remaining permits since the check.
         self.under_way.fetch_sub(1, Relaxed);
         None
     }
 
     fn is_full_at(&self, now: Duration, target: Duration, waits: impl FnOnce() -> Duration) -> bool {
-        // Twice the target, so that a span has more than one proposal in it, and is not over before its end shows.
+        // Adjust every two target periods, so that a period spans several proposals and the last adjustment
+        // has time to take effect.
         if self.look.is_over(now, target * 2).is_some() {
             self.adjust(waits() > target);
         }
@@ -127,10 +128,9 @@ mod tests {
 
     const TARGET: Duration = Duration::from_millis(500);
     const SHARD: ShardId = ShardId(0);
-    /// How many may be under way at once, whatever they wait for.
+    /// Global in-flight limit of the simulated node.
     const IN_FLIGHT: usize = 20_000;
 
-    /// What became of those who came.
     #[derive(Debug, Default)]
     struct Told {
         served: usize,
@@ -138,7 +138,7 @@ mod tests {
         longest_wait: Duration,
     }
 
-    /// A shard that serves 20 attempts a millisecond, to which `come` come in each, for so many seconds from `begin` on.
+    /// Simulates `secs` seconds from `start_secs` of a shard that serves 20 attempts per millisecond.
     fn run(valves: &Valves, begin: u64, secs: u64, come: usize) -> Told {
         let (mut told, mut queue, mut waits) = (Told::default(), VecDeque::new(), Duration::ZERO);
         for millis in 0..secs * 1_000 {
@@ -153,7 +153,7 @@ mod tests {
             for (since, _passage) in queue.drain(..queue.len().min(20)) {
                 waits = now - since;
                 told.served += 1;
-                // What came before anybody could know is served by then.
+                // Skip the backlog that built up before the shedder could react.
                 if millis > 3_000 {
                     told.longest_wait = told.longest_wait.max(waits);
                 }
@@ -166,11 +166,11 @@ mod tests {
     fn of_ten_times_too_many_those_let_in_are_served_in_time() {
         let valves = Valves::new(3, TARGET);
         let told = run(&valves, 0, 20, 200);
-        assert_eq!(told.served, 20 * 20_000, "nothing is lost: {told:?}");
+        assert_eq!(told.served, 20 * 20_000, "throughput must not drop: {told:?}");
         assert!(told.longest_wait <= TARGET + TARGET / 10, "{told:?}");
-        assert!(valves.enter(ShardId(1), || Duration::ZERO).is_ok(), "other shards are their own");
+        assert!(valves.enter(ShardId(1), || Duration::ZERO).is_ok(), "shards are independent");
         run(&valves, 30, 3, 10);
-        assert_eq!(run(&valves, 33, 3, 10).shed, 0, "the crowd is gone");
+        assert_eq!(run(&valves, 33, 3, 10).shed, 0, "shedding stops after the overload");
     }
 
     #[test]
@@ -187,6 +187,6 @@ mod tests {
         let passages: Vec<_> = (0..1_000).map(|_| valves.enter(SHARD, hour)).collect();
         assert_eq!(passages.iter().flatten().count(), LEAST);
         drop(passages);
-        assert!(valves.enter(SHARD, hour).is_ok(), "each gives its place back");
+        assert!(valves.enter(SHARD, hour).is_ok(), "permits are released on drop");
     }
 }

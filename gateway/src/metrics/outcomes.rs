@@ -1,4 +1,5 @@
-//! Attempts by outcome. Most are refused, so the counters are found by a place in an array.
+//! Attempt counters by outcome. Most attempts are refused, so refusal counters are indexed by code instead of
+//! looked up by label.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -6,13 +7,13 @@ use prometheus_client::metrics::family::Family;
 
 use crate::problem::Code;
 
-/// What became of something.
+/// The `outcome` label.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(super) struct Outcome {
     pub(super) outcome: &'static str,
 }
 
-/// A counter for each outcome that an attempt can have.
+/// One counter per attempt outcome.
 #[derive(Clone, Debug)]
 pub(super) struct Outcomes {
     pub(super) granted: Counter,
@@ -21,7 +22,7 @@ pub(super) struct Outcomes {
 }
 
 impl Outcomes {
-    /// The series of `family`, which are there from the beginning: a rate needs a first value.
+    /// Creates all series of `family` up front, because `rate()` needs an initial sample.
     pub(super) fn of(family: &Family<Outcome, Counter>) -> Outcomes {
         let counter = |outcome| family.get_or_create_owned(&Outcome { outcome });
         let refused =

@@ -1,4 +1,4 @@
-//! Accepting connections until told to stop, then letting them finish.
+//! Accept loop and graceful shutdown.
 
 use std::future::Future;
 use std::io;
@@ -19,21 +19,22 @@ use crate::limits::{Backoff, Guest};
 use crate::port::Unsettled;
 use crate::problem::Problem;
 
-/// How long to wait after accepting failed: file descriptors are short, and come back when connections end.
+/// Delay after a failed `accept`. The usual cause is file descriptor exhaustion, which clears as connections
+/// close.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// How long streams stand still after a fault.
+/// Delay before restarting the stream publisher after a panic.
 const FAULT_PAUSE: Duration = Duration::from_secs(1);
 
-/// How draining went.
+/// Result of a graceful shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Drained {
-    /// How many connections were still busy at the deadline, and were cut.
+    /// Number of connections that were still busy at the deadline and were aborted.
     pub cut: usize,
 }
 
-/// Serves `app` on `listener` until `shutdown` comes; then stops accepting, lets requests under way finish within the
-/// drain deadline, and returns. No connection outlives the call, nor the future if it is dropped.
+/// Serves `app` on `listener` until `shutdown` completes, then stops accepting and lets in-flight requests
+/// finish within the drain deadline. No connection outlives the returned future, even if it is dropped.
 pub fn serve(
     listener: TcpListener,
     app: App,
@@ -42,8 +43,7 @@ pub fn serve(
     serve_boxed(listener, app, Box::pin(shutdown))
 }
 
-/// In a box and without type parameters, all that serves a request is compiled here, once, and not again with each program
-/// that serves any.
+/// Boxed and non-generic, so that the request path is compiled once in this crate instead of in every caller.
 fn serve_boxed(
     listener: TcpListener,
     app: App,
@@ -67,14 +67,14 @@ async fn run(listener: TcpListener, app: App, shutdown: BoxFuture<'static, ()>) 
     drain(&app, connections).await
 }
 
-/// Waits for the signal, and then for as long as load balancers shall be given to see that this node is going.
+/// Waits for the shutdown signal, then gives load balancers time to see that this node is draining.
 async fn notice(app: &App, shutdown: BoxFuture<'static, ()>) {
     shutdown.await;
     app.drain().begin();
     tokio::time::sleep(app.serving().drain_notice).await;
 }
 
-/// Shows on streams what changes, whatever fault that meets.
+/// Runs the stream publisher and restarts it after a panic.
 async fn go_round(app: App) {
     while let Err(panic) = AssertUnwindSafe(app.streams().rounds()).catch_unwind().await {
         app.fault(&*panic);
@@ -91,7 +91,7 @@ async fn accept(listener: &TcpListener, app: &App, stop: &CancellationToken, con
             accepted = listener.accept() => accepted,
             Some(_) = connections.join_next() => continue,
         };
-        // Connections that have ended are not counted against those that want to begin.
+        // Reap finished connections so that they do not count toward the limit.
         while connections.try_join_next().is_some() {}
         match accepted {
             Ok((stream, peer)) => match admit(app, connections.len(), &backoff, peer.ip()) {
@@ -100,7 +100,7 @@ async fn accept(listener: &TcpListener, app: &App, stop: &CancellationToken, con
                     let (settings, app, stop) = (settings.clone(), app.clone(), stop.clone());
                     let run = move |stream| connection::run(stream, client, settings, app, stop);
                     if let Err(error) = begin(connections, workers.next(), stream, run) {
-                        tracing::warn!(%error, "a connection could not be handed to another thread");
+                        tracing::warn!(%error, "failed to move a connection to a worker thread");
                     }
                 }
                 Err(problem) => refuse(app, &stream, &problem),
@@ -110,11 +110,11 @@ async fn accept(listener: &TcpListener, app: &App, stop: &CancellationToken, con
     }
 }
 
-/// Gives a connection a place beside `open` others, or says why there is none.
+/// Applies the global and per-client connection limits, given `open` existing connections.
 fn admit(app: &App, open: usize, backoff: &Backoff, peer: IpAddr) -> Result<Guest, Problem> {
     if open >= app.serving().connections_max {
         app.metrics().connections_refused.inc();
-        let full = "as many connections are open as may be: nothing happened";
+        let full = "too many open connections; the request was not processed";
         return Err(Problem::from(Unsettled::Overloaded).detail(full).retry_after(backoff.turn_away()));
     }
     let guest = app.connect(peer)?;
@@ -122,7 +122,7 @@ fn admit(app: &App, open: usize, backoff: &Backoff, peer: IpAddr) -> Result<Gues
     Ok(guest)
 }
 
-/// Begins to serve a connection: on the thread of `worker`, or on this one without.
+/// Spawns the connection task on `worker`, or on the current runtime if there is none.
 fn begin<F: Future<Output = ()> + Send + 'static>(
     connections: &mut JoinSet<()>,
     worker: Option<&Handle>,
@@ -133,7 +133,7 @@ fn begin<F: Future<Output = ()> + Send + 'static>(
         None => stream,
         Some(worker) => {
             let stream = stream.into_std()?;
-            // A socket belongs to the runtime in whose context it is made, which is woken by it from then on.
+            // `from_std` registers the socket with the reactor of the current runtime context.
             let _context = worker.enter();
             TcpStream::from_std(stream)?
         }
@@ -142,7 +142,7 @@ fn begin<F: Future<Output = ()> + Send + 'static>(
     Ok(())
 }
 
-/// Begins a task: on the thread of `worker`, or on this one without.
+/// Spawns a task on `worker`, or on the current runtime if there is none.
 fn spawn(tasks: &mut JoinSet<()>, worker: Option<&Handle>, task: impl Future<Output = ()> + Send + 'static) {
     match worker {
         Some(worker) => tasks.spawn_on(task, worker),
@@ -150,13 +150,13 @@ fn spawn(tasks: &mut JoinSet<()>, worker: Option<&Handle>, task: impl Future<Out
     };
 }
 
-/// Says why a connection has no place. Whether the client gets to read it is up to the network: the connection closes at once.
-/// One that expects TLS would not understand it.
+/// Writes `problem` to a refused connection, best effort: the connection closes immediately. Skipped with
+/// TLS, where the client could not read plaintext.
 fn refuse(app: &App, stream: &TcpStream, problem: &Problem) {
     if app.serving().tls.is_none()
         && let Err(error) = stream.try_write(problem.on_the_wire().as_bytes())
     {
-        tracing::debug!(%error, "a refused connection was gone before it was told");
+        tracing::debug!(%error, "failed to write the response to a refused connection");
     }
 }
 
@@ -164,7 +164,7 @@ async fn pause(error: io::Error) {
     if matches!(error.kind(), io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset) {
         return;
     }
-    tracing::warn!(%error, "accepting a connection failed");
+    tracing::warn!(%error, "failed to accept a connection");
     tokio::time::sleep(ACCEPT_PAUSE).await;
 }
 

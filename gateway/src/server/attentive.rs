@@ -1,4 +1,4 @@
-//! A socket that notices when whoever reads a stream has left.
+//! Socket wrapper that detects when the client of an SSE stream disconnects.
 
 use std::io;
 use std::pin::Pin;
@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// Whether a stream goes out on a connection now. Cheap to clone.
+/// Shared flag that is set while a connection sends a stream.
 #[derive(Clone, Default)]
 pub(super) struct Streaming(Arc<AtomicBool>);
 
@@ -19,9 +19,11 @@ impl Streaming {
     }
 }
 
-/// A client may close its side once it has asked, and wait for the answer. So its end of a connection says nothing, except
-/// while a stream goes out: browsers leave so, and hyper would only notice when it next writes, twice, which on a quiet
-/// stream is half a minute later. Until then the place would be taken.
+/// Socket that treats EOF as a disconnect while a stream is being sent.
+///
+/// A client may half-close after its request and still read the response, so EOF is normally ignored.
+/// Browsers also close streams this way, but hyper would only notice on its second write after that. On an
+/// idle stream, the slot would stay occupied for up to 30 seconds.
 pub(super) struct Attentive {
     stream: TcpStream,
     streaming: Streaming,
@@ -36,7 +38,7 @@ impl Attentive {
         if !self.streaming.0.load(Ordering::Relaxed) {
             return Ok(());
         }
-        // While this is pending, the task is woken by whatever the client does.
+        // A pending peek registers the waker, so EOF from the client wakes the task.
         match self.stream.poll_peek(cx, &mut ReadBuf::new(&mut [0])) {
             Poll::Ready(Ok(0)) => Err(io::ErrorKind::BrokenPipe.into()),
             Poll::Ready(Err(error)) => Err(error),
@@ -60,7 +62,7 @@ impl AsyncWrite for Attentive {
         Pin::new(&mut self.stream).poll_write(cx, bytes)
     }
 
-    /// hyper flushes each time that it has looked at a connection.
+    /// Checks for a disconnect here because hyper flushes every time it polls the connection.
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.poll_presence(cx)?;
         Pin::new(&mut self.stream).poll_flush(cx)

@@ -1,4 +1,4 @@
-//! One connection, from its first byte to its last.
+//! Lifecycle of a single client connection.
 
 use std::convert::Infallible;
 use std::error::Error;
@@ -39,35 +39,35 @@ use crate::echo;
 use crate::limits::Guest;
 use crate::streams::is_stream;
 
-/// How long a connection that has asked nothing yet is given to do so when the server stops. Clients open connections
-/// in advance, and these would otherwise hold the server up until its drain deadline.
+/// Time that an unused connection gets to send its first request at shutdown. Clients open connections in
+/// advance, and these would otherwise delay shutdown until the drain deadline.
 const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(500);
 
 const CLOSE: HeaderValue = HeaderValue::from_static("close");
 
-/// How connections are read.
+/// HTTP/1 connection settings.
 #[derive(Clone)]
 pub(crate) struct Settings(http1::Builder);
 
 impl Settings {
     pub(crate) fn new(serving: &Serving) -> Settings {
         let mut builder = http1::Builder::new();
-        // A client that has sent all it will may close its side and still read the answer.
+        // A client may half-close after its request and still read the response.
         builder.timer(TokioTimer::new()).half_close(true);
         builder.header_read_timeout(serving.header_read_timeout).max_buf_size(serving.header_bytes_max);
-        // To copy a short body behind its head costs less than to hand over both apart (docs/performance.md).
+        // Copying a short body after the head is cheaper than a vectored write (docs/performance.md).
         builder.writev(false);
         Settings(builder)
     }
 }
 
-/// Who is at the other end of a connection, and counts as long as it is open.
+/// Peer address and the permit that counts the connection toward its limit.
 pub(crate) struct Client {
     pub(crate) peer: IpAddr,
     pub(crate) _guest: Guest,
 }
 
-/// Serves a connection until it ends, or until after `stop` the request under way is answered.
+/// Serves a connection until it closes or, after `stop`, until in-flight requests complete.
 pub(crate) async fn run(
     stream: TcpStream,
     client: Client,
@@ -77,7 +77,7 @@ pub(crate) async fn run(
 ) {
     let _open = Open::new(&app.metrics().connections);
     if let Err(error) = socket::prepare(&stream, app.serving().answer_read_timeout) {
-        tracing::debug!(%error, "a connection was gone before it began");
+        tracing::debug!(%error, "failed to configure an accepted socket");
         return;
     }
     let connection = Connection { peer: client.peer, settings, app, stop, used: AtomicBool::new(false) };
@@ -87,7 +87,7 @@ pub(crate) async fn run(
             let io = TokioIo::new(Attentive::new(stream, streaming.clone()));
             connection.one_by_one(io, &streaming).await;
         }
-        // Apart, so that plain connections need not have room for all of this.
+        // Boxed, so that the future of a plaintext connection does not include the TLS state.
         Some(tls) => Box::pin(connection.encrypted(stream, &tls)).await,
     }
     if !connection.used.load(Ordering::Relaxed) {
@@ -95,13 +95,13 @@ pub(crate) async fn run(
     }
 }
 
-/// What a connection is served by.
+/// State of one connection.
 struct Connection {
     peer: IpAddr,
     settings: Settings,
     app: App,
     stop: CancellationToken,
-    /// Whether anything was asked on it.
+    /// Whether any request has arrived.
     used: AtomicBool,
 }
 
@@ -113,16 +113,16 @@ impl Connection {
         };
         match answered {
             Ok(stream) if is_http2(&stream) => self.at_once(stream).await,
-            // That the reader of a stream has left is found out by the next two heartbeats here.
+            // With TLS, a disconnected stream client is only detected by the next two heartbeats.
             Ok(stream) => self.one_by_one(TokioIo::new(stream), &Streaming::default()).await,
             Err(error) => {
                 self.app.metrics().handshake_failed(error.reason());
-                tracing::debug!(%error, "a TLS handshake came to nothing");
+                tracing::debug!(%error, "TLS handshake failed");
             }
         }
     }
 
-    /// HTTP/1.1: one request after the other. `streaming` is told while an answer is a stream.
+    /// Serves HTTP/1.1. Sets `streaming` while the response is a stream.
     async fn one_by_one(&self, io: impl Read + Write + Unpin + 'static, streaming: &Streaming) {
         let service = service_fn(|request: Request<Incoming>| {
             self.used.store(true, Ordering::Relaxed);
@@ -130,8 +130,8 @@ impl Connection {
             let head = head::check(&request);
             let is_sound = head.is_ok();
             let answering = self.app.clone().respond_to(head, Some(self.peer), request);
-            // On the heap while there is a request: hyper keeps room for the future as long as the connection is open, and most
-            // connections wait, or show a stream.
+            // Boxed, because hyper reserves space for this future for the lifetime of the connection, and
+            // most connections are idle or streaming.
             Box::pin(answering.map(move |mut response| {
                 streaming.set(is_stream(&response));
                 if !is_sound || self.app.is_crowded() {
@@ -144,9 +144,10 @@ impl Connection {
         echo::undisturbed(self.until_the_end(connection, pending())).await;
     }
 
-    /// HTTP/2: many requests at once. A connection on which none has come for as long as one may take to arrive gets no
-    /// further ones, and ends with the last answer; so does one that others need the room of. One whose client does not take its
-    /// answers in ends at once.
+    /// Serves HTTP/2.
+    ///
+    /// The connection shuts down gracefully if no request arrives within the header read timeout, or if the
+    /// node is near its connection limit. It closes immediately if the client stops reading responses.
     async fn at_once(&self, stream: TlsStream<TcpStream>) {
         let lately = AtomicBool::new(true);
         let (crowded, untaken) = (Arc::new(Notify::new()), Arc::new(Untaken::default()));
@@ -182,18 +183,20 @@ impl Connection {
             () = self.until_the_end(connection, enough) => {}
             () = untaken.last_longer_than(serving.answer_read_timeout) => {
                 self.app.metrics().slow("answer");
-                tracing::debug!("a client did not take its answers in");
+                tracing::debug!("client did not read its responses in time");
             }
         }
     }
 
-    /// Counts that no request came in time: the first one that never comes is what attackers keep connections open by.
+    /// Counts a request timeout. First requests are counted separately, because never sending one is how
+    /// attackers hold connections open.
     fn asks_slowly(&self) {
         let with = if self.used.load(Ordering::Relaxed) { "next_request" } else { "first_request" };
         self.app.metrics().slow(with);
     }
 
-    /// Serves until the client ends it; after `stop`, or when it is `enough`, until what is under way is answered.
+    /// Drives the connection until it closes. Starts a graceful shutdown on `stop` or when `should_close`
+    /// completes.
     async fn until_the_end<C>(&self, connection: C, enough: impl Future<Output = ()>)
     where
         C: GracefulConnection<Error = hyper::Error>,
@@ -222,34 +225,34 @@ impl Connection {
                 Some(Slow::Answer) => self.app.metrics().slow("answer"),
                 None => {}
             }
-            tracing::debug!(%error, "a connection ended early");
+            tracing::debug!(%error, "connection closed with an error");
         }
     }
 }
 
-/// What a client was too slow with.
+/// Phase in which a client timed out.
 enum Slow {
     Request,
     Answer,
 }
 
-/// What a client was too slow with, if that is why its connection ended.
+/// Returns the phase in which the client timed out, if `error` is a timeout.
 fn blame(error: &hyper::Error) -> Option<Slow> {
-    // Only the wait for the head of a request has no error below it.
+    // The header read timeout is the only timeout without a source error.
     let Some(reason) = error.source() else { return error.is_timeout().then_some(Slow::Request) };
-    // HTTP/2 had no answer to a ping, or the system gave up on sending: see `socket`.
+    // An HTTP/2 ping went unanswered, or `TCP_USER_TIMEOUT` expired (see `socket`).
     let unsent =
         reason.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::TimedOut);
     (error.is_timeout() || unsent).then_some(Slow::Answer)
 }
 
-/// Comes when the server stops, and whoever has not asked anything yet had time to.
+/// Waits for `stop` plus the grace period for a first request.
 async fn grace(stop: &CancellationToken) {
     stop.cancelled().await;
     tokio::time::sleep(FIRST_REQUEST_GRACE).await;
 }
 
-/// Counts a connection for as long as it is open.
+/// Guard that counts an open connection in a gauge.
 struct Open(Gauge);
 
 impl Open {

@@ -1,27 +1,27 @@
-//! What a server has to refuse about the head of a request and hyper lets through (RFC 9112, 3.2 and 6.1).
+//! Request head checks that RFC 9112 (sections 3.2 and 6.1) requires and hyper does not perform.
 
 use axum::http::{HeaderMap, HeaderValue, Request, StatusCode, Version, header};
 
 use crate::problem::Problem;
 
-/// Looks at the head of a request of HTTP/1.
+/// Validates the head of an HTTP/1 request.
 ///
 /// # Errors
-/// The problem to answer with: without one host it is not said whom it is for, and a body in a coding that is not undone would be
-/// read as something else than was meant.
+/// Returns a problem if an HTTP/1.1 request lacks exactly one `Host` header, or if the body has a transfer
+/// coding that hyper would not decode and that would therefore be misread.
 pub(super) fn check<B>(request: &Request<B>) -> Result<(), Problem> {
     let headers = request.headers();
     if request.version() == Version::HTTP_11 && headers.get_all(header::HOST).iter().count() != 1 {
-        return Err(Problem::invalid("a request of HTTP/1.1 takes the header `Host`, once"));
+        return Err(Problem::invalid("an HTTP/1.1 request requires exactly one `Host` header"));
     }
     if !is_chunked_at_most(headers) {
         let status = StatusCode::NOT_IMPLEMENTED;
-        return Err(Problem::invalid("the header `Transfer-Encoding` takes chunked alone").status(status));
+        return Err(Problem::invalid("the `Transfer-Encoding` header supports only chunked").status(status));
     }
     Ok(())
 }
 
-/// Twice is not once: hyper undoes one coding.
+/// Returns whether `Transfer-Encoding` is absent or a single `chunked`. hyper decodes only one layer.
 fn is_chunked_at_most(headers: &HeaderMap) -> bool {
     let mut codings = headers.get_all(header::TRANSFER_ENCODING).iter();
     let is_chunked = |coding: &HeaderValue| coding.as_bytes().trim_ascii().eq_ignore_ascii_case(b"chunked");

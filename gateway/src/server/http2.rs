@@ -1,4 +1,4 @@
-//! HTTP/2: many requests at a time on one connection, which ends when none comes any more.
+//! HTTP/2 settings and the executor for request tasks.
 
 use std::future::Future;
 
@@ -10,15 +10,15 @@ use tokio_util::task::TaskTracker;
 
 use crate::config::Serving;
 
-/// How many requests may be under way on one connection. Browsers have not more than a hundred.
+/// Maximum concurrent requests per connection. Browsers use at most 100.
 const STREAMS_MAX: u32 = 128;
-/// How much of a request's body may wait for whoever reads it, and how much of all on one connection.
+/// Flow-control windows for request bodies, per stream and per connection.
 const BODY_WINDOW: u32 = 64 * 1024;
 const CONNECTION_WINDOW: u32 = 256 * 1024;
-/// How much of an answer may wait for the client to read it.
+/// Maximum buffered bytes per response.
 const ANSWER_BUFFER: usize = 64 * 1024;
 
-/// How connections of this kind are read. `requests` does their requests.
+/// Returns a connection builder that runs requests on `executor`.
 pub(super) fn builder(serving: &Serving, requests: Requests) -> http2::Builder<Requests> {
     let mut builder = http2::Builder::new(requests);
     builder
@@ -28,12 +28,12 @@ pub(super) fn builder(serving: &Serving, requests: Requests) -> http2::Builder<R
         .initial_stream_window_size(BODY_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_send_buf_size(ANSWER_BUFFER)
-        // Who has gone without a word is found out, whatever is under way for them.
+        // Pings detect a dead client even while requests are in flight.
         .keep_alive_interval(serving.header_read_timeout);
     builder
 }
 
-/// The requests of one connection. They are tasks, and end when the connection does.
+/// Executor for the request tasks of one connection. The tasks are cancelled when the connection closes.
 #[derive(Clone)]
 pub(super) struct Requests {
     tasks: TaskTracker,
@@ -41,7 +41,7 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    /// None yet. They end at the latest when the guard is dropped.
+    /// Creates an executor and a guard that cancels its tasks on drop.
     pub(super) fn new() -> (Requests, DropGuard) {
         let ended = CancellationToken::new();
         (Requests { tasks: TaskTracker::new(), ended: ended.clone() }, ended.drop_guard())

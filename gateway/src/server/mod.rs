@@ -1,4 +1,4 @@
-//! The server: connections in, and out again in good order.
+//! HTTP server: accepts, serves and drains connections.
 
 mod accept;
 mod attentive;

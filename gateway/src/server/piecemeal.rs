@@ -1,7 +1,8 @@
-//! Long answers, piece by piece.
+//! Splits large response bodies into small frames.
 //!
-//! Over HTTP/1.1 a body is copied behind its head, into a buffer that the connection keeps. hyper takes no further frame while
-//! that is full, but takes each frame whole: who asked for one long answer would else have that much memory until they leave.
+//! Over HTTP/1.1, hyper copies the body into a buffer that lives as long as the connection. It polls no
+//! further frame while the buffer is full, but copies each frame whole. Without splitting, one large response
+//! would pin that much memory until the client disconnects.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -10,13 +11,12 @@ use axum::body::Body;
 use bytes::Bytes;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 
-/// How many bytes a frame has at most.
 const PIECE_BYTES: usize = 8 << 10;
 
-/// A body whose frames are short.
+/// Body whose data frames are at most `FRAME_BYTES_MAX` long.
 pub(super) struct Piecemeal {
     body: Body,
-    /// Of the frame that was taken out of `body` last.
+    /// Unsent remainder of the last frame from `body`.
     rest: Bytes,
 }
 
@@ -74,9 +74,10 @@ mod tests {
             let (mut body, mut taken) = (Piecemeal::new(whole.clone().into()), Vec::new());
             while !body.is_end_stream() {
                 assert_eq!(body.size_hint().exact(), Some((length - taken.len()) as u64));
-                let frame = body.frame().await.expect("it has not ended").expect("memory does not fail");
+                let frame =
+                    body.frame().await.expect("another frame").expect("an in-memory body cannot fail");
                 let piece = frame.into_data().expect("there are no trailers");
-                assert!(piece.len() <= PIECE_BYTES, "a piece of {} bytes", piece.len());
+                assert!(piece.len() <= PIECE_BYTES, "frame of {} bytes is too large", piece.len());
                 taken.extend_from_slice(&piece);
             }
             assert_eq!(taken, whole);

@@ -1,17 +1,17 @@
-//! What the system is told about a client's socket.
+//! Socket options for client connections.
 
 use std::io;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
 
-/// How much may be written that is not under way yet, in bytes. By default it is megabytes: whoever reads a stream slowly would get
-/// all that was new meanwhile, one event after the other, and not the newest.
+/// `TCP_NOTSENT_LOWAT` in bytes. With the default of megabytes, a slow stream client would receive a backlog
+/// of stale events instead of the latest one.
 #[cfg(target_os = "linux")]
 const UNSENT_MAX: u32 = 4 << 10;
 
-/// Has answers go out at once, and little pile up. When the client takes nothing in for as long as `patience`, the system ends the
-/// connection: no task and no timer waits for that.
+/// Disables Nagle's algorithm and bounds unsent data. The kernel closes the connection if the client accepts
+/// no data for `send_timeout`, so no task or timer is needed for that.
 #[cfg(target_os = "linux")]
 pub(super) fn prepare(stream: &TcpStream, patience: Duration) -> io::Result<()> {
     let socket = socket2::SockRef::from(stream);
@@ -20,7 +20,7 @@ pub(super) fn prepare(stream: &TcpStream, patience: Duration) -> io::Result<()> 
     stream.set_nodelay(true)
 }
 
-/// Elsewhere, which is where people try things out, neither has a bound.
+/// Disables Nagle's algorithm only. Other platforms are for development and get neither bound.
 #[cfg(not(target_os = "linux"))]
 pub(super) fn prepare(stream: &TcpStream, _: Duration) -> io::Result<()> {
     stream.set_nodelay(true)
@@ -36,12 +36,12 @@ mod tests {
     async fn little_is_on_its_way_to_somebody_who_does_not_read() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let client = TcpStream::connect(listener.local_addr().expect("an address")).await.expect("connected");
-        socket2::SockRef::from(&client).set_recv_buffer_size(1).expect("the least that may be");
+        socket2::SockRef::from(&client).set_recv_buffer_size(1).expect("minimum receive buffer");
         let (stream, _) = listener.accept().await.expect("accepted");
         prepare(&stream, Duration::from_secs(30)).expect("a socket");
         let mut written = 0;
         let is_full = |error: &io::Error| error.kind() == io::ErrorKind::WouldBlock;
-        // It takes no more for as long as its client takes nothing in.
+        // The socket stays unwritable once full, because the client never reads.
         while tokio::time::timeout(Duration::from_millis(200), stream.writable()).await.is_ok() {
             match stream.try_write(&[b'e'; 200]) {
                 Ok(bytes) => written += bytes,

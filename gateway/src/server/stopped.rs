@@ -1,4 +1,4 @@
-//! The signal to stop, for who waits for it beside something that happens all the time.
+//! Cheap wait for cancellation in a frequently polled `select!`.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -6,8 +6,8 @@ use std::task::Poll;
 
 use tokio_util::sync::CancellationToken;
 
-/// Waits for `stop`. Whoever waits for something else besides is looked at each time that anything happens there; this only sees
-/// whether `stop` has come then, and leaves the list of those who wait for it alone.
+/// Waits until `stop` is cancelled. Unlike `stop.cancelled()`, a repeated poll with the same waker only
+/// checks the flag and does not touch the token's waiter list.
 pub(super) async fn stopped(stop: &CancellationToken) {
     let mut cancelled = pin!(stop.cancelled());
     let mut to_wake = None;

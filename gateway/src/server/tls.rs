@@ -1,4 +1,4 @@
-//! Encrypted connections: the handshake, and what becomes of whoever does not get through it.
+//! TLS handshake for client connections.
 
 use std::fmt;
 use std::io;
@@ -16,38 +16,38 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// How long a handshake may take at most.
+/// Upper bound on the handshake timeout.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
-/// What is spoken over an encrypted connection, as ALPN calls it, the better first.
+/// ALPN protocol ids, in order of preference.
 const HTTP2: &[u8] = b"h2";
 const HTTP1: &[u8] = b"http/1.1";
 
-/// What a client gets to read that speaks HTTP where TLS is spoken.
-const PLAIN: &[u8] = b"HTTP/1.1 400 Bad Request\r\n\
-    content-type: application/problem+json\r\nconnection: close\r\ncontent-length: 179\r\n\r\n\
-    {\"type\":\"/problems/invalid_request\",\"title\":\"The request is malformed\",\"status\":400,\
-    \"detail\":\"this address speaks HTTPS: let the URL begin with https://\",\"code\":\"invalid_request\"}";
+/// Response to a client that sends plain HTTP to a TLS port.
+const PLAIN: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: application/problem+json\r\nconnection: \
+     close\r\ncontent-length: 179\r\n\r\n{\"type\":\"/problems/invalid_request\",\"title\":\"The request is malformed\",\"status\":400,\"detail\":\"this port requires HTTPS; use a URL starting with https://\",\"code\":\"invalid_request\"}";
 
-/// What connections of clients are encrypted with: TLS 1.2 and 1.3. A clone is the same.
+/// TLS 1.2 and 1.3 acceptor for client connections. Clones share their state.
 #[derive(Clone)]
 pub struct Tls(TlsAcceptor);
 
 impl Tls {
-    /// Shows clients the newest of `certificates` in each handshake. They may resume sessions for some hours, by tickets that
-    /// this node alone can read and keeps nothing of: phones come back often, and some certificates are dear to sign with.
+    /// Creates an acceptor that presents the latest value of `certificates` in each handshake.
+    ///
+    /// Clients can resume sessions for several hours with stateless tickets that only this node can decrypt.
+    /// Mobile clients reconnect often, and signing is expensive with some key types.
     pub fn new(certificates: watch::Receiver<Arc<CertifiedKey>>) -> Tls {
         let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
-            .expect("ring has what the protocol versions take")
+            .expect("ring supports the default protocol versions")
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(Newest(certificates)));
         config.alpn_protocols = vec![HTTP2.to_vec(), HTTP1.to_vec()];
-        config.ticketer = Ticketer::new().expect("the system gives random bytes");
+        config.ticketer = Ticketer::new().expect("the system RNG is available");
         config.send_tls13_tickets = 1;
         Tls(TlsAcceptor::from(Arc::new(config)))
     }
 
-    /// Does the server's part of a handshake, which may take as long as `patience`, and not longer than five seconds.
+    /// Performs the server handshake within `max_wait`, capped at five seconds.
     pub(super) async fn answer(
         &self,
         stream: TcpStream,
@@ -59,7 +59,7 @@ impl Tls {
 
     async fn shake_hands(&self, stream: TcpStream) -> Result<TlsStream<TcpStream>, NoHandshake> {
         let mut first = [0];
-        // A handshake begins with 22; a request with a capital letter.
+        // A TLS handshake starts with byte 22; an HTTP request starts with an uppercase letter.
         if stream.peek(&mut first).await? > 0 && first[0].is_ascii_uppercase() {
             tell(stream).await?;
             return Err(NoHandshake::Plain);
@@ -70,16 +70,17 @@ impl Tls {
 
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tls").finish_non_exhaustive()
+        f.debug_struct("HttpsAcceptor").finish_non_exhaustive()
     }
 }
 
-/// Whether the two sides agreed on HTTP/2.
+/// Returns whether ALPN negotiated HTTP/2.
 pub(super) fn is_http2(stream: &TlsStream<TcpStream>) -> bool {
     stream.get_ref().1.alpn_protocol() == Some(HTTP2)
 }
 
-/// Says what is wrong, and reads what else was sent, lest the connection be reset before the client has read that.
+/// Sends the error response, then reads until EOF. Closing with unread data would reset the connection before
+/// the client reads the response.
 async fn tell(mut stream: TcpStream) -> io::Result<()> {
     stream.write_all(PLAIN).await?;
     stream.shutdown().await?;
@@ -88,7 +89,7 @@ async fn tell(mut stream: TcpStream) -> io::Result<()> {
     Ok(())
 }
 
-/// The certificate of the moment.
+/// Resolver that returns the most recently loaded certificate.
 #[derive(Debug)]
 struct Newest(watch::Receiver<Arc<CertifiedKey>>);
 
@@ -98,19 +99,19 @@ impl ResolvesServerCert for Newest {
     }
 }
 
-/// Why there is no encrypted connection.
+/// TLS handshake failure.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NoHandshake {
-    #[error("it took longer than {0:?}")]
+    #[error("timed out after {0:?}")]
     Slow(Duration),
-    #[error("the client speaks plain HTTP")]
+    #[error("the client sent plain HTTP")]
     Plain,
     #[error(transparent)]
     Failed(#[from] io::Error),
 }
 
 impl NoHandshake {
-    /// What metrics call it: one of four words.
+    /// Returns the `reason` metric label.
     pub(super) fn reason(&self) -> &'static str {
         let NoHandshake::Failed(error) = self else {
             return if matches!(self, NoHandshake::Slow(_)) { "slow" } else { "plain" };

@@ -1,5 +1,5 @@
-//! Answers that an HTTP/2 client does not take in. It says itself how much it has room for, and may say so for ever, while its
-//! connection looks as alive as any.
+//! Detects responses that an HTTP/2 client does not read. A client can keep its flow-control window closed
+//! indefinitely while the connection still looks healthy.
 
 use std::mem::take;
 use std::pin::Pin;
@@ -12,17 +12,19 @@ use axum::response::Response;
 use bytes::Bytes;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 
-/// The answers of one connection, by a mark that all of one span share. Whatever waits to be taken in holds its mark.
+/// Tracker of the unsent responses on one connection. Responses created in the same period share an epoch,
+/// and each holds a reference to it until it is fully sent.
 #[derive(Default)]
 pub(super) struct Untaken(Mutex<Mark>);
 
 type Mark = Arc<()>;
 
-/// An answer's body, and what is left of it.
+/// A response body, or a chunk of one, that holds a reference to its epoch.
 struct Marked<T>(T, Mark);
 
 impl Untaken {
-    /// The same answer, which counts until all of it is sent. A stream does not: it goes on for as long as it has something to show.
+    /// Tracks `response` until it is fully sent. Streams are not tracked, because they stay open
+    /// indefinitely.
     pub(super) fn count(&self, answer: Response) -> Response {
         if answer.body().size_hint().exact().is_none_or(|length| length == 0) {
             return answer;
@@ -31,7 +33,8 @@ impl Untaken {
         answer.map(|body| Body::new(Marked(body, mark)))
     }
 
-    /// Waits until an answer has not been taken in for longer than `most`; that is found out before twice as long is over.
+    /// Waits until a response has been unread for longer than `timeout`. Detection takes less than twice
+    /// `timeout`.
     pub(super) async fn last_longer_than(&self, most: Duration) {
         let mut before = Mark::default();
         loop {
@@ -44,7 +47,7 @@ impl Untaken {
         }
     }
 
-    /// Nothing panics while it holds the lock.
+    /// Ignores poisoning: no code panics while holding the lock.
     fn newest(&self) -> MutexGuard<'_, Mark> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -59,7 +62,7 @@ impl HttpBody for Marked<Body> {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         let frame = Pin::new(&mut self.0).poll_frame(context);
-        // What is polled may still wait in the connection's own buffer.
+        // A polled chunk can still sit in the connection's send buffer, so it holds the epoch too.
         let mark = |bytes| Bytes::from_owner(Marked(bytes, Arc::clone(&self.1)));
         frame.map(|frame| frame.map(|frame| frame.map(|frame| frame.map_data(mark))))
     }

@@ -1,4 +1,4 @@
-//! Channels by what is watched on them, each there for as long as somebody watches.
+//! Keyed watch channels that exist only while they have subscribers.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -6,12 +6,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 
-/// Channels, of which each has the newest `V` about a `K`. Cheap to clone.
+/// Map of watch channels, each holding the latest `V` for a `K`. Cheap to clone.
 pub(super) struct Channels<K, V>(Arc<Mutex<Option<Open<K, V>>>>);
 
 type Open<K, V> = HashMap<K, watch::Sender<V>>;
 
-/// There are no channels any more.
+/// Error returned after the channels have been closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Closed;
 
@@ -28,7 +28,7 @@ impl<K, V> Clone for Channels<K, V> {
 }
 
 impl<K, V> Channels<K, V> {
-    /// Ends all channels, for good.
+    /// Closes all channels permanently.
     pub(super) fn close(&self) {
         *self.open() = None;
     }
@@ -39,8 +39,8 @@ impl<K, V> Channels<K, V> {
 }
 
 impl<K: Clone + Eq + Hash, V> Channels<K, V> {
-    /// Watches `key` from now on. If nobody does yet, its channel begins with what `first` finds: what changes after that
-    /// is shown on it.
+    /// Subscribes to `key`. If the channel does not exist, creates it with the value from `initial`; any
+    /// later change is published to it.
     pub(super) fn watch(&self, key: K, first: impl FnOnce() -> V) -> Result<Watching<K, V>, Closed> {
         let mut open = self.open();
         let channels = open.as_mut().ok_or(Closed)?;
@@ -49,7 +49,8 @@ impl<K: Clone + Eq + Hash, V> Channels<K, V> {
         Ok(Watching { channels: self.clone(), key, receiver })
     }
 
-    /// Shows on each channel what `news` has for it. Meanwhile others can come and go: waking many viewers takes a while.
+    /// Publishes the value that `update` returns for each channel, if any. Sends after releasing the lock,
+    /// because waking many subscribers is slow and would block subscribing and unsubscribing.
     pub(super) fn show(&self, news: impl Fn(&K, &V) -> Option<V>) {
         let shown: Vec<_> = match &*self.open() {
             None => return,
@@ -61,7 +62,7 @@ impl<K: Clone + Eq + Hash, V> Channels<K, V> {
         shown.into_iter().for_each(|(sender, value)| drop(sender.send_replace(value)));
     }
 
-    /// The same on the channels of `keys` alone.
+    /// Publishes `value` to the channels of `keys`.
     pub(super) fn show_on(&self, keys: &[K], value: impl Fn() -> V) {
         let channels = self.open();
         let Some(channels) = &*channels else { return };
@@ -74,7 +75,7 @@ impl<K: Clone + Eq + Hash, V> Channels<K, V> {
     }
 }
 
-/// A place at a channel, which is there until the last has left.
+/// Subscription to a channel. Dropping the last one removes the channel.
 pub(crate) struct Watching<K: Clone + Eq + Hash, V> {
     channels: Channels<K, V>,
     key: K,
@@ -82,22 +83,20 @@ pub(crate) struct Watching<K: Clone + Eq + Hash, V> {
 }
 
 impl<K: Clone + Eq + Hash, V: Clone> Watching<K, V> {
-    /// What is watched.
     pub(super) fn key(&self) -> &K {
         &self.key
     }
 
-    /// The newest that is shown.
+    /// Returns the latest value and marks it as seen.
     pub(super) fn newest(&mut self) -> V {
         self.receiver.borrow_and_update().clone()
     }
 
-    /// Whether nothing will be shown any more.
     pub(super) fn is_closed(&self) -> bool {
         self.receiver.has_changed().is_err()
     }
 
-    /// Waits for something newer than the newest that was taken. It may be given up and called again.
+    /// Waits for an unseen value. Cancel safe.
     pub(super) async fn changed(&mut self) -> Result<(), Closed> {
         self.receiver.changed().await.map_err(|_| Closed)
     }
@@ -127,7 +126,7 @@ mod tests {
         assert_eq!(
             second.as_ref().map(|watching| *watching.receiver.borrow()),
             Ok(10),
-            "one channel for both"
+            "subscribers share one channel"
         );
         let other = channels.watch(2, || 20);
         drop(first);

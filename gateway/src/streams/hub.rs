@@ -1,4 +1,4 @@
-//! Where all streams come together: their places, their channels, and whoever goes round and shows what changed.
+//! Stream slots, channels and the task that publishes changes.
 
 use std::time::Duration;
 
@@ -18,21 +18,21 @@ use crate::port::{Changed, Sale, Unsettled};
 use crate::ports::Ports;
 use crate::problem::{Code, Problem};
 
-/// How much time lies between two rounds at least: so nothing is shown more often than ten times a second.
+/// Minimum time between publishes, which limits a stream to ten updates per second.
 const ROUND_EVERY: Duration = Duration::from_millis(100);
 
-/// All streams of a gateway.
+/// Shared state of all streams of a gateway.
 pub(crate) struct Streams {
     stocks: Channels<ProductId, StockShown>,
     reservations: Channels<ReservationId, ()>,
     seats: Seats,
     backoff: Backoff,
-    /// Held by whoever goes round: each listener's server sends somebody, and one is enough.
+    /// Held by the active publisher. Each listener starts one, but only one needs to run.
     round: Mutex<()>,
 }
 
 impl Streams {
-    /// At most `count` streams at a time.
+    /// Creates a hub for at most `capacity` concurrent streams.
     pub(crate) fn new(count: usize, metrics: StreamMetrics) -> Streams {
         Streams {
             stocks: Channels::default(),
@@ -43,10 +43,9 @@ impl Streams {
         }
     }
 
-    /// A place for one more stream, of a client that may have one.
+    /// Acquires a stream slot for a client that already holds a per-client permit.
     pub(crate) fn seat(&self, kind: Kind, guest: Guest) -> Result<Seat, Problem> {
-        let full =
-            "as many streams are open as may be: nothing happened; read it without a stream, or try again";
+        let full = "too many open streams; retry later, or read the resource without a stream";
         let Some(seat) = self.seats.take(kind, guest) else {
             let secs = self.backoff.turn_away();
             return Err(Problem::from(Unsettled::Overloaded).detail(full).retry_after(secs));
@@ -55,7 +54,7 @@ impl Streams {
         Ok(seat)
     }
 
-    /// Watches a product's stock, which is what `now` finds.
+    /// Subscribes to a product's stock. `current` supplies the initial value.
     pub(crate) fn stock(
         &self,
         product: ProductId,
@@ -64,7 +63,7 @@ impl Streams {
         Ok(StockSource(self.stocks.watch(product, || StockShown::of(now()))?))
     }
 
-    /// Watches whether something happens to a reservation.
+    /// Subscribes to change notifications for a reservation.
     pub(super) fn reservation(&self, id: ReservationId) -> Result<Watching<ReservationId, ()>, Problem> {
         Ok(self.reservations.watch(id, || ())?)
     }
@@ -72,17 +71,17 @@ impl Streams {
 
 impl From<Closed> for Problem {
     fn from(Closed: Closed) -> Problem {
-        Problem::new(Code::Unavailable, "this node is about to stop: open the stream again, at another")
+        Problem::new(Code::Unavailable, "this node is shutting down; reopen the stream on another node")
             .retry_after(1)
     }
 }
 
-/// What the server of an app does for its streams.
+/// Stream operations that the server drives.
 pub(crate) trait Showing: Send + Sync {
-    /// Goes round and shows what changed, for as long as it is polled.
+    /// Returns a future that publishes changes until it is dropped.
     fn rounds(&self) -> BoxFuture<'static, ()>;
 
-    /// Ends all streams, for good.
+    /// Closes all streams permanently.
     fn end(&self);
 }
 

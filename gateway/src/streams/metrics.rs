@@ -1,4 +1,4 @@
-//! What is counted of streams.
+//! Stream metrics.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -6,7 +6,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-/// What a stream shows.
+/// Type of resource that a stream follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// A product's stock.
@@ -16,7 +16,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// What its events are called.
+    /// Returns the SSE event name, which is also the metric label.
     pub(super) fn as_str(self) -> &'static str {
         match self {
             Kind::Stock => "stock",
@@ -30,7 +30,7 @@ struct Stream {
     stream: &'static str,
 }
 
-/// The metrics of streams, by what they show.
+/// Stream metrics, labelled by kind.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StreamMetrics {
     open: Family<Stream, Gauge>,
@@ -39,7 +39,7 @@ pub(crate) struct StreamMetrics {
 }
 
 impl StreamMetrics {
-    /// Makes the metrics and registers them.
+    /// Creates and registers the metrics.
     pub(crate) fn register(registry: &mut Registry) -> StreamMetrics {
         let metrics = StreamMetrics::default();
         for stream in [Kind::Stock, Kind::Reservation].map(|kind| Stream { stream: kind.as_str() }) {
@@ -49,22 +49,26 @@ impl StreamMetrics {
         }
         let streams = registry.sub_registry_with_prefix("streams");
         streams.register("open", "Open streams", metrics.open.clone());
-        streams.register("refused", "Streams beyond the most that may be open", metrics.refused.clone());
+        streams.register(
+            "refused",
+            "Streams refused because the limit of open streams was reached",
+            metrics.refused.clone(),
+        );
         streams.register("events", "Events sent on streams", metrics.events.clone());
         metrics
     }
 
-    /// How many streams of a kind are open.
+    /// Returns the gauge of open streams.
     pub(super) fn open(&self, kind: Kind) -> Gauge {
         self.open.get_or_create_owned(&Stream { stream: kind.as_str() })
     }
 
-    /// How many events they had.
+    /// Returns the counter of sent events.
     pub(super) fn events(&self, kind: Kind) -> Counter {
         self.events.get_or_create_owned(&Stream { stream: kind.as_str() })
     }
 
-    /// Counts one that there was no place for.
+    /// Counts a stream refused for lack of a free slot.
     pub(super) fn refused(&self, kind: Kind) {
         self.refused.get_or_create(&Stream { stream: kind.as_str() }).inc();
     }

@@ -1,8 +1,8 @@
-//! Streams: things shown as they change, by server-sent events.
+//! Live updates as server-sent events.
 //!
-//! There is a channel for each thing that somebody watches, and one task that goes round and shows on them what changed
-//! ([`Streams`]). A channel has the newest state alone, so a viewer who reads slowly misses what was in between, costs
-//! nobody anything, and still gets the last word.
+//! Each watched product or reservation has one channel, and a single task publishes changes to all channels
+//! ([`StreamHub`]). A channel holds only the latest state. A slow subscriber therefore skips intermediate
+//! states, delays no other subscriber and still receives the final state.
 
 mod channels;
 mod event;

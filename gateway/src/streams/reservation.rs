@@ -1,4 +1,4 @@
-//! A reservation, read again whenever it may have changed.
+//! Stream source that rereads a reservation whenever it may have changed.
 
 use std::time::{Duration, Instant};
 
@@ -17,11 +17,12 @@ use crate::ports::Ports;
 use crate::problem::{Code, Problem};
 use crate::view::ReservationJson;
 
-/// How long until it is asked again when there was no answer: the shard may be between two leaders.
+/// Delay before retrying a failed read, for example during a leader election.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// A reservation as it changes. That something happened is a hint of this node's; how the reservation is, its shard's leader
-/// tells. So what is shown never goes back, although this node may have been behind when the stream was opened.
+/// Source of reservation updates. Local change notifications are only hints; the state is always read from
+/// the shard leader. The stream therefore never goes back in time, even if this node was lagging when it
+/// opened.
 pub(crate) struct ReservationSource<P> {
     context: Context<P>,
     hints: Watching<ReservationId, ()>,
@@ -31,20 +32,20 @@ pub(crate) struct ReservationSource<P> {
 }
 
 impl<P: Ports> ReservationSource<P> {
-    /// The reservation, if `reader` may see it.
+    /// Opens the source, if `reader` may see the reservation.
     pub(crate) async fn open(
         context: &Context<P>,
         id: ReservationId,
         reader: Reader,
         deadline: Instant,
     ) -> Result<ReservationSource<P>, Problem> {
-        // The hints first: what happens while the question is on its way is not missed.
+        // Subscribe before reading, so that a change during the read is not missed.
         let hints = context.streams.reservation(id)?;
         let shown = read(context, id, &reader, deadline).await?;
         Ok(ReservationSource { context: context.clone(), hints, reader, shown, is_stale: false })
     }
 
-    /// The reservation as it was read last.
+    /// Encodes the most recently read state as an event.
     pub(crate) fn newest(&self) -> Bytes {
         let json = ReservationJson::of(&self.shown, self.reader.audience, &self.context.signer());
         let event = event(Kind::Reservation.as_str(), &json);

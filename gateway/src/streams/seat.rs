@@ -1,4 +1,4 @@
-//! The places that viewers have: so many, and no more.
+//! Limit on the number of open streams.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use super::metrics::{Kind, StreamMetrics};
 use crate::limits::Guest;
 
-/// All places.
+/// Pool of stream slots.
 pub(super) struct Seats {
     free: Arc<Semaphore>,
     count: usize,
@@ -22,7 +22,7 @@ impl Seats {
         Seats { free: Arc::new(Semaphore::new(count)), count, arrivals: Notify::new(), metrics }
     }
 
-    /// A place, if one is free.
+    /// Acquires a slot, or returns `None` if all are in use.
     pub(super) fn take(&self, kind: Kind, guest: Guest) -> Option<Seat> {
         let Ok(permit) = Arc::clone(&self.free).try_acquire_owned() else {
             self.metrics.refused(kind);
@@ -34,7 +34,7 @@ impl Seats {
         Some(Seat { open, events, _permit: permit, _guest: guest })
     }
 
-    /// Waits until somebody has one.
+    /// Waits until at least one slot is in use.
     pub(super) async fn taken(&self) {
         while self.free.available_permits() == self.count {
             self.arrivals.notified().await;
@@ -42,7 +42,7 @@ impl Seats {
     }
 }
 
-/// A viewer's place, given back when dropped.
+/// Slot of one open stream, released on drop.
 pub(crate) struct Seat {
     open: Gauge,
     events: Counter,
@@ -51,7 +51,6 @@ pub(crate) struct Seat {
 }
 
 impl Seat {
-    /// Counts an event that goes out.
     pub(super) fn sent(&self) {
         self.events.inc();
     }

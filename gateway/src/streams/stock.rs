@@ -1,4 +1,4 @@
-//! A product's stock, encoded once for all who watch it.
+//! Stream source for a product's stock. Each event is encoded once for all subscribers.
 
 use bytes::Bytes;
 use engine::{ProductId, Stock};
@@ -9,7 +9,7 @@ use super::metrics::Kind;
 use super::viewer::Source;
 use crate::view::StockJson;
 
-/// The stock as it is shown.
+/// An encoded stock event and its version.
 #[derive(Clone)]
 pub(crate) struct StockShown {
     version: u64,
@@ -21,17 +21,17 @@ impl StockShown {
         StockShown { version: stock.version, event: event(Kind::Stock.as_str(), &StockJson::from(stock)) }
     }
 
-    /// What is to be shown in the place of this, if `stock` is newer.
+    /// Encodes `stock` if it is newer than this event.
     pub(super) fn newer(&self, stock: Stock) -> Option<StockShown> {
         (stock.version > self.version).then(|| StockShown::of(stock))
     }
 }
 
-/// The stock of a product as it changes.
+/// Source of stock updates for one product.
 pub(crate) struct StockSource(pub(super) Watching<ProductId, StockShown>);
 
 impl StockSource {
-    /// The stock as it is.
+    /// Returns the latest stock event.
     pub(crate) fn newest(&mut self) -> Bytes {
         self.0.newest().event
     }

@@ -1,4 +1,5 @@
-//! Tickets: signed leave to open a stream, for browsers, whose `EventSource` sends no headers.
+//! Signed tickets that authorize opening a stream. Browsers need them because `EventSource` cannot send
+//! headers.
 
 use std::sync::OnceLock;
 
@@ -13,21 +14,23 @@ use crate::events::History;
 use crate::time;
 use crate::view::Audience;
 
-/// How long a ticket in a URL is good at most: URLs end up in logs.
+/// Maximum lifetime of a ticket in a URL. It is short because URLs end up in logs.
 const GOOD_FOR: Span = Span::from_secs(60);
-/// Its end moves on in steps from when the thing was made, so that an answer that is soon given again is the same.
+/// The expiry advances in steps from the resource's creation time, so that a response replayed soon
+/// afterwards is identical.
 const STEP: Span = Span::from_secs(10);
-/// How long a browser whose stream broke can open it again. That ticket is in no URL, and whoever has it had the stream.
+/// Lifetime of a resume ticket. It can be long because the ticket never appears in a URL and is only sent on
+/// an authorized stream.
 const AGAIN_FOR: Span = Span::from_secs(24 * 3_600);
-/// Half of the signature: nobody guesses 128 bits.
+/// HMAC-SHA256 truncated to 128 bits.
 const SIGNATURE_BYTES: usize = 16;
-/// The audience and the end.
+/// One byte for the audience and eight for the expiry.
 const HEAD_BYTES: usize = 9;
 
-/// What signs the tickets of each shard, as far as it is known yet; the same at every node.
+/// Per-shard ticket signing keys, set as they become known. All nodes have the same keys.
 pub(crate) struct Tickets(Box<[OnceLock<Hmac<Sha256>>]>);
 
-/// What a ticket gives leave to watch.
+/// Resource that a ticket grants access to.
 #[derive(Clone, Copy)]
 pub(crate) enum Subject<'a> {
     /// The stock of a product.
@@ -41,32 +44,32 @@ impl Tickets {
         Tickets((0..shards).map(|_| OnceLock::new()).collect())
     }
 
-    /// Whether tickets of this shard can be signed.
+    /// Returns whether the key of `shard` is known.
     pub(crate) fn knows(&self, shard: ShardId) -> bool {
         self.key(shard).is_some()
     }
 
-    /// Takes in what signs the tickets of a shard.
+    /// Sets the key of `shard`, unless it is already set.
     pub(crate) fn learn(&self, shard: ShardId, key: &[u8; 32]) {
         if let Some(known) = self.0.get(usize::from(shard.0)) {
-            known.get_or_init(|| Hmac::new_from_slice(key).expect("a key of any length is taken"));
+            known.get_or_init(|| Hmac::new_from_slice(key).expect("HMAC accepts keys of any length"));
         }
     }
 
-    /// What tells the history of the cluster of this name from others: from those of clusters that began anew, and from that of a
-    /// backup, whose restored cluster has another name. Nothing as long as the first shard's key is not known.
+    /// Returns an id for this cluster's event history, or `None` until the key of shard 0 is known. The id
+    /// differs for a re-created cluster (new key) and for one restored from a backup (new name).
     pub(crate) fn history(&self, cluster: &str) -> Option<History> {
         let key = self.key(ShardId(0))?.clone();
         let signed = key.chain_update("history ").chain_update(cluster).finalize().into_bytes();
         signed.first_chunk().copied()
     }
 
-    /// Signs tickets for URLs as of `now`.
+    /// Returns a signer for URL tickets issued at `now`.
     pub(crate) fn signer(&self, now: LogTime) -> Signer<'_> {
         Signer { tickets: Some(self), now }
     }
 
-    /// A ticket to open a stream again with.
+    /// Issues a ticket for reconnecting to a stream.
     pub(crate) fn again(&self, subject: Subject<'_>, audience: Audience) -> Option<String> {
         self.sign(subject, audience, time::now().after(AGAIN_FOR))
     }
@@ -81,12 +84,12 @@ impl Tickets {
         Some(URL_SAFE_NO_PAD.encode(ticket))
     }
 
-    /// Whom a ticket admits, if it is for this and still good.
+    /// Returns the ticket's audience if the ticket is valid for `subject` and has not expired.
     pub(crate) fn admits(&self, subject: Subject<'_>, ticket: &str) -> Option<Audience> {
         let mut bytes = [0; HEAD_BYTES + SIGNATURE_BYTES];
         let length = URL_SAFE_NO_PAD.decode_slice(ticket, &mut bytes).ok()?;
         let (head, signature) = bytes.get(..length)?.split_at_checked(HEAD_BYTES)?;
-        // In constant time, and only of the full length.
+        // The comparison is constant-time. It accepts any prefix of the MAC, hence the length check.
         let is_signed = signature.len() == SIGNATURE_BYTES
             && self.signed(subject, head)?.verify_truncated_left(signature).is_ok();
         let (audience, end) = head.split_first()?;
@@ -113,25 +116,25 @@ impl Tickets {
     }
 }
 
-/// Signs tickets for URLs.
+/// Builder of stream URLs with signed tickets.
 pub(crate) struct Signer<'a> {
-    /// Nothing signs nothing.
+    /// `None` disables signing.
     tickets: Option<&'a Tickets>,
     now: LogTime,
 }
 
 impl Signer<'_> {
-    /// Signs nothing.
+    /// Signer that produces no URLs.
     pub(crate) const NONE: Signer<'static> = Signer { tickets: None, now: LogTime(0) };
 
-    /// Where a browser watches a product's stock.
+    /// Returns the URL of a product's stock stream.
     pub(crate) fn stock_url(&self, product: &ProductView) -> Option<String> {
         let end = end(product.created_at, self.now);
         let ticket = self.tickets?.sign(Subject::Stock(&product.id), Audience::Others, end)?;
         Some(format!("/v1/products/{}/stock/stream?ticket={ticket}", product.id))
     }
 
-    /// Where a browser watches a reservation, and is shown what `audience` may see.
+    /// Returns the URL of a reservation stream with the view for `audience`.
     pub(crate) fn reservation_url(
         &self,
         reservation: &ReservationView,
@@ -143,7 +146,7 @@ impl Signer<'_> {
     }
 }
 
-/// Until when a ticket is good that is given now, for something that was made then.
+/// Returns the expiry of a URL ticket issued at `now` for a resource created at `created_at`.
 fn end(made: LogTime, now: LogTime) -> LogTime {
     let steps = now.since(made).0 / STEP.0;
     made.after(Span(steps * STEP.0)).after(GOOD_FOR)
@@ -180,8 +183,8 @@ mod tests {
     #[test]
     fn a_history_is_that_of_one_cluster_since_it_began() {
         let history = tickets(7).history("shop").expect("the first shard's key is known");
-        assert_eq!(tickets(7).history("shop"), Some(history), "at every node");
-        assert_ne!(tickets(8).history("shop"), Some(history), "it began anew");
+        assert_eq!(tickets(7).history("shop"), Some(history), "same id on every node");
+        assert_ne!(tickets(8).history("shop"), Some(history), "a re-created cluster has another id");
         assert_ne!(tickets(7).history("restored"), Some(history));
         assert_eq!(Tickets::new(1).history("shop"), None);
     }

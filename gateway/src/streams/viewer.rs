@@ -1,4 +1,4 @@
-//! One stream: events as they come, heartbeats in between, and an end.
+//! A single SSE response: events interleaved with heartbeats.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -14,30 +14,30 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 use super::event::{HEARTBEAT, opening};
 use super::seat::Seat;
 
-/// How often a stream says that it lives.
 const HEARTBEAT_EVERY: Duration = Duration::from_secs(15);
-/// How soon browsers connect again after a stream broke. When a node stops, all its viewers do, so each is told another time.
+/// Range of the browser's reconnect delay. It is randomized because all clients of a stopping node reconnect
+/// together.
 const RETRY_MS: std::ops::Range<u64> = 500..4_500;
-/// nginx sends on at once what it would otherwise gather.
+/// Disables response buffering in nginx.
 const UNBUFFERED: (HeaderName, HeaderValue) =
     (HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no"));
 
-/// What an answer carries that is a stream.
+/// Response extension that marks a stream.
 #[derive(Clone, Copy)]
 struct IsStream;
 
-/// Whether an answer is a stream.
+/// Returns whether `response` is a stream.
 pub(crate) fn is_stream(response: &Response) -> bool {
     response.extensions().get::<IsStream>().is_some()
 }
 
-/// Something that is shown as it changes.
+/// Producer of encoded events for a stream.
 pub(crate) trait Source: Send + 'static {
-    /// Waits for the next event; nothing if there will be none. It may be given up and called again, and misses nothing.
+    /// Waits for the next event, or returns `None` at the end of the stream. Cancel safe.
     fn next(&mut self) -> impl Future<Output = Option<Bytes>> + Send;
 }
 
-/// Whoever watches a source.
+/// One client's stream of events from a source.
 pub(crate) struct Viewer<S> {
     source: S,
     opening: Option<Bytes>,
@@ -46,7 +46,7 @@ pub(crate) struct Viewer<S> {
 }
 
 impl<S: Source> Viewer<S> {
-    /// A viewer who sees `first` at once. With `ticket` the stream can be opened again.
+    /// Creates a stream that starts with `first`. The client can reconnect with `ticket`.
     pub(crate) fn new(seat: Seat, source: S, first: &Bytes, ticket: Option<&str>) -> Viewer<S> {
         let retry_ms = rand::random_range(RETRY_MS);
         let mut beat = tokio::time::interval_at(Instant::now() + HEARTBEAT_EVERY, HEARTBEAT_EVERY);
@@ -54,7 +54,7 @@ impl<S: Source> Viewer<S> {
         Viewer { source, opening: Some(opening(retry_ms, ticket, first)), beat, seat }
     }
 
-    /// The stream as an answer.
+    /// Converts the stream to a `text/event-stream` response.
     pub(crate) fn into_response(self) -> Response {
         let events = stream::unfold(self, Viewer::next).map(Ok::<_, Infallible>);
         let mut response = Response::new(Body::from_stream(events));

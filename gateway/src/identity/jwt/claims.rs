@@ -1,4 +1,4 @@
-//! What a token says of whoever brings it.
+//! JWT claims.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::refusal::Refusal;
 
-/// The claims that are read here, in whatever form they came.
+/// Raw claims, before type checking.
 #[derive(Deserialize)]
 pub(super) struct Claims {
     #[serde(default)]
@@ -19,11 +19,11 @@ pub(super) struct Claims {
     nbf: Value,
 }
 
-/// Who somebody is, and for which time that was shown.
+/// Subject and validity period of a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Proof {
     pub(super) buyer: BuyerId,
-    /// From when on it holds: the beginning of time if the token does not say.
+    /// `nbf`, or the Unix epoch if the claim is absent.
     from: LogTime,
     until: LogTime,
 }
@@ -45,7 +45,7 @@ impl Claims {
 }
 
 impl Proof {
-    /// The buyer, if it is time for the token at `now`, or would be by a clock that is wrong by `leeway`.
+    /// Returns the buyer if the token is valid at `now`, allowing `leeway` of clock skew.
     pub(super) fn at(self, now: LogTime, leeway: Duration) -> Result<BuyerId, Refusal> {
         let leeway = u64::try_from(leeway.as_millis()).unwrap_or(u64::MAX);
         if now.0 >= self.until.0.saturating_add(leeway) {
@@ -58,10 +58,10 @@ impl Proof {
     }
 }
 
-/// A `NumericDate` (RFC 7519, 2): seconds since the Unix epoch, perhaps with a fraction. One beyond all time is its end.
+/// Parses a `NumericDate` (RFC 7519, section 2): seconds since the Unix epoch, possibly fractional.
 fn date(value: &Value) -> Option<LogTime> {
     let seconds = value.as_f64().filter(|seconds| *seconds >= 0.0)?;
-    // A float is cut off at the largest integer, which is as good as never.
+    // The cast saturates at `u64::MAX`, which effectively means never.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     Some(LogTime((seconds * 1_000.0) as u64))
 }

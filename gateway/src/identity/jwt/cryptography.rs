@@ -1,4 +1,4 @@
-//! The cryptography behind `jsonwebtoken`, which leaves the choice of it to its user: ring, as everywhere here.
+//! Crypto provider for `jsonwebtoken`, backed by ring like the rest of the workspace.
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::{ErrorKind, Result};
@@ -16,10 +16,10 @@ static RING: CryptoProvider = CryptoProvider {
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-/// Has `jsonwebtoken` use ring. It remembers the choice in a static of its own, that nobody else in the process asks;
-/// rustls has another, which this leaves alone.
+/// Installs ring as the process-wide provider of `jsonwebtoken`. No other code in the process uses that
+/// provider, and rustls has a separate one.
 pub(super) fn choose() {
-    // An error says that the choice was made before, and it was this one.
+    // An error means that this provider is already installed.
     let _ = RING.install_default();
 }
 
@@ -39,7 +39,7 @@ fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerif
     }
 }
 
-/// A key with the algorithm that it is used for.
+/// A key and the algorithm to verify with.
 struct Ring {
     algorithm: Algorithm,
     key: DecodingKey,

@@ -1,62 +1,61 @@
-//! One key, and the one algorithm that it is good for.
+//! A verification key, bound to a single algorithm.
 
 use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyAlgorithm, KeyOperations, PublicKeyUse};
 use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind};
 
 use super::spki;
 
-/// The shortest secret of HS256, in bytes: as long as its hash (RFC 7518, 3.2).
+/// Minimum HS256 secret length: the size of the hash (RFC 7518, section 3.2).
 const SECRET_MIN: usize = 32;
-/// The moduli of RSA, in bytes, without leading zeros.
+/// Accepted RSA modulus sizes, without leading zeros.
 const MODULUS: std::ops::RangeInclusive<usize> = 256..=1_024;
-/// A point of P-256, uncompressed, and an Ed25519 key, in bytes.
+/// Size of an uncompressed P-256 point.
 const POINT: usize = 65;
 const EDWARDS: usize = 32;
 
-/// Why tokens cannot be checked with a key, or with a text that should have some. What is in it is never named.
+/// Reason for rejecting a key or key set. Never contains key material.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadKey {
-    /// A secret that could be guessed from a token that it signed.
-    #[error("a secret of {0} bytes is too short for HS256, which takes at least 32")]
+    /// The secret is short enough to brute-force from a signed token.
+    #[error("a secret of {0} bytes is too short for HS256, which requires at least 32")]
     Short(usize),
-    /// Not what its type takes.
-    #[error("its key {0} is malformed; RSA takes 2048 to 8192 bits, EC the curve P-256, OKP Ed25519")]
-    Malformed(String),
-    /// A private key, where a public one is enough.
+    /// The key is invalid for its type.
     #[error(
-        "it has a private key, and checking takes the public one, which `openssl pkey -pubout` writes, or a JWKS without `d`; whoever could read \
-         this file can sign tokens"
+        "key {0} is malformed; RSA requires 2048 to 8192 bits, EC requires P-256 and OKP requires Ed25519"
+    )]
+    Malformed(String),
+    /// The input contains a private key.
+    #[error(
+        "found a private key, which lets anyone who can read this file sign tokens; use the public key \
+         (`openssl pkey -pubout`) or a JWKS without `d`"
     )]
     Private,
-    /// Neither of the two forms.
-    #[error(
-        "it is neither a JWKS, like {{\"keys\": [...]}}, nor public keys in PEM, with -----BEGIN PUBLIC KEY-----"
-    )]
+    /// The input is neither a JWKS nor PEM.
+    #[error("neither a JWKS ({{\"keys\": [...]}}) nor PEM public keys (-----BEGIN PUBLIC KEY-----)")]
     Unreadable,
-    /// Nothing to check with.
-    #[error("it has no key for signatures of HS256, RS256, ES256 or EdDSA")]
+    /// The input has no usable key.
+    #[error("no signature key for HS256, RS256, ES256 or EdDSA found")]
     None,
-    /// More than are looked through for a token.
-    #[error("it has more than {most} {what}")]
+    /// A limit on the number of keys is exceeded.
+    #[error("more than {most} {what}")]
     TooMany {
-        /// How many there may be.
+        /// The limit.
         most: usize,
-        /// Of what.
+        /// The kind of keys that the limit applies to.
         what: &'static str,
     },
 }
 
-/// A key.
 #[derive(Clone, Debug)]
 pub(super) struct Key {
-    /// What tokens call it by, in `kid`.
+    /// The `kid` by which tokens select this key.
     pub(super) id: Option<String>,
     pub(super) algorithm: Algorithm,
     pub(super) decoding: DecodingKey,
 }
 
 impl Key {
-    /// A secret that is shared with whoever signs.
+    /// Creates an HS256 key from a secret shared with the issuer.
     pub(super) fn secret(secret: &[u8]) -> Result<Key, BadKey> {
         let short = || BadKey::Short(secret.len());
         let decoding = DecodingKey::from_secret(secret).map_err(|_| short())?;
@@ -66,15 +65,15 @@ impl Key {
         Ok(Key { id: None, algorithm: Algorithm::HS256, decoding })
     }
 
-    /// A key out of a PEM file, the `number`th there.
+    /// Parses a key from a PEM file. `number` is its 1-based position, for error messages.
     pub(super) fn of_spki(der: &[u8], number: usize) -> Result<Key, BadKey> {
         let malformed = || BadKey::Malformed(format!("number {number}"));
         let (algorithm, decoding) = spki::read(der).ok_or_else(malformed)?;
         Key { id: None, algorithm, decoding }.checked().ok_or_else(malformed)
     }
 
-    /// A key out of a JWKS, the `number`th there; nothing if it is for something else than these signatures, which is to be
-    /// passed over (RFC 7517, 5).
+    /// Parses a key from a JWKS. `number` is its 1-based position, for error messages. Returns `None` for a
+    /// key with another use or algorithm, which must be ignored (RFC 7517, section 5).
     pub(super) fn of_jwk(jwk: &Jwk, number: usize) -> Result<Option<Key>, BadKey> {
         let Some(algorithm) = algorithm_of(jwk) else { return Ok(None) };
         let id = jwk.common.key_id.clone();
@@ -84,7 +83,7 @@ impl Key {
         key.checked().map(Some).ok_or_else(malformed)
     }
 
-    /// The key, in the form that ring takes, if it has the size of its kind.
+    /// Validates the key size and normalizes the key to the form that ring expects.
     fn checked(self) -> Option<Key> {
         let decoding = match (self.algorithm, self.decoding.kind()) {
             (Algorithm::HS256, DecodingKeyKind::SecretOrDer(secret)) if secret.len() >= SECRET_MIN => None,
@@ -104,7 +103,7 @@ impl Key {
     }
 }
 
-/// The algorithm that a key is for: its type says so, and what else it says must not be against that.
+/// Returns the algorithm implied by the key type, unless `alg`, `use` or `key_ops` contradicts it.
 fn algorithm_of(jwk: &Jwk) -> Option<Algorithm> {
     let algorithm = match &jwk.algorithm {
         AlgorithmParameters::OctetKey(_) => Algorithm::HS256,
@@ -120,7 +119,8 @@ fn algorithm_of(jwk: &Jwk) -> Option<Algorithm> {
     is_for_it.then_some(algorithm)
 }
 
-/// DER writes a zero before a number whose first bit is set, and some write one into a JWK; ring takes none.
+/// Strips leading zero bytes, which ring rejects. DER adds one if the high bit is set, and some JWK producers
+/// do too.
 fn without_zeros(number: &[u8]) -> &[u8] {
     let zeros = number.iter().take_while(|&&byte| byte == 0).count();
     &number[zeros..]

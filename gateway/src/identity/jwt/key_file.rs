@@ -1,4 +1,4 @@
-//! The file that keys are in, which is read again when it says something else.
+//! Key file that is reloaded when its content changes.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::Read;
@@ -7,34 +7,34 @@ use std::path::{Path, PathBuf};
 use super::key::BadKey;
 use super::keys::Keys;
 
-/// The longest file, in bytes.
+/// Maximum number of bytes read from the file.
 const BYTES_MAX: u64 = 1 << 20;
 
-/// A file of keys, and what it said last.
+/// A JWKS or PEM file and a fingerprint of its last content.
 #[derive(Clone, Debug)]
 pub struct KeyFile {
     path: PathBuf,
-    /// A hash of it, or of why it could not be read: there may be secrets in it.
+    /// Hash of the last content or read error. The content is not kept because it may hold secrets.
     said: u64,
 }
 
-/// Why there are no keys in a file.
+/// Error loading a key file.
 #[derive(Debug, thiserror::Error)]
 pub enum BadKeyFile {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error("{path}: cannot be read: {source}", path = .path.display())]
     Unreadable {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// Why not.
+        /// Underlying error.
         source: std::io::Error,
     },
-    /// What it says is no keys.
+    /// The content is not a valid key set.
     #[error("{path}: {source}", path = .path.display())]
     Bad {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// Why not.
+        /// Underlying error.
         source: BadKey,
     },
 }
@@ -43,7 +43,7 @@ impl KeyFile {
     /// Reads the file at `path`.
     ///
     /// # Errors
-    /// [`BadKeyFile`] if there are no keys in it.
+    /// Returns [`KeyFileError`] if the file is unreadable or has no valid key set.
     pub fn open(path: &Path) -> Result<(KeyFile, Keys), BadKeyFile> {
         let text = read(path);
         let file = KeyFile { path: path.to_owned(), said: hash(&text) };
@@ -51,7 +51,7 @@ impl KeyFile {
         Ok((file, keys))
     }
 
-    /// Reads the file again; nothing if it says what it said last, good or bad.
+    /// Rereads the file. Returns `None` if the content or read error is unchanged since the last read.
     pub fn news(&mut self) -> Option<Result<Keys, BadKeyFile>> {
         let text = read(&self.path);
         let said = hash(&text);

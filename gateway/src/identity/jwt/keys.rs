@@ -1,4 +1,4 @@
-//! All keys that tokens may be signed with, and which of them a token means.
+//! The set of verification keys, and key selection for a token.
 
 use jsonwebtoken::jwk::JwkSet;
 use jsonwebtoken::{Algorithm, Header};
@@ -9,30 +9,28 @@ use serde::de::IgnoredAny;
 use super::key::{BadKey, Key};
 use super::refusal::Refusal;
 
-/// How many keys there may be.
 const KEYS_MAX: usize = 64;
-/// How many keys of one algorithm may be without a name: all of these are tried for a token that names none.
+/// Maximum number of keys without a `kid` per algorithm. Verifying a token may have to try all of them.
 const NAMELESS_MAX: usize = 4;
 
-/// Keys that tokens may be signed with.
+/// Keys for verifying token signatures.
 #[derive(Clone, Debug, Default)]
 pub struct Keys(Vec<Key>);
 
 impl Keys {
-    /// Adds a secret that whoever signs tokens shares, for HS256.
+    /// Adds an HS256 secret shared with the issuer.
     ///
     /// # Errors
-    /// [`BadKey`] if it has fewer than 32 bytes, or there are four already.
+    /// Returns [`KeyError`] if the secret is shorter than 32 bytes or the set already has four secrets.
     pub fn add_secret(&mut self, secret: &str) -> Result<(), BadKey> {
         self.0.push(Key::secret(secret.as_bytes())?);
         self.check_numbers()
     }
 
-    /// Reads the keys of a text: a JWKS (RFC 7517), or public keys in PEM. In a JWKS, keys that are for something else are
-    /// passed over.
+    /// Parses a JWKS (RFC 7517) or PEM public keys. Ignores JWKS keys with another use or algorithm.
     ///
     /// # Errors
-    /// [`BadKey`] if it has neither form, a key that is malformed, or none to check tokens with.
+    /// Returns [`KeyError`] if the format is unknown, a key is malformed or no key is usable.
     pub fn read(text: &[u8]) -> Result<Keys, BadKey> {
         let is_json = text.trim_ascii_start().first() == Some(&b'{');
         let keys = if is_json { of_jwks(text)? } else { of_pem(text)? };
@@ -44,20 +42,22 @@ impl Keys {
         Ok(keys)
     }
 
-    /// These keys and others.
+    /// Returns the keys of both sets.
     #[must_use]
     pub fn and(&self, others: &Keys) -> Keys {
         Keys(self.0.iter().chain(&others.0).cloned().collect())
     }
 
-    /// Whether there is none.
+    /// Returns whether the set has no keys.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The keys that a token with this header can have been signed with: the one that its `kid` names, else those without a
-    /// name, else the only one of its algorithm. A key is good for its own algorithm and no other, whatever a token says, or
-    /// a public key could pass for a secret of HS256.
+    /// Returns the keys to try for a token: those matching its `kid`, otherwise those without a `kid`,
+    /// otherwise (if the token has no `kid`) the only key of its algorithm.
+    ///
+    /// A key is only used with its own algorithm. This prevents algorithm confusion, where a public key is
+    /// used as an HS256 secret.
     pub(super) fn meant(&self, header: &Header) -> Result<Vec<&Key>, Refusal> {
         let fitting: Vec<&Key> = self.0.iter().filter(|key| key.algorithm == header.alg).collect();
         let called = |id: Option<&str>| -> Vec<&Key> {
@@ -91,7 +91,7 @@ impl Keys {
     }
 }
 
-/// What a JWKS has that nobody but who signs should have: the member `d` of a key pair (RFC 7518, 6).
+/// Minimal view of a JWKS for detecting private keys by their `d` member (RFC 7518, section 6).
 #[derive(Deserialize)]
 struct Pairs {
     keys: Vec<Pair>,

@@ -1,7 +1,7 @@
-//! JSON Web Tokens: what a buyer brings from the shop's own identity provider, to show who they are.
+//! Buyer authentication with JSON Web Tokens from the shop's identity provider.
 //!
-//! [`keys`] has what tokens may be signed with, out of the configuration and a [`key_file`]; [`verifier`] judges a token by
-//! them and by the [`terms`], and keeps in [`memory`] for a while whom it found good.
+//! [`keys`] holds the verification keys, loaded from the configuration and a [`key_file`]. [`verifier`]
+//! checks a token against the keys and the [`policy`], and stores verified tokens in a [`cache`].
 
 mod claims;
 mod cryptography;

@@ -1,49 +1,48 @@
-//! Why a token does not show who somebody is.
+//! JWT verification errors.
 
 use engine::{BuyerId, LogTime};
 use jsonwebtoken::errors::{Error, ErrorKind};
 
 use crate::time;
 
-/// Why a token is not taken, in words for whoever sends it.
+/// Reason for rejecting a JWT. The message is returned to the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// No JWT, or one that is signed by nothing that is known here, such as `none`.
+    /// The token is not a JWT, or its algorithm is unknown (such as `none`).
     #[error(
-        "the token is not one of this cluster's, and no JWT that is signed with HS256, RS256, ES256 or EdDSA"
+        "the token is neither an API token of this cluster nor a JWT signed with HS256, RS256, ES256 or \
+         EdDSA"
     )]
     NoJwt,
-    /// Signed in a way that no key is for.
-    #[error("the JWT's `alg` is one that no key here is for")]
+    /// No key is configured for the algorithm.
+    #[error("no key is configured for the JWT's `alg`")]
     Algorithm,
-    /// Signed with a key that nobody has told of.
-    #[error(
-        "the JWT's `kid` names no key that is known here for its `alg`; a new key takes a few seconds to be known"
-    )]
+    /// No key matches the `kid`.
+    #[error("the JWT's `kid` matches no configured key for its `alg`; a new key takes a few seconds to load")]
     UnknownKey,
-    /// Signed with another key than it says, or changed since.
-    #[error("the JWT's signature is not by the key that it should be by")]
+    /// The token was signed with another key or modified after signing.
+    #[error("the JWT's signature is invalid")]
     Signature,
-    /// What it says cannot be read.
-    #[error("the JWT's claims are not of the forms that RFC 7519 gives them")]
+    /// The claims cannot be parsed.
+    #[error("the JWT's claims do not conform to RFC 7519")]
     Claims,
-    /// A claim is not there that must be, or has another form.
-    #[error("the JWT has no `{0}`, or one of another form than that claim has")]
+    /// A claim is missing or has the wrong type.
+    #[error("the JWT's `{0}` claim is missing or malformed")]
     Claim(String),
-    /// Its subject has not the form of a buyer's id.
-    #[error("the JWT's `sub` is the buyer, and takes {}", BuyerId::TAKES)]
+    /// The subject is not a valid buyer id.
+    #[error("the JWT's `sub` is the buyer id and must be {}", BuyerId::TAKES)]
     Subject,
-    /// Made by somebody who is not trusted.
-    #[error("the JWT's `iss` is not an issuer that is taken here")]
+    /// The issuer is not trusted.
+    #[error("the JWT's `iss` is not an accepted issuer")]
     Issuer,
-    /// Made for somebody else.
-    #[error("the JWT's `aud` does not name this cluster")]
+    /// The token is for another audience.
+    #[error("the JWT's `aud` is not an accepted audience")]
     Audience,
-    /// Its time is over.
-    #[error("the JWT ended at {}: get a new one", time::format(*.0))]
+    /// The token has expired.
+    #[error("the JWT expired at {}; get a new one", time::format(*.0))]
     Ended(LogTime),
-    /// Its time has not come.
-    #[error("the JWT begins at {}, as its `nbf` says", time::format(*.0))]
+    /// The token is not valid yet.
+    #[error("the JWT is not valid before {} (`nbf`)", time::format(*.0))]
     NotBegun(LogTime),
 }
 

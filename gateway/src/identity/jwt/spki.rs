@@ -1,19 +1,19 @@
-//! Public keys as PEM files have them: a `SubjectPublicKeyInfo` (RFC 5280, 4.1.2.7) of one of three kinds.
+//! Parser for the `SubjectPublicKeyInfo` (RFC 5280, section 4.1.2.7) of RSA, P-256 and Ed25519 keys.
 
 use jsonwebtoken::{Algorithm, DecodingKey};
 
-/// What stands before the point of a P-256 key (RFC 5480): nothing in it varies.
+/// Fixed DER prefix of a P-256 key (RFC 5480).
 const P256: &[u8] = b"\x30\x59\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x03\x42\x00";
-/// What stands before an Ed25519 key (RFC 8410).
+/// Fixed DER prefix of an Ed25519 key (RFC 8410).
 const ED25519: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
-/// The algorithm of an RSA key (RFC 3279), inside its sequence.
+/// Content of the RSA `AlgorithmIdentifier` sequence (RFC 3279).
 const RSA: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01\x05\x00";
 
 const SEQUENCE: u8 = 0x30;
 const BIT_STRING: u8 = 0x03;
 const INTEGER: u8 = 0x02;
 
-/// The key, and the one algorithm that it is for; nothing if it is of no kind that is taken here.
+/// Returns the key and its algorithm, or `None` if the key type is unsupported.
 pub(super) fn read(der: &[u8]) -> Option<(Algorithm, DecodingKey)> {
     if let Some(point) = der.strip_prefix(P256) {
         return Some((Algorithm::ES256, DecodingKey::from_ec_der(point)));
@@ -25,7 +25,7 @@ pub(super) fn read(der: &[u8]) -> Option<(Algorithm, DecodingKey)> {
     Some((Algorithm::RS256, DecodingKey::from_rsa_raw_components(n, e)))
 }
 
-/// The modulus and the exponent of an RSA key.
+/// Returns the modulus and exponent of an RSA key.
 fn rsa(der: &[u8]) -> Option<(&[u8], &[u8])> {
     let (info, _) = element(der, SEQUENCE)?;
     let (algorithm, rest) = element(info, SEQUENCE)?;
@@ -36,11 +36,11 @@ fn rsa(der: &[u8]) -> Option<(&[u8], &[u8])> {
     (algorithm == RSA).then_some((n, e))
 }
 
-/// The content of the element that `der` begins with, if it has this tag, and what stands behind it.
+/// Splits `der` into the content of its first element and the remaining bytes, if that element has `tag`.
 fn element(der: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     let rest = der.strip_prefix(&[tag])?;
     let (&first, rest) = rest.split_first()?;
-    // A length from 128 on stands in as many bytes as the first one says; two are more than any key here has.
+    // Lengths from 128 use the long form. Two length bytes cover every supported key.
     let (length, rest) = match first {
         ..=0x7f => (usize::from(first), rest),
         0x81 | 0x82 => {

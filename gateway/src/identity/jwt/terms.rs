@@ -1,23 +1,23 @@
-//! What a token must say beside who signed it.
+//! Requirements on a token's claims.
 
 use std::time::Duration;
 
 use jsonwebtoken::{Algorithm, Validation};
 
-/// What is asked of a token whose signature is good.
+/// Checks applied to a token with a valid signature.
 #[derive(Clone, Debug, Default)]
 pub struct Terms {
-    /// Whose tokens are taken (`iss`); anybody's with a good signature if there is none.
+    /// Accepted `iss` values. Empty accepts any issuer.
     pub issuers: Vec<String>,
-    /// For whom a token may be meant (`aud`); for anybody if there is none.
+    /// Accepted `aud` values. Empty accepts any audience.
     pub audiences: Vec<String>,
-    /// By how much the clock of whoever makes tokens may be wrong.
+    /// Allowed clock skew between the issuer and this node.
     pub leeway: Duration,
 }
 
 impl Terms {
-    /// The terms as `jsonwebtoken` takes them, for a key's algorithm. Time is not among them: it is looked at each time that a
-    /// token comes, by the clock that this node has.
+    /// Builds the `jsonwebtoken` validation for `algorithm`. It excludes the time checks, which run on every
+    /// request (also for cached tokens) against this node's clock.
     pub(super) fn validation(&self, algorithm: Algorithm) -> Validation {
         let mut validation = Validation::new(algorithm);
         (validation.validate_exp, validation.validate_nbf) = (false, false);

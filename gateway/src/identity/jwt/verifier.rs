@@ -1,4 +1,4 @@
-//! The judge of tokens.
+//! JWT verification.
 
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -13,7 +13,7 @@ use super::memory::Memory;
 use super::refusal::Refusal;
 use super::terms::Terms;
 
-/// Tells who brings a JSON Web Token. Cheap to clone: all clones are one.
+/// Verifier of buyer JWTs. Clones are cheap and share their keys and cache.
 #[derive(Clone)]
 pub struct Jwt(Arc<Judge>);
 
@@ -22,29 +22,31 @@ struct Judge {
     bench: RwLock<Arc<Bench>>,
 }
 
-/// Keys, and what was found with them: when they go, so does that.
+/// A key set and the tokens verified with it. Replacing the keys also discards the cache.
 struct Bench {
     keys: Keys,
     memory: Memory,
 }
 
 impl Jwt {
-    /// Takes tokens that are signed with one of `keys` and are as `terms` say.
+    /// Creates a verifier that accepts tokens signed with one of `keys` that satisfy `policy`.
     pub fn new(terms: Terms, keys: Keys) -> Jwt {
         cryptography::choose();
         Jwt(Arc::new(Judge { terms, bench: RwLock::new(Bench::new(keys)) }))
     }
 
-    /// Takes tokens that are signed with one of `keys` from now on, and no others.
+    /// Replaces all keys and clears the cache.
     pub fn replace(&self, keys: Keys) {
         *self.0.bench.write().unwrap_or_else(PoisonError::into_inner) = Bench::new(keys);
     }
 
-    /// The buyer whom a token shows at `now`. Cost: a hash of the token where it was seen lately, else the check of a
-    /// signature, which for ES256 is more than all else that is done for a refused attempt (`benches/tokens.rs`).
+    /// Verifies `token` at `now` and returns its buyer.
+    ///
+    /// A cached token costs one hash. Any other token costs a signature check, which for ES256 exceeds all
+    /// other work for a refused attempt (`benches/tokens.rs`).
     ///
     /// # Errors
-    /// [`Refusal`] says in words for the buyer what is wrong with the token.
+    /// Returns a [`JwtError`] whose message is suitable for the client.
     pub fn buyer(&self, token: &[u8], now: LogTime) -> Result<BuyerId, Refusal> {
         let bench = Arc::clone(&self.0.bench.read().unwrap_or_else(PoisonError::into_inner));
         let name = bench.memory.name(token);
@@ -81,9 +83,9 @@ impl Bench {
     }
 }
 
-/// Keys are nobody's business.
+/// Omits the keys.
 impl fmt::Debug for Jwt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Jwt").field("terms", &self.0.terms).finish_non_exhaustive()
+        f.debug_struct("JwtVerifier").field("policy", &self.0.terms).finish_non_exhaustive()
     }
 }

@@ -1,17 +1,17 @@
-//! A key is good for its own algorithm, whatever a token says that it is signed with.
+//! Algorithm confusion: a key is used only with its own algorithm, regardless of the token's header.
 
 use serde_json::json;
 
 use super::provider::{ED25519_PEM, JWKS, P256_PEM, RSA_PEM, SECRET, alice, hs256, sign, signed, token};
 use super::{ALGORITHMS, Refusal, all_keys, buyer, keys};
 
-/// How the public keys look that an attacker could take for a secret.
+/// Returns the encodings of the public keys that an attacker could try as an HS256 secret.
 fn public_texts() -> Vec<Vec<u8>> {
     let mut texts = Vec::new();
     for pem in [RSA_PEM, P256_PEM, ED25519_PEM] {
         let body: String = pem.lines().filter(|line| !line.starts_with('-')).collect();
         let der = base64::Engine::decode(&base64::engine::general_purpose::STANDARD, &body).expect("base 64");
-        // The point or the key alone, without what says what it is.
+        // The raw key, without the SPKI prefix.
         let raw = [32, 64, 65].map(|length| der[der.len().saturating_sub(length)..].to_vec());
         texts.extend([pem.as_bytes().to_vec(), pem.trim_end().as_bytes().to_vec(), body.into_bytes(), der]);
         texts.extend(raw);
@@ -90,7 +90,7 @@ fn a_key_that_a_token_brings_along_is_not_asked() {
 
 #[test]
 fn the_name_of_a_key_chooses_it() {
-    // Two secrets, of which a token names one.
+    // Two secrets, selected by `kid`.
     let oct = |kid: &str, secret: &str| {
         let secret = base64::Engine::encode(&base64::engine::general_purpose::URL_SAFE_NO_PAD, secret);
         json!({ "kty": "oct", "kid": kid, "k": secret })
@@ -104,7 +104,11 @@ fn the_name_of_a_key_chooses_it() {
     assert_eq!(by(Some("new")).as_deref(), Ok("alice"));
     assert_eq!(by(Some("old")), Err(Refusal::Signature));
     assert_eq!(by(Some("none")), Err(Refusal::UnknownKey));
-    assert_eq!(by(None), Err(Refusal::UnknownKey), "which of the two?");
+    assert_eq!(by(None), Err(Refusal::UnknownKey), "the key is ambiguous");
     let alone = json!({ "keys": [oct("new", SECRET)] }).to_string();
-    assert_eq!(buyer(keys(&alone), &token("HS256", &alice())).as_deref(), Ok("alice"), "there is only one");
+    assert_eq!(
+        buyer(keys(&alone), &token("HS256", &alice())).as_deref(),
+        Ok("alice"),
+        "the only key is used"
+    );
 }

@@ -1,4 +1,4 @@
-//! Keys as files have them, and files that change.
+//! Key file parsing and reloading.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -80,11 +80,11 @@ fn a_file_has_news_when_it_says_something_else() {
     assert!(buyer(keys, &token("RS256", &alice())).is_ok());
     assert!(file.news().is_none());
     write(JWKS);
-    let keys = file.news().expect("news").expect("keys");
+    let keys = file.news().expect("file changed").expect("keys");
     assert!(buyer(keys, &token("ES256", &alice())).is_ok());
     write("broken");
     assert!(matches!(file.news(), Some(Err(BadKeyFile::Bad { .. }))));
-    assert!(file.news().is_none(), "once is enough");
+    assert!(file.news().is_none(), "an error is reported once");
     std::fs::remove_file(&path).expect("removed");
     assert!(matches!(file.news(), Some(Err(BadKeyFile::Unreadable { .. }))));
     assert!(file.news().is_none());

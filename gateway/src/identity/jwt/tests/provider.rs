@@ -1,4 +1,4 @@
-//! An identity provider, which also signs what no good one would.
+//! Test identity provider that can also sign invalid tokens.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -11,19 +11,19 @@ use serde_json::{Value, json};
 
 /// The public keys, each with a `kid`.
 pub(super) const JWKS: &str = include_str!("keys/jwks.json");
-/// The same keys in PEM, without one.
+/// The same keys in PEM, without a `kid`.
 pub(super) const RSA_PEM: &str = include_str!("keys/rsa.pem");
 pub(super) const P256_PEM: &str = include_str!("keys/p256.pem");
 pub(super) const ED25519_PEM: &str = include_str!("keys/ed25519.pem");
-/// A secret that is shared.
+/// The shared HS256 secret.
 pub(super) const SECRET: &str = "a-secret-of-more-than-32-characters";
 
-/// A claim to be `alice` until the year 2286.
+/// Returns claims for `alice` that expire in 2286.
 pub(super) fn alice() -> Value {
     json!({ "sub": "alice", "exp": 9_999_999_999_u64 })
 }
 
-/// Signs with what goes with the algorithm, under the name that the JWKS has for it.
+/// Returns a token signed with the key for `algorithm`, with that key's `kid`.
 pub(super) fn token(algorithm: &str, claims: &Value) -> String {
     let header = match algorithm {
         "HS256" => json!({ "alg": algorithm }),
@@ -34,7 +34,7 @@ pub(super) fn token(algorithm: &str, claims: &Value) -> String {
     signed(&header, claims, |message| sign(algorithm, message))
 }
 
-/// A token with any header and any signature.
+/// Returns a token with an arbitrary header and signature.
 pub(super) fn signed(header: &Value, claims: &Value, sign: impl Fn(&[u8]) -> Vec<u8>) -> String {
     let part = |value: &Value| BASE64.encode(value.to_string());
     let message = format!("{}.{}", part(header), part(claims));
@@ -42,7 +42,7 @@ pub(super) fn signed(header: &Value, claims: &Value, sign: impl Fn(&[u8]) -> Vec
     format!("{message}.{signature}")
 }
 
-/// A signature as the algorithm takes it.
+/// Signs `message` with the key for `algorithm`.
 pub(super) fn sign(algorithm: &str, message: &[u8]) -> Vec<u8> {
     let random = SystemRandom::new();
     match algorithm {
@@ -63,11 +63,11 @@ pub(super) fn sign(algorithm: &str, message: &[u8]) -> Vec<u8> {
             let key = Ed25519KeyPair::from_pkcs8_maybe_unchecked(include_bytes!("keys/ed25519.pk8"));
             key.expect("a key").sign(message).as_ref().to_vec()
         }
-        other => panic!("nothing signs {other}"),
+        other => panic!("unsupported algorithm {other}"),
     }
 }
 
-/// A signature by any secret.
+/// Signs `message` with an arbitrary HS256 secret.
 pub(super) fn hs256(secret: &[u8], message: &[u8]) -> Vec<u8> {
     hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), message).as_ref().to_vec()
 }

@@ -1,4 +1,4 @@
-//! A token is good for its own time, also when it is remembered.
+//! Validity period checks, including for cached tokens.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn a_token_begins_and_ends_at_its_times_also_when_it_was_seen_before() {
     let jwt = Jwt::new(Terms::default(), all_keys());
     let token = token("ES256", &json!({ "sub": "alice", "nbf": BEGIN, "exp": END }));
     let good = |now: LogTime| jwt.buyer(token.as_bytes(), now).map(|buyer| buyer.to_string());
-    // Round twice: the second time, it is remembered.
+    // The second iteration hits the cache.
     for _ in 0..2 {
         assert_eq!(good(at(BEGIN - 1, 999)), Err(Refusal::NotBegun(at(BEGIN, 0))));
         assert_eq!(good(at(BEGIN, 0)).as_deref(), Ok("alice"));
