@@ -1,4 +1,4 @@
-//! Answers of the sale, as responses.
+//! Converts engine results to HTTP responses.
 
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::Response;
@@ -11,7 +11,7 @@ use crate::view::{AdjustmentJson, Audience, OrderJson, ProductJson, RefundJson, 
 
 const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
 
-/// Says that the answer is the one first given under the key.
+/// Sets `Idempotent-Replayed: true` if the response is a replay of a stored result.
 pub(crate) fn replayed(mut response: Response, replayed: bool) -> Response {
     if replayed {
         response.headers_mut().insert(IDEMPOTENT_REPLAYED, HeaderValue::from_static("true"));
@@ -19,16 +19,16 @@ pub(crate) fn replayed(mut response: Response, replayed: bool) -> Response {
     response
 }
 
-/// Says where the thing is to be found.
+/// Sets the `Location` header.
 pub(crate) fn located(mut response: Response, path: &str) -> Response {
-    // Paths are made of ids, whose characters are all allowed in a header.
+    // Paths consist of ids, which contain only valid header characters.
     if let Ok(value) = HeaderValue::from_str(path) {
         response.headers_mut().insert(header::LOCATION, value);
     }
     response
 }
 
-/// A product, with its revision as the ETag.
+/// Returns a product response, with the revision as its `ETag`.
 pub(crate) fn product(status: StatusCode, product: &ProductView, signer: &Signer<'_>) -> Response {
     let mut response = json(status, &ProductJson::of(product, signer));
     if let Ok(tag) = HeaderValue::from_str(&format!("\"{}\"", product.revision)) {
@@ -37,7 +37,7 @@ pub(crate) fn product(status: StatusCode, product: &ProductView, signer: &Signer
     response
 }
 
-/// A reservation, as `audience` may see it.
+/// Returns a reservation response with the fields that `audience` may see.
 pub(crate) fn reservation(
     status: StatusCode,
     reservation: &ReservationView,
@@ -47,22 +47,19 @@ pub(crate) fn reservation(
     json(status, &ReservationJson::of(reservation, audience, signer))
 }
 
-/// An order.
 pub(crate) fn order(status: StatusCode, order: &OrderView) -> Response {
     json(status, &OrderJson::from(order))
 }
 
-/// A refund.
 pub(crate) fn refund(status: StatusCode, refund: &RefundView) -> Response {
     json(status, &RefundJson::from(refund))
 }
 
-/// An adjustment.
 pub(crate) fn adjustment(status: StatusCode, adjustment: &Adjustment) -> Response {
     json(status, &AdjustmentJson::from(adjustment))
 }
 
-/// The product in an answer, and whether it is new.
+/// Extracts the product and whether it was just created.
 pub(crate) fn expect_product(answer: Answer) -> Result<(Box<ProductView>, bool), Problem> {
     match answer {
         Answer::Product(product, created) => Ok((product, created)),
@@ -70,7 +67,6 @@ pub(crate) fn expect_product(answer: Answer) -> Result<(Box<ProductView>, bool),
     }
 }
 
-/// The reservation in an answer.
 pub(crate) fn expect_reservation(answer: Answer) -> Result<Box<ReservationView>, Problem> {
     match answer {
         Answer::Reservation(reservation) => Ok(reservation),
@@ -78,7 +74,6 @@ pub(crate) fn expect_reservation(answer: Answer) -> Result<Box<ReservationView>,
     }
 }
 
-/// The order in an answer.
 pub(crate) fn expect_order(answer: Answer) -> Result<Box<OrderView>, Problem> {
     match answer {
         Answer::Order(order) => Ok(order),
@@ -86,7 +81,6 @@ pub(crate) fn expect_order(answer: Answer) -> Result<Box<OrderView>, Problem> {
     }
 }
 
-/// The refund in an answer.
 pub(crate) fn expect_refund(answer: Answer) -> Result<Box<RefundView>, Problem> {
     match answer {
         Answer::Refund(refund) => Ok(refund),
@@ -94,7 +88,6 @@ pub(crate) fn expect_refund(answer: Answer) -> Result<Box<RefundView>, Problem> 
     }
 }
 
-/// The adjustment in an answer.
 pub(crate) fn expect_adjustment(answer: Answer) -> Result<Box<Adjustment>, Problem> {
     match answer {
         Answer::Adjustment(adjustment) => Ok(adjustment),
@@ -102,12 +95,12 @@ pub(crate) fn expect_adjustment(answer: Answer) -> Result<Box<Adjustment>, Probl
     }
 }
 
-/// Reports an answer of the wrong kind.
+/// Returns the problem for an engine result of an unexpected variant.
 pub(crate) fn unexpected(answer: &Answer) -> Problem {
     if *answer == Answer::Nothing {
-        // What was done is remembered still, and the thing itself no longer kept.
+        // The idempotency record still exists, but the object it refers to is no longer retained.
         return Problem::not_found();
     }
-    tracing::error!(?answer, "the sale gave an answer to another question");
+    tracing::error!(?answer, "engine returned an unexpected result variant");
     Problem::internal()
 }

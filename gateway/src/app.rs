@@ -1,4 +1,4 @@
-//! The outermost layer: admission, faults, and a line in the log.
+//! The outermost HTTP layer: rate limiting, load shedding, panic recovery and request logging.
 
 use std::any::Any;
 use std::convert::Infallible;
@@ -34,14 +34,15 @@ use crate::request_id::RequestId;
 use crate::routes::{self, Answering, Express};
 use crate::streams::Showing;
 
-/// What answers requests: a router behind an admission that sheds before any work is done. Cheap to clone.
+/// The HTTP service: a router behind admission control that sheds excess requests before doing any work.
+/// Cheap to clone.
 #[derive(Clone)]
 pub struct App(Arc<Inner>);
 
 struct Inner {
     router: Router,
     express: Option<Express>,
-    /// Nothing where callers are not limited.
+    /// `None` on a listener without rate limits.
     limiter: Option<Arc<Limiter>>,
     metrics: Metrics,
     in_flight: Gauge,
@@ -53,19 +54,19 @@ struct Inner {
     streams: Arc<dyn Showing>,
 }
 
-/// How many places operators have beyond those that a crowd can take: whoever is to pause a sale must get through to it. So many
-/// others may be just about to be turned away.
+/// Extra in-flight slots reserved for operators, so that a sale can be paused under overload. The margin is
+/// large because requests that are about to be shed also count briefly.
 const FOR_OPERATORS: i64 = 1_000;
 
-/// What an app is made of.
+/// Arguments of [`App::new`].
 pub(crate) struct Parts {
     pub(crate) router: Router,
-    /// The way of attempts past it, where there are any.
+    /// Handler that serves reservation requests without the router, if this listener accepts them.
     pub(crate) express: Option<Express>,
-    /// Who limits those who ask, if anybody does.
+    /// `None` disables rate limiting.
     pub(crate) limiter: Option<Arc<Limiter>>,
     pub(crate) metrics: Metrics,
-    /// The listener's name in metrics.
+    /// Value of the `listener` metric label.
     pub(crate) listener: &'static str,
     pub(crate) in_flight_max: usize,
     pub(crate) drain: Drain,
@@ -121,24 +122,26 @@ impl App {
         &*self.0.streams
     }
 
-    /// Whether so many connections are open that whoever is answered had better make room for others.
+    /// Returns whether over three quarters of the connection limit is in use. Connections are then closed
+    /// after their response, to make way for other clients.
     pub(crate) fn is_crowded(&self) -> bool {
         let most = self.0.serving.connections_max;
         let open = usize::try_from(self.0.metrics.connections.get()).unwrap_or(0);
         open > most - most / 4
     }
 
-    /// Lets a connection from `peer` in, unless that has too many, or had too many in vain.
+    /// Admits a connection, unless `peer` has too many open or recently opened too many without sending a
+    /// request.
     pub(crate) fn connect(&self, peer: IpAddr) -> Result<Guest, Problem> {
         self.0.limiter.as_ref().map_or_else(|| Ok(Guest::default()), |limiter| limiter.connect(peer))
     }
 
-    /// Takes into account that nothing was asked on a connection from `peer`.
+    /// Records that a connection from `peer` carried no valid request.
     pub(crate) fn asked_nothing(&self, peer: IpAddr) {
         self.0.limiter.iter().for_each(|limiter| limiter.asked_nothing(peer));
     }
 
-    /// Answers a request that came from `peer`, if it came over a network. Whatever happens, there is an answer.
+    /// Handles a request and always produces a response. `peer` is `None` for in-process requests.
     pub(crate) fn respond<B: Coming>(
         self,
         peer: Option<IpAddr>,
@@ -147,10 +150,12 @@ impl App {
         self.respond_to(Ok(()), peer, request)
     }
 
-    /// The same for a request whose head was looked at: one with a problem is answered with that.
+    /// Like [`App::respond`], but takes the result of validating the request head and responds with its
+    /// error, if any.
     ///
-    /// Not an `async fn`, which would have room for the request twice; nor a block that awaits a future made outside of it, which
-    /// would have room for that twice. It is memory that every attempt touches.
+    /// Not an `async fn`, whose future would hold two copies of the request. For the same reason it avoids an
+    /// `async` block that awaits a future created outside the block. Every attempt touches this memory, so
+    /// its size matters.
     pub(crate) fn respond_to<B: Coming>(
         self,
         head: Result<(), Problem>,
@@ -182,17 +187,18 @@ impl App {
         let began = Instant::now();
         Either::Right(Box::pin(self.limited(peer, request)).map(move |response| {
             let (status, micros) = (response.status().as_u16(), began.elapsed().as_micros());
-            tracing::debug!(%method, path, status, made = made(&response), micros, "answered");
+            tracing::debug!(%method, path, status, made = made(&response), micros, "request answered");
             response
         }))
     }
 
-    #[expect(clippy::manual_async_fn, reason = "an `async fn` would have room for the request twice")]
+    #[expect(clippy::manual_async_fn, reason = "an `async fn` would store the request twice")]
     fn limited(self, peer: Option<IpAddr>, request: Request) -> impl Future<Output = Response> {
         async move {
             let path = request.uri().path();
             let admitted = match self.0.limiter.as_ref().filter(|_| !is_probe(path)) {
-                // Probes are not traced, and operators have a listener to themselves.
+                // Probes are never traced and only operators use the admin listener, so both count as
+                // trusted.
                 None => Ok(Admitted { is_known: true, ..Admitted::default() }),
                 Some(limiter) if is_event(path) => Ok(limiter.recognize(peer, request.headers())),
                 Some(limiter) => limiter.admit(peer, request.headers()),
@@ -203,7 +209,7 @@ impl App {
             };
             let mut response = match span(&request, is_known) {
                 None => self.admitted(client, request).await,
-                // On the heap, so that requests that nobody traces have no room for it.
+                // Boxed so that it does not enlarge the future of untraced requests.
                 span => Box::pin(traces::during(span, self.admitted(client, request))).await,
             };
             if let Some(taken) = taken {
@@ -213,7 +219,8 @@ impl App {
         }
     }
 
-    /// Takes the request off its caller's hands at once, lest each layer have room for it.
+    /// Routes the request, or sheds it if too many are in flight. Consumes the request before creating the
+    /// future, so that each layer does not store its own copy.
     fn admitted(&self, client: Option<IpAddr>, request: Request) -> impl Future<Output = Response> {
         let under_way = self.place(&request).map(|place| (place, self.routed(client, request)));
         async move {
@@ -246,8 +253,8 @@ impl App {
         }))
     }
 
-    /// A place among the requests under way. Probes and metrics always have one: they say how bad it is. Events have places of
-    /// their own, so that those who tell them slowly take none of a buyer's.
+    /// Acquires an in-flight slot. Probes and metrics always get one, because they are needed to diagnose
+    /// overload. Provider webhooks have a separate limit, so slow senders cannot use up buyers' slots.
     fn place(&self, request: &Request) -> Option<Place> {
         let path = request.uri().path();
         if is_event(path) {
@@ -265,12 +272,12 @@ impl App {
         self.0.limiter.as_ref().is_some_and(|limiter| limiter.knows_operator(request.headers()))
     }
 
-    /// Reports a fault of the server.
+    /// Counts and logs a handler panic.
     pub(crate) fn fault(&self, panic: &(dyn Any + Send)) {
         self.0.metrics.panics.inc();
         let message = panic.downcast_ref::<&str>().copied();
         let message = message.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-        tracing::error!(message, "a handler panicked");
+        tracing::error!(message, "request handler panicked");
     }
 }
 
@@ -285,17 +292,19 @@ fn trim_trailing_slash(uri: &mut http::Uri) {
     }
 }
 
-/// Probes and metrics.
+/// Returns whether `path` is a health probe or the metrics endpoint.
 fn is_probe(path: &str) -> bool {
     matches!(path, "/healthz" | "/readyz" | "/metrics")
 }
 
-/// The payment provider's events: they come from few addresses, and are signed.
+/// Returns whether `path` receives the provider's webhooks, which are signed and come from only a few
+/// addresses.
 fn is_event(path: &str) -> bool {
     path == routes::EVENTS
 }
 
-/// What traces know of a request, if it is traced: of those that were let in, since their callers may want all of theirs.
+/// Starts the request's span if it is sampled. Runs after rate limiting, because a trusted caller can ask for
+/// all its requests to be traced.
 fn span(request: &Request, is_known: bool) -> Option<Span> {
     if is_probe(request.uri().path()) {
         return None;
@@ -307,12 +316,13 @@ fn span(request: &Request, is_known: bool) -> Option<Span> {
     Some(span)
 }
 
-/// What a request made. What is done for that later, maybe by another node, is logged and traced under its id.
+/// Returns the path of the resource that the request created. Later work on that resource, on any node, is
+/// logged and traced under its id.
 fn made(response: &Response) -> Option<&str> {
     response.headers().get(LOCATION)?.to_str().ok()
 }
 
-/// A place among the requests under way, given back when dropped.
+/// An in-flight request slot, released on drop.
 struct Place(Gauge);
 
 impl Drop for Place {

@@ -1,4 +1,4 @@
-//! A request as a handler sees it.
+//! The request type that handlers work with.
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -14,11 +14,11 @@ use crate::limits::Client;
 use crate::list::ListQuery;
 use crate::problem::Problem;
 
-/// A request with its deadline, which runs from here.
+/// An API request with its deadline, which starts when the `Call` is created.
 pub(crate) struct Call {
     pub(crate) headers: HeaderMap,
     pub(crate) deadline: Instant,
-    /// The client by whose address it is limited, if it is.
+    /// Address that the request is rate limited by, if any.
     pub(crate) client: Option<IpAddr>,
     uri: Uri,
     body: Body,
@@ -31,7 +31,7 @@ impl Call {
         Call::by(context, client, request)
     }
 
-    /// The same where it is known by which client's address it is limited.
+    /// Like [`Call::new`], but takes the client address instead of reading it from the request's extensions.
     pub(crate) fn by<P>(context: &Context<P>, client: Option<IpAddr>, request: Request) -> Call {
         let (head, body) = request.into_parts();
         let deadline = Instant::now() + context.request_deadline;
@@ -50,18 +50,18 @@ impl Call {
         self.bytes_max = self.bytes_max.max(bytes);
     }
 
-    /// The body, as the form that the route takes.
+    /// Reads the body and deserializes it from JSON.
     pub(crate) async fn form<T: Form>(&mut self) -> Result<T, Problem> {
         body::expect_json(&self.headers)?;
         body::parse(&body::read(std::mem::take(&mut self.body), self.bounds()).await?)
     }
 
-    /// The body as it came, for one that is signed, of at most `bytes_max` bytes.
+    /// Reads up to `bytes_max` bytes of the body without parsing them, for signature verification.
     pub(crate) async fn raw(&mut self, bytes_max: usize) -> Result<Bytes, Problem> {
         body::read(std::mem::take(&mut self.body), Bounds { bytes_max, deadline: self.deadline }).await
     }
 
-    /// No body, or an object without fields.
+    /// Checks that the body is absent or an empty JSON object.
     pub(crate) async fn nothing(&mut self) -> Result<(), Problem> {
         let bytes = body::read(std::mem::take(&mut self.body), self.bounds()).await?;
         if bytes.is_empty() {
@@ -71,7 +71,7 @@ impl Call {
         body::parse::<Empty>(&bytes).map(|Empty {}| ())
     }
 
-    /// The query, of which the route takes these parameters.
+    /// Parses the query string, rejecting any parameter not in `parameters`.
     pub(crate) fn query(&self, parameters: &'static [&'static str]) -> Result<ListQuery<'_>, Problem> {
         ListQuery::parse(self.uri.query().unwrap_or_default(), parameters)
     }

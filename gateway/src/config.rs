@@ -1,4 +1,4 @@
-//! What a gateway is told when it is made.
+//! Gateway configuration.
 
 use std::time::Duration;
 
@@ -11,32 +11,32 @@ use crate::identity::jwt::Jwt;
 use crate::limits::Limits;
 use crate::server::Tls;
 
-/// How a gateway behaves.
+/// Configuration of a [`Gateway`](crate::Gateway).
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The cluster's name, by which cursors are told from those of others.
+    /// Cluster name, used to recognize event cursors issued by another cluster.
     pub cluster: String,
-    /// How buyers say who they are.
+    /// Authentication mode for buyers.
     pub buyers: Buyers,
-    /// Who else may come in, and as what.
+    /// API tokens and their roles.
     pub tokens: Tokens,
-    /// How long a request may take from its headers to its answer.
+    /// Maximum time from receiving a request's headers to its response.
     pub request_deadline: Duration,
-    /// How many requests may be under way at once; one more is shed.
+    /// Maximum number of concurrent requests. Further requests are shed.
     pub in_flight_max: usize,
-    /// How many streams may be open at once; one more is refused.
+    /// Maximum number of open event streams. Further streams are refused.
     pub streams_max: usize,
-    /// The longest body that is read.
+    /// Maximum size of a request body.
     pub body_bytes_max: usize,
-    /// How often who may ask.
+    /// Rate and connection limits.
     pub limits: Limits,
-    /// Whose attempts take a challenge that was solved.
+    /// Conditions under which an attempt requires a solved challenge.
     pub challenges: Challenges,
-    /// Where the routes of operators and the metrics answer.
+    /// Listener that serves the operator routes and metrics.
     pub operators: Operators,
-    /// Which web pages may talk to the node's listener from a browser.
+    /// Origins allowed to call the public listener from a browser.
     pub cors: Cors,
-    /// How connections are treated.
+    /// Connection settings.
     pub serving: Serving,
 }
 
@@ -59,46 +59,45 @@ impl Default for Config {
     }
 }
 
-/// How buyers say who they are.
+/// Authentication mode for buyers.
 #[derive(Clone, Debug)]
 pub enum Buyers {
-    /// By the header `Buyer-Id` alone: for a cluster on one's own machine.
+    /// The `Buyer-Id` header alone, unverified. Intended for local clusters.
     Open,
-    /// By the header `Buyer-Id` beside a service token: for a shop's own backend.
+    /// The `Buyer-Id` header with a service token. Intended for a shop's backend.
     Service,
-    /// By a token of their own, which the shop's identity provider signed; or as with `Service`.
+    /// A JWT signed by the shop's identity provider. Service tokens also work, as in `Service`.
     Jwt(Jwt),
 }
 
-/// Where the routes of operators and the metrics answer.
+/// Listener that serves the operator routes and metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operators {
-    /// On the same listener as those of buyers.
+    /// The listener that also serves buyers.
     WithBuyers,
-    /// Only on a listener of their own, which serves [`Gateway::admin_app`](crate::Gateway::admin_app).
+    /// Only a separate listener, which runs [`Gateway::admin_app`](crate::Gateway::admin_app).
     Apart,
 }
 
-/// How connections are treated.
+/// Connection settings of a listener.
 #[derive(Clone, Debug)]
 pub struct Serving {
-    /// What they are encrypted with; nothing for plain HTTP.
+    /// TLS settings, or `None` for plain HTTP.
     pub tls: Option<Tls>,
-    /// Runtimes of other threads, among which connections are shared out; if there are none, they are served where they are
-    /// accepted.
+    /// Runtimes to distribute connections across. If empty, connections run on the accepting runtime.
     pub workers: Vec<Handle>,
-    /// How many connections may be open at once; one more is answered 503 and closed.
+    /// Maximum number of open connections. Further connections get a 503 and are closed.
     pub connections_max: usize,
-    /// How many bytes the request line and the headers may have together.
+    /// Maximum combined size of the request line and headers.
     pub header_bytes_max: usize,
-    /// How long a request's headers may take to arrive, and the handshake before them. It also ends a connection on which
-    /// nothing comes.
+    /// Timeout for the TLS handshake and for receiving a request's headers. Also the idle timeout.
     pub header_read_timeout: Duration,
-    /// How long a client may go without taking anything in of an answer, once the network's buffers are full.
+    /// Timeout for a client that stops reading a response, counted from when the socket buffers are full.
     pub answer_read_timeout: Duration,
-    /// How long connections are still accepted after the shutdown signal, so that a load balancer sees `/readyz` fail.
+    /// Time to keep accepting connections after the shutdown signal, so that a load balancer sees `/readyz`
+    /// fail.
     pub drain_notice: Duration,
-    /// How long requests under way may take after that.
+    /// Time that in-flight requests get to finish after `drain_notice`.
     pub drain_deadline: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! What every handler is given: the ports, who is who, and the bounds of a request.
+//! State shared by all handlers: the backend, authentication and request limits.
 
 use std::future::Future;
 use std::ops::Deref;
@@ -22,13 +22,14 @@ use crate::problem::Problem;
 use crate::streams::{Signer, Streams, Tickets};
 use crate::time;
 
-/// How long after its deadline a port is given up on. Ports keep deadlines themselves; this is for one that hangs.
+/// Extra time that a backend call gets after its deadline. Backends enforce deadlines themselves; this
+/// catches one that hangs.
 const GRACE: Duration = Duration::from_millis(250);
 
-/// A handle on what all handlers share.
+/// A reference-counted handle to [`Shared`].
 pub(crate) struct Context<P>(Arc<Shared<P>>);
 
-/// What all handlers share.
+/// State shared by all handlers.
 pub(crate) struct Shared<P> {
     pub(crate) cluster: String,
     pub(crate) ports: P,
@@ -42,11 +43,12 @@ pub(crate) struct Shared<P> {
     pub(crate) tickets: Tickets,
     pub(crate) request_deadline: Duration,
     pub(crate) body_bytes_max: usize,
-    /// Events of the provider that may be heard at once: they are long, and anybody can begin one.
+    /// Limits concurrent provider webhooks, whose bodies are large and are read before the sender is
+    /// authenticated.
     pub(crate) events_at_once: Semaphore,
 }
 
-/// What was done, and whether it had been done before.
+/// The result of a successful command, and whether it was replayed from an idempotency record.
 pub(crate) struct Done {
     pub(crate) answer: Answer,
     pub(crate) replayed: bool,
@@ -73,17 +75,17 @@ impl<P> Deref for Context<P> {
 }
 
 impl<P: Ports> Context<P> {
-    /// The shard that owns a product.
+    /// Returns the shard that owns `product`.
     pub(crate) fn shard_of(&self, product: &ProductId) -> ShardId {
         ShardId::of_product(product, self.ports.sale().shards())
     }
 
-    /// The shard that an id carries, if there is such a shard: nothing lives on another.
+    /// Checks that a shard number taken from an id exists. Returns `not_found` otherwise.
     pub(crate) fn existing(&self, shard: ShardId) -> Result<ShardId, Problem> {
         if shard.0 < self.ports.sale().shards() { Ok(shard) } else { Err(Problem::not_found()) }
     }
 
-    /// Makes sure that an attempt has its solution, if it takes one.
+    /// Verifies the attempt's challenge solution, if one is required.
     pub(crate) async fn expect_solution(
         &self,
         headers: &HeaderMap,
@@ -93,7 +95,9 @@ impl<P: Ports> Context<P> {
         self.challenger.expect(self.ports.sale(), headers, purpose, too_many).await
     }
 
-    /// Proposes a command and waits for what it came to. Not an `async fn`, which would have room for the command twice.
+    /// Submits a command and waits for its result.
+    ///
+    /// Not an `async fn`: the generated future would hold two copies of the command.
     pub(crate) fn submit(
         &self,
         shard: ShardId,
@@ -101,7 +105,7 @@ impl<P: Ports> Context<P> {
         scope: Option<Scope>,
         deadline: Instant,
     ) -> impl Future<Output = Result<Done, Problem>> {
-        // A request's deadline runs from when it came.
+        // The deadline was set to the arrival time plus `request_deadline`.
         let arrived = deadline.checked_sub(self.request_deadline).unwrap_or(deadline);
         let submission = Submission { shard, command, scope, arrived, deadline };
         within(deadline, self.ports.sale().submit(submission)).then(async move |settled| match settled {
@@ -115,7 +119,7 @@ impl<P: Ports> Context<P> {
         })
     }
 
-    /// Asks a question. It changes nothing, so where a command's outcome would be unknown, this is just not available.
+    /// Runs a linearizable query. Queries change nothing, so an unknown outcome is reported as `unavailable`.
     pub(crate) async fn ask(
         &self,
         shard: ShardId,
@@ -133,13 +137,13 @@ impl<P: Ports> Context<P> {
         }
     }
 
-    /// Signs the URLs of streams.
+    /// Returns a signer for stream URLs.
     pub(crate) fn signer(&self) -> Signer<'_> {
         self.tickets.signer(time::now())
     }
 
-    /// Whether tickets for things of a shard can be signed here. What it takes is learnt once, as soon as this node has it:
-    /// before something of the shard is shown.
+    /// Caches the key that signs the shard's stream tickets, and returns whether it is available. Call this
+    /// before rendering an object of the shard, so that its `stream_url` can be signed.
     pub(crate) async fn can_sign(&self, shard: ShardId) -> bool {
         if self.tickets.knows(shard) {
             return true;
@@ -152,7 +156,9 @@ impl<P: Ports> Context<P> {
     }
 }
 
-/// Waits for a port until shortly after the deadline. An `async fn` would have room for the port's future twice.
+/// Awaits a backend call until [`GRACE`] after the deadline. Returns `None` on timeout.
+///
+/// Not an `async fn`: the generated future would hold two copies of `future`.
 pub(crate) fn within<F: Future>(deadline: Instant, port: F) -> impl Future<Output = Option<F::Output>> {
     tokio::time::timeout_at((deadline + GRACE).into(), port).map(Result::ok)
 }

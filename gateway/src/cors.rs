@@ -1,5 +1,5 @@
-//! Cross-origin requests: which web pages may talk to this listener from a browser. Nothing of it guards anything here, for
-//! who asks is judged all the same; it guards the browser's user from pages that are none of the shop's.
+//! Cross-origin resource sharing (CORS). It protects browser users from pages that do not belong to the shop.
+//! It is not access control: every request is still authenticated.
 
 use std::str::FromStr;
 
@@ -8,35 +8,36 @@ use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, heade
 use axum::response::Response;
 
 const METHODS: HeaderValue = HeaderValue::from_static("GET, POST, PUT, PATCH, DELETE");
-/// What the routes take beside what every page may send.
+/// Request headers allowed in addition to the CORS-safelisted ones.
 const TAKEN: HeaderValue = HeaderValue::from_static(
     "authorization, buyer-id, challenge-solution, content-type, idempotency-key, if-match, if-none-match, last-event-id, \
      traceparent, tracestate, x-request-id",
 );
-/// What answers have beside what every page may read.
+/// Response headers exposed in addition to the CORS-safelisted ones.
 const SHOWN: HeaderValue = HeaderValue::from_static(
     "ETag, Idempotent-Replayed, Location, RateLimit, RateLimit-Policy, Retry-After, X-Request-Id",
 );
-/// For how long a browser need not ask again, in seconds: no browser remembers it for longer than a day.
+/// Preflight cache lifetime in seconds. No browser caches for more than a day.
 const REMEMBERED: HeaderValue = HeaderValue::from_static("86400");
 const ANY: HeaderValue = HeaderValue::from_static("*");
 
-/// The pages that may talk to a listener, by their origins. By default there is none.
+/// The origins allowed to call a listener. Empty by default.
 #[derive(Clone, Debug, Default)]
 pub struct Cors(Vec<HeaderValue>);
 
-/// A text is no origin.
+/// Error for a string that is not a valid origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "an origin is a scheme, a host in lower case and perhaps a port, without a path, like https://shop.example, or * for all"
+    "an origin must be a scheme, a lower-case host and an optional port, without a path (like \
+     https://shop.example), or * for any origin"
 )]
 pub struct NoOrigin;
 
 impl Cors {
-    /// Lets pages of an origin talk to the listener; `*` stands for those of all.
+    /// Allows requests from `origin`. `*` allows every origin.
     ///
     /// # Errors
-    /// [`NoOrigin`] if no browser would call an origin so.
+    /// Returns [`InvalidOrigin`] if `origin` is not in the form that browsers send.
     pub fn allow(&mut self, origin: &str) -> Result<(), NoOrigin> {
         if !is_origin(origin) && origin != "*" {
             return Err(NoOrigin);
@@ -45,8 +46,8 @@ impl Cors {
         Ok(())
     }
 
-    /// The answer to a browser that asks before it sends what a page wants to send; nothing if this is something else. Who
-    /// is asking plays no part: the browser does not say it yet.
+    /// Returns the response to a preflight request from an allowed origin, or `None` for any other request.
+    /// Preflights carry no credentials and are not authenticated.
     pub(crate) fn preflight(&self, request: &Request<Body>) -> Option<Response> {
         let asks = request.method() == Method::OPTIONS
             && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
@@ -62,7 +63,7 @@ impl Cors {
         Some(response)
     }
 
-    /// The origin that an answer is to be shown to, kept while the request is answered.
+    /// Returns the request's `Origin` if it is allowed.
     pub(crate) fn asking(&self, headers: &HeaderMap) -> Option<HeaderValue> {
         if self.0.is_empty() {
             return None;
@@ -70,12 +71,12 @@ impl Cors {
         headers.get(header::ORIGIN).filter(|origin| self.lets_in(origin)).cloned()
     }
 
-    /// Has the browser show an answer to the page that asked, refusals and their `Retry-After` included.
+    /// Adds the CORS headers to a response. Errors get them too, so that pages can read `Retry-After`.
     pub(crate) fn show(&self, asking: Option<HeaderValue>, headers: &mut HeaderMap) {
         if self.0.is_empty() {
             return;
         }
-        // A cache must not give one page what names another, nor what names none.
+        // The headers depend on `Origin`, even when it is absent, so caches must key on it.
         headers.append(header::VARY, HeaderValue::from_static("origin"));
         if let Some(origin) = asking {
             headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
@@ -88,7 +89,7 @@ impl Cors {
     }
 }
 
-/// Whether a browser would write an origin so (RFC 6454, 6.2).
+/// Returns whether `text` is a serialized origin (RFC 6454, section 6.2).
 fn is_origin(text: &str) -> bool {
     let Ok(uri) = Uri::from_str(text) else { return false };
     let Some((scheme, authority)) = uri.scheme_str().zip(uri.authority()) else { return false };

@@ -1,19 +1,19 @@
-//! Whether the node is on its way out.
+//! The drain flag for graceful shutdown.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// A flag that goes up once: from then on `/readyz` says no, while requests are still answered.
+/// A one-way flag that makes `/readyz` fail while requests are still served.
 #[derive(Clone, Debug, Default)]
 pub struct Drain(Arc<AtomicBool>);
 
 impl Drain {
-    /// Says that the node is on its way out. Doing so again changes nothing.
+    /// Starts draining. Idempotent.
     pub fn begin(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
 
-    /// Whether it is.
+    /// Returns whether draining has started.
     pub fn has_begun(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }

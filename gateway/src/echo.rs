@@ -1,21 +1,22 @@
-//! Wake-ups that a connection owes to nobody but itself.
+//! Suppresses redundant self-wakeups of HTTP/1.1 connection tasks.
 //!
-//! Over HTTP/1.1, whoever takes a part of a body out of hyper's hands wakes the connection, so that it reads on. Mostly the whole
-//! body came with the headers, and there is nothing to read: each attempt would have its connection looked at once in vain.
+//! hyper wakes the connection task whenever a body frame is consumed, so that it reads more. Usually the
+//! whole body arrived with the headers and nothing is left to read, so every attempt would cost one useless
+//! poll.
 
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Wake, Waker};
 
-/// Whether a part of a body is being taken on this thread.
+/// Whether this thread is inside [`read_frame`].
 #[derive(Default)]
 enum Taking {
     #[default]
     No,
-    /// And its connection was not woken.
+    /// Reading a frame; no wakeup has occurred.
     Quietly,
-    /// And its connection was to be woken, and was not.
+    /// Reading a frame; this waker's wakeup was suppressed.
     Loudly(Arc<Awake>),
 }
 
@@ -23,7 +24,7 @@ thread_local! {
     static TAKING: Cell<Taking> = const { Cell::new(Taking::No) };
 }
 
-/// Wakes somebody unless it is by taking a part of a body.
+/// A waker that forwards wakeups, except those caused inside [`read_frame`].
 struct Awake(Waker);
 
 impl Wake for Awake {
@@ -39,23 +40,25 @@ impl Wake for Awake {
     }
 }
 
-/// Serves a connection of HTTP/1.1 that is not woken by [`take`]. One of HTTP/2 must be: it makes room for other bodies then.
+/// Wraps an HTTP/1.1 connection future so that [`read_frame`] does not wake it. Do not use it for HTTP/2,
+/// which needs the wakeup to release flow-control capacity for other bodies.
 pub(crate) fn undisturbed<F: Future>(serving: F) -> impl Future<Output = F::Output> {
-    // In one place from the first poll on, which the closure is not.
+    // Boxed because the future must stay pinned while the closure can move.
     let mut serving = Box::pin(serving);
     let mut wakers: Option<(Waker, Waker)> = None;
     poll_fn(move |context| {
         let outer = context.waker();
-        // Once the connection has moved to another task.
+        // Rebuild the waker if the connection has moved to another task.
         wakers.take_if(|(known, _)| !known.will_wake(outer));
         let (_, own) = wakers.get_or_insert_with(|| (outer.clone(), Arc::new(Awake(outer.clone())).into()));
         serving.as_mut().poll(&mut Context::from_waker(own))
     })
 }
 
-/// Takes a part of a body. Gives whom that would have woken: if there is more to come of the body, they must be.
+/// Runs a closure that reads a body frame, and returns the waker that it suppressed, if any. The caller must
+/// wake it if the body has more data.
 pub(crate) fn take<T>(take: impl FnOnce() -> T) -> (T, Option<Waker>) {
-    /// What was before is again, however it ends.
+    /// Restores the previous state on drop, including after a panic.
     struct Before(Taking);
     impl Drop for Before {
         fn drop(&mut self) {
@@ -79,7 +82,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// Counts how often it was woken.
+    /// A waker that counts its wakeups.
     #[derive(Default)]
     pub(crate) struct Count(AtomicU32);
 
@@ -107,21 +110,21 @@ pub(crate) mod tests {
         let waker = Waker::from(Arc::clone(&count));
         assert!(serving.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
         drop(serving);
-        let own = seen.expect("it was polled");
+        let own = seen.expect("the future was polled");
         own.wake_by_ref();
         assert_eq!(woken(), 1);
         let ((), connection) = take(|| own.wake_by_ref());
         assert_eq!(woken(), 1);
-        connection.expect("it was to be woken").wake();
+        connection.expect("a wakeup was suppressed").wake();
         assert_eq!(woken(), 2);
         let (((), inner), outer) = take(|| {
             own.wake_by_ref();
             take(|| ())
         });
-        assert!(inner.is_none() && outer.is_some() && woken() == 2, "one within another");
-        let broken = catch_unwind(AssertUnwindSafe(|| take(|| panic!("a body that cannot be read"))));
+        assert!(inner.is_none() && outer.is_some() && woken() == 2, "nested reads");
+        let broken = catch_unwind(AssertUnwindSafe(|| take(|| panic!("unreadable body"))));
         assert!(broken.is_err());
         own.wake();
-        assert_eq!(woken(), 3, "it is over, however it ended");
+        assert_eq!(woken(), 3, "suppression ends after a panic");
     }
 }

@@ -1,4 +1,4 @@
-//! The gateway: the ports tied to routes.
+//! Builds the HTTP services of a node from its configuration and backend.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -19,7 +19,7 @@ use crate::ports::House;
 use crate::routes::{Audience, EVENTS_AT_ONCE, express, router};
 use crate::streams::{Streams, Tickets};
 
-/// The HTTP face of a node.
+/// The HTTP API of a node.
 pub struct Gateway<S, L, O, P> {
     context: Context<House<S, L, O, P>>,
     operators: Operators,
@@ -29,8 +29,8 @@ pub struct Gateway<S, L, O, P> {
 }
 
 impl<S: Sale, L: Lists, O: Operations, P: Payments> Gateway<S, L, O, P> {
-    /// Makes a gateway and registers its metrics. `/metrics` writes all that is in the registry by then, so others can
-    /// register theirs before or after.
+    /// Creates a gateway and registers its metrics. `/metrics` reads the registry on each request, so other
+    /// components can register theirs before or after this call.
     pub fn new(
         config: Config,
         house: House<S, L, O, P>,
@@ -63,7 +63,7 @@ impl<S: Sale, L: Lists, O: Operations, P: Payments> Gateway<S, L, O, P> {
         Gateway { context, operators, in_flight_max, cors, serving }
     }
 
-    /// What answers on the node's listener.
+    /// Returns the service for the public listener.
     pub fn app(&self) -> App {
         match self.operators {
             Operators::WithBuyers => self.app_for(Audience::All, "public", self.cors.clone()),
@@ -71,19 +71,19 @@ impl<S: Sale, L: Lists, O: Operations, P: Payments> Gateway<S, L, O, P> {
         }
     }
 
-    /// What answers on the admin listener. It has capacity of its own, whatever the load on the other, and its callers are
-    /// not limited. No web page talks to it but by a proxy of its own.
+    /// Returns the service for the admin listener. It has its own in-flight limit, so load on the public
+    /// listener does not affect it. It has no rate limits and allows no cross-origin requests.
     pub fn admin_app(&self) -> App {
         self.app_for(Audience::Operators, "admin", Cors::default())
     }
 
-    /// The flag that makes `/readyz` say no. [`serve`](crate::serve) raises it when its shutdown signal comes; a node
-    /// that has more to do before that raises it itself.
+    /// Returns the flag that makes `/readyz` fail. [`serve`](crate::serve) sets it on the shutdown signal; a
+    /// node with earlier shutdown steps sets it itself.
     pub fn drain(&self) -> Drain {
         self.context.drain.clone()
     }
 
-    /// How buyers say who they are, with the judge of their tokens if they have some.
+    /// Returns the buyer authentication mode, including the JWT verifier if one is configured.
     pub fn buyers(&self) -> &Buyers {
         self.context.identity.buyers()
     }

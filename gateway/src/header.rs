@@ -1,10 +1,11 @@
-//! Headers that may come once.
+//! Access to headers that must not be repeated.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::problem::Problem;
 
-/// The header's value, if it is there. Twice is an error: which of the two would count?
+/// Returns the header's value, if present. A repeated header is ambiguous and is rejected; `expected`
+/// describes a valid value for the error message.
 pub(crate) fn single<'a>(
     headers: &'a HeaderMap,
     name: &HeaderName,
@@ -14,6 +15,8 @@ pub(crate) fn single<'a>(
     let first = values.next();
     match values.next() {
         None => Ok(first),
-        Some(_) => Err(Problem::invalid(format!("the header `{name}` comes twice; it takes {takes}, once"))),
+        Some(_) => {
+            Err(Problem::invalid(format!("the `{name}` header was sent twice; send it once, with {takes}")))
+        }
     }
 }

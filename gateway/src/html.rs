@@ -1,11 +1,11 @@
-//! Pages for people.
+//! Minimal HTML rendering.
 
-/// Text that may have anything in it, as a page takes it.
+/// Escapes text for use in HTML content or a double-quoted attribute.
 pub(crate) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
-/// A page around `content`.
+/// Wraps `content` in an HTML document.
 pub(crate) fn page(title: &str, content: &str) -> String {
     format!(
         "<!DOCTYPE html>\n<html lang=\"en\">\n<head><meta charset=\"utf-8\"><title>{title}</title></head>\n\

@@ -1,4 +1,4 @@
-//! The header `Idempotency-Key`: bare or as a quoted string of RFC 9651, the same key either way.
+//! The `Idempotency-Key` header. A bare value and its quoted form (RFC 9651) are the same key.
 
 use axum::http::{HeaderMap, HeaderName};
 use engine::Scope;
@@ -7,22 +7,25 @@ use crate::header::single;
 use crate::problem::{Code, Problem};
 
 const NAME: HeaderName = HeaderName::from_static("idempotency-key");
-const TAKES: &str = "1 to 255 visible characters or spaces, bare or in double quotes";
+const TAKES: &str = "1 to 255 visible ASCII characters or spaces, optionally in double quotes";
 const LENGTH_MAX: usize = 255;
 
-/// A key as the caller means it, without quotes.
+/// An idempotency key, with quoting removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Key(String);
 
 impl Key {
-    /// The key of a route that needs one.
+    /// Parses the header and fails if it is absent.
     pub(crate) fn required(headers: &HeaderMap) -> Result<Key, Problem> {
         Key::optional(headers)?.ok_or_else(|| {
-            Problem::new(Code::IdempotencyKeyMissing, format!("the header `Idempotency-Key` takes {TAKES}"))
+            Problem::new(
+                Code::IdempotencyKeyMissing,
+                format!("this request requires an `Idempotency-Key` header of {TAKES}"),
+            )
         })
     }
 
-    /// The key of a route that takes one.
+    /// Parses the header if it is present.
     pub(crate) fn optional(headers: &HeaderMap) -> Result<Option<Key>, Problem> {
         let Some(value) = single(headers, &NAME, TAKES)? else { return Ok(None) };
         let key = value.to_str().ok().and_then(unquoted);
@@ -30,12 +33,11 @@ impl Key {
         key.map(|key| Some(Key(key))).ok_or_else(|| Problem::field("Idempotency-Key", TAKES))
     }
 
-    /// Its characters: visible ones and spaces.
     pub(crate) fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The key within whose requests and on which route it means one request.
+    /// Scopes the key to a caller and a route. The same key in another scope identifies a different request.
     pub(crate) fn scope(self, principal: &str, route: String) -> Scope {
         Scope { principal: principal.to_owned(), route, key: self.0 }
     }
@@ -51,7 +53,7 @@ fn unquoted(text: &str) -> Option<String> {
     }
 }
 
-/// Inside quotes a backslash stands before a quote or a backslash, and nowhere else.
+/// Unescapes the content of a quoted string. A backslash may precede only a quote or a backslash.
 fn unescaped(text: &str) -> Option<String> {
     let mut key = String::with_capacity(text.len());
     let mut characters = text.chars();
@@ -71,7 +73,7 @@ mod tests {
 
     fn read(value: &str) -> Result<Option<Key>, Code> {
         let mut headers = HeaderMap::new();
-        headers.insert(NAME, value.parse().expect("a header value"));
+        headers.insert(NAME, value.parse().expect("valid header value"));
         Key::optional(&headers).map_err(|problem| problem.code())
     }
 

@@ -1,7 +1,8 @@
-//! The HTTP face of flashsale: routes, identity, problems and metrics over axum.
+//! The HTTP API of flashsale: routing, authentication, error responses and metrics, built on axum.
 //!
-//! A [`Gateway`] ties the ports of [`port`] to routes. Its [`App`] answers requests, and [`serve`] puts an app on a
-//! listener. Nothing here decides who gets what: that is the engine's, behind [`port::Sale`].
+//! A [`Gateway`] connects the routes to the backend traits in [`port`]. Its [`App`] handles requests, and
+//! [`serve`] runs an app on a listener. The gateway does not allocate stock; the engine does, behind
+//! [`port::Sale`].
 
 mod answer;
 mod app;

@@ -1,4 +1,4 @@
-//! What the gateway counts and times.
+//! Prometheus metrics of the gateway.
 
 mod outcomes;
 
@@ -20,7 +20,7 @@ use crate::problem::Code;
 use crate::streams::StreamMetrics;
 use outcomes::{Outcome, Outcomes};
 
-/// The gateway's metrics. Every label is from a fixed set: outcomes, routes, status classes, listeners.
+/// The gateway's metrics. All label values come from fixed sets, which bounds cardinality.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     attempts: Outcomes,
@@ -43,7 +43,7 @@ struct Reason {
     reason: &'static str,
 }
 
-/// What a client was too slow with.
+/// The stage in which a slow client timed out.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Slow {
     with: &'static str,
@@ -62,14 +62,14 @@ struct Limit {
     limit: &'static str,
 }
 
-/// The listener that a request came in by.
+/// The listener that received a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(crate) struct Listener {
     pub(crate) listener: &'static str,
 }
 
 impl Metrics {
-    /// Makes the metrics and registers them.
+    /// Creates and registers the metrics.
     pub(crate) fn register(registry: &mut Registry) -> Metrics {
         let registry = registry.sub_registry_with_prefix("flashsale");
         let attempts = Family::default();
@@ -101,87 +101,86 @@ impl Metrics {
             metrics.handshakes_failed.get_or_create_owned(&Reason { reason });
         }
         let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
-        registry.register("build", "The version of this binary", build);
-        registry.register("attempts", "Attempts to reserve or purchase, by outcome", attempts);
+        registry.register("build", "Version of this binary", build);
+        registry.register("attempts", "Reservation and purchase attempts, by outcome", attempts);
         registry.register(
             "webhooks",
-            "Events of the payment provider, by what became of them",
+            "Webhook events received from the payment provider, by outcome",
             metrics.webhooks.clone(),
         );
         let challenges = metrics.challenges.clone();
-        registry.register("challenges", "Challenges of attempts, by what became of them", challenges);
+        registry.register("challenges", "Challenges issued and verified, by outcome", challenges);
         let http = registry.sub_registry_with_prefix("http");
         http.register_with_unit(
             "request_duration",
-            "Time from a request's headers to its answer",
+            "Time from receiving a request's headers to its response",
             Unit::Seconds,
             metrics.requests.clone(),
         );
         http.register(
             "requests_in_flight",
-            "Requests under way, but events of the payment provider",
+            "Requests in flight, excluding payment provider webhooks",
             metrics.in_flight.clone(),
         );
         http.register("requests_shed", "Requests shed before any work was done", metrics.shed.clone());
-        http.register("request_panics", "Requests that met a fault of the server", metrics.panics.clone());
+        http.register("request_panics", "Requests whose handler panicked", metrics.panics.clone());
         http.register("connections", "Open connections", metrics.connections.clone());
         let refused = metrics.connections_refused.clone();
-        http.register("connections_refused", "Connections beyond the most that may be open", refused);
+        http.register("connections_refused", "Connections refused at the connection limit", refused);
         let slow = metrics.connections_slow.clone();
         http.register(
             "connections_slow",
-            "Connections ended since their clients were too slow, by what with",
+            "Connections closed because the client was too slow, by stage",
             slow,
         );
-        http.register("limited", "Requests refused by a limit, by which", metrics.limited.clone());
+        http.register("limited", "Requests refused, by the limit that refused them", metrics.limited.clone());
         let failed = metrics.handshakes_failed.clone();
-        http.register("tls_handshakes_failed", "TLS handshakes that came to nothing, by why", failed);
+        http.register("tls_handshakes_failed", "Failed TLS handshakes, by reason", failed);
         metrics
     }
 
-    /// Counts an attempt that was granted, now or before.
+    /// Counts a granted attempt or its replay.
     pub(crate) fn granted(&self, replayed: bool) {
         let counter = if replayed { &self.attempts.replayed } else { &self.attempts.granted };
         counter.inc();
     }
 
-    /// Counts an attempt that came to nothing.
+    /// Counts a refused or failed attempt.
     pub(crate) fn refused(&self, code: Code) {
         self.attempts.refused(code).inc();
     }
 
-    /// Counts a TLS handshake that came to nothing.
     pub(crate) fn handshake_failed(&self, reason: &'static str) {
         self.handshakes_failed.get_or_create(&Reason { reason }).inc();
     }
 
-    /// Counts a connection that was ended since its client was too slow with something.
+    /// Counts a connection closed because the client was too slow. `with` names the stage that timed out.
     pub(crate) fn slow(&self, with: &'static str) {
         self.connections_slow.get_or_create(&Slow { with }).inc();
     }
 
-    /// Counts what became of an event of the provider's.
+    /// Counts a provider webhook by outcome.
     pub(crate) fn webhook(&self, outcome: &'static str) {
         self.webhooks.get_or_create(&Outcome { outcome }).inc();
     }
 
-    /// Counts what became of a challenge.
+    /// Counts a challenge by outcome.
     pub(crate) fn challenge(&self, outcome: &'static str) {
         self.challenges.get_or_create(&Outcome { outcome }).inc();
     }
 
-    /// The count of what a limit refuses.
+    /// Returns the counter of requests refused by `limit`.
     pub(crate) fn refused_by(&self, limit: &'static str) -> Counter {
         self.limited.get_or_create_owned(&Limit { limit })
     }
 
-    /// The series of one route.
+    /// Returns the latency histograms of one route.
     pub(crate) fn route(&self, method: &'static str, route: &'static str) -> Arc<Series> {
         Arc::new(Series { method, route, requests: self.requests.clone(), classes: Default::default() })
     }
 }
 
-/// The histograms of one route, one for each class of status, looked up once.
+/// The latency histograms of one route, one per status class, cached after the first lookup.
 pub(crate) struct Series {
     method: &'static str,
     route: &'static str,
@@ -190,7 +189,7 @@ pub(crate) struct Series {
 }
 
 impl Series {
-    /// Takes an answer into account that took so long.
+    /// Records a response's latency and annotates the current span.
     pub(crate) fn observe(&self, status: StatusCode, elapsed: Duration) {
         if let Some(span) = Span::current() {
             self.tell(&span, status);

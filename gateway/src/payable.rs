@@ -1,12 +1,13 @@
-//! What nobody could pay for is not put on sale.
+//! Rejects products that the payment provider could not charge for.
 
 use engine::{Description, PaymentMode, limits};
 
 use crate::port::{Amounts, Payments};
 use crate::problem::Problem;
 
-/// Refuses a product that the payment provider is to take the money for and would not. One unit can be bought, so the least
-/// that is charged binds the price of a unit; as many as one buyer may have can be bought at once, so the most binds those.
+/// Checks that the provider can charge for every purchase of `product`. A buyer can buy one unit, so the
+/// minimum charge applies to the unit price. A buyer can also buy up to the limit at once, so the maximum
+/// applies to that total.
 pub(crate) fn expect(payments: &impl Payments, product: &Description) -> Result<(), Problem> {
     if product.payment != PaymentMode::Provider {
         return Ok(());
@@ -16,7 +17,7 @@ pub(crate) fn expect(payments: &impl Payments, product: &Description) -> Result<
         return Err(Problem::field("payment", takes));
     }
     let Some(amounts) = payments.amounts(product.price.currency) else {
-        let takes = "a currency that the payment provider takes, where `payment` is \"provider\"";
+        let takes = "a currency that the payment provider supports when `payment` is \"provider\"";
         return Err(Problem::field("price.currency", takes));
     };
     expect_price(amounts, product)?;
@@ -30,7 +31,8 @@ fn expect_price(Amounts { least, most, step }: Amounts, product: &Description) -
     }
     let multiple = if step == 1 { String::new() } else { format!(", a multiple of {step}") };
     let takes = format!(
-        "an integer from {least} to {most}{multiple}: what the payment provider takes at a time in {currency}"
+        "an integer from {least} to {most}{multiple}: the range that the payment provider can charge in \
+         {currency}"
     );
     Err(Problem::field("price.amount", &takes))
 }
@@ -44,7 +46,7 @@ fn expect_limit(Amounts { most, .. }: Amounts, product: &Description) -> Result<
         return Ok(());
     }
     let takes = format!(
-        "at most {units_max} at this price: the payment provider takes at most {most} at a time in {currency}"
+        "at most {units_max} at this price: the payment provider's maximum charge in {currency} is {most}"
     );
     Err(Problem::field("max_per_buyer", &takes))
 }

@@ -1,10 +1,10 @@
-//! The ports as one type parameter, so that a handler names one thing.
+//! Bundles the backend traits so that handlers need only one type parameter.
 
 use std::sync::Arc;
 
 use crate::port::{Lists, Operations, Payments, Sale};
 
-/// The house behind the gateway.
+/// Access to each backend trait implementation.
 pub(crate) trait Ports: Send + Sync + 'static {
     type Sale: Sale;
     type Lists: Lists;
@@ -17,13 +17,13 @@ pub(crate) trait Ports: Send + Sync + 'static {
     fn payments(&self) -> &Self::Payments;
 }
 
-/// What a gateway is tied to.
+/// The backend implementations that a gateway calls.
 pub struct House<S, L, O, P> {
-    /// The sale.
+    /// Commands and queries.
     pub sale: Arc<S>,
-    /// The node's lists.
+    /// Reservation and order lists.
     pub lists: Arc<L>,
-    /// What operators look at.
+    /// Cluster administration.
     pub operations: Arc<O>,
     /// The payment provider.
     pub payments: Arc<P>,

@@ -5,21 +5,21 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use crate::header::single;
 use crate::problem::{Problem, revision_mismatch};
 
-const MATCH_TAKES: &str = "* or ETags in double quotes, like \"3\"";
-const NONE_MATCH_TAKES: &str = "* here";
+const MATCH_TAKES: &str = "* or a list of ETags in double quotes, like \"3\"";
+const NONE_MATCH_TAKES: &str = "*";
 
 /// A condition on the product's revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Precondition {
-    /// Nothing.
+    /// No condition.
     None,
-    /// There is none yet.
+    /// The product must not exist.
     Absent,
-    /// There is one.
+    /// The product must exist.
     Present,
-    /// It is one of these.
+    /// The revision must be one of these.
     OneOf(Vec<u64>),
-    /// It cannot hold: both headers at once, or only ETags that were never given.
+    /// Never satisfied: both headers were sent, or no ETag can match a revision.
     Impossible,
 }
 
@@ -36,7 +36,7 @@ impl Precondition {
         if holds { Ok(()) } else { Err(revision_mismatch(revision)) }
     }
 
-    /// What the headers ask.
+    /// Parses the conditional request headers.
     pub(crate) fn read(headers: &HeaderMap) -> Result<Precondition, Problem> {
         let if_match = single(headers, &header::IF_MATCH, MATCH_TAKES)?.map(parse_match).transpose()?;
         let absent =
@@ -70,7 +70,8 @@ fn parse_match(value: &HeaderValue) -> Result<Precondition, Problem> {
     Ok(if revisions.is_empty() { Precondition::Impossible } else { Precondition::OneOf(revisions) })
 }
 
-/// The revision that an ETag stands for. One that is well formed but not ours, or weak, stands for none.
+/// Parses an ETag as a revision. Returns `None` if it is malformed, and `Some(None)` if it is weak or is not
+/// a revision number.
 fn revision(tag: &str) -> Option<Option<u64>> {
     let (weak, strong) = match tag.strip_prefix("W/") {
         Some(rest) => (true, rest),
@@ -87,7 +88,7 @@ mod tests {
 
     fn read(name: &'static str, value: &str) -> Option<Precondition> {
         let mut headers = HeaderMap::new();
-        headers.insert(name, value.parse().expect("a header value"));
+        headers.insert(name, value.parse().expect("valid header value"));
         Precondition::read(&headers).ok()
     }
 

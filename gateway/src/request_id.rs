@@ -1,21 +1,21 @@
-//! What a request is called: in its answer, and in every line that is logged while it is answered.
+//! Request ids, returned in `X-Request-Id` and attached to every log line of the request.
 
 use std::fmt;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
-/// The longest name that is taken from a client.
+/// Maximum length of a client-supplied id.
 const LENGTH_MAX: usize = 128;
 
-/// The name of a request: the client's, in the header `X-Request-Id`, or one that is made here. Cheap to clone.
+/// A request id, either supplied by the client in `X-Request-Id` or generated. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestId(Name);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Name {
     Given(HeaderValue),
-    /// In hexadecimal digits. A header's value only once it is told: cloning one takes memory.
+    /// Hex digits. Not stored as a `HeaderValue`, because cloning one allocates.
     Made([u8; 32]),
 }
 
@@ -24,13 +24,12 @@ tokio::task_local! {
 }
 
 impl RequestId {
-    /// The name of the request that is being answered by the task that asks; nothing outside of one. Cost: a look at the
-    /// thread's own memory.
+    /// Returns the id of the request that the current task is handling, if any. Costs one thread-local read.
     pub fn current() -> Option<RequestId> {
         CURRENT.try_with(Clone::clone).ok()
     }
 
-    /// What a client calls its request, if it does so once and in characters that do no harm in a log; else a new name.
+    /// Returns the client's id if there is exactly one and it is safe to log. Otherwise generates one.
     pub fn of(headers: &HeaderMap) -> RequestId {
         let mut given = headers.get_all(X_REQUEST_ID).iter();
         match (given.next(), given.next()) {
@@ -39,22 +38,24 @@ impl RequestId {
         }
     }
 
-    /// A new name, at random: it tells nobody how many requests there were.
+    /// Generates an id. It is random, so it does not reveal the request count.
     fn new() -> RequestId {
         RequestId(Name::Made(hex(rand::random())))
     }
 
-    /// Answers a request under its name. Not an `async fn`, which would have room for `answering` twice.
+    /// Runs `future` with this id as the current request id.
+    ///
+    /// Not an `async fn`: the generated future would hold two copies of `future`.
     pub fn during<F: Future>(&self, answering: F) -> impl Future<Output = F::Output> + use<F> {
         CURRENT.scope(self.clone(), answering)
     }
 
-    /// Tells the client.
+    /// Sets the `X-Request-Id` response header.
     pub fn tell(self, headers: &mut HeaderMap) {
         let name = match self.0 {
             Name::Given(name) => name,
             Name::Made(digits) => {
-                HeaderValue::from_bytes(&digits).expect("hexadecimal digits may stand in a header")
+                HeaderValue::from_bytes(&digits).expect("hex digits are a valid header value")
             }
         };
         headers.insert(X_REQUEST_ID, name);
@@ -63,7 +64,7 @@ impl RequestId {
 
 impl fmt::Display for RequestId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Both kinds are of visible ASCII characters.
+        // Both variants contain only visible ASCII.
         let name = match &self.0 {
             Name::Given(name) => name.as_bytes(),
             Name::Made(digits) => digits,
@@ -72,7 +73,7 @@ impl fmt::Display for RequestId {
     }
 }
 
-/// Whether a name can stand in a log, in JSON and in a shell as it is.
+/// Returns whether `id` can appear unescaped in logs, JSON and shell commands.
 fn is_harmless(name: &[u8]) -> bool {
     let harmless = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.:/+=@".contains(byte);
     (1..=LENGTH_MAX).contains(&name.len()) && name.iter().all(harmless)
@@ -97,7 +98,8 @@ mod tests {
     fn of(names: &[&str]) -> RequestId {
         let mut headers = HeaderMap::new();
         for name in names {
-            headers.append(X_REQUEST_ID, HeaderValue::from_bytes(name.as_bytes()).expect("a header"));
+            headers
+                .append(X_REQUEST_ID, HeaderValue::from_bytes(name.as_bytes()).expect("valid header value"));
         }
         RequestId::of(&headers)
     }

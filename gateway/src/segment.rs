@@ -1,4 +1,4 @@
-//! The id in a path.
+//! Extractor for the id in a request path.
 
 use std::str::FromStr;
 
@@ -8,11 +8,11 @@ use engine::{GroupId, OrderId, ProductId, RefundId, ReservationId};
 
 use crate::problem::Problem;
 
-/// What may stand in a path.
+/// A type that can be parsed from a path parameter.
 pub(crate) trait Named: FromStr {
-    /// What it is called in messages.
+    /// Name of the parameter in error messages.
     const NAME: &'static str;
-    /// What it takes.
+    /// Description of a valid value, for error messages.
     const TAKES: &'static str;
 }
 
@@ -30,7 +30,7 @@ impl FromStr for NodeNumber {
 
 impl Named for NodeNumber {
     const NAME: &'static str = "node id";
-    const TAKES: &'static str = "a number from 1 to 4294967295";
+    const TAKES: &'static str = "an integer from 1 to 4294967295";
 }
 
 /// The number of a shard.
@@ -47,7 +47,7 @@ impl FromStr for ShardNumber {
 
 impl Named for ShardNumber {
     const NAME: &'static str = "shard number";
-    const TAKES: &'static str = "a number from 0 to 65535";
+    const TAKES: &'static str = "an integer from 0 to 65535";
 }
 
 const UUID: &str = "a UUID, like 0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f";
@@ -77,7 +77,7 @@ impl Named for RefundId {
     const TAKES: &'static str = UUID;
 }
 
-/// The one id that a path has.
+/// Extracts a route's only path parameter.
 pub(crate) struct Segment<T>(pub(crate) T);
 
 impl<T: Named, S: Send + Sync> FromRequestParts<S> for Segment<T> {

@@ -1,13 +1,14 @@
-//! Wall-clock time as the outside sees it: RFC 3339 in UTC.
+//! Wall-clock time and its API format, RFC 3339 in UTC.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use engine::LogTime;
 
-/// The last moment that RFC 3339 can write: the end of the year 9999.
+/// The latest time that RFC 3339 can represent: the end of the year 9999.
 const LAST: LogTime = LogTime(253_402_300_799_999);
 
-/// This node's clock. It makes ids and says how long to wait; what is sold and what expires is decided by log time.
+/// Returns this node's wall-clock time, for uses such as ids and `Retry-After`. Sales and hold expiry use log
+/// time instead.
 pub(crate) fn now() -> LogTime {
     LogTime(u64::try_from(wall_clock::now().as_millis()).unwrap_or(u64::MAX))
 }
@@ -23,7 +24,7 @@ pub(crate) fn parse(text: &str) -> Option<LogTime> {
     u64::try_from(millis).ok().map(LogTime)
 }
 
-/// Writes a time, with milliseconds.
+/// Formats a time with millisecond precision.
 pub(crate) fn format(time: LogTime) -> humantime::Rfc3339Timestamp {
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time.min(LAST).0))
 }

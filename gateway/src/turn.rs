@@ -1,4 +1,4 @@
-//! An attempt's turn: what it takes of its buyer's limit, and what is looked at before its body is read.
+//! Rate-limit and load checks that an attempt passes before its body is read.
 
 use std::net::IpAddr;
 
@@ -11,19 +11,22 @@ use crate::port::Sale;
 use crate::ports::Ports;
 use crate::problem::Problem;
 
-/// A turn that has begun.
+/// An attempt that has passed the admission checks.
 pub(crate) struct Turn<'c> {
     /// The product's shard.
     pub(crate) shard: ShardId,
-    /// How many times too many attempts its buyer or its client made lately.
+    /// How many times over the usual attempt rate the buyer or client address has recently been.
     pub(crate) too_many: u32,
     taken: Option<Taken<'c>>,
 }
 
 impl<'c> Turn<'c> {
-    /// Begins the turn of an attempt at `product`. Who is not known to be the buyer takes nothing of the buyer's: anybody
-    /// could use it up otherwise. That they are not known is said once the body is found to be well formed. It takes no place at
-    /// the shard either before it can go there, lest those who send slowly keep others from it.
+    /// Runs the admission checks for an attempt on `product`.
+    ///
+    /// An unauthenticated request does not count against the buyer's rate limit, or any client could exhaust
+    /// it. The authentication error itself is returned later, after the body is validated. The shard's load
+    /// is checked, but no permit is taken until the command is ready to send, so slow senders cannot block
+    /// other buyers.
     pub(crate) fn begin<P: Ports>(
         context: &'c Context<P>,
         product: &ProductId,
@@ -38,7 +41,7 @@ impl<'c> Turn<'c> {
         Ok(Turn { shard, too_many, taken })
     }
 
-    /// Ends it with an answer, which tells the buyer what is left.
+    /// Converts the result to a response and adds the buyer's `RateLimit` headers.
     pub(crate) fn end(self, answer: Result<Response, Problem>) -> Response {
         let mut response = answer.into_response();
         if let Some(taken) = self.taken {

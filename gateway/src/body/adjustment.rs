@@ -10,21 +10,21 @@ use super::whole::whole_or_null;
 use crate::openapi::text;
 use crate::problem::Problem;
 
-/// A stock change. Give exactly one of `delta`, `total` and `on_hand`.
+/// A stock change. Provide exactly one of `delta`, `total` and `on_hand`.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = StockAdjustment)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AdjustmentForm {
     #[schema(schema_with = text::delta)]
-    #[serde(default, deserialize_with = "whole_or_null")]
+    #[serde(default, deserialize_with = "integer_or_null")]
     delta: Option<i64>,
     #[schema(maximum = 1_000_000_000)]
-    #[serde(default, deserialize_with = "whole_or_null")]
+    #[serde(default, deserialize_with = "integer_or_null")]
     total: Option<u64>,
     #[schema(maximum = 1_000_000_000)]
-    #[serde(default, deserialize_with = "whole_or_null")]
+    #[serde(default, deserialize_with = "integer_or_null")]
     on_hand: Option<u64>,
-    #[serde(default, deserialize_with = "whole_or_null")]
+    #[serde(default, deserialize_with = "integer_or_null")]
     expected_sold: Option<u64>,
     #[schema(schema_with = text::line)]
     reason: String,
@@ -33,15 +33,15 @@ pub(crate) struct AdjustmentForm {
 impl Form for AdjustmentForm {
     const FIELDS: &'static [Field] = &[
         ("delta", "an integer other than 0, from -1000000000 to 1000000000"),
-        ("total", "an integer from 0 to 1000000000: available + held + sold"),
-        ("on_hand", "an integer from 0 to 1000000000: available + held"),
-        ("expected_sold", "a non-negative integer: the `sold` value that the new quantity is based on"),
+        ("total", "an integer from 0 to 1000000000 (available + held + sold)"),
+        ("on_hand", "an integer from 0 to 1000000000 (available + held)"),
+        ("expected_sold", "a non-negative integer (the `sold` value that the new quantity is based on)"),
         ("reason", LINE),
     ];
 }
 
 impl AdjustmentForm {
-    /// The change, the expected number of sold units, and the reason.
+    /// Validates the fields and returns the change, the expected number of sold units and the reason.
     pub(crate) fn read(self) -> Result<(StockChange, Option<u64>, Reason), Problem> {
         let change = match (self.delta, self.total, self.on_hand) {
             (Some(delta), None, None) => {
@@ -62,7 +62,7 @@ impl AdjustmentForm {
                 Self::check("on_hand", units <= limits::STOCK_MAX)?;
                 StockChange::OnHand(units)
             }
-            _ => return Err(Problem::invalid("give exactly one of `delta`, `total` and `on_hand`")),
+            _ => return Err(Problem::invalid("provide exactly one of `delta`, `total` and `on_hand`")),
         };
         Ok((change, self.expected_sold, Self::text("reason", &self.reason)?))
     }

@@ -12,15 +12,15 @@ use crate::openapi::text;
 use crate::problem::Problem;
 
 const QUANTITY: Field = ("quantity", "an integer from 1 to 1000000");
-const REFERENCE: Field = ("reference", "null or 1 to 255 characters of text without control characters");
+const REFERENCE: Field = ("reference", "1 to 255 characters of text without control characters, or null");
 
-/// Units to hold.
+/// Parameters for creating a reservation.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Attempt)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ReservationForm {
     #[schema(minimum = 1, maximum = 1_000_000)]
-    #[serde(deserialize_with = "whole")]
+    #[serde(deserialize_with = "integer")]
     quantity: u32,
     #[schema(schema_with = text::reference_or_null)]
     reference: Option<String>,
@@ -33,20 +33,19 @@ impl Form for ReservationForm {
 }
 
 impl ReservationForm {
-    /// The quantity, the reference and the metadata.
     pub(crate) fn read(self) -> Result<(u32, Option<Reference>, Metadata), Problem> {
         let (quantity, reference) = read::<ReservationForm>(self.quantity, self.reference.as_deref())?;
         Ok((quantity, reference, metadata::read(self.metadata)?))
     }
 }
 
-/// Units to buy, and with what.
+/// Parameters for reserving and paying in one request.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Purchase)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct PurchaseForm {
     #[schema(minimum = 1, maximum = 1_000_000)]
-    #[serde(deserialize_with = "whole")]
+    #[serde(deserialize_with = "integer")]
     quantity: u32,
     #[schema(schema_with = text::reference_or_null)]
     reference: Option<String>,
@@ -62,13 +61,13 @@ impl Form for PurchaseForm {
     const FIELDS: &'static [Field] = &[
         QUANTITY,
         REFERENCE,
-        ("payment_method", "null or what the payment provider calls a card"),
+        ("payment_method", "the payment provider's payment method ID for the card, or null"),
         RETURN_URL,
         METADATA,
     ];
 }
 
-/// What a purchase asks for.
+/// The validated fields of a purchase.
 pub(crate) struct PurchaseFields {
     pub(crate) quantity: u32,
     pub(crate) reference: Option<Reference>,
@@ -77,7 +76,6 @@ pub(crate) struct PurchaseFields {
 }
 
 impl PurchaseForm {
-    /// The units, the reference and the card, if there is one.
     pub(crate) fn read(self) -> Result<PurchaseFields, Problem> {
         let (quantity, reference) = read::<PurchaseForm>(self.quantity, self.reference.as_deref())?;
         let card = |method: String| Card::read::<PurchaseForm>(&method, self.return_url.as_deref());

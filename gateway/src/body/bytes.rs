@@ -1,4 +1,4 @@
-//! The bytes of a body: at most so many, until a deadline.
+//! Reads request bodies with a size limit and a deadline.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -13,40 +13,40 @@ use hyper::body::Body as _;
 
 use crate::problem::Problem;
 
-/// How much of a body is read, and until when.
+/// Size limit and deadline for reading a body.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
     pub(crate) bytes_max: usize,
     pub(crate) deadline: Instant,
 }
 
-/// Reads a body whole.
+/// Reads a body to its end.
 pub(crate) async fn read(body: Body, bounds: Bounds) -> Result<Bytes, Problem> {
     if body.size_hint().lower() > bounds.bytes_max as u64 {
         return Err(too_long(bounds.bytes_max));
     }
     let mut collecting = pin!(collect(body, bounds.bytes_max));
-    // Mostly it came with the headers, and nothing is to be waited for.
+    // The body usually arrives with the headers, so poll once before setting a timer.
     if let Poll::Ready(whole) = poll_fn(|context| Poll::Ready(collecting.as_mut().poll(context))).await {
         return whole;
     }
     tokio::time::timeout_at(bounds.deadline.into(), collecting).await.map_err(|_| {
-        Problem::invalid("the body did not arrive in time").status(StatusCode::REQUEST_TIMEOUT)
+        Problem::invalid("timed out while reading the request body").status(StatusCode::REQUEST_TIMEOUT)
     })?
 }
 
-/// A body mostly comes in one frame, and then it is not copied.
+/// Concatenates the body's frames. The usual single-frame body is not copied.
 async fn collect(mut body: Body, bytes_max: usize) -> Result<Bytes, Problem> {
     let mut whole = Bytes::new();
     while let Some(frame) = body.frame().await {
         let frame =
-            frame.map_err(|error| Problem::invalid(format!("the body could not be read: {error}")))?;
+            frame.map_err(|error| Problem::invalid(format!("failed to read the request body: {error}")))?;
         let Ok(data) = frame.into_data() else { continue };
         if whole.len() + data.len() > bytes_max {
             return Err(too_long(bytes_max));
         }
         whole = if whole.is_empty() { data } else { joined(whole, &data) };
-        // Where trailers or an error can follow, this is not said yet.
+        // This is false while trailers or an error can still follow.
         if body.is_end_stream() {
             break;
         }
@@ -61,20 +61,24 @@ fn joined(front: Bytes, back: &[u8]) -> Bytes {
 }
 
 fn too_long(bytes_max: usize) -> Problem {
-    Problem::invalid(format!("the body takes at most {bytes_max} bytes"))
+    Problem::invalid(format!("the request body must not exceed {bytes_max} bytes"))
         .status(StatusCode::PAYLOAD_TOO_LARGE)
 }
 
-/// Checks that a body says it is JSON, once, and as it is: a compressed one would be read as something else than was
-/// meant.
+/// Checks that there is exactly one JSON `Content-Type` and no content encoding. A compressed body would
+/// otherwise be misread as plain JSON.
 pub(crate) fn expect_json(headers: &HeaderMap) -> Result<(), Problem> {
     if !is_plain(headers) {
-        return Err(unsupported("the header `Content-Encoding` takes identity: a body comes as it is"));
+        return Err(unsupported(
+            "compressed request bodies are not supported; omit `Content-Encoding` or set it to identity",
+        ));
     }
     let mut types = headers.get_all(header::CONTENT_TYPE).iter();
     match (types.next().and_then(|value| value.to_str().ok()), types.next()) {
         (Some(value), None) if is_json(value) => Ok(()),
-        _ => Err(unsupported("the header `Content-Type` takes application/json, in UTF-8, once")),
+        _ => Err(unsupported(
+            "the `Content-Type` header must be sent once, as application/json with UTF-8 encoding",
+        )),
     }
 }
 
@@ -99,7 +103,7 @@ fn is_json(content_type: &str) -> bool {
         && parts.all(is_utf_8_or_other)
 }
 
-/// The only charset is UTF-8; other parameters mean nothing to JSON (RFC 8259, 11).
+/// Rejects any charset other than UTF-8. Other parameters have no meaning for JSON (RFC 8259, section 11).
 fn is_utf_8_or_other(parameter: &str) -> bool {
     match parameter.split_once('=') {
         Some((name, value)) if name.trim().eq_ignore_ascii_case("charset") => {

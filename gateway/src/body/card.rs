@@ -1,4 +1,4 @@
-//! What a buyer pays with, as it stands in a body: also the body of `POST …/payment`.
+//! The payment method fields of a purchase, which also form the body of `POST …/payment`.
 
 use axum::http::Uri;
 use engine::{PaymentMethod, ReturnUrl};
@@ -10,16 +10,16 @@ use crate::openapi::text;
 use crate::problem::Problem;
 
 pub(super) const RETURN_URL: Field =
-    ("return_url", "null or an http or https URL with a host, of at most 2048 visible ASCII characters");
+    ("return_url", "an http or https URL with a host, of at most 2048 visible ASCII characters, or null");
 
-/// What a buyer pays with.
+/// A validated payment method and return URL.
 pub(crate) struct Card {
     pub(crate) method: PaymentMethod,
     pub(crate) return_url: Option<ReturnUrl>,
 }
 
 impl Card {
-    /// Reads the fields of a form.
+    /// Validates the fields, using the error messages of form `F`.
     pub(super) fn read<F: Form>(method: &str, return_url: Option<&str>) -> Result<Card, Problem> {
         let method = F::text("payment_method", method)?;
         let url = return_url.map(|url| F::text::<ReturnUrl>(RETURN_URL.0, url)).transpose()?;
@@ -28,8 +28,8 @@ impl Card {
     }
 }
 
-/// Whether a browser can be sent there: over HTTP, to a host, at a port that there is. Who would sign in there with a name
-/// and a password is not for the provider to know.
+/// Returns whether `url` is an HTTP or HTTPS URL with a host and, if it has one, a valid port. URLs with
+/// credentials are rejected so that these never reach the payment provider.
 pub(super) fn is_web(url: &str) -> bool {
     let Ok(uri) = url.parse::<Uri>() else { return false };
     let (Some(scheme), Some(authority)) = (uri.scheme_str(), uri.authority()) else { return false };
@@ -39,7 +39,7 @@ pub(super) fn is_web(url: &str) -> bool {
     is_http && !host.is_empty() && !authority.as_str().contains('@') && is_port_good
 }
 
-/// The card to pay a reservation with.
+/// Parameters for paying for a reservation.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Card)]
 #[serde(deny_unknown_fields)]
@@ -55,7 +55,6 @@ impl Form for CardForm {
 }
 
 impl CardForm {
-    /// What the buyer pays with.
     pub(crate) fn read(self) -> Result<Card, Problem> {
         Card::read::<CardForm>(&self.payment_method, self.return_url.as_deref())
     }

@@ -1,4 +1,4 @@
-//! What a route takes as its body.
+//! The trait implemented by every JSON request body.
 
 use std::str::FromStr;
 
@@ -7,34 +7,35 @@ use serde::{Deserialize, Deserializer};
 
 use crate::problem::Problem;
 
-/// A field's path, and what it takes, for people.
+/// A field's path and a description of its valid values. The description completes the sentence "`path` must
+/// be …" in errors and in the OpenAPI document.
 pub(crate) type Field = (&'static str, &'static str);
 
 pub(super) const CURRENCY: &str = "a three-letter ISO 4217 code, like \"usd\" or \"EUR\"";
 pub(super) const LINE: &str = "1 to 200 characters of text without control characters";
 
-/// The body of a route.
+/// A JSON request body.
 pub(crate) trait Form: DeserializeOwned {
-    /// All its fields.
+    /// All fields of the body.
     const FIELDS: &'static [Field];
 
-    /// What a field takes.
+    /// Returns the description of a field's valid values.
     fn takes(name: &str) -> &'static str {
         let name = if name.starts_with("metadata.") { "metadata" } else { name };
-        Self::FIELDS.iter().find(|(field, _)| *field == name).map_or("another value", |(_, takes)| takes)
+        Self::FIELDS.iter().find(|(field, _)| *field == name).map_or("a valid value", |(_, takes)| takes)
     }
 
-    /// The problem of a field that has another form or value.
+    /// Returns the problem for an invalid value in field `name`.
     fn wrong(name: &str) -> Problem {
         Problem::field(name, Self::takes(name))
     }
 
-    /// Checks a field's value.
+    /// Fails with the field's problem unless `is_valid` is true.
     fn check(name: &str, holds: bool) -> Result<(), Problem> {
         if holds { Ok(()) } else { Err(Self::wrong(name)) }
     }
 
-    /// Reads a field that is a text of some form.
+    /// Parses a string field.
     fn text<T: FromStr>(name: &str, value: &str) -> Result<T, Problem> {
         value.parse().map_err(|_| Self::wrong(name))
     }
@@ -47,7 +48,7 @@ pub(super) fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     T::deserialize(deserializer).map(Some)
 }
 
-/// An object without fields.
+/// An empty JSON object.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Empty {}

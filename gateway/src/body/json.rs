@@ -1,4 +1,4 @@
-//! JSON taken apart strictly, with messages that name the field and what it takes.
+//! Strict JSON parsing, with errors that name the field and its valid values.
 
 use serde::de::Deserialize;
 use serde_json::error::Category;
@@ -7,10 +7,10 @@ use super::form::Form;
 use super::object::Object;
 use crate::problem::Problem;
 
-/// How much of what a caller wrote is repeated to them.
+/// Maximum length of client input quoted in an error message.
 const ECHO_CHARACTERS_MAX: usize = 100;
 
-/// Reads a form from the bytes of a body.
+/// Deserializes a request body.
 pub(crate) fn parse<T: Form>(bytes: &[u8]) -> Result<T, Problem> {
     // Windows tools start UTF-8 files with a byte order mark, which RFC 8259 allows parsers to ignore.
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
@@ -22,13 +22,14 @@ pub(crate) fn parse<T: Form>(bytes: &[u8]) -> Result<T, Problem> {
     }
 }
 
-/// Reads once more, with the path kept, since only a failure needs to know it.
+/// Builds the problem for a parse error. Parses the body again with path tracking, so that valid requests do
+/// not pay for it.
 fn explain<T: Form>(bytes: &[u8], error: &serde_json::Error) -> Problem {
     if bytes.is_empty() {
-        return Problem::invalid("the body is empty; it takes a JSON object");
+        return Problem::invalid("the request body is empty; it must be a JSON object");
     }
     if error.classify() != Category::Data {
-        return Problem::invalid(format!("the body is not JSON: {error}"));
+        return Problem::invalid(format!("the request body is not JSON: {error}"));
     }
     let mut deserializer = serde_json::Deserializer::from_slice(bytes);
     let path = match serde_path_to_error::deserialize::<_, Object<T>>(&mut deserializer) {
@@ -38,22 +39,23 @@ fn explain<T: Form>(bytes: &[u8], error: &serde_json::Error) -> Problem {
     Problem::invalid(data_error::<T>(&path, &error.to_string()))
 }
 
-/// A path ends with the field that is unknown or has the wrong type, and with the object that lacks one or has it twice.
+/// Rewrites a serde data error. `path` points to the field if it is unknown or has the wrong type, and to the
+/// enclosing object if the field is missing or duplicated.
 fn data_error<T: Form>(path: &str, message: &str) -> String {
     if message.starts_with("unknown field") {
         let name: String = path.chars().take(ECHO_CHARACTERS_MAX).collect();
-        return format!("unknown field `{name}`; the body takes {}", names::<T>());
+        return format!("unknown field `{name}`; this endpoint accepts {}", names::<T>());
     }
     let within = |field: &str| if path == "." { field.to_owned() } else { format!("{path}.{field}") };
     if let Some(name) = quoted(message, "missing field `").map(within) {
-        return format!("`{name}` is missing; it takes {}", T::takes(&name));
+        return format!("`{name}` is missing; it must be {}", T::takes(&name));
     }
     if let Some(name) = quoted(message, "duplicate field `").map(within) {
-        return format!("`{name}` comes twice; it takes {}, once", T::takes(&name));
+        return format!("`{name}` was sent twice; send it once, as {}", T::takes(&name));
     }
     match path {
-        "." => format!("the body takes a JSON object with {}", names::<T>()),
-        _ => format!("`{path}` takes {}", T::takes(path)),
+        "." => format!("the request body must be a JSON object with {}", names::<T>()),
+        _ => format!("`{path}` must be {}", T::takes(path)),
     }
 }
 

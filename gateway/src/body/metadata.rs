@@ -8,7 +8,7 @@ use super::form::Field;
 use crate::problem::Problem;
 
 pub(super) const METADATA: Field =
-    ("metadata", "string values of up to 500 characters (quote numbers), in an object with up to 50 keys");
+    ("metadata", "an object with up to 50 keys and string values of up to 500 characters (quote numbers)");
 
 /// Metadata as a client sends it. A `null` value omits its key.
 pub(super) type MetadataForm = BTreeMap<String, Option<String>>;

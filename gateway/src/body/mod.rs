@@ -1,4 +1,4 @@
-//! Bodies: read within bounds, then taken apart strictly.
+//! Request bodies: size and time limits, strict JSON parsing and validation.
 
 mod adjustment;
 mod attempt;

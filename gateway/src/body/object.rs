@@ -1,4 +1,4 @@
-//! A JSON object and nothing else: structs would also be read from arrays, field by field.
+//! Restricts deserialization to JSON objects. By default, serde also accepts an array for a struct.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 
-/// What was read from an object.
+/// A `T` that was deserialized from a JSON object.
 #[derive(Debug)]
 pub(crate) struct Object<T>(pub(crate) T);
 

@@ -9,14 +9,14 @@ use super::whole::{whole, whole_or_null};
 use crate::openapi::text;
 use crate::problem::Problem;
 
-/// A payment that was taken outside.
+/// Parameters for confirming a payment that the shop collected itself.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Confirmation)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ConfirmationForm {
     #[schema(schema_with = text::name_elsewhere)]
     payment_reference: String,
-    #[serde(deserialize_with = "whole")]
+    #[serde(deserialize_with = "integer")]
     amount: u64,
     #[schema(schema_with = text::currency_input)]
     currency: String,
@@ -25,13 +25,13 @@ pub(crate) struct ConfirmationForm {
 impl Form for ConfirmationForm {
     const FIELDS: &'static [Field] = &[
         ("payment_reference", PaymentReference::TAKES),
-        ("amount", "an integer of minor units: what the reservation costs"),
+        ("amount", "an integer in the smallest currency unit, equal to the reservation's `amount`"),
         ("currency", CURRENCY),
     ];
 }
 
 impl ConfirmationForm {
-    /// What the payment is called, and what was paid.
+    /// Validates the fields and returns the payment reference and the amount paid.
     pub(crate) fn read(self) -> Result<(PaymentReference, Money), Problem> {
         let payment = Self::text("payment_reference", &self.payment_reference)?;
         let currency: Currency = Self::text("currency", &self.currency)?;
@@ -39,13 +39,13 @@ impl ConfirmationForm {
     }
 }
 
-/// A refund.
+/// Parameters for creating a refund.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = RefundRequest)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RefundForm {
     #[schema(minimum = 1)]
-    #[serde(default, deserialize_with = "whole_or_null")]
+    #[serde(default, deserialize_with = "integer_or_null")]
     amount: Option<u64>,
     #[serde(default)]
     restock: bool,
@@ -53,13 +53,16 @@ pub(crate) struct RefundForm {
 
 impl Form for RefundForm {
     const FIELDS: &'static [Field] = &[
-        ("amount", "null for all that is left, or an integer of minor units, at least 1"),
+        (
+            "amount",
+            "an integer of at least 1 in the smallest currency unit, or null to refund the remaining amount",
+        ),
         ("restock", "true or false"),
     ];
 }
 
 impl RefundForm {
-    /// The amount, if not all that is left, and whether the units go back on sale.
+    /// Validates the fields and returns the amount (`None` for the remaining amount) and whether to restock.
     pub(crate) fn read(self) -> Result<(Option<u64>, bool), Problem> {
         Self::check("amount", self.amount != Some(0))?;
         Ok((self.amount, self.restock))

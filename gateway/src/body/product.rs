@@ -24,12 +24,12 @@ const HOLD_SECONDS_DEFAULT: u64 = 600;
 const HOLD_SECONDS_MAX: u64 = limits::HOLD_MAX.0 / 1_000;
 pub(super) const OPENS_AT: Field = (
     "opens_at",
-    "null for now, or an RFC 3339 time with `Z` or an offset, like \"2026-11-27T18:00:00+01:00\"",
+    "an RFC 3339 time with `Z` or an offset, like \"2026-11-27T18:00:00+01:00\", or null to open immediately",
 );
 pub(super) const CLOSES_AT: Field =
-    ("closes_at", "null for never, or an RFC 3339 time with `Z` or an offset, after `opens_at`");
+    ("closes_at", "an RFC 3339 time with `Z` or an offset, after `opens_at`, or null to never close");
 
-/// A product as its merchant describes it.
+/// Parameters for creating or replacing a product.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = ProductDescription)]
 #[serde(deny_unknown_fields)]
@@ -39,16 +39,16 @@ pub(crate) struct ProductForm {
     #[schema(value_type = PriceForm)]
     price: Object<PriceForm>,
     #[schema(maximum = 1_000_000_000)]
-    #[serde(deserialize_with = "whole")]
+    #[serde(deserialize_with = "integer")]
     stock: u64,
     #[schema(minimum = 1, maximum = 4_294_967_295_u64, format = Int64)]
-    #[serde(default, deserialize_with = "whole_or_null")]
+    #[serde(default, deserialize_with = "integer_or_null")]
     max_per_buyer: Option<u32>,
     #[schema(minimum = 1, maximum = 4_294_967_295_u64, format = Int64)]
-    #[serde(default, deserialize_with = "whole_or_null")]
+    #[serde(default, deserialize_with = "integer_or_null")]
     max_per_buyer_in_group: Option<u32>,
     #[schema(minimum = 1, maximum = 86_400)]
-    #[serde(default, deserialize_with = "whole_or_null")]
+    #[serde(default, deserialize_with = "integer_or_null")]
     hold_seconds: Option<u64>,
     #[schema(schema_with = text::opens_at)]
     opens_at: Option<String>,
@@ -57,7 +57,7 @@ pub(crate) struct ProductForm {
     #[schema(schema_with = text::word_or_null::<PaymentMode>)]
     payment: Option<String>,
     #[schema(minimum = 1, maximum = 1)]
-    #[serde(default, deserialize_with = "whole_or_null")]
+    #[serde(default, deserialize_with = "integer_or_null")]
     lanes: Option<u64>,
     #[schema(schema_with = text::sku_or_null)]
     #[serde(default, deserialize_with = "present")]
@@ -72,7 +72,7 @@ pub(crate) struct ProductForm {
     #[serde(default, deserialize_with = "present")]
     metadata: Option<Option<MetadataForm>>,
     paused: Option<bool>,
-    // The read-only fields, so that a client can send back a product that it has read.
+    // Read-only fields, accepted so that a client can send back a product that it retrieved.
     #[schema(ignore, value_type = Option<String>)]
     id: Option<IgnoredAny>,
     #[schema(ignore, value_type = Option<String>)]
@@ -99,7 +99,8 @@ pub(crate) struct ProductInput {
 }
 
 impl ProductInput {
-    /// Whether the request has nothing but the sale terms, so that the result does not depend on the stored product.
+    /// Returns whether the request has only sale terms, so that the result does not depend on the stored
+    /// product.
     pub(crate) fn has_only_terms(&self) -> bool {
         matches!(
             self,
@@ -107,7 +108,7 @@ impl ProductInput {
         )
     }
 
-    /// The `stored` details with this request's fields applied.
+    /// Returns the `stored` details with this request's fields applied.
     pub(crate) fn details(&self, stored: Details) -> Details {
         Details {
             sku: self.sku.clone().unwrap_or(stored.sku),
@@ -123,7 +124,7 @@ impl ProductInput {
 #[serde(deny_unknown_fields)]
 pub(super) struct PriceForm {
     #[schema(maximum = 5_000_000_000_u64)]
-    #[serde(deserialize_with = "whole")]
+    #[serde(deserialize_with = "integer")]
     amount: u64,
     #[schema(schema_with = text::currency_input)]
     currency: String,
@@ -133,16 +134,16 @@ impl Form for ProductForm {
     const FIELDS: &'static [Field] = &[
         ("name", LINE),
         ("price", "an object with `amount` and `currency`"),
-        ("price.amount", "an integer of minor units, from 0 to 5000000000"),
+        ("price.amount", "an integer from 0 to 5000000000, in the smallest currency unit"),
         ("price.currency", CURRENCY),
         ("stock", "an integer from 0 to 1000000000"),
-        ("max_per_buyer", "null for 1, or an integer from 1 to 4294967295"),
-        ("max_per_buyer_in_group", "null for no limit, or an integer from 1 to 4294967295"),
-        ("hold_seconds", "null for 600, or an integer from 1 to 86400"),
+        ("max_per_buyer", "an integer from 1 to 4294967295, or null for the default of 1"),
+        ("max_per_buyer_in_group", "an integer from 1 to 4294967295, or null for no limit"),
+        ("hold_seconds", "an integer from 1 to 86400, or null for the default of 600"),
         OPENS_AT,
         CLOSES_AT,
-        ("payment", "null for \"provider\", or one of \"provider\", \"external\", \"none\""),
-        ("lanes", "1 in this version: stock on several lanes is not built yet"),
+        ("payment", "one of \"provider\", \"external\", \"none\", or null for the default of \"provider\""),
+        ("lanes", "1 in this version, which does not support multiple lanes"),
         ("sku", Sku::TAKES),
         ("description", LongText::TAKES),
         ("image_url", ImageUrl::TAKES),
@@ -152,7 +153,6 @@ impl Form for ProductForm {
 }
 
 impl ProductForm {
-    /// Validates all fields.
     pub(crate) fn read(self) -> Result<ProductInput, Problem> {
         self.check_read_only()?;
         let image_url = clearable::<ImageUrl>("image_url", &self.image_url)?;
@@ -167,7 +167,8 @@ impl ProductForm {
         })
     }
 
-    /// A body without `id` was not read from the API, so its author expects each field to have an effect.
+    /// Rejects read-only fields in a body without `id`. Such a body was not copied from a response, so the
+    /// client expects every field to take effect.
     fn check_read_only(&self) -> Result<(), Problem> {
         let fields = [
             ("status", self.status),
@@ -209,7 +210,7 @@ impl ProductForm {
     }
 }
 
-/// The error for writing the field `name`, if it cannot be changed on an existing product.
+/// Returns the error for writing field `name`, if it cannot be changed on an existing product.
 pub(super) fn read_only(name: &str) -> Option<Problem> {
     let remedy = match name {
         "status" => "set `paused` or `opens_at` instead",
@@ -228,7 +229,7 @@ fn clearable<T: FromStr>(name: &str, field: &Option<Option<String>>) -> Result<O
     text.map(|text| ProductForm::text(name, text)).transpose().map(Some)
 }
 
-/// Shops export URLs with unescaped spaces and non-ASCII file names, which browsers escape themselves.
+/// Tolerates unescaped spaces and non-ASCII file names, which shops export and browsers escape themselves.
 fn is_image_url(url: &ImageUrl) -> bool {
     is_web(&url.replace(|c: char| !c.is_ascii_graphic(), "_"))
 }
@@ -245,8 +246,8 @@ fn hold(seconds: Option<u64>) -> Result<Span, Problem> {
     Ok(Span::from_secs(seconds))
 }
 
-/// Without `opens_at` a product is open from the beginning of time: at once, whatever any clock says, and putting the
-/// same again changes nothing.
+/// Parses the sale window. `opens_at` defaults to the epoch rather than the current time, so that the product
+/// opens immediately regardless of clock skew and a repeated `PUT` changes nothing.
 fn window(opens_at: Option<&str>, closes_at: Option<&str>) -> Result<(LogTime, Option<LogTime>), Problem> {
     let opens_at = moment("opens_at", opens_at)?.unwrap_or_default();
     let closes_at = moment("closes_at", closes_at)?;

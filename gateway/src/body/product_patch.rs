@@ -21,7 +21,7 @@ impl Form for ProductPatch {
 }
 
 impl ProductPatch {
-    /// The product that results from applying this patch to `stored`.
+    /// Returns the product that results from applying this patch to `stored`.
     pub(crate) fn apply(&self, stored: &ProductJson<'_>) -> Result<ProductInput, Problem> {
         let mut product = serde_json::to_value(stored).map_err(|_| Problem::internal())?;
         for (name, value) in &self.0 {
@@ -55,7 +55,7 @@ impl PartialSchema for ProductPatch {
 impl ToSchema for ProductPatch {}
 
 fn all_optional<T: PartialSchema>() -> Object {
-    let RefOr::T(Schema::Object(mut object)) = T::schema() else { unreachable!("a form is an object") };
+    let RefOr::T(Schema::Object(mut object)) = T::schema() else { unreachable!("form schemas are objects") };
     object.required.clear();
     object
 }

@@ -8,30 +8,30 @@ use super::whole::whole;
 use crate::openapi::text;
 use crate::problem::Problem;
 
-/// A node that comes in the place of another.
+/// Parameters for replacing a node.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Replacement)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ReplacementForm {
     #[schema(minimum = 1, maximum = 4_294_967_295_u64)]
-    #[serde(deserialize_with = "whole")]
+    #[serde(deserialize_with = "integer")]
     new: u64,
     #[schema(schema_with = text::address)]
     peer: String,
 }
 
-/// The longest host and port that are taken, in bytes: a name of DNS is shorter.
+/// Maximum length of `host:port`. Every valid DNS name fits.
 const PEER_BYTES_MAX: usize = 300;
 
 impl Form for ReplacementForm {
     const FIELDS: &'static [Field] = &[
-        ("new", "the id of the node that comes, from 1 to 4294967295"),
-        ("peer", "a host and a port from 1 to 65535, where the others reach it"),
+        ("new", "the ID of the new node, from 1 to 4294967295"),
+        ("peer", "the new node's peer address as host:port, with a port from 1 to 65535"),
     ];
 }
 
 impl ReplacementForm {
-    /// The node that comes, and where it is.
+    /// Validates the fields and returns the new node's id and peer address.
     pub(crate) fn read(self) -> Result<(u64, String), Problem> {
         Self::check("new", (1..=u64::from(u32::MAX)).contains(&self.new))?;
         Self::check("peer", is_address(&self.peer))?;

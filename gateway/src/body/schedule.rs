@@ -29,7 +29,7 @@ impl Form for ScheduleForm {
 impl ScheduleForm {
     pub(crate) fn read(self) -> Result<GroupChange, Problem> {
         if self.opens_at.is_none() && self.closes_at.is_none() {
-            return Err(Problem::invalid("give `opens_at`, `closes_at` or both"));
+            return Err(Problem::invalid("provide `opens_at`, `closes_at` or both"));
         }
         let opens_at = self.opens_at.map(|text| moment("opens_at", text.as_deref())).transpose()?;
         let closes_at = self.closes_at.map(|text| moment("closes_at", text.as_deref())).transpose()?;

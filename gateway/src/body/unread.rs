@@ -1,5 +1,6 @@
-//! Bodies that nobody read. A refusal mostly comes before the body is looked at, and a client may still be sending it then: if
-//! the connection were closed on that, it would not get to read the refusal.
+//! Drains request bodies that the handler did not read. Most rejections happen before the body is read, while
+//! the client may still be sending. Closing the connection then could keep the client from receiving the
+//! response.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,11 +16,11 @@ use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use super::bytes::{Bounds, read};
 use crate::echo;
 
-/// How much of it is taken in all the same, and for how long it is waited for.
+/// Size and time limits for draining.
 const BYTES_MAX: usize = 16 * 1024;
 const WAIT_MAX: Duration = Duration::from_millis(100);
 
-/// A body as it comes from a client, or from a test.
+/// A request body from hyper or from a test.
 pub(crate) trait Coming:
     HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + Unpin + 'static
 {
@@ -27,14 +28,14 @@ pub(crate) trait Coming:
 
 impl<B: HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + Unpin + 'static> Coming for B {}
 
-/// A hold on the body of a request that is being answered; nothing if it has none.
+/// A handle for draining a request's body after the handler finishes. `None` if the request has no body.
 pub(crate) struct Unread<B>(Option<Lent<B>>);
 
-/// The body as those get it who answer.
+/// A body shared between the handler and [`UnreadBody`].
 struct Lent<B>(Arc<Mutex<B>>);
 
 impl<B: Coming> Unread<B> {
-    /// Takes hold of the body of a request.
+    /// Wraps the request's body and returns a second handle to it.
     pub(crate) fn of(request: Request<B>) -> (Request<Body>, Unread<B>) {
         let mut unread = Unread(None);
         let request = request.map(|body| {
@@ -48,12 +49,12 @@ impl<B: Coming> Unread<B> {
         (request, unread)
     }
 
-    /// Takes in what was not read, if it is short and about to be there.
+    /// Discards the rest of the body, if it is short and arrives soon.
     pub(crate) async fn take_in(self) {
         if let Some(body) = self.0.filter(|body| !body.is_end_stream()) {
             let bounds = Bounds { bytes_max: BYTES_MAX, deadline: Instant::now() + WAIT_MAX };
-            // On the heap, since hardly any request has room for it in vain then. Whatever comes of it, there is nothing more to be
-            // done for it.
+            // Boxed because few requests get here, and it would enlarge the future of all the others. The
+            // response is the same whether or not draining succeeds.
             let _unwanted = Box::pin(read(Body::new(body), bounds)).await;
         }
     }
@@ -69,7 +70,7 @@ impl<B: Coming> HttpBody for Lent<B> {
     ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
         let mut body = locked(&self.0);
         let (frame, connection) = echo::take(|| Pin::new(&mut *body).poll_frame(context));
-        // Unless it is to read on, it has no need to be woken.
+        // The connection needs a wakeup only if it has more to read.
         if let Some(connection) = connection.filter(|_| !body.is_end_stream()) {
             connection.wake();
         }
@@ -85,7 +86,8 @@ impl<B: Coming> HttpBody for Lent<B> {
     }
 }
 
-/// Nobody else holds it while it is polled, and one that panicked is read no further than another.
+/// Locks the body. The lock is never contended, and a body that panicked needs no special handling, so
+/// poisoning is ignored.
 fn locked<B>(body: &Mutex<B>) -> MutexGuard<'_, B> {
     body.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -105,8 +107,8 @@ mod tests {
     use super::*;
     use crate::echo::tests::Count;
 
-    /// Sends a request in these parts over a connection that is looked at once after each. How often it was woken by what it did
-    /// itself, each time, and what was answered.
+    /// Writes `parts` one at a time and polls the connection once after each. Returns the number of
+    /// self-wakeups during each poll, and the response.
     async fn answered(parts: &[&str]) -> (Vec<u32>, String) {
         let (mut client, server) = duplex(4_096);
         let service = service_fn(async |request: Request<hyper::body::Incoming>| {
@@ -121,13 +123,13 @@ mod tests {
         let (count, mut woken) = (Arc::new(Count::default()), Vec::new());
         let waker = Waker::from(Arc::clone(&count));
         for part in parts {
-            client.write_all(part.as_bytes()).await.expect("there is room");
+            client.write_all(part.as_bytes()).await.expect("the buffer has space");
             let before = count.get();
             assert!(serving.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
             woken.push(count.get() - before);
         }
         let mut answer = vec![0; 4_096];
-        let length = client.read(&mut answer).await.expect("an answer");
+        let length = client.read(&mut answer).await.expect("the server responds");
         (woken, String::from_utf8_lossy(&answer[..length]).into_owned())
     }
 

@@ -1,19 +1,20 @@
-//! Whole numbers as JSON has them: some clients write all numbers with a point, and `2.0` is 2.
+//! Deserializes integers, also accepting forms such as `2.0`, because some clients write every number as a
+//! float.
 
 use std::fmt;
 use std::marker::PhantomData;
 
 use serde::de::{Deserialize, Deserializer, Error, Unexpected, Visitor};
 
-/// The largest whole number up to which a float skips none.
+/// 2^53. Above it, `f64` cannot represent every integer.
 const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
 
-/// Reads a whole number, for `deserialize_with`.
+/// Deserializes an integer. For `deserialize_with`.
 pub(super) fn whole<'de, D: Deserializer<'de>, T: TryFrom<i128>>(deserializer: D) -> Result<T, D::Error> {
     Whole::deserialize(deserializer).map(|Whole(number)| number)
 }
 
-/// Reads a whole number or null, for `deserialize_with` beside `default`.
+/// Deserializes an integer or null. For `deserialize_with` together with `default`.
 pub(super) fn whole_or_null<'de, D: Deserializer<'de>, T: TryFrom<i128>>(
     deserializer: D,
 ) -> Result<Option<T>, D::Error> {
@@ -35,7 +36,7 @@ impl<T: TryFrom<i128>> Visitor<'_> for WholeVisitor<T> {
     type Value = Whole<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a whole number")
+        f.write_str("an integer")
     }
 
     fn visit_u64<E: Error>(self, number: u64) -> Result<Whole<T>, E> {
@@ -52,7 +53,10 @@ impl<T: TryFrom<i128>> Visitor<'_> for WholeVisitor<T> {
         if number.fract() != 0.0 || number.abs() > EXACT_MAX {
             return Err(E::invalid_value(Unexpected::Float(number), &self));
         }
-        #[expect(clippy::cast_possible_truncation, reason = "it is whole, and within what an i64 has")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "the value is an integer within the range of i64"
+        )]
         self.visit_i64(number as i64)
     }
 }
@@ -65,9 +69,9 @@ mod tests {
 
     #[derive(Debug, Deserialize)]
     struct Form {
-        #[serde(deserialize_with = "whole")]
+        #[serde(deserialize_with = "integer")]
         delta: i64,
-        #[serde(default, deserialize_with = "whole_or_null")]
+        #[serde(default, deserialize_with = "integer_or_null")]
         limit: Option<u32>,
     }
 

@@ -1,4 +1,4 @@
-//! Where in all shards' events a reader is, as the reader keeps it.
+//! The opaque cursor that holds a client's position in the event feed.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,32 +7,33 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use engine::codec;
 
-/// What tells the history of a cluster from all others.
+/// Identifies a cluster's event history. It differs after a restore or a new bootstrap.
 pub(crate) type History = [u8; 8];
 
-/// A place in the events of every shard. It takes one to five bytes for each.
+/// A position in the events of every shard. Encodes to one to five bytes per shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Cursor {
-    /// Of which history: another may have other events at the same places.
+    /// The history that the sequences refer to. In another history, they may denote other events.
     pub(crate) history: History,
-    /// The sequence of the last event that was told of each shard, in their order.
+    /// Sequence of the last event returned from each shard, indexed by shard.
     pub(crate) places: Vec<u64>,
 }
 
-/// Where a reader begins.
+/// The parsed `after` parameter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum From {
-    /// Behind all that there is.
+    /// After the newest event.
     Now,
-    /// Behind what it was told before.
+    /// After the position in a cursor.
     Cursor(Cursor),
-    /// Behind what somebody else told it: it looks like a cursor, and is none of ours.
+    /// A value that looks like a cursor but cannot be decoded, so this cluster did not issue it.
     Elsewhere,
 }
 
 impl From {
-    /// What `after` takes, for people.
-    pub(crate) const TAKES: &'static str = "the next_cursor of a page of this list, or now";
+    /// Description of a valid `after` value, for error messages.
+    pub(crate) const TAKES: &'static str =
+        "the `next_cursor` value from a previous page of this list, or `now`";
 }
 
 impl fmt::Display for Cursor {
@@ -41,9 +42,9 @@ impl fmt::Display for Cursor {
     }
 }
 
-/// A text is no place to begin at.
+/// Error for a malformed `after` value.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("no cursor")]
+#[error("invalid cursor")]
 pub(crate) struct NoCursor;
 
 impl FromStr for From {
@@ -76,7 +77,7 @@ mod tests {
             prop_assert_eq!(cursor.to_string().parse(), Ok(From::Cursor(cursor)));
         }
 
-        /// Whatever comes, it is read or refused; and what is read was written so.
+        /// Parsing never panics, and every parsed cursor round-trips.
         #[test]
         fn any_text_is_a_cursor_or_none(text in "[A-Za-z0-9_-]{0,80}|.{0,20}") {
             if let Ok(From::Cursor(cursor)) = text.parse() {

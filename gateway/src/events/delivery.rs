@@ -1,25 +1,26 @@
-//! What webhooks are sent.
+//! The body of an outgoing webhook.
 
 use engine::{Event, LogTime, ShardId};
 use serde::Serialize;
 
 use crate::view::{EventJson, Timestamp};
 
-/// Events on their way to a shop, in the envelope that the Standard Webhooks specification has.
+/// A batch of events in the Standard Webhooks envelope.
 #[derive(Serialize)]
 struct DeliveryJson<'a> {
     #[serde(rename = "type")]
     what: &'static str,
-    /// When the last of what they stand for came about.
+    /// Time of the latest change that this delivery covers.
     timestamp: Timestamp,
-    /// How many events were lost to the receiver before these.
+    /// Number of events that the receiver missed before this batch.
     missed: u64,
     data: Vec<EventJson<'a>>,
 }
 
-/// The body that tells of these events of `shard`, oldest first, as of `at`. Before them, `missed` others were lost.
+/// Serializes a webhook body with `events` of `shard`, oldest first, and the timestamp `at`. `missed` is the
+/// number of earlier events that the receiver will never get.
 pub fn delivery(shard: ShardId, events: &[&Event], missed: u64, at: LogTime) -> Vec<u8> {
     let data = events.iter().map(|event| EventJson::of(shard, event)).collect();
     let delivery = DeliveryJson { what: "events", timestamp: Timestamp(at), missed, data };
-    serde_json::to_vec(&delivery).expect("an event has nothing that JSON does not take")
+    serde_json::to_vec(&delivery).expect("events always serialize to JSON")
 }

@@ -1,26 +1,26 @@
-//! What an event is about.
+//! Event types.
 
 use std::str::FromStr;
 
 use engine::Fact;
 
-/// What an event is about; its `type`.
+/// The `type` of an event: the kind of object that changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum EventType {
     /// A product was created, changed, paused, resumed, archived or frozen.
     Product,
     /// A product's stock was adjusted.
     Adjustment,
-    /// A reservation was made, or moved on.
+    /// A reservation was created or changed.
     Reservation,
-    /// An order was made, or changed.
+    /// An order was created or changed.
     Order,
-    /// A refund was recorded, or moved on.
+    /// A refund was created or changed.
     Refund,
 }
 
 impl EventType {
-    /// All of them.
+    /// All event types.
     pub const ALL: [EventType; 5] = [
         EventType::Product,
         EventType::Adjustment,
@@ -29,7 +29,7 @@ impl EventType {
         EventType::Refund,
     ];
 
-    /// The word that stands in an event.
+    /// Returns the value of the event's `type` field.
     pub fn as_str(self) -> &'static str {
         match self {
             EventType::Product => "product",
@@ -53,9 +53,9 @@ impl From<&Fact> for EventType {
     }
 }
 
-/// A text is not the type of any event.
+/// Error for a string that is not an event type.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there are no events of that type")]
+#[error("unknown event type")]
 pub struct UnknownEventType;
 
 impl FromStr for EventType {

@@ -1,4 +1,4 @@
-//! What happened, for whoever keeps books of their own: read page by page, or delivered by webhooks.
+//! The event feed, which clients read page by page or receive as webhooks.
 
 mod cursor;
 mod delivery;

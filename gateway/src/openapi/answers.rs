@@ -1,4 +1,4 @@
-//! Answers as the document has them.
+//! Shared response definitions: problems, lists and headers.
 
 use std::collections::BTreeMap;
 
@@ -9,48 +9,64 @@ use utoipa::openapi::{Content, Object, Ref, RefOr, Response, ResponseBuilder};
 use super::text;
 use crate::problem::Code;
 
-/// What problems are called among the schemas.
+/// Name of the problem schema.
 pub(super) const PROBLEM: &str = "Problem";
 
-/// The codes that come with `Retry-After`.
+/// Codes whose responses have a `Retry-After` header.
 const TEMPORARY: [Code; 5] =
     [Code::RateLimited, Code::Overloaded, Code::SaleNotStarted, Code::Unavailable, Code::OutcomeUnknown];
 
-/// What all problems have, and what some have.
+/// Returns the schema of a problem, with all optional extension members.
 pub(super) fn any_problem() -> Object {
     let string = || ObjectBuilder::new().schema_type(Type::String);
     let flag = || ObjectBuilder::new().schema_type(Type::Boolean).build();
     let count = |says: &str| ObjectBuilder::from(text::number(0, 1 << 53)).description(Some(says)).build();
     let members = [
-        ("type", string().description(Some("The path of a page that explains the code.")).build()),
+        ("type", string().description(Some("Path of a page that documents the error code.")).build()),
         ("title", string().build()),
         ("status", text::number(400, 599)),
-        ("detail", string().description(Some("What exactly was wrong, and what to do.")).build()),
+        (
+            "detail",
+            string()
+                .description(Some("A human-readable explanation of the error and how to resolve it."))
+                .build(),
+        ),
         ("code", text::code()),
     ];
     let some = [
-        ("policy", string().description(Some("The limit that refused it.")).build()),
-        ("challenge", ObjectBuilder::new().description(Some("What is to be solved.")).build()),
+        ("policy", string().description(Some("The name of the limit that rejected the request.")).build()),
+        (
+            "challenge",
+            ObjectBuilder::new()
+                .description(Some("The challenge to solve before retrying the request."))
+                .build(),
+        ),
         ("opens_at", text::time()),
-        ("limit", count("How many units one buyer may have.")),
+        ("limit", count("The maximum number of units per buyer.")),
         ("in_group", flag()),
-        ("available", count("How many units are free.")),
+        ("available", count("The number of units currently available.")),
         ("may_return", flag()),
-        ("current_status", string().description(Some("The state that does not allow it.")).build()),
-        ("held", count("How many units are held.")),
-        ("sold", count("How many units are sold.")),
-        ("revision", count("The revision that there is.")),
+        (
+            "current_status",
+            string()
+                .description(Some("The object's current status, which does not allow this operation."))
+                .build(),
+        ),
+        ("held", count("The number of units held by reservations.")),
+        ("sold", count("The number of units sold.")),
+        ("revision", count("The product's current revision.")),
     ];
-    let problem = ObjectBuilder::new().description(Some("Why something was not done (RFC 9457)."));
+    let problem = ObjectBuilder::new().description(Some("An error response in RFC 9457 format."));
     let problem = members
         .into_iter()
         .fold(problem, |problem, (name, member)| problem.property(name, member).required(name));
-    let live = ArrayBuilder::new().items(text::id()).description(Some("The buyer's live reservations."));
+    let live =
+        ArrayBuilder::new().items(text::id()).description(Some("IDs of the buyer's active reservations."));
     let problem = problem.property("reservations", live);
     some.into_iter().fold(problem, |problem, (name, member)| problem.property(name, member)).build()
 }
 
-/// A page of a list of objects of this name.
+/// Returns the schema of a page whose items have the schema `name`.
 pub(super) fn list(name: &str) -> Object {
     let flag = ObjectBuilder::new().schema_type(Type::Boolean);
     let cursor = ObjectBuilder::new().schema_type(SchemaType::from_iter([Type::String, Type::Null]));
@@ -58,16 +74,19 @@ pub(super) fn list(name: &str) -> Object {
     let list = ObjectBuilder::new()
         .property("data", ArrayBuilder::new().items(Ref::from_schema_name(name)))
         .property("has_more", flag)
-        .property("next_cursor", cursor.description(Some("What `after` takes for the next page.")));
+        .property(
+            "next_cursor",
+            cursor.description(Some("Pass this value as `after` to retrieve the next page.")),
+        );
     members.into_iter().fold(list, ObjectBuilder::required).build()
 }
 
-/// A header of an answer.
 pub(super) fn header(schema: Object, says: &str) -> Header {
     HeaderBuilder::new().schema(Some(schema)).description(Some(says)).build()
 }
 
-/// The problems that a route can answer, by status. Those of a malformed request with a body come with more.
+/// Groups a route's error codes by HTTP status. Routes that read a body also get each code's additional
+/// statuses, such as 413.
 pub(super) fn problems(codes: &[Code], has_body: bool) -> BTreeMap<u16, Vec<Code>> {
     let mut problems: BTreeMap<u16, Vec<Code>> = BTreeMap::new();
     for code in Code::ALL.into_iter().filter(|code| codes.contains(code)) {
@@ -79,12 +98,12 @@ pub(super) fn problems(codes: &[Code], has_body: bool) -> BTreeMap<u16, Vec<Code
     problems
 }
 
-/// The name under which an answer with one of these problems is shared.
+/// Returns the component name of the shared response for `codes`.
 pub(super) fn name(codes: &[Code]) -> String {
     codes.iter().map(|code| code.as_str()).collect::<Vec<_>>().join("-")
 }
 
-/// An answer with one of these problems.
+/// Returns the error response for `codes`.
 pub(super) fn problem(codes: &[Code]) -> Response {
     let said: Vec<String> =
         codes.iter().map(|code| format!("`{}`: {}.", code.as_str(), code.title())).collect();
@@ -98,14 +117,16 @@ pub(super) fn problem(codes: &[Code]) -> Response {
         .content("application/problem+json", Content::new(Some(RefOr::T(schema.into()))));
     if codes.iter().any(|code| TEMPORARY.contains(code)) {
         let seconds = ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(0)).build();
-        response = response.header("Retry-After", header(seconds, "After how many seconds to try again."));
+        response =
+            response.header("Retry-After", header(seconds, "The number of seconds to wait before retrying."));
     }
     if codes.contains(&Code::RateLimited) {
         let text = || ObjectBuilder::new().schema_type(Type::String).build();
-        response =
-            response.header("RateLimit-Policy", header(text(), "How many may come in which time.")).header(
+        response = response
+            .header("RateLimit-Policy", header(text(), "The rate limit's quota and time window."))
+            .header(
                 "RateLimit",
-                header(text(), "How many may come now, and after how many seconds the next."),
+                header(text(), "The remaining quota, and the number of seconds until more is available."),
             );
     }
     response.build()

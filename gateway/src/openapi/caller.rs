@@ -1,4 +1,4 @@
-//! Who may call a route, and how they say who they are.
+//! Authorization requirements of routes.
 
 use utoipa::openapi::path::Parameter;
 use utoipa::openapi::security::SecurityRequirement;
@@ -8,43 +8,46 @@ use crate::config::Buyers;
 use crate::identity::Role;
 use crate::problem::Code;
 
-/// The security scheme that a token is.
+/// Name of the bearer token security scheme.
 pub(super) const TOKEN: &str = "token";
 
-/// Who may call a route, as `docs/api.md` has it.
+/// The callers that may use a route, as documented in `docs/api.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Caller {
-    /// Whoever can reach the listener.
+    /// Any client that can reach the listener.
     Everybody,
-    /// Whoever may look at what is on sale.
+    /// Any authenticated caller, or any client if buyer authentication is open.
     Anyone,
     /// A buyer.
     Buyer,
-    /// A buyer, who sees their own, or a role, which sees everybody's.
+    /// A buyer, who sees only their own objects, or a role token, which sees all.
     Reader,
-    /// A buyer, or a service for any.
+    /// A buyer, or a service token acting for any buyer.
     Holder,
-    /// A role, or one that may do more.
+    /// A token with at least this role.
     Role(Role),
 }
 
 impl Caller {
-    /// In one sentence, for people.
+    /// Returns the requirement as text for the operation's description.
     pub(super) fn sentence(self) -> String {
         match self {
-            Caller::Everybody => "For everybody.".to_owned(),
-            Caller::Anyone => "For anyone where buyers are open, and with any token elsewhere.".to_owned(),
-            Caller::Buyer => "For buyers.".to_owned(),
+            Caller::Everybody => "Requires no authentication.".to_owned(),
+            Caller::Anyone => "Requires a token of any kind, unless `auth.buyers` is `open`.".to_owned(),
+            Caller::Buyer => "Requires buyer authentication.".to_owned(),
             Caller::Reader => {
-                "For buyers, who see their own, and for tokens without a `Buyer-Id`, which see everybody's."
+                "Buyers can access only their own objects. An API token without a `Buyer-Id` header can \
+                 access those of all buyers."
                     .to_owned()
             }
-            Caller::Holder => "For buyers, and for `service` tokens on behalf of any.".to_owned(),
-            Caller::Role(role) => format!("For tokens of the role `{}` and above.", role.as_str()),
+            Caller::Holder => {
+                "Requires buyer authentication, or a `service` token, which can act for any buyer.".to_owned()
+            }
+            Caller::Role(role) => format!("Requires a token with the `{}` role or higher.", role.as_str()),
         }
     }
 
-    /// What it takes to be let in: one of these.
+    /// Returns the security requirements, any one of which is sufficient.
     pub(super) fn security(self, buyers: &Buyers) -> Vec<SecurityRequirement> {
         let token = SecurityRequirement::new::<_, [&str; 0], &str>(TOKEN, []);
         let nothing = SecurityRequirement::default();
@@ -55,7 +58,7 @@ impl Caller {
         }
     }
 
-    /// The header that says who buys, where there is one.
+    /// Returns the `Buyer-Id` parameter, if the route uses it.
     pub(super) fn buyer(self) -> Option<Parameter> {
         match self {
             Caller::Buyer => Some(parameters::buyer(true)),
@@ -64,7 +67,7 @@ impl Caller {
         }
     }
 
-    /// The codes of whoever is not let in.
+    /// Returns the codes of authentication and authorization failures.
     pub(super) fn codes(self) -> &'static [Code] {
         match self {
             Caller::Everybody => &[],

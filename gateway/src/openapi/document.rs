@@ -1,4 +1,4 @@
-//! The document, put together of what is said of the routes that a listener has.
+//! Assembles the OpenAPI document from the routes that a listener serves.
 
 use std::collections::BTreeSet;
 
@@ -14,13 +14,14 @@ use super::caller::TOKEN;
 use super::operations::{Group, described};
 use crate::config::Buyers;
 
-const SAYS: &str = "A server that sells limited stock to a crowd. Any node answers any request.\n\n\
-    **Idempotency.** Where a route takes an `Idempotency-Key`, the same request with the same key gives the first answer \
-    again, with `Idempotent-Replayed: true`, at any node, for 24 hours.\n\n\
-    **Unknown is not failed.** 503 says that nothing happened. 504 says that it may have: send it again with the same key.\n\n\
-    **Problems** have a stable `code`, which `/problems/{code}` explains.";
+const SAYS: &str = "The flashsale API sells limited stock under high demand. You can send any request to any \
+     node.\n\n**Idempotency.** On endpoints that accept an `Idempotency-Key` header, you can safely retry a \
+     request with the same key. For 24 hours, every node returns the original response with \
+     `Idempotent-Replayed: true`.\n\n**Retries.** A 503 response means that the request had no effect. A \
+     504 response means that it may have succeeded: retry it with the same idempotency key to get the \
+     result.\n\n**Errors.** Every error has a stable `code`, which is documented at `/problems/{code}`.";
 
-/// The document of a listener with these routes, method and path each.
+/// Builds the document for `routes`, given as (method, path) pairs.
 pub(crate) fn document(routes: &[(&str, &str)], buyers: &Buyers) -> OpenApi {
     let groups = described().into_iter().map(|group| {
         let is_here = |method: &HttpMethod, path| routes.contains(&(name(method), path));
@@ -67,19 +68,22 @@ pub(crate) fn document(routes: &[(&str, &str)], buyers: &Buyers) -> OpenApi {
         .build()
 }
 
-/// What can stand behind `Bearer`.
+/// Returns the description of the bearer token scheme.
 fn token_says(buyers: &Buyers) -> &'static str {
     match buyers {
         Buyers::Jwt(_) => {
-            "A buyer's JWT, whose `sub` is the buyer; or a token of a role: `viewer` reads, `service` acts for buyers, `admin` does all."
+            "A buyer's JWT, whose `sub` claim is the buyer ID, or an API token. An API token has one of \
+             three roles: `viewer` has read access, `service` can also act for buyers, and `admin` has full \
+             access."
         }
         Buyers::Open | Buyers::Service => {
-            "A token of a role: `viewer` reads, `service` acts for buyers, `admin` does all."
+            "An API token with one of three roles: `viewer` has read access, `service` can also act for \
+             buyers, and `admin` has full access."
         }
     }
 }
 
-/// A method as the routes have it.
+/// Returns the method name as the route table spells it.
 pub(super) fn name(method: &HttpMethod) -> &'static str {
     match method {
         HttpMethod::Post => "POST",

@@ -1,4 +1,4 @@
-//! What can be done next with a thing that an answer shows.
+//! OpenAPI links from a returned object to the operations that accept it.
 
 use utoipa::ToSchema;
 use utoipa::openapi::link::{Link, LinkBuilder};
@@ -9,15 +9,15 @@ use crate::view::{
     AdjustmentJson, EventJson, GroupJson, OrderJson, ProductJson, RefundJson, ReservationJson, StockJson,
 };
 
-/// An operation, and its parameters with where in the answer's body they are found.
+/// An operation id and its parameters, each paired with the response field that supplies its value.
 type Next = (&'static str, &'static [(&'static str, &'static str)]);
 
-/// An object that answers have.
+/// An object that appears in responses.
 pub(super) trait Shown: ToSchema {
-    /// The operations that go on with it.
+    /// Operations that can be called on the object.
     const NEXT: &'static [Next] = &[];
 
-    /// Links to them.
+    /// Returns a link to each of those operations.
     fn links() -> impl Iterator<Item = (String, Link)> {
         Self::NEXT.iter().map(|(operation, parameters)| {
             let link = LinkBuilder::new().operation_id(*operation);

@@ -1,7 +1,7 @@
-//! The OpenAPI document of a listener: every route with all that it takes and answers, and a page that shows it.
+//! The OpenAPI document of a listener, and its HTML rendering.
 //!
-//! What is said of a route stands in [`operations`], the objects describe themselves, and the codes are those of
-//! [`Code`](crate::Code). A test holds it all against the router.
+//! Routes are described in [`operations`], schemas are derived from the request and response types, and error
+//! codes come from [`Code`](crate::Code). A test checks the document against the router.
 
 mod answers;
 mod caller;

@@ -1,4 +1,4 @@
-//! What is said of a route, put together in the order in which one would say it.
+//! Builder for the OpenAPI description of one route.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,47 +19,42 @@ use crate::problem::Code;
 const JSON: &str = "application/json";
 pub(super) const EVENTS: &str = "text/event-stream";
 
-/// A route as the document has it.
+/// The description of one route.
 pub(super) struct Operation {
     pub(super) method: HttpMethod,
     pub(super) path: &'static str,
-    /// Its name in the document, by which links find it.
+    /// The `operationId`, which links refer to.
     pub(super) id: &'static str,
     pub(super) schemas: Vec<(String, RefOr<Schema>)>,
     summary: &'static str,
     says: &'static str,
     caller: Caller,
-    /// A ticket in the query is as good as any other credentials.
+    /// Whether a `ticket` query parameter can replace other credentials.
     opens_by_ticket: bool,
     parameters: Vec<Parameter>,
     body: Option<RequestBody>,
-    /// It takes nothing, and says so to who sends something.
+    /// Whether the route rejects a body other than an empty object.
     expects_nothing: bool,
     answers: Vec<(u16, Response)>,
     codes: Vec<Code>,
 }
 
-/// Begins with a route that reads.
 pub(super) fn get(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
     Operation::new(HttpMethod::Get, path, id, summary)
 }
 
-/// Begins with a route that does something.
 pub(super) fn post(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
     Operation::new(HttpMethod::Post, path, id, summary).refuses(&[Code::OutcomeUnknown])
 }
 
-/// Begins with a route that makes something so.
 pub(super) fn put(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
     Operation::new(HttpMethod::Put, path, id, summary).refuses(&[Code::OutcomeUnknown])
 }
 
-/// Describes a `PATCH` route.
 pub(super) fn patch(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
     Operation::new(HttpMethod::Patch, path, id, summary).refuses(&[Code::OutcomeUnknown])
 }
 
-/// Begins with a route that gives something up.
 pub(super) fn delete(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
     Operation::new(HttpMethod::Delete, path, id, summary).refuses(&[Code::OutcomeUnknown])
 }
@@ -88,7 +83,8 @@ impl Operation {
         }
     }
 
-    /// Who may call it. Whoever has to say who they are, can say so wrongly; and what is behind may not be there now.
+    /// Sets the authorization requirement. Also adds the errors that any authenticated route can return:
+    /// malformed credentials and an unavailable backend.
     pub(super) fn by(self, caller: Caller) -> Operation {
         let parameters = caller.buyer().into_iter().collect::<Vec<_>>();
         Operation { caller, ..self }
@@ -97,41 +93,39 @@ impl Operation {
             .refuses(&[Code::InvalidRequest, Code::Unavailable])
     }
 
-    /// More of it, in Markdown.
+    /// Sets the description, in Markdown.
     pub(super) fn says(self, says: &'static str) -> Operation {
         Operation { says, ..self }
     }
 
-    /// Parameters of the query or headers.
+    /// Adds query or header parameters.
     pub(super) fn with(mut self, parameters: impl IntoIterator<Item = Parameter>) -> Operation {
         self.parameters.extend(parameters);
         self
     }
 
-    /// It is opened with the ticket of a `stream_url` as well.
+    /// Allows the ticket from a `stream_url` as a credential.
     pub(super) fn or_ticket(self) -> Operation {
-        let says = "That of a `stream_url`, in the place of other credentials.";
+        let says = "The ticket from a `stream_url`. Use it instead of other credentials.";
         Operation { opens_by_ticket: true, ..self }.with([parameters::query("ticket", text::ticket(), says)])
     }
 
-    /// The codes that are its own.
+    /// Adds error codes that the route can return.
     pub(super) fn refuses(mut self, codes: &[Code]) -> Operation {
         self.codes.extend(codes);
         self
     }
 
-    /// It takes an idempotency key, and asks for one.
     pub(super) fn keyed(self) -> Operation {
         let codes = [Code::IdempotencyKeyMissing, Code::IdempotencyKeyReused];
         self.with([parameters::key(true)]).refuses(&codes)
     }
 
-    /// It takes an idempotency key, and does without one.
     pub(super) fn perhaps_keyed(self) -> Operation {
         self.with([parameters::key(false)]).refuses(&[Code::IdempotencyKeyReused])
     }
 
-    /// Its body.
+    /// Sets the JSON request body.
     pub(super) fn takes<T: Form + ToSchema>(mut self) -> Operation {
         let content = Content::new(Some(Ref::from_schema_name(T::name())));
         let body = RequestBodyBuilder::new().required(Some(Required::True)).content(JSON, content);
@@ -140,20 +134,21 @@ impl Operation {
         Operation { body: Some(body.build()), ..self }.refuses(&[Code::InvalidRequest])
     }
 
-    /// It takes no body, or an object without fields.
+    /// Declares that the body must be absent or an empty object.
     pub(super) fn takes_nothing(self) -> Operation {
         Operation { expects_nothing: true, ..self }.refuses(&[Code::InvalidRequest])
     }
 
-    /// An event of the payment provider's as its body, of whatever kind.
+    /// Declares a provider webhook event of any type as the body, and adds the 200 response.
     pub(super) fn takes_event(mut self) -> Operation {
         let content = Content::new(Some(Object::with_type(Type::Object)));
         let body = RequestBodyBuilder::new().required(Some(Required::True)).content(JSON, content);
         self.body = Some(body.build());
-        self.answers(200, Response::new("It need not be sent again.")).refuses(&[Code::InvalidRequest])
+        self.answers(200, Response::new("The event was accepted and does not need to be resent."))
+            .refuses(&[Code::InvalidRequest])
     }
 
-    /// An answer with an object.
+    /// Adds a response that returns a `T`.
     pub(super) fn shows<T: Shown>(mut self, status: u16, says: &'static str) -> Operation {
         self.schemas.push((T::name().into(), T::schema()));
         T::schemas(&mut self.schemas);
@@ -163,22 +158,23 @@ impl Operation {
         self.answers(status, response.build())
     }
 
-    /// A page of a list.
+    /// Adds a 200 response that returns a page of `T`, and the pagination parameters.
     pub(super) fn lists<T: Shown>(mut self, cursor: Object) -> Operation {
         let name = format!("{}List", T::name());
         self.schemas.push((name.clone(), answers::list(&T::name()).into()));
         self.schemas.push((T::name().into(), T::schema()));
         T::schemas(&mut self.schemas);
         let content = Content::new(Some(Ref::from_schema_name(name)));
-        let response = ResponseBuilder::new().description("A page of the list.").content(JSON, content);
+        let response =
+            ResponseBuilder::new().description("Returns a page of results.").content(JSON, content);
         self.with(parameters::list(cursor)).answers(200, response.build())
     }
 
-    /// An answer that is none of our objects.
+    /// Adds a response without a named schema.
     pub(super) fn gives(self, status: u16, content_type: &'static str, says: &'static str) -> Operation {
         let schema = match content_type {
             JSON => Some(Object::with_type(Type::Object)),
-            // OpenAPI 3.1 has no word for what an event is like.
+            // OpenAPI 3.1 cannot describe the items of an event stream.
             EVENTS => None,
             _ => Some(Object::with_type(Type::String)),
         };
@@ -186,15 +182,14 @@ impl Operation {
         self.answers(status, response.build())
     }
 
-    /// An answer.
     pub(super) fn answers(mut self, status: u16, response: Response) -> Operation {
         self.answers.push((status, response));
         self
     }
 
-    /// Headers of the answer that was given last.
+    /// Adds headers to the most recently added response.
     pub(super) fn headed(mut self, headers: &[(&str, &str)]) -> Operation {
-        let (status, response) = self.answers.pop().expect("a header is an answer's");
+        let (status, response) = self.answers.pop().expect("a response is added before its headers");
         let text = || Object::with_type(Type::String);
         let response = headers.iter().fold(ResponseBuilder::from(response), |response, (name, says)| {
             response.header(*name, answers::header(text(), says))
@@ -202,12 +197,12 @@ impl Operation {
         self.answers(status, response.build())
     }
 
-    /// The codes of the problems that it can answer, by status.
+    /// Returns the route's error codes, grouped by HTTP status.
     pub(super) fn problems(&self) -> BTreeMap<u16, Vec<Code>> {
         answers::problems(&self.codes, self.body.is_some() || self.expects_nothing)
     }
 
-    /// The operation as OpenAPI has it, with links to those of `others` alone.
+    /// Builds the OpenAPI operation, dropping links to operations that are not in `served_ids`.
     pub(super) fn described(self, tag: &str, buyers: &Buyers, others: &BTreeSet<&str>) -> Described {
         let problems = self.problems();
         let says = [self.says, &self.caller.sentence()].join("\n\n").trim().to_owned();
@@ -223,7 +218,7 @@ impl Operation {
             .securities(Some(securities))
             .request_body(self.body);
         let mut parameters = self.parameters;
-        // A token of the buyer's own says so already.
+        // A buyer's JWT already identifies the buyer.
         if matches!(buyers, Buyers::Jwt(_)) {
             parameters
                 .iter_mut()
@@ -245,13 +240,13 @@ impl Operation {
     }
 }
 
-/// The schema of a body, whose members say what they take as the refusals do.
+/// Returns the schema of a request body. Fields without a description get the text of their validation error.
 fn explained<T: Form + ToSchema>() -> RefOr<Schema> {
     let mut schema = T::schema();
     if let RefOr::T(Schema::Object(object)) = &mut schema {
         for (name, property) in &mut object.properties {
             if let RefOr::T(Schema::Object(property)) = property {
-                property.description.get_or_insert_with(|| format!("Takes {}.", T::takes(name)));
+                property.description.get_or_insert_with(|| format!("Must be {}.", T::takes(name)));
             }
         }
     }

@@ -1,19 +1,19 @@
-//! The document as a page: it needs no script, and nothing from elsewhere.
+//! Renders the OpenAPI document as a self-contained HTML page without scripts.
 
 use serde_json::Value;
 use utoipa::openapi::OpenApi;
 
 use crate::html::{self, escape};
 
-/// A page that shows a document.
 pub(crate) fn page(document: &OpenApi) -> String {
-    // A document is JSON by its making.
+    // An OpenAPI document always serializes to JSON.
     let document = serde_json::to_value(document).unwrap_or_default();
     let tags: String = members(&document["tags"]).map(|tag| group(&document, tag)).collect();
     let schemas: String =
         fields(&document["components"]["schemas"]).map(|(name, schema)| object(name, schema)).collect();
     let content = format!(
-        "<h1>{} {}</h1>\n{}<p><a href=\"/openapi.json\">The same as OpenAPI</a>, for tools.</p>\n{tags}<h2 id=\"schemas\">Objects</h2>\n{schemas}",
+        "<h1>{} {}</h1>\n{}<p>This reference is also available as an <a href=\"/openapi.json\">OpenAPI \
+         document</a>.</p>\n{tags}<h2 id=\"schemas\">Objects</h2>\n{schemas}",
         text(&document["info"]["title"]),
         text(&document["info"]["version"]),
         prose(&document["info"]["description"]),
@@ -36,7 +36,7 @@ fn operation(document: &Value, method: &str, path: &str, operation: &Value) -> S
     let parameters: String = members(&operation["parameters"]).map(parameter).collect();
     let parameters = table("Parameters", &parameters);
     let body = &operation["requestBody"]["content"]["application/json"]["schema"];
-    let body = if body.is_null() { String::new() } else { format!("<p>Takes {}.</p>\n", kind(body)) };
+    let body = if body.is_null() { String::new() } else { format!("<p>Request body: {}.</p>\n", kind(body)) };
     let answers: String = fields(&operation["responses"])
         .map(|(status, response)| answer(document, status, response))
         .collect();
@@ -47,12 +47,12 @@ fn operation(document: &Value, method: &str, path: &str, operation: &Value) -> S
         path = escape(path),
         summary = text(&operation["summary"]),
         says = prose(&operation["description"]),
-        answers = table("Answers", &answers),
+        answers = table("Responses", &answers),
     )
 }
 
 fn parameter(parameter: &Value) -> String {
-    let needed = if parameter["required"] == true { "" } else { ", may be left out" };
+    let needed = if parameter["required"] == true { "" } else { ", optional" };
     format!(
         "<tr><td><code>{}</code></td><td>{}{needed}</td><td>{}</td><td>{}</td></tr>\n",
         text(&parameter["name"]),
@@ -95,7 +95,7 @@ fn object(name: &str, schema: &Value) -> String {
     format!("<h3 id=\"schema-{name}\">{name}</h3>\n{}{members}", prose(&schema["description"]))
 }
 
-/// A schema in a few words, with links to those that have a name.
+/// Renders a short description of a schema's type, linking to named schemas.
 fn kind(schema: &Value) -> String {
     if let Some(name) = schema["$ref"].as_str().and_then(|place| place.rsplit('/').next()) {
         let name = escape(name);
@@ -107,7 +107,7 @@ fn kind(schema: &Value) -> String {
         return choices.join(" or ");
     }
     if !schema["items"].is_null() {
-        return format!("list of {}", kind(&schema["items"]));
+        return format!("array of {}", kind(&schema["items"]));
     }
     let words: Vec<String> =
         members(&schema["enum"]).map(|word| format!("<code>{}</code>", text(word))).collect();
@@ -130,7 +130,7 @@ fn table(name: &str, rows: &str) -> String {
     if rows.is_empty() { String::new() } else { format!("{name}<table>\n{rows}</table>\n") }
 }
 
-/// Markdown as far as the document has it: paragraphs, `code` and **strong**.
+/// Renders the Markdown subset that the document uses: paragraphs, `code` and **strong**.
 fn prose(says: &Value) -> String {
     let paragraphs = says.as_str().unwrap_or_default().split("\n\n").filter(|text| !text.is_empty());
     paragraphs.map(|text| format!("<p>{}</p>\n", marked(text))).collect()

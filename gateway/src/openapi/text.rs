@@ -1,4 +1,4 @@
-//! Schemas of texts and numbers that the engine's own types stand for.
+//! OpenAPI schemas of scalar fields, mirroring the validation of the engine's types.
 
 use engine::limits;
 use utoipa::openapi::schema::{ObjectBuilder, OneOfBuilder, Schema, SchemaFormat, SchemaType, Type};
@@ -7,7 +7,7 @@ use utoipa::openapi::{KnownFormat, Object};
 use crate::problem::Code;
 use crate::view::Word;
 
-/// Text without control characters, as [`char::is_control`] has them.
+/// Text without control characters, as defined by [`char::is_control`].
 const PLAIN: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
 /// Visible ASCII characters.
 const VISIBLE: &str = r"^[!-~]*$";
@@ -34,7 +34,7 @@ pub(crate) fn id_or_null() -> Object {
     or_null(id())
 }
 
-/// A moment, in RFC 3339.
+/// An RFC 3339 timestamp.
 pub(crate) fn time() -> Object {
     text().format(Some(SchemaFormat::KnownFormat(KnownFormat::DateTime))).build()
 }
@@ -43,12 +43,10 @@ pub(crate) fn time_or_null() -> Object {
     or_null(time())
 }
 
-/// When a sale opens.
 pub(crate) fn opens_at() -> Object {
     time_input("2026-11-27T18:00:00Z")
 }
 
-/// When it closes.
 pub(crate) fn closes_at() -> Object {
     time_input("2026-11-29T18:00:00Z")
 }
@@ -59,7 +57,7 @@ fn time_input(example: &str) -> Object {
     or_null(text().pattern(Some(pattern)).examples([example]).build())
 }
 
-/// Clients take `.` and `..` out of paths, so there are no products of that name.
+/// A product id. `.` and `..` are excluded because clients remove them from URL paths.
 pub(crate) fn product_id() -> Object {
     bounded(r"^(?!\.{1,2}$)[A-Za-z0-9_.-]*$", 64).examples(["sneaker.42"]).build()
 }
@@ -119,12 +117,12 @@ pub(crate) fn line() -> Object {
     bounded(PLAIN, 200).build()
 }
 
-/// The shop's own id for something.
+/// The shop's own id for a reservation.
 pub(crate) fn reference_or_null() -> Object {
     or_null(bounded(PLAIN, 255).examples(["cart-77"]).build())
 }
 
-/// How many units more, or fewer: not none.
+/// A non-zero stock change, or null.
 pub(crate) fn delta() -> Schema {
     let number = |least: i64, most: i64| {
         let number = ObjectBuilder::new().schema_type(Type::Integer);
@@ -138,7 +136,7 @@ pub(crate) fn delta() -> Schema {
         .into()
 }
 
-/// What a payment or a card is called elsewhere.
+/// The id of a payment in an external system.
 pub(crate) fn name_elsewhere() -> Object {
     bounded(VISIBLE, 255).build()
 }
@@ -156,36 +154,33 @@ pub(crate) fn url_or_null() -> Object {
     or_null(bounded(pattern, 2_048).examples(["https://shop.example/back"]).build())
 }
 
-/// A host and a port.
+/// A `host:port` address.
 pub(crate) fn address() -> Object {
     let pattern = r"^[!-~]+:[1-9]\d{0,4}$";
     text().pattern(Some(pattern)).max_length(Some(300)).examples(["10.0.0.4:9080"]).build()
 }
 
-/// Where a browser watches something.
 pub(crate) fn stream_url() -> Object {
-    let what = "Where a browser watches it as it changes (`new EventSource(stream_url)`), to be opened within a minute; \
-                null if this node cannot sign one yet, and in events.";
+    let what = "URL of a server-sent event stream of changes to this object, for use with `new \
+         EventSource(stream_url)`. Open it within one minute. Null in events, or if the node cannot sign \
+         the URL yet.";
     or_null(text().description(Some(what)).build())
 }
 
-/// An idempotency key, without quotes around it.
+/// An idempotency key, without surrounding quotes.
 pub(crate) fn key() -> Object {
     bounded(r"^([ !#-~][ -~]*)?$", 255).examples(["6f1c9f0e-0c1b-4d6f-9d0f-6a2d0b9c7a11"]).build()
 }
 
-/// The code of a problem.
 pub(crate) fn code() -> Object {
     text().enum_values(Some(Code::ALL.iter().map(|code| code.as_str()))).build()
 }
 
-/// A whole number.
 pub(crate) fn number(least: u64, most: u64) -> Object {
     let number = ObjectBuilder::new().schema_type(Type::Integer);
     number.minimum(Some(least)).maximum(Some(most)).build()
 }
 
-/// Where a reader of events is.
 pub(crate) fn event_cursor() -> Object {
     text().pattern(Some("^[A-Za-z0-9_-]+$")).examples(["now"]).build()
 }
@@ -195,27 +190,27 @@ pub(crate) fn ticket() -> Object {
     text().build()
 }
 
-/// A challenge that was solved, as the solvers encode it.
+/// An encoded challenge solution.
 pub(crate) fn solution() -> Object {
     text().build()
 }
 
-/// ETags as `If-Match` takes them.
+/// The value of `If-Match`.
 pub(crate) fn etags() -> Object {
     text().pattern(Some(r#"^(\*|"[!#-~]*"( *, *"[!#-~]*")*)$"#)).examples(["\"3\""]).build()
 }
 
-/// A star and nothing else.
+/// The literal `*`.
 pub(crate) fn star() -> Object {
     text().enum_values(Some(["*"])).build()
 }
 
-/// A signature of the payment provider's.
+/// The value of `Stripe-Signature`.
 pub(crate) fn signature() -> Object {
     text().examples(["t=1764262800,v1=5257a869..."]).build()
 }
 
-/// The words of a state.
+/// The API names of all variants of `T`.
 pub(crate) fn word<T: Word>() -> Object {
     text().enum_values(Some(T::ALL.iter().map(|state| state.word()))).build()
 }

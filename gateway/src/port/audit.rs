@@ -1,74 +1,75 @@
-//! What the self-audit finds, as it is told.
+//! The response of `GET /v1/audit`.
 
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::payment_audit::{PaymentAudit, PaymentCounts};
 
-/// What the self-audit found.
+/// The result of a consistency audit.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct AuditReport {
-    /// Whether everything adds up on every replica that could be reached, and a majority could.
+    /// Whether a quorum of replicas was reached and all reached replicas are consistent.
     pub ok: bool,
-    /// What does not, in sentences.
+    /// A human-readable description of each inconsistency.
     pub violations: Vec<String>,
-    /// The nodes whose replicas were all asked: what is said here, is said of them.
+    /// IDs of the nodes whose replicas were all audited. The report covers these nodes.
     pub reached: Vec<u64>,
-    /// The nodes of which a replica could not be asked.
+    /// IDs of the nodes with at least one replica that could not be audited.
     pub not_reached: Vec<u64>,
-    /// Every product, on every replica.
+    /// The counts for each product on each replica.
     pub products: Vec<ProductAudit>,
-    /// Every shard's replicas compared.
+    /// The comparison of each shard's replicas.
     pub shards: Vec<ShardAudit>,
-    /// The payments by the provider of all these products.
+    /// Provider payment totals for all audited products.
     pub payments: PaymentAudit,
 }
 
-/// A product's count on one replica: what the books say, and what recounting every reservation and order gives.
+/// A product's stored stock counters on one replica, and the result of recounting its reservations and
+/// orders.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct ProductAudit {
-    /// Which one.
+    /// The ID of the product.
     pub product_id: String,
-    /// On which node.
+    /// The ID of the replica's node.
     pub node: u64,
-    /// At which log index.
+    /// The log index at which the counts were taken.
     pub index: u64,
-    /// The books: all units.
+    /// The stored total number of units.
     pub total: u64,
-    /// The books: free units.
+    /// The stored number of available units.
     pub available: u64,
-    /// The books: held units.
+    /// The stored number of held units.
     pub held: u64,
-    /// The books: sold units.
+    /// The stored number of sold units.
     pub sold: u64,
-    /// Recounted from the reservations.
+    /// The number of held units, recounted from reservations.
     pub counted_held: u64,
-    /// Recounted from the orders.
+    /// The number of sold units, recounted from orders.
     pub counted_sold: u64,
-    /// How many orders there are.
+    /// The number of orders.
     pub orders: u64,
-    /// Whether it is frozen.
+    /// Whether the product is frozen because of an inconsistency.
     pub frozen: bool,
-    /// Its payments by the provider.
+    /// The product's provider payment totals.
     pub payments: PaymentCounts,
 }
 
-/// A shard's replicas at one log index.
+/// The state hashes of a shard's replicas at one log index.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct ShardAudit {
-    /// The shard.
+    /// The shard number.
     pub shard: u16,
-    /// The newest log index at which the replicas could be compared.
+    /// The latest log index at which the replicas could be compared.
     pub index: Option<u64>,
-    /// The state hash of each at that index, in hexadecimal.
+    /// Each replica's state hash at that index.
     pub hashes: Vec<ReplicaHash>,
 }
 
-/// One replica's state hash.
+/// The state hash of one replica.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct ReplicaHash {
-    /// On which node.
+    /// The ID of the replica's node.
     pub node: u64,
-    /// The hash.
+    /// The state hash, in hexadecimal.
     pub hash: String,
 }

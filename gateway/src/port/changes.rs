@@ -1,17 +1,17 @@
-//! What changes on a node.
+//! Change notifications that drive the event streams.
 
 use engine::ReservationId;
 
-/// What changed on this node since the question before.
+/// The objects that changed on this node since the previous notification.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Changed {
-    /// That is not known: anything may have.
+    /// The changes were not tracked, so anything may have changed.
     Anything,
-    /// These alone.
+    /// Only these objects changed.
     These {
-        /// Whether any product did.
+        /// Whether any product changed.
         products: bool,
-        /// The reservations that did; one may come twice.
+        /// The changed reservations, possibly with duplicates.
         reservations: Vec<ReservationId>,
     },
 }

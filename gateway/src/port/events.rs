@@ -1,43 +1,44 @@
-//! Events of a shard, as a node has them.
+//! Reads a shard's events from the local replica.
 
 use engine::{Event, Shard};
 
-/// Where in a shard's events somebody is.
+/// A position to start reading a shard's events from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// Before the oldest that somebody has the time to read.
+    /// Before the oldest event that is not about to be evicted.
     Oldest,
-    /// Behind the newest: whoever reads the node's lists after that has missed nothing.
+    /// After the newest event. Lists read from this node afterwards include all earlier changes.
     Newest,
-    /// Behind the event with this sequence.
+    /// After the event with this sequence number.
     Behind(u64),
 }
 
-/// Events that follow each other.
+/// Consecutive events of one shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Events {
-    /// The sequence of the event that they begin behind.
+    /// Sequence number that the page starts after.
     pub behind: u64,
     /// The events, oldest first.
     pub events: Vec<Event>,
 }
 
-/// Why there are no events.
+/// Error reading a shard's events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoEvents {
-    /// Some of those behind that place are not kept any more.
-    #[error("some of the events are not kept any more")]
+    /// Some events after the position are no longer retained.
+    #[error("some events are no longer retained")]
     Missed,
-    /// The node cannot say now.
-    #[error("the node has no events to tell now")]
+    /// The node cannot read events at the moment.
+    #[error("events are temporarily unavailable on this node")]
     Unavailable,
 }
 
 impl Events {
-    /// The events of `shard` behind a place, at most `most`. One that is behind the newest has none: the node may be late.
+    /// Reads up to `limit` events of `shard` after `position`. A position beyond the newest event yields an
+    /// empty page, because this replica may be lagging.
     ///
     /// # Errors
-    /// [`NoEvents::Missed`].
+    /// Returns [`ReadEventsError::Missed`] if some of the events are no longer retained.
     pub fn of(shard: &Shard, place: Place, most: usize) -> Result<Events, NoEvents> {
         let behind = match place {
             Place::Oldest => shard.readable_behind(),

@@ -1,4 +1,4 @@
-//! The node's lists of reservations and orders.
+//! Lists of reservations and orders.
 
 use std::future::Future;
 
@@ -6,9 +6,9 @@ pub use engine::lists::{Filter, Page};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{OrderId, ReservationId};
 
-/// The node's lists: fresh to a second or so.
+/// Lists served from this node's replicas. They can be about a second out of date.
 pub trait Lists: Send + Sync + 'static {
-    /// Reservations, newest first, from behind `after`.
+    /// Returns a page of reservations, newest first, starting after `after`.
     fn reservations(
         &self,
         filter: Filter<ReservationStatus>,
@@ -16,7 +16,7 @@ pub trait Lists: Send + Sync + 'static {
         limit: usize,
     ) -> impl Future<Output = Result<Page<ReservationView>, ListsUnavailable>> + Send;
 
-    /// Orders, newest first, from behind `after`.
+    /// Returns a page of orders, newest first, starting after `after`.
     fn orders(
         &self,
         filter: Filter<OrderStatus>,
@@ -25,10 +25,10 @@ pub trait Lists: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Page<OrderView>, ListsUnavailable>> + Send;
 }
 
-/// The node's lists cannot be read now.
+/// Error returned when the node cannot read its lists at the moment.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this node's lists cannot be read: {reason}")]
+#[error("lists are unavailable on this node: {reason}")]
 pub struct ListsUnavailable {
-    /// Why.
+    /// The cause, for the log.
     pub reason: String,
 }

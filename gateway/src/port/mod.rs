@@ -1,4 +1,5 @@
-//! What the gateway needs from the rest of the house, as ports that the composition root ties to it.
+//! The backend traits (ports) that the gateway calls, and their types. The binary supplies the
+//! implementations.
 
 mod audit;
 mod changes;

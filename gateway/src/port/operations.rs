@@ -1,4 +1,4 @@
-//! What operators look at: the cluster, and the self-audit.
+//! Cluster status and administration.
 
 use std::future::Future;
 use std::time::Instant;
@@ -11,116 +11,117 @@ use super::audit::AuditReport;
 use super::replacement::{NotReplaced, Replacement, ReplacementStatus};
 use super::snapshot::{NoSnapshot, ShardSnapshot};
 
-/// What operators look at.
+/// Backend of the operator routes and the readiness probe.
 pub trait Operations: Send + Sync + 'static {
-    /// Nodes, shards, leaders, terms, log indexes, lag.
+    /// Returns the status of all nodes and shards.
     fn cluster(&self) -> impl Future<Output = ClusterStatus> + Send;
 
-    /// Takes a replacement further, by as much as can be done at once; to be asked again until it is done. A call that is
-    /// dropped does no harm.
+    /// Advances a node replacement as far as possible without waiting. Call it repeatedly until the
+    /// replacement is done. Cancel safe.
     ///
     /// # Errors
-    /// Why it is not to be, or not by way of this node.
+    /// Fails if the replacement is not allowed, or if this node cannot coordinate it.
     fn replace(
         &self,
         replacement: Replacement,
     ) -> impl Future<Output = Result<ReplacementStatus, NotReplaced>> + Send;
 
-    /// A snapshot of a shard with all that was acknowledged before it was asked for.
+    /// Returns a snapshot of a shard that includes every write acknowledged before the call.
     ///
     /// # Errors
-    /// That there is no such shard, or no snapshot by way of this node now.
+    /// Fails if the shard does not exist, or if this node cannot produce a snapshot at the moment.
     fn snapshot(
         &self,
         shard: u16,
         deadline: Instant,
     ) -> impl Future<Output = Result<ShardSnapshot, NoSnapshot>> + Send;
 
-    /// The self-audit over all replicas, of one product or of all.
+    /// Audits one product, or all products, on every replica.
     fn audit(&self, product: Option<ProductId>) -> impl Future<Output = AuditReport> + Send;
 
-    /// Whether this node can route attempts and is not draining.
+    /// Checks that this node can route attempts and is not draining. The error is the reason why it is not
+    /// ready.
     fn ready(&self) -> Result<(), String>;
 }
 
-/// The cluster as this node sees it.
+/// The status of the cluster as seen by the responding node.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct ClusterStatus {
-    /// The cluster's name.
+    /// The name of the cluster.
     pub name: String,
-    /// The node that answers.
+    /// The ID of the responding node.
     pub answered_by: u64,
-    /// All nodes.
+    /// The nodes of the cluster.
     pub nodes: Vec<NodeStatus>,
-    /// All shards.
+    /// The shards of the cluster.
     pub shards: Vec<ShardStatus>,
 }
 
-/// A node of the cluster.
+/// The status of a node.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct NodeStatus {
-    /// Its id.
+    /// The ID of the node.
     pub id: u64,
-    /// Where its HTTP side is to be reached.
+    /// The address of the node's HTTP API.
     pub http: String,
-    /// Where its peers reach it.
+    /// The address that other nodes connect to.
     pub peer: String,
-    /// Whether the answering node could reach it.
+    /// Whether the responding node could reach this node.
     pub reachable: bool,
-    /// The process id, where it is known.
+    /// The node's process ID, if known.
     pub pid: Option<u32>,
 }
 
-/// A shard.
+/// The status of a shard.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct ShardStatus {
-    /// Its number.
+    /// The shard number.
     pub id: u16,
-    /// The node that leads it. None if no majority of its replicas could be reached, or the leader could not: who led
-    /// is then not known to lead any more.
+    /// The ID of the leader's node. Null if the leader or a quorum of replicas is unreachable, because the
+    /// leader cannot be confirmed then.
     pub leader: Option<u64>,
-    /// The leader's term.
+    /// The leader's Raft term.
     pub term: u64,
-    /// Who belongs to its group, as its log says.
+    /// The members of the shard's Raft group, according to its log.
     pub members: Vec<MemberStatus>,
-    /// Each replica that could be reached.
+    /// The reachable replicas.
     pub replicas: Vec<ReplicaStatus>,
 }
 
-/// A member of a shard's group.
+/// A member of a shard's Raft group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct MemberStatus {
-    /// On which node.
+    /// The ID of the member's node.
     pub node: u64,
-    /// What it is there.
+    /// The member's role in the group.
     pub role: MemberRole,
 }
 
-/// What a member of a shard's group is.
+/// The role of a member in a shard's Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberRole {
-    /// It votes.
+    /// A voting member.
     Voter,
-    /// It learns, and does not vote.
+    /// A member that replicates the log but does not vote.
     Learner,
-    /// It votes, and will when nothing changes any more.
+    /// A voter that the current membership change is adding.
     Joining,
-    /// It votes, and will not when nothing changes any more.
+    /// A voter that the current membership change is removing.
     Leaving,
 }
 
-/// A replica of a shard.
+/// The status of a shard replica.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct ReplicaStatus {
-    /// On which node.
+    /// The ID of the replica's node.
     pub node: u64,
-    /// The last log index it has.
+    /// The index of the replica's last log entry.
     pub last_log_index: u64,
-    /// The last log index it has applied.
+    /// The index of the last applied log entry.
     pub applied_index: u64,
-    /// How many entries it is behind the furthest.
+    /// The number of entries by which this replica trails the most advanced one.
     pub lag: u64,
-    /// The index that its snapshot covers.
+    /// The last log index included in the replica's snapshot.
     pub snapshot_index: u64,
 }

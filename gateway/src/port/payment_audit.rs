@@ -1,84 +1,84 @@
-//! What the self-audit finds of payments by the provider, as it is told.
+//! The provider payment section of the audit report.
 
 use engine::snapshot::{First, OpenAlarms, Payments};
 use engine::{snapshot, view};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// The payments of all products, each shard's as that replica of it has them that is furthest.
+/// Provider payment totals for all products, taken from the most advanced replica of each shard.
 #[derive(Clone, Debug, Default, Serialize, ToSchema)]
 pub struct PaymentAudit {
-    /// How many stand where.
+    /// Payment counts by status.
     #[serde(flatten)]
     pub counts: PaymentCounts,
-    /// The first hundred alarms of each kind, by the ids of their reservations; `alarms` tells how many there are.
+    /// The first 100 open alarms of each kind, sorted by reservation ID. `alarms` has the total counts.
     pub open_alarms: Vec<OpenAlarm>,
 }
 
-/// How many payments by the provider stand where.
+/// Counts of provider payments by status.
 #[derive(Clone, Debug, Default, Serialize, ToSchema)]
 pub struct PaymentCounts {
-    /// Orders that were paid so.
+    /// Orders paid through the provider.
     pub orders: ChargedOrders,
-    /// Reservations that are being paid.
+    /// The number of reservations with a payment in progress.
     pub paying: u64,
-    /// Refunds that did not arrive.
+    /// Refunds that are pending or failed.
     pub refunds: OpenRefunds,
-    /// What was taken and given back, by currency.
+    /// Captured and refunded amounts for each currency.
     pub takings: Vec<Takings>,
-    /// What somebody has to look at.
+    /// Counts of payments that need an operator's attention.
     pub alarms: Alarms,
 }
 
-/// Orders by the state of their capture.
+/// Order counts by capture status.
 #[derive(Clone, Debug, Default, Serialize, ToSchema)]
 pub struct ChargedOrders {
-    /// The money is held and about to be taken.
+    /// Orders that are authorized and awaiting capture.
     pub pending: u64,
-    /// It was taken.
+    /// Orders whose payment was captured.
     pub captured: u64,
-    /// It could not be taken.
+    /// Orders whose capture failed.
     pub failed: u64,
 }
 
-/// Refunds that did not arrive.
+/// Counts of refunds that have not succeeded.
 #[derive(Clone, Debug, Default, Serialize, ToSchema)]
 pub struct OpenRefunds {
-    /// On their way.
+    /// Refunds in progress.
     pub pending: u64,
-    /// Failed, also where another was made since.
+    /// Failed refunds, including those that were later replaced by another refund.
     pub failed: u64,
 }
 
-/// Money in one currency, in its minor units.
+/// Payment totals in one currency. Amounts are in the smallest currency unit.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Takings {
-    /// Which currency.
+    /// Three-letter ISO currency code.
     pub currency: String,
-    /// Held and about to be taken.
+    /// The amount authorized and awaiting capture.
     pub pending: u64,
-    /// Taken.
+    /// The amount captured.
     pub captured: u64,
-    /// Given back of what was taken.
+    /// The part of the captured amount that was refunded.
     pub refunded: u64,
-    /// On its way back.
+    /// The amount of refunds in progress.
     pub refunding: u64,
 }
 
-/// How many open alarms there are. They are known, and being put right.
+/// Counts of open payment alarms: known issues that are being resolved.
 #[derive(Clone, Debug, Default, Serialize, ToSchema)]
 pub struct Alarms {
-    /// Payments whose units were given back, and of which it is not known that they are dead.
+    /// Payments whose units were released but whose cancellation the provider has not confirmed.
     pub unsettled: u64,
-    /// Payments that were taken although they were to be cancelled, and whose money is not back yet.
+    /// Payments that were captured despite being cancelled and are not yet refunded.
     pub compensating: u64,
-    /// Orders whose money was held and could not be taken.
+    /// Orders whose payment was authorized but could not be captured.
     pub capture_failed: u64,
-    /// Orders whose units went back on sale with a refund that the bank returned later.
+    /// Orders that were restocked by a refund that the bank later returned.
     pub refund_returned: u64,
 }
 
-/// What an alarm is about.
+/// The kind of a payment alarm. Each kind is described by the field of the same name in `Alarms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum AlarmKind {
@@ -92,24 +92,24 @@ pub enum AlarmKind {
     RefundReturned,
 }
 
-/// A payment that somebody has to look at.
+/// A payment that needs an operator's attention.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct OpenAlarm {
-    /// Why.
+    /// The kind of alarm.
     pub alarm: AlarmKind,
-    /// Of which reservation.
+    /// The ID of the reservation.
     pub reservation_id: String,
-    /// Of which product.
+    /// The ID of the product.
     pub product_id: String,
-    /// Which try to pay, from 1.
+    /// The number of the payment attempt, starting at 1.
     #[serde(rename = "try")]
     pub attempt: u8,
-    /// What the provider calls the payment.
+    /// The provider's ID for the payment.
     pub payment_id: Option<String>,
 }
 
 impl PaymentAudit {
-    /// What is told of `payments` and their alarms.
+    /// Builds the report section from the engine's totals and open alarms.
     pub fn new(payments: &Payments, open: OpenAlarms) -> PaymentAudit {
         let OpenAlarms { unsettled, compensating, capture_failed, refund_returned } = open;
         let kinds = [

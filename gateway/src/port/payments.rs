@@ -1,4 +1,4 @@
-//! The payment provider, as buyers and the provider itself meet it.
+//! Payment provider configuration and incoming provider webhooks.
 
 use std::future::Future;
 use std::time::Instant;
@@ -8,19 +8,20 @@ use engine::{AccountName, BuyerId, Currency};
 
 /// The payment provider, if one is configured.
 pub trait Payments: Send + Sync + 'static {
-    /// Whether a provider is configured.
+    /// Returns whether a provider is configured.
     fn is_configured(&self) -> bool;
 
-    /// The account that this buyer's card is tokenised for: always the same one. None if no provider is configured.
+    /// Returns the account that tokenizes this buyer's cards, or `None` if no provider is configured. A buyer
+    /// always maps to the same account.
     fn account_of(&self, buyer: &BuyerId) -> Option<PaymentAccount>;
 
-    /// What the provider takes in one payment; nothing if it does not take the currency.
+    /// Returns the provider's limits for one charge, or `None` if it does not support the currency.
     fn amounts(&self, currency: Currency) -> Option<Amounts>;
 
-    /// Takes an event as the provider sent it. When this returns `Ok` it need not be sent again.
+    /// Verifies and records a webhook event. After `Ok`, the provider does not need to resend it.
     ///
     /// # Errors
-    /// [`Unaccepted`] tells whether the provider should send it again.
+    /// The [`ProviderWebhookError`] variant determines whether the provider should retry.
     fn receive(
         &self,
         signature: &str,
@@ -29,50 +30,50 @@ pub trait Payments: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Heard, Unaccepted>> + Send;
 }
 
-/// An account at the payment provider, as buyers may see it.
+/// The public details of a payment provider account.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PaymentAccount {
-    /// Its name in the configuration.
+    /// Name of the account in the configuration.
     pub name: AccountName,
-    /// The key that a browser tokenises cards with.
+    /// Key that browsers use to tokenize cards.
     pub publishable_key: String,
 }
 
-/// What the payment provider takes in one payment, in the minor units of a currency.
+/// The provider's limits for one charge, in minor units of a currency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Amounts {
-    /// At least.
+    /// Minimum amount.
     pub least: u64,
-    /// At most.
+    /// Maximum amount.
     pub most: u64,
-    /// It is a multiple of this, at least 1.
+    /// The amount must be a multiple of this value, which is at least 1.
     pub step: u64,
 }
 
-/// What became of an event of the provider's that was taken.
+/// Outcome of an accepted provider webhook.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Heard {
-    /// It is durable that there are news of a payment or a refund.
+    /// The cluster durably recorded that a payment or refund has changed at the provider.
     Noted,
-    /// It is about a payment that is not here: not one of this cluster's, or not kept any more.
+    /// The payment does not belong to this cluster or is no longer retained.
     Unknown,
-    /// It is of a kind that nothing follows from.
+    /// The event type requires no action.
     Ignored,
 }
 
-/// Why an event of the provider's was not taken.
+/// Error handling a provider webhook.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unaccepted {
     /// No provider is configured.
     #[error("no payment provider is configured")]
     NotConfigured,
-    /// It is not the provider's, too old, or not to be understood.
-    #[error("the event is not taken: {reason}")]
+    /// The event has an invalid signature, is too old or cannot be parsed.
+    #[error("invalid webhook event: {reason}")]
     Invalid {
-        /// Why.
+        /// The cause, returned to the sender.
         reason: String,
     },
-    /// It could not be made durable now: it is to be sent again.
-    #[error("the event cannot be made durable now")]
+    /// The event could not be recorded durably. The provider should retry.
+    #[error("the webhook event cannot be recorded at the moment")]
     Unavailable,
 }

@@ -1,73 +1,73 @@
-//! Another node in the place of one.
+//! Node replacement.
 
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// A node that goes, and one that comes in its place.
+/// A request to replace one node with another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replacement {
-    /// The one that goes.
+    /// Id of the node to remove.
     pub old: u64,
-    /// The one that comes.
+    /// Id of the node to add.
     pub new: u64,
-    /// Where the others reach the one that comes, `host:port`.
+    /// Peer address of the new node, as `host:port`.
     pub peer: String,
 }
 
-/// How far a replacement is.
+/// The progress of a node replacement.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct ReplacementStatus {
-    /// The node that goes.
+    /// The ID of the node being removed.
     pub old: u64,
-    /// The node that comes.
+    /// The ID of the node being added.
     pub new: u64,
-    /// Whether nothing is left to be done.
+    /// Whether the replacement is complete.
     pub done: bool,
-    /// Every shard.
+    /// The progress of each shard.
     pub shards: Vec<ReplacementShard>,
-    /// What is waited for once all shards are done.
+    /// The condition that the replacement is still waiting for after all shards are done, if any.
     pub waiting: Option<String>,
 }
 
-/// How far a shard is with a replacement.
+/// The progress of a node replacement on one shard.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct ReplacementShard {
-    /// Its number.
+    /// The shard number.
     pub id: u16,
-    /// How far it is.
+    /// The current stage.
     #[serde(flatten)]
     pub stage: ReplacementStage,
 }
 
-/// How far a shard is with a replacement.
+/// The stage of a node replacement on one shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(tag = "stage", rename_all = "snake_case")]
 pub enum ReplacementStage {
-    /// The new node has the old one's place.
+    /// The new node has replaced the old one.
     Done,
-    /// The new node is being told of.
+    /// The new node is being added to the shard.
     Adding,
-    /// The new node is behind by so many entries; not known before it has any.
+    /// The new node is catching up with the log.
     CatchingUp {
-        /// How many entries it lacks.
+        /// The number of entries that the new node is missing. Null until it has received any.
         behind: Option<u64>,
     },
-    /// The old node leads, and hands over.
+    /// The old node is transferring leadership.
     HandingOver,
-    /// The new node is taking the old one's place.
+    /// The new node is replacing the old one as a voter.
     Swapping,
-    /// Something has to be there first.
+    /// The replacement is blocked until a condition is met.
     Waiting {
-        /// What, for people.
+        /// A human-readable description of the condition.
         reason: String,
     },
 }
 
-/// Why a replacement was not taken further.
+/// Error advancing a node replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NotReplaced {
-    /// It is not to be, now or ever, for a reason, for people.
+    /// The replacement is not allowed. Contains a human-readable reason.
     Refused(String),
-    /// This node cannot do it: another is to be asked.
+    /// This node cannot coordinate the replacement. The client should use another node.
     AskAnother,
 }

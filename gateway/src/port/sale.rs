@@ -1,4 +1,4 @@
-//! The sale: commands and questions by id.
+//! Commands and queries against the replicated state.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -10,31 +10,32 @@ use engine::{Answer, Command, ProductFilter, ProductId, Query, Refusal, Scope, S
 use super::changes::Changed;
 use super::events::{Events, NoEvents, Place};
 
-/// A command on its way to its shard.
+/// A command addressed to a shard.
 #[derive(Clone, Debug)]
 pub struct Submission {
-    /// The shard that owns what the command is about.
+    /// The shard that owns the affected object.
     pub shard: ShardId,
-    /// What shall be done.
+    /// The command to execute.
     pub command: Command,
-    /// The idempotency key, where the route takes one.
+    /// The scoped idempotency key, if the request has one.
     pub scope: Option<Scope>,
-    /// When the request came.
+    /// Arrival time of the request.
     pub arrived: Instant,
-    /// Until when the caller waits.
+    /// Time at which the caller stops waiting.
     pub deadline: Instant,
 }
 
-/// The sale: commands and questions by id, answered by the leader of the shard concerned, wherever it is.
+/// Access to the replicated state. Commands and queries are routed to the shard's leader on whichever node it
+/// runs.
 pub trait Sale: Send + Sync + 'static {
-    /// How many shards the cluster has.
+    /// Returns the number of shards in the cluster.
     fn shards(&self) -> u16;
 
-    /// Proposes a command and waits for what it came to, asking again with the same key after an unknown outcome, until
+    /// Proposes a command and waits for its result. Retries with the same key after an unknown outcome, until
     /// the deadline.
     fn submit(&self, submission: Submission) -> impl Future<Output = Result<Settled, Unsettled>> + Send;
 
-    /// Answers a question linearizably: what was acknowledged before is seen.
+    /// Runs a linearizable query, which sees every write acknowledged before it.
     fn ask(
         &self,
         shard: ShardId,
@@ -42,18 +43,19 @@ pub trait Sale: Send + Sync + 'static {
         deadline: Instant,
     ) -> impl Future<Output = Result<Result<Answer, Refusal>, Unsettled>> + Send;
 
-    /// A secret that every node of the cluster has, and nobody else: what one signs by it, another checks. Nothing if this
+    /// Returns a cluster-wide secret, so that any node can verify what another signed. Returns `None` if this
     /// node does not know it yet.
     fn secret(&self) -> impl Future<Output = Option<String>> + Send;
 
-    /// How long, lately, even the quickest attempts at a shard have waited for their turn, as far as this node knows; zero
-    /// if there were none. Cost: a few loads.
+    /// Returns the minimum time that attempts recently spent queued at `shard`, as far as this node knows, or
+    /// zero if there were none. Costs a few atomic loads.
     fn queue_delay(&self, shard: ShardId) -> Duration;
 
-    /// A product as this node last saw it; fresh to a second or so. Cost: one map look-up, no message.
+    /// Returns a product from this node's cache, which can be about a second out of date. Costs one map
+    /// lookup.
     fn product(&self, product: &ProductId) -> Option<Arc<ProductView>>;
 
-    /// Matching products in the order of their ids, from behind `after`, at most `limit`.
+    /// Returns up to `limit` matching products, sorted by id, starting after `after`.
     fn products(
         &self,
         filter: &ProductFilter,
@@ -64,14 +66,15 @@ pub trait Sale: Send + Sync + 'static {
     /// Waits until this node's products and lists include the shard's event `sequence`. Returns `None` if the node stops.
     fn catch_up(&self, shard: ShardId, sequence: u64) -> impl Future<Output = Option<()>> + Send;
 
-    /// Waits until something has changed on this node since the call before. One calls: two would take each other's
-    /// answers away. It may be given up, and then misses nothing.
+    /// Waits until something has changed on this node since the previous call. Supports only one consumer,
+    /// because each call consumes the changes. Cancel safe.
     fn changed(&self) -> impl Future<Output = Changed> + Send;
 
-    /// A shard's events behind a place, at most `most`, as this node has them. Cost: a message to the shard, and what is told.
+    /// Reads up to `limit` events after `position` from this node's replica. Costs one message to the shard
+    /// actor, plus copying the events.
     ///
     /// # Errors
-    /// [`NoEvents`]: some are not kept any more, or the node cannot say.
+    /// Fails if some of the events are no longer retained, or if the replica is unavailable.
     fn events(
         &self,
         shard: ShardId,
@@ -79,7 +82,7 @@ pub trait Sale: Send + Sync + 'static {
         most: usize,
     ) -> impl Future<Output = Result<Events, NoEvents>> + Send;
 
-    /// What leave to watch things of a shard is signed with: the same at every node, and for good. Nothing as long as this
-    /// node does not know it.
+    /// Returns the key that signs a shard's stream tickets. It is the same on every node and never changes.
+    /// Returns `None` if this node does not know it yet.
     fn ticket_key(&self, shard: ShardId) -> impl Future<Output = Option<[u8; 32]>> + Send;
 }

@@ -1,25 +1,25 @@
-//! A shard's snapshot, as it goes out.
+//! Shard snapshot downloads.
 
 use std::io;
 
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 
-/// A shard's snapshot: a file, piece by piece.
+/// A shard's snapshot file, as a stream.
 pub struct ShardSnapshot {
-    /// The index of the log that it covers.
+    /// Last log index included in the snapshot.
     pub index: u64,
-    /// How long the file is.
+    /// Size of the file.
     pub bytes: u64,
-    /// The file. Whoever reads it checks it: it has checksums in it.
+    /// Content of the file. The receiver verifies the embedded checksums.
     pub content: BoxStream<'static, io::Result<Bytes>>,
 }
 
-/// Why there is no snapshot.
+/// Error exporting a shard's snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoSnapshot {
-    /// There is no such shard.
+    /// The shard does not exist.
     NoShard,
-    /// Not here and now.
+    /// This node cannot produce a snapshot at the moment.
     Unavailable,
 }

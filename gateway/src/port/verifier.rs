@@ -1,19 +1,19 @@
-//! Somebody outside who tells people from programs, like Turnstile or hCaptcha.
+//! External CAPTCHA verification, such as Turnstile or hCaptcha.
 
 use std::fmt;
 use std::pin::Pin;
 
 use uuid::Uuid;
 
-/// A question under way: whether a token is good; nothing if nobody can tell now.
+/// Resolves to whether a token is valid, or to `None` if the service is unavailable.
 pub type Verification<'a> = Pin<Box<dyn Future<Output = Option<bool>> + Send + 'a>>;
 
-/// Tells people from programs by what their browsers got from it.
+/// A service that verifies the CAPTCHA tokens that it issued to browsers.
 pub trait Verifier: fmt::Debug + Send + Sync + 'static {
-    /// What a browser tells it to be asked for this shop.
+    /// Returns the public site key that the browser widget needs.
     fn site_key(&self) -> &str;
 
-    /// Whether it gave out `token`. It may say so once for each `attempt`, which is the same at all nodes to which the attempt is
-    /// sent with this token.
+    /// Verifies `token`. The service may accept a token only once per `attempt`, an id that is the same on
+    /// every node that receives this attempt with this token.
     fn verify<'a>(&'a self, token: &'a str, attempt: Uuid) -> Verification<'a>;
 }

@@ -1,4 +1,4 @@
-//! A problem as a value, and as a response.
+//! The [`Problem`] type and its conversion to an HTTP response.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -16,7 +16,7 @@ use crate::challenge::Task;
 use crate::limits::Policy;
 use crate::view::{Shown, Timestamp, written};
 
-/// Why a request was not done.
+/// An API error.
 #[derive(Clone, Debug)]
 pub(crate) struct Problem {
     code: Code,
@@ -26,7 +26,7 @@ pub(crate) struct Problem {
     retry_after_secs: Option<u64>,
 }
 
-/// All that the bodies of answers to attempts at what is sold out can differ in.
+/// The values that determine the body of a `sold_out` response.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct SellOut {
     code: Code,
@@ -37,39 +37,40 @@ struct SellOut {
 }
 
 thread_local! {
-    /// The sell-out that was told last, and in which words: a whole crowd is told the same.
+    /// The most recently serialized `sold_out` body. After a sellout, most requests get this same response.
     static TOLD: RefCell<Option<(SellOut, Bytes)>> = const { RefCell::new(None) };
 }
 
-/// What a problem has beside the members that all have.
+/// The extension members of a problem (RFC 9457, section 3.2).
 #[derive(Clone, Debug)]
 pub(crate) enum Member {
-    /// Nothing.
+    /// No extension members.
     None,
-    /// When the sale opens.
+    /// Opening time of the sale.
     OpensAt(LogTime),
-    /// The limit per buyer, and the live reservations that count.
+    /// The per-buyer limit and the active reservations that count towards it.
     Limit { limit: u32, in_group: bool, reservations: Vec<ReservationId> },
-    /// How many units are free, and whether more can come back.
+    /// The number of available units, and whether held units may be released.
     Units { available: u64, may_return: bool },
-    /// The state that stood in the way. `status` is taken: in RFC 9457 it is the HTTP status.
+    /// The object's status. Serialized as `current_status`, because RFC 9457 uses `status` for the HTTP
+    /// status.
     CurrentStatus(&'static str),
-    /// The units that an adjustment may not cut.
+    /// The units that an adjustment cannot remove.
     Committed { held: u64, sold: u64 },
-    /// The revision that there is.
+    /// The product's current revision.
     Revision(u64),
     /// The actual number of sold units.
     Sold(u64),
-    /// The policy by which no more may come.
+    /// The rate limit policy that was exceeded.
     Exhausted(Arc<Policy>),
-    /// The limit that is reached, which is not one of how often.
+    /// The name of an exceeded limit that has no `RateLimit` headers, such as the connection limit.
     Reached(&'static str),
-    /// What is to be solved.
+    /// The challenge to solve.
     Challenge(Task),
 }
 
 impl Problem {
-    /// A problem with its code's usual status.
+    /// Creates a problem with the default status of `code`.
     pub(crate) fn new(code: Code, detail: impl Into<Cow<'static, str>>) -> Problem {
         Problem {
             code,
@@ -80,24 +81,25 @@ impl Problem {
         }
     }
 
-    /// A malformed request.
+    /// Creates an `invalid_request` problem.
     pub(crate) fn invalid(detail: impl Into<Cow<'static, str>>) -> Problem {
         Problem::new(Code::InvalidRequest, detail)
     }
 
-    /// A field that has not the form that it takes.
+    /// Creates the problem for an invalid field, parameter or header. `expected` is a noun phrase that
+    /// describes its valid values.
     pub(crate) fn field(name: &str, takes: &str) -> Problem {
-        Problem::invalid(format!("`{name}` takes {takes}"))
+        Problem::invalid(format!("`{name}` must be {takes}"))
     }
 
-    /// Nothing there, or somebody else's.
+    /// Creates the problem for an object that does not exist or belongs to another buyer.
     pub(crate) fn not_found() -> Problem {
-        Problem::new(Code::NotFound, "there is no such thing, or it is not yours")
+        Problem::new(Code::NotFound, "the object does not exist, or you do not have access to it")
     }
 
-    /// A fault of ours. What exactly is for the log, not for the caller.
+    /// Creates an `internal_error` problem. The cause belongs in the log and is not sent to the client.
     pub(crate) fn internal() -> Problem {
-        Problem::new(Code::InternalError, "the server met a fault of its own")
+        Problem::new(Code::InternalError, "an internal error occurred")
     }
 
     pub(crate) fn status(mut self, status: StatusCode) -> Problem {
@@ -120,7 +122,7 @@ impl Problem {
         self
     }
 
-    /// The same, with at least so many seconds to wait.
+    /// Raises `Retry-After` to at least `seconds`.
     pub(crate) fn not_before(mut self, seconds: u64) -> Problem {
         self.retry_after_secs = self.retry_after_secs.max(Some(seconds));
         self
@@ -130,11 +132,12 @@ impl Problem {
         self.code
     }
 
-    /// The problem as JSON. Writing these types into memory cannot fail; an empty body would still have the right status.
+    /// Serializes the problem. This cannot fail, and if it did, the response would still have the right
+    /// status.
     fn body(&self) -> Bytes {
         let write = || {
             let written = written(self);
-            debug_assert!(written.is_ok(), "a problem is always JSON");
+            debug_assert!(written.is_ok(), "problems always serialize to JSON");
             written.unwrap_or_default()
         };
         let Some(sell_out) = self.sell_out() else { return write() };
@@ -145,7 +148,7 @@ impl Problem {
     }
 
     fn sell_out(&self) -> Option<SellOut> {
-        // The last one is told in a header.
+        // `retry_after_secs` is sent as a header and does not affect the body.
         let &Problem { code, status, ref detail, ref member, retry_after_secs: _ } = self;
         match (detail, member) {
             (&Cow::Borrowed(detail), &Member::Units { available, may_return }) => {
@@ -155,9 +158,9 @@ impl Problem {
         }
     }
 
-    /// The whole answer of HTTP/1.1 to a connection of which nothing is read.
+    /// Returns a complete HTTP/1.1 response, for rejecting a connection without reading from it.
     pub(crate) fn on_the_wire(&self) -> String {
-        // Writing a problem into memory cannot fail.
+        // Serializing a problem cannot fail.
         let body = serde_json::to_string(self).unwrap_or_default();
         let (status, secs, length) = (self.status, self.retry_after_secs.unwrap_or(1), body.len());
         format!(

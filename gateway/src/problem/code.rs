@@ -1,66 +1,66 @@
-//! The codes of the contract, in order of precedence within a route.
+//! The API's error codes, in order of precedence within a route.
 
 use axum::http::StatusCode;
 
-/// A stable machine-readable word for why a request was not done.
+/// A stable, machine-readable error code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Code {
-    /// Too many requests, or too many remembered answers.
+    /// A rate limit or the limit on stored idempotency keys was exceeded.
     RateLimited,
-    /// Shed before any work was done.
+    /// The request was shed before any work was done.
     Overloaded,
-    /// Malformed: the detail names the field and what it takes.
+    /// The request is malformed. The detail names the field and its valid values.
     InvalidRequest,
-    /// The route takes an idempotency key, and there is none.
+    /// The route requires an idempotency key.
     IdempotencyKeyMissing,
-    /// No or bad credentials.
+    /// Credentials are missing or invalid.
     Unauthenticated,
-    /// Good credentials, wrong role.
+    /// The caller's role does not allow the operation.
     Forbidden,
-    /// No such thing, or somebody else's.
+    /// The object does not exist or belongs to another buyer.
     NotFound,
-    /// The same key came with another request before.
+    /// The idempotency key was already used for a different request.
     IdempotencyKeyReused,
-    /// The revision is not the one that the request asked for.
+    /// The product's revision or sold count does not match the request's condition.
     PreconditionFailed,
-    /// The attempt takes a challenge that was solved.
+    /// The attempt requires a solved challenge.
     ChallengeRequired,
-    /// Before `opens_at`.
+    /// `opens_at` is in the future.
     SaleNotStarted,
-    /// Paused by an operator, or frozen.
+    /// The product is paused or frozen.
     SalePaused,
-    /// After `closes_at`, or archived.
+    /// `closes_at` has passed, or the product is archived.
     SaleEnded,
-    /// The buyer holds or has bought the limit.
+    /// The attempt would exceed the per-buyer limit.
     LimitReached,
-    /// Fewer units than asked for are free.
+    /// Fewer units are available than requested.
     SoldOut,
-    /// The state of the thing does not allow this.
+    /// The object's status does not allow the operation.
     Conflict,
-    /// An adjustment would cut below what is held and sold.
+    /// The adjustment would remove held or sold units.
     StockCommitted,
-    /// The hold ended before this call.
+    /// The hold has expired.
     ReservationExpired,
-    /// Events behind the cursor are not kept any more.
+    /// Events after the cursor are no longer retained.
     EventsMissed,
-    /// The shard cannot be reached now; nothing happened.
+    /// The shard is unreachable. The request had no effect.
     Unavailable,
-    /// Sent, and no answer within the deadline; it may have happened.
+    /// The shard did not respond before the deadline. The request may have taken effect.
     OutcomeUnknown,
-    /// A fault of the server.
+    /// An unexpected server error occurred.
     InternalError,
-    /// Of a payment, not of a request: the provider or the bank behind it said no.
+    /// Payment error: the provider or the issuing bank declined the payment.
     PaymentDeclined,
-    /// Of a payment: it was not authorized in time.
+    /// Payment error: the payment was not authorized in time.
     PaymentTimedOut,
-    /// Of a payment: it was cancelled.
+    /// Payment error: the payment was cancelled.
     PaymentCancelled,
-    /// Of a payment: the money was held, and then could not be taken.
+    /// Payment error: the payment was authorized but could not be captured.
     CaptureFailed,
 }
 
 impl Code {
-    /// Every code.
+    /// All codes.
     pub const ALL: [Code; 26] = [
         Code::RateLimited,
         Code::Overloaded,
@@ -90,18 +90,19 @@ impl Code {
         Code::CaptureFailed,
     ];
 
-    /// Whether it says why a request was not done. The others are found in a reservation's payment.
+    /// Returns whether the code is used in error responses. The others appear only in a reservation's
+    /// `payment.error`.
     pub fn is_of_request(self) -> bool {
         self.status() != StatusCode::PAYMENT_REQUIRED
     }
 
-    /// The code as it is written.
+    /// Returns the code as it appears in the API.
     pub fn as_str(self) -> &'static str {
-        // The page's path ends with the code, so that the two cannot drift apart.
+        // Derived from the page's path so that the two cannot diverge.
         &self.page()["/problems/".len()..]
     }
 
-    /// The path of the page that explains it.
+    /// Returns the path of the code's documentation page.
     pub fn page(self) -> &'static str {
         match self {
             Code::RateLimited => "/problems/rate_limited",
@@ -133,7 +134,7 @@ impl Code {
         }
     }
 
-    /// The statuses that it comes with beside the usual one.
+    /// Returns the HTTP statuses that the code can have besides its default.
     pub fn other_statuses(self) -> &'static [StatusCode] {
         match self {
             Code::InvalidRequest => &[
@@ -146,7 +147,7 @@ impl Code {
         }
     }
 
-    /// The status that it usually comes with.
+    /// Returns the default HTTP status.
     pub fn status(self) -> StatusCode {
         match self {
             Code::RateLimited => StatusCode::TOO_MANY_REQUESTS,
@@ -180,7 +181,7 @@ impl std::str::FromStr for Code {
     }
 }
 
-/// A text is not one of the codes.
+/// Error for a string that is not an error code.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no such code")]
+#[error("unknown error code")]
 pub struct UnknownCode;

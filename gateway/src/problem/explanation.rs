@@ -1,15 +1,15 @@
-//! What the pages under `/problems/` say.
+//! The text of the pages under `/problems/`.
 
 use super::code::Code;
 
-/// A code explained to people.
+/// The documentation of an error code.
 #[derive(Clone, Copy, Debug)]
 pub struct Explanation {
-    /// The code in a few words; also the `title` of the problem.
+    /// Short summary, also used as the problem's `title`.
     pub title: &'static str,
-    /// When it is given.
+    /// Conditions that cause the error.
     pub when: &'static str,
-    /// What a client does about it.
+    /// Recommended client action.
     pub advice: &'static str,
 }
 
@@ -18,12 +18,12 @@ const fn explain(title: &'static str, when: &'static str, advice: &'static str) 
 }
 
 impl Code {
-    /// The code in a few words.
+    /// Returns the code's short summary.
     pub fn title(self) -> &'static str {
         self.explanation().title
     }
 
-    /// The code explained.
+    /// Returns the code's documentation.
     pub fn explanation(self) -> Explanation {
         match self {
             Code::RateLimited
@@ -57,60 +57,68 @@ fn of_the_request(code: Code) -> Explanation {
     match code {
         Code::RateLimited => explain(
             "Too many requests",
-            "More requests, or more requests with a remembered answer, came from this caller than are allowed; policy \
-             names the limit, and the RateLimit headers say what is left.",
-            "Wait for as long as Retry-After says, then send the same request with the same key.",
+            "You exceeded a rate limit or the limit on stored idempotency keys. For a rate limit, the \
+             policy field names the limit and the RateLimit headers show your remaining quota.",
+            "Wait for the number of seconds in the Retry-After header, then retry with the same idempotency \
+             key.",
         ),
         Code::Overloaded => explain(
-            "Overloaded",
-            "The server shed the request before it did any work. Nothing happened.",
-            "Wait for as long as Retry-After says, with some jitter, then send it again with the same key.",
+            "Server overloaded",
+            "The server is overloaded and rejected the request without processing it. The request had no \
+             effect.",
+            "Wait for the number of seconds in the Retry-After header, plus a random delay, then retry with \
+             the same idempotency key.",
         ),
         Code::IdempotencyKeyMissing => explain(
-            "The Idempotency-Key header is missing",
-            "The route changes something and takes an Idempotency-Key, and the request has none.",
-            "Send an Idempotency-Key of 1 to 255 visible characters, new for each intention and the same for each \
-             retry of it. A UUID is a good one.",
+            "Idempotency key missing",
+            "This endpoint requires an Idempotency-Key header, and the request did not include one.",
+            "Send an Idempotency-Key header of 1 to 255 visible ASCII characters, such as a UUID. Use a new \
+             key for each operation and the same key for its retries.",
         ),
         Code::Unauthenticated => explain(
-            "Not authenticated",
-            "The request has no credentials, or ones that are not known.",
-            "Send a token as Authorization: Bearer TOKEN, and where you act for a buyer the header Buyer-Id.",
+            "Authentication required",
+            "The request has no credentials, or the credentials are invalid.",
+            "Send your token in the header Authorization: Bearer TOKEN. To act for a buyer, also send the \
+             Buyer-Id header.",
         ),
         Code::Forbidden => explain(
-            "Not allowed",
-            "The credentials are good, but their role does not allow this.",
-            "Use a token of the role that the route takes: viewer reads, service acts for buyers, admin does all.",
+            "Permission denied",
+            "The credentials are valid, but their role does not allow this request.",
+            "Use a token with the role that the endpoint requires: viewer has read access, service can also \
+             act for buyers, and admin has full access.",
         ),
         Code::NotFound => explain(
             "Not found",
-            "There is no such thing, or it is somebody else's.",
-            "Check the path and the id. Final reservations are kept for 24 hours, orders for good.",
+            "The object does not exist, or it belongs to another buyer.",
+            "Check the path and the ID. Reservations are retained for 24 hours after they reach a final \
+             status. Orders are retained indefinitely.",
         ),
         Code::IdempotencyKeyReused => explain(
-            "The key was used for another request",
-            "The same caller sent another body to the same path with this key within the last 24 hours.",
-            "Use a new key for a new request, and the same key only to repeat the same one.",
+            "Idempotency key reused",
+            "You used this idempotency key within the last 24 hours for a request to the same path with a \
+             different body.",
+            "Use a new key for each new request. Reuse a key only to retry an identical request.",
         ),
         Code::PreconditionFailed => explain(
-            "It has changed since you looked",
+            "Precondition failed",
             "If-Match, If-None-Match or expected_sold does not match the product. Nothing was changed.",
-            "Read the product again, and repeat the change with its current ETag or number of sold units.",
+            "Retrieve the product again, then retry with its current ETag or number of sold units.",
         ),
         Code::ChallengeRequired => explain(
-            "A challenge is to be solved",
-            "More attempts than is usual came from this buyer or this address lately, or the product takes a solved \
-             challenge of everybody.",
-            "Have the browser solve challenge, a proof of work of ALTCHA, which takes about a second, and send the same \
-             request with the solution in the header Challenge-Solution. It is good for this attempt alone, for ten \
-             minutes, at any node. A challenge with a site_key takes a token of whoever gave that instead.",
+            "Challenge required",
+            "This buyer or IP address recently made an unusually high number of attempts, or the product \
+             requires a challenge for every buyer.",
+            "Solve the ALTCHA proof of work from the challenge field in the browser, which takes about a \
+             second. Then resend the request with the solution in the Challenge-Solution header. A solution \
+             is valid on any node for ten minutes, for this attempt only. If the challenge contains a \
+             site_key, send a token from that CAPTCHA service instead.",
         ),
         _ => explain(
-            "The request is malformed",
-            "The path, a header, the query or the body is not of the form that the route takes. The detail names \
-             the field and what it takes. It comes with 405 for a method that the path does not have, 408 for a body \
-             that did not arrive, 413 for one that is too long and 415 for one that is not JSON.",
-            "Correct the request. Sending the same one again gives the same answer.",
+            "Invalid request",
+            "The path, a header, the query string or the body is invalid. The detail field names the \
+             parameter and its valid values. The status is 405 for an unsupported method, 408 if reading \
+             the body timed out, 413 if the body is too large, and 415 if its content type is not JSON.",
+            "Correct the request before you retry. An unchanged request returns the same error.",
         ),
     }
 }
@@ -118,54 +126,56 @@ fn of_the_request(code: Code) -> Explanation {
 fn of_the_sale(code: Code) -> Explanation {
     match code {
         Code::SaleNotStarted => explain(
-            "The sale has not started",
-            "The product opens at opens_at, which is still ahead.",
-            "Try again at opens_at; Retry-After says how many seconds that is.",
+            "Sale not started",
+            "The product's opens_at time is in the future.",
+            "Retry at the time in opens_at. The Retry-After header contains the number of seconds until \
+             then.",
         ),
         Code::SalePaused => explain(
-            "The sale is paused",
-            "An operator paused the product, or the server froze it because its books did not add up.",
-            "Try again later. Holds that were made before go on.",
+            "Sale paused",
+            "An operator paused the product, or the server froze it after detecting inconsistent stock \
+             counts.",
+            "Retry later. Existing reservations are not affected.",
         ),
         Code::SaleEnded => explain(
-            "The sale has ended",
-            "The product's closes_at has passed, or it was archived.",
-            "There is nothing to wait for.",
+            "Sale ended",
+            "The product's closes_at time has passed, or the product was archived.",
+            "Do not retry. The product is no longer on sale.",
         ),
         Code::LimitReached => explain(
-            "The limit per buyer is reached",
-            "The buyer holds or has bought as many units as one buyer may; limit says how many, and reservations \
-             names those that are live.",
-            "Go on with one of the reservations named, or cancel it first.",
+            "Per-buyer limit reached",
+            "The request would exceed the number of units that one buyer can reserve or purchase. The limit \
+             field contains the limit, and reservations lists the buyer's active reservations.",
+            "Continue with one of the listed reservations, or cancel it and retry.",
         ),
         Code::SoldOut => explain(
             "Sold out",
-            "Fewer units than asked for are free now; available says how many. may_return is true while units are \
-             held that can come back.",
-            "Ask for fewer, or try again later if may_return is true.",
+            "Fewer units are available than you requested. The available field contains the number that \
+             remain. may_return is true while other reservations hold units that could be released.",
+            "Request fewer units, or retry later if may_return is true.",
         ),
         Code::StockCommitted => explain(
-            "The units are held or sold",
-            "The adjustment would cut the stock below what is held and sold.",
-            "Take away fewer units, or wait until holds have ended.",
+            "Stock already held or sold",
+            "The adjustment would reduce the stock below the number of units that are held or sold.",
+            "Remove fewer units, or wait for reservations to expire or be cancelled.",
         ),
         Code::ReservationExpired => explain(
-            "The reservation has expired",
-            "The hold ended before this call.",
-            "Reserve again. If a payment was taken outside, refund it.",
+            "Reservation expired",
+            "The reservation expired before the request was processed.",
+            "Create a new reservation. If you already collected an external payment, refund it.",
         ),
         Code::EventsMissed => explain(
-            "Events were missed",
-            "Some of the events behind the cursor are not kept any more, or the cursor is another cluster's, as after a \
-             restore from a backup.",
-            "Get a new cursor with after=now, then read the products, reservations and orders that there are, at the same \
-             node, and go on from the new cursor.",
+            "Events missed",
+            "Some events after the cursor are no longer retained, or the cursor was issued by a different \
+             cluster, for example before a restore from backup.",
+            "Get a new cursor with after=now. Then list the current products, reservations and orders on \
+             the same node, and resume from the new cursor.",
         ),
         _ => explain(
-            "The state does not allow this",
-            "The thing is in a state, named by current_status, in which this cannot be done: cancelling what is \
-             paid, or paying what is being paid.",
-            "Read the thing, and decide anew.",
+            "Status conflict",
+            "The object's status, returned in current_status, does not allow this operation. For example, \
+             you cannot cancel a paid reservation or start a payment while another is in progress.",
+            "Retrieve the object and check its status before you retry.",
         ),
     }
 }
@@ -173,47 +183,55 @@ fn of_the_sale(code: Code) -> Explanation {
 fn of_the_server(code: Code) -> Explanation {
     match code {
         Code::Unavailable => explain(
-            "Not available now",
-            "The product's shard cannot be reached now, or the node is draining. Nothing happened.",
-            "Wait for as long as Retry-After says, then send it again with the same key, to any node.",
+            "Temporarily unavailable",
+            "The shard that stores the product is temporarily unreachable, or the node is shutting down. \
+             The request had no effect.",
+            "Wait for the number of seconds in the Retry-After header, then retry on any node with the same \
+             idempotency key.",
         ),
         Code::OutcomeUnknown => explain(
-            "The outcome is unknown",
-            "The request was sent to the product's shard, and no answer came within the deadline. It may have \
-             happened.",
-            "Send it again with the same key, to any node: the answer then is the first one's.",
+            "Outcome unknown",
+            "The request was sent to the shard that stores the product, but no response arrived before the \
+             deadline. The request may have succeeded.",
+            "Retry on any node with the same idempotency key. If the original request succeeded, you \
+             receive its response.",
         ),
         _ => explain(
-            "A fault of the server",
-            "The server met a fault of its own.",
-            "Send it again with the same key. If it happens again, tell the operator the answer's X-Request-Id.",
+            "Internal server error",
+            "An unexpected error occurred on the server.",
+            "Retry with the same idempotency key. If the error persists, give the operator the X-Request-Id \
+             header from the response.",
         ),
     }
 }
 
-/// Payments go on after the answer, so these stand in a reservation's `payment.error`, and no request is answered so.
+/// Payments complete asynchronously, so these codes appear in a reservation's `payment.error` and never in an
+/// error response.
 fn of_a_payment(code: Code) -> Explanation {
     match code {
         Code::PaymentDeclined => explain(
-            "The payment was declined",
-            "The payment provider, or the bank behind it, said no; decline_code says why.",
-            "While the reservation is held, pay it with another card: a new call with a new key, three tries in all.",
+            "Payment declined",
+            "The payment provider or the card issuer declined the payment. The decline_code field contains \
+             the reason.",
+            "While the reservation is held, retry with another card and a new idempotency key. A \
+             reservation allows up to three payment attempts.",
         ),
         Code::PaymentTimedOut => explain(
-            "The payment was not authorized in time",
-            "No authorization came by pay_by. The try is being undone, or is undone; nothing is charged.",
-            "While the reservation is held, pay it again with a new key.",
+            "Payment timed out",
+            "The payment was not authorized before pay_by. It has been or is being cancelled, and the buyer \
+             is not charged.",
+            "While the reservation is held, retry the payment with a new idempotency key.",
         ),
         Code::CaptureFailed => explain(
-            "The money could not be taken",
-            "The card was authorized and the order made, and then the provider refused the capture. The order is \
-             cancelled, and nothing is charged.",
-            "Buy again, with another card.",
+            "Capture failed",
+            "The card was authorized and the order was created, but the payment provider rejected the \
+             capture. The order is cancelled, and the buyer is not charged.",
+            "Start a new purchase with another card.",
         ),
         _ => explain(
-            "The payment was cancelled",
-            "The payment was cancelled at the provider. Nothing is charged.",
-            "While the reservation is held, pay it again with a new key.",
+            "Payment cancelled",
+            "The payment was cancelled at the payment provider. The buyer is not charged.",
+            "While the reservation is held, retry the payment with a new idempotency key.",
         ),
     }
 }

@@ -1,4 +1,4 @@
-//! Problems: answers that say why something was not done (RFC 9457).
+//! Error responses in the problem details format (RFC 9457).
 
 mod answer;
 mod code;

@@ -1,16 +1,16 @@
-//! The pages that explain the codes.
+//! HTML pages that document the error codes.
 
 use super::code::Code;
 use crate::html::page;
 
-/// The page of one code.
+/// Renders the page of one code.
 pub(crate) fn of(code: Code) -> String {
     let explanation = code.explanation();
     page(
         code.as_str(),
         &format!(
-            "<h1><code>{}</code>: {}</h1>\n<p>Status {}.</p>\n<h2>When</h2>\n<p>{}</p>\n<h2>What to do</h2>\n<p>{}</p>\n\
-             <p><a href=\"/problems\">All codes</a></p>\n",
+            "<h1><code>{}</code>: {}</h1>\n<p>HTTP status {}.</p>\n<h2>Cause</h2>\n<p>{}</p>\n<h2>What to \
+             do</h2>\n<p>{}</p>\n<p><a href=\"/problems\">All error codes</a></p>\n",
             code.as_str(),
             explanation.title,
             statuses(code),
@@ -20,7 +20,7 @@ pub(crate) fn of(code: Code) -> String {
     )
 }
 
-/// The statuses that a code comes with, the usual one first.
+/// Formats a code's HTTP statuses, the default first.
 fn statuses(code: Code) -> String {
     let others: Vec<String> =
         code.other_statuses().iter().map(|status| status.as_u16().to_string()).collect();
@@ -31,7 +31,7 @@ fn statuses(code: Code) -> String {
     }
 }
 
-/// The page that lists all codes, in order of precedence.
+/// Renders the list of all codes, in order of precedence.
 pub(crate) fn index() -> String {
     let rows: String = Code::ALL
         .into_iter()
@@ -45,5 +45,5 @@ pub(crate) fn index() -> String {
             )
         })
         .collect();
-    page("Problems", &format!("<h1>Problems, in order of precedence</h1>\n<table>\n{rows}</table>\n"))
+    page("Error codes", &format!("<h1>Error codes, in order of precedence</h1>\n<table>\n{rows}</table>\n"))
 }

@@ -1,4 +1,4 @@
-//! Refusals of the engine, as problems.
+//! Converts engine refusals to problems.
 
 use engine::view::ReservationStatus;
 use engine::{Field, LogTime, PaymentMode, ProductStatus, Refusal, ReservationId, Status, limits};
@@ -8,7 +8,8 @@ use crate::port::Unsettled;
 use crate::time;
 use crate::view::{Timestamp, Word};
 
-/// Remembered answers are forgotten one by one, so a slot is free again at a time that nobody can name.
+/// A fixed value, because idempotency records expire one by one and the gateway cannot tell when the next one
+/// will.
 const TOO_MANY_KEYS_RETRY_AFTER_SECS: u64 = 60;
 
 impl From<Refusal> for Problem {
@@ -24,7 +25,7 @@ Refusal::TooLate => Unsettled::Unavailable.into(),
             Refusal::NotFound => Problem::not_found(),
             Refusal::KeyReused => Problem::new(
                 Code::IdempotencyKeyReused,
-                "this Idempotency-Key came with another request to this path before",
+                "this Idempotency-Key was already used for a different request to this path",
             ),
             Refusal::RevisionMismatch { revision } => revision_mismatch(revision),
 Refusal::SoldMismatch { sold } => {
@@ -34,7 +35,7 @@ Problem::new(Code::PreconditionFailed, detail).with(Member::Sold(sold))
             Refusal::SaleNotStarted { opens_at } => sale_not_started(opens_at, time::now()),
             Refusal::SalePaused => Problem::new(
                 Code::SalePaused,
-                "an operator paused the product, or it is frozen, since its books do not add up",
+                "the product was paused by an operator, or frozen because its stock counts are inconsistent",
             ),
             Refusal::SaleEnded => Problem::new(Code::SaleEnded, "the sale of this product has ended"),
             Refusal::LimitReached { limit, in_group, live } => limit_reached(limit, in_group, live),
@@ -42,17 +43,18 @@ Problem::new(Code::PreconditionFailed, detail).with(Member::Sold(sold))
             Refusal::Conflict(status) => conflict(status),
             Refusal::StockCommitted { held, sold } => stock_committed(held, sold),
             Refusal::ReservationExpired => {
-                Problem::new(Code::ReservationExpired, "the hold ended before this call")
+                Problem::new(Code::ReservationExpired, "the reservation has expired")
             }
         }
     }
 }
 
-/// The revision asked for is not the one there is; 0 is none at all.
+/// Returns the problem for a failed revision check. `revision` is the current one, or 0 if the product does
+/// not exist.
 pub(crate) fn revision_mismatch(revision: u64) -> Problem {
     let detail = match revision {
-        0 => "there is no such product yet".to_owned(),
-        _ => format!("the product's revision is {revision}"),
+        0 => "the product does not exist".to_owned(),
+        _ => format!("the product's current revision is {revision}"),
     };
     Problem::new(Code::PreconditionFailed, detail).with(Member::Revision(revision))
 }
@@ -60,9 +62,12 @@ pub(crate) fn revision_mismatch(revision: u64) -> Problem {
 fn too_many_keys() -> Problem {
     Problem::new(
         Code::RateLimited,
-        format!("as many answers are remembered for this caller as can be: {} for a buyer, {} for all operators together",
+        format!(
+            "too many idempotency keys are stored for this caller; the limit is {} per buyer and {} per \
+             shard for all operators combined",
             limits::KEYS_PER_BUYER,
-            limits::KEYS_PER_SHARD_OF_OPERATORS),
+            limits::KEYS_PER_SHARD_OF_OPERATORS
+        ),
     )
     .retry_after(TOO_MANY_KEYS_RETRY_AFTER_SECS)
 }
@@ -75,19 +80,19 @@ fn sale_not_started(opens_at: LogTime, now: LogTime) -> Problem {
 }
 
 fn limit_reached(limit: u32, in_group: bool, reservations: Vec<ReservationId>) -> Problem {
-    let of = if in_group { "this group of products" } else { "this product" };
+    let of = if in_group { "this product group" } else { "this product" };
     Problem::new(
         Code::LimitReached,
-        format!("one buyer can hold and buy {limit} of {of}, and this would be more"),
+        format!("the request would exceed the limit of {limit} per buyer for {of}"),
     )
     .with(Member::Limit { limit, in_group, reservations })
 }
 
 fn sold_out(available: u64, may_return: bool) -> Problem {
     let detail = match (available, may_return) {
-        (0, false) => "no units are free, and none are held",
-        (0, true) => "no units are free now; some are held and may come back",
-        _ => "fewer units are free than were asked for",
+        (0, false) => "no units are available, and none are held",
+        (0, true) => "no units are available, but some are held and may be released",
+        _ => "fewer units are available than requested",
     };
     Problem::new(Code::SoldOut, detail).with(Member::Units { available, may_return })
 }
@@ -99,34 +104,30 @@ fn conflict(status: Status) -> Problem {
         Status::Order(status) => ("order", status.word()),
         Status::TriesUsedUp => return tries_used_up(),
         Status::PaidOtherwise(status, payment) => return paid_otherwise(status, payment),
-        // Between lanes there is no caller; should one ever see it, it is told the truth.
+        // Transfers between lanes are internal, so clients should never see this error.
         Status::OtherTransfer { newest } => {
-            let detail = format!("between the two lanes the newest transfer of units is number {newest}");
+            let detail = format!("the latest transfer between these two lanes is number {newest}");
             return Problem::new(Code::Conflict, detail);
         }
     };
-    Problem::new(Code::Conflict, format!("the {what} is `{word}`, and that does not allow this"))
+    Problem::new(Code::Conflict, format!("this operation is not allowed while the {what} is `{word}`"))
         .with(Member::CurrentStatus(word))
 }
 
 fn paid_otherwise(status: ProductStatus, payment: PaymentMode) -> Problem {
-    let detail = format!(
-        "the product's `payment` is `{}`, and this is for products that are paid otherwise",
-        payment.word()
-    );
+    let detail = format!("this endpoint does not support products whose `payment` is `{}`", payment.word());
     Problem::new(Code::Conflict, detail).with(Member::CurrentStatus(status.word()))
 }
 
 fn tries_used_up() -> Problem {
-    let detail =
-        format!("{} payments of this reservation were tried, and that is the most", limits::TRIES_MAX);
+    let detail = format!("this reservation has reached the limit of {} payment attempts", limits::TRIES_MAX);
     Problem::new(Code::Conflict, detail).with(Member::CurrentStatus(ReservationStatus::Held.word()))
 }
 
 fn stock_committed(held: u64, sold: u64) -> Problem {
     Problem::new(
         Code::StockCommitted,
-        format!("units held: {held}, sold: {sold}; the stock cannot go below that"),
+        format!("the stock cannot be reduced below the units already held ({held}) and sold ({sold})"),
     )
     .with(Member::Committed { held, sold })
 }
@@ -138,29 +139,33 @@ fn invalid(field: Field) -> Problem {
         Field::Price => Problem::field("price.amount", "an integer from 0 to 5000000000"),
         Field::MaxPerBuyer => Problem::field("max_per_buyer", "an integer of at least 1"),
         Field::MaxPerBuyerInGroup => {
-            Problem::field("max_per_buyer_in_group", "null or an integer of at least 1")
+            Problem::field("max_per_buyer_in_group", "an integer of at least 1, or null")
         }
         Field::HoldSeconds => Problem::field("hold_seconds", "an integer from 1 to 86400"),
-        Field::ClosesAt => Problem::field("closes_at", "null or a time after `opens_at`"),
+        Field::ClosesAt => Problem::field("closes_at", "a time after `opens_at`, or null"),
         Field::Lanes => Problem::field("lanes", "1 in this version"),
         Field::Delta => {
-            Problem::field("delta", "an integer other than 0 that keeps the stock at most 1000000000")
+            Problem::field("delta", "an integer other than 0 that does not raise the stock above 1000000000")
         }
         Field::Total => Problem::invalid("the total stock, including sold units, must be at most 1000000000"),
-        Field::Amount { takes } => Problem::field("amount", &format!("{takes} here")),
-        Field::Currency => Problem::field("currency", "the currency of the reservation"),
-        Field::Restock => {
-            Problem::field("restock", "true only with the refund that completes the order's amount, and once")
+        Field::Amount { takes } => {
+            Problem::field("amount", &format!("{takes} for a confirmation, or at most that for a refund"))
         }
-        Field::Consumers => Problem::field("consumer", "one of at most 16"),
-        Field::Sequence => Problem::field("sequence", "that of an event that there was"),
+        Field::Currency => Problem::field("currency", "the currency of the reservation"),
+        Field::Restock => Problem::field(
+            "restock",
+            "false unless this refund completes the order's amount and the order has not been restocked",
+        ),
+        Field::Consumers => Problem::field("consumer", "one of at most 16 consumers"),
+        Field::Sequence => Problem::field("sequence", "the sequence number of an existing event"),
         Field::Rules => Problem::field("rules", "a version that every replica supports"),
         Field::PaymentMethod => Problem::field(
             "payment_method",
-            "what the payment provider calls a card: this product is paid by it",
+            "the payment provider's payment method ID for the card, because this product is paid through \
+             the provider",
         ),
         Field::Products => Problem::invalid(format!(
-            "this product's shard has {} products, and that is the most",
+            "this product's shard has reached the limit of {} products",
             limits::PRODUCTS_PER_SHARD
         )),
     }

@@ -1,4 +1,4 @@
-//! No definite answer, as a problem.
+//! Converts overload, unavailability and unknown outcomes to problems.
 
 use super::{Code, Problem};
 use crate::port::{ListsUnavailable, Unsettled};
@@ -8,13 +8,15 @@ const RETRY_AFTER_SECS: u64 = 1;
 impl From<Unsettled> for Problem {
     fn from(unsettled: Unsettled) -> Problem {
         let (code, detail) = match unsettled {
-            Unsettled::Overloaded => (Code::Overloaded, "shed before any work was done: nothing happened"),
+            Unsettled::Overloaded => {
+                (Code::Overloaded, "the server is overloaded; the request had no effect")
+            }
             Unsettled::Unavailable => {
-                (Code::Unavailable, "the shard of this cannot be reached now: nothing happened")
+                (Code::Unavailable, "the shard is temporarily unreachable; the request had no effect")
             }
             Unsettled::OutcomeUnknown => (
                 Code::OutcomeUnknown,
-                "no answer came within the deadline: it may have happened, so retry with the same key",
+                "the request timed out and may have succeeded; retry with the same idempotency key",
             ),
         };
         Problem::new(code, detail).retry_after(RETRY_AFTER_SECS)
@@ -23,10 +25,10 @@ impl From<Unsettled> for Problem {
 
 impl From<ListsUnavailable> for Problem {
     fn from(unavailable: ListsUnavailable) -> Problem {
-        tracing::warn!(%unavailable, "a list could not be read");
+        tracing::warn!(%unavailable, "failed to read a list");
         Problem::new(
             Code::Unavailable,
-            "this node's lists cannot be read now: try again, or ask another node",
+            "lists are temporarily unavailable on this node; retry, or use another node",
         )
         .retry_after(RETRY_AFTER_SECS)
     }

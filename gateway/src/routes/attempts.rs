@@ -1,4 +1,4 @@
-//! What reservations and purchases have in common: an attempt, sent to its shard and counted.
+//! Code shared by reservations and purchases: submitting an attempt and building its response.
 
 use std::time::Instant;
 
@@ -20,7 +20,7 @@ use crate::problem::Problem;
 use crate::view::Audience;
 use crate::{answer, mint};
 
-/// What an attempt asks for.
+/// A validated request to reserve or purchase units.
 pub(crate) struct Attempt {
     pub(crate) shard: ShardId,
     pub(crate) product: ProductId,
@@ -31,13 +31,13 @@ pub(crate) struct Attempt {
     pub(crate) aim: Aim,
 }
 
-/// What shall come of an attempt.
+/// The intended result of an attempt.
 pub(crate) enum Aim {
     /// A hold.
     Hold,
-    /// An order at once, without a payment.
+    /// An immediate order without a payment.
     Order,
-    /// An order, as soon as it is paid so.
+    /// An order, once a payment with these parameters is authorized.
     Payment(Means),
 }
 
@@ -50,7 +50,9 @@ impl Aim {
     }
 }
 
-/// Sends an attempt to its shard. Not an `async fn`, which would have room for it three times.
+/// Submits an attempt to its shard.
+///
+/// Not an `async fn`: the generated future would hold three copies of the attempt.
 pub(crate) fn send<P: Ports>(
     context: &Context<P>,
     attempt: Attempt,
@@ -83,7 +85,8 @@ pub(crate) fn send<P: Ports>(
     Either::Right(settled.inspect(move |_| drop(passage)))
 }
 
-/// Counts what an attempt came to, and makes it a response: 202 if a payment is under way.
+/// Records the attempt's outcome in the metrics and builds the response: 202 if a payment is in progress,
+/// otherwise 201.
 pub(crate) fn counted<P: Ports>(
     context: &Context<P>,
     result: Result<Done, Problem>,
@@ -99,15 +102,15 @@ pub(crate) fn counted<P: Ports>(
         ReservationStatus::Paying => StatusCode::ACCEPTED,
         _ => StatusCode::CREATED,
     };
-    // As of when it was made: so the answer is the same however late it is given again.
+    // Sign as of the creation time, so that a replay returns an identical response.
     let signer = context.tickets.signer(reservation.created_at);
     let response = answer::reservation(status, &reservation, Audience::Buyer, &signer);
     let response = answer::located(response, &format!("/v1/reservations/{}", reservation.id));
     Ok(answer::replayed(response, done.replayed))
 }
 
-/// Notes in the request's trace which reservation it is about: what is done for its payment later has a trace of its own, which
-/// is called like it.
+/// Adds the reservation id to the request's span. The payment gets a separate trace, which is identified by
+/// the same id.
 pub(super) fn note(reservation: &ReservationId) {
     if let Some(span) = Span::current() {
         span.note("reservation_id", reservation.to_string());

@@ -1,4 +1,4 @@
-//! `GET /v1/audit`: whether everything adds up.
+//! `GET /v1/audit`: the consistency audit.
 
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,6 @@ use crate::view::json;
 /// An audit recounts every reservation and order on every replica, so it may take longer than other requests.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Runs the self-audit.
 pub(crate) async fn run<P: Ports>(
     State(context): State<Context<P>>,
     request: Request,

@@ -1,4 +1,4 @@
-//! `GET /v1/cluster`: nodes, shards, leaders; `PUT /v1/cluster/nodes/{id}/replacement`: another node in a node's place.
+//! `GET /v1/cluster` and `PUT /v1/cluster/nodes/{id}/replacement`.
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
@@ -14,7 +14,7 @@ use crate::problem::{Code, Problem};
 use crate::segment::{NodeNumber, Segment};
 use crate::view::json;
 
-/// The cluster as this node sees it.
+/// Returns the cluster status as seen by this node.
 pub(crate) async fn show<P: Ports>(
     State(context): State<Context<P>>,
     request: Request,
@@ -25,7 +25,7 @@ pub(crate) async fn show<P: Ports>(
     Ok(json(StatusCode::OK, &status.ok_or(Unsettled::Unavailable)?))
 }
 
-/// Takes a replacement further. It is asked again until it is done.
+/// Advances a node replacement. The client repeats the request until it is done.
 pub(crate) async fn replace<P: Ports>(
     State(context): State<Context<P>>,
     Segment(NodeNumber(old)): Segment<NodeNumber>,
@@ -43,10 +43,11 @@ pub(crate) async fn replace<P: Ports>(
     let status = taken.ok_or(Unsettled::OutcomeUnknown)?;
     let status = status.map_err(|why| match why {
         NotReplaced::Refused(why) => Problem::new(Code::Conflict, why),
-        NotReplaced::AskAnother => {
-            Problem::new(Code::Unavailable, "this node is one that comes or goes: ask another one")
-                .retry_after(1)
-        }
+        NotReplaced::AskAnother => Problem::new(
+            Code::Unavailable,
+            "this node is being added or removed; send the request to another member",
+        )
+        .retry_after(1),
     })?;
     Ok(json(StatusCode::OK, &status))
 }

@@ -1,4 +1,4 @@
-//! `GET /v1/events`: what happened, page by page.
+//! `GET /v1/events`: the paginated event feed.
 
 use std::time::Instant;
 
@@ -18,7 +18,8 @@ use crate::ports::Ports;
 use crate::problem::{Code, Problem};
 use crate::view::{EventJson, json};
 
-/// The events of all shards behind a cursor: each shard's in their order, and by the time where they are of several.
+/// Returns the events after a cursor, merged across shards by time. Each shard's events stay in sequence
+/// order.
 pub(crate) async fn list<P: Ports>(
     State(context): State<Context<P>>,
     request: Request,
@@ -30,7 +31,7 @@ pub(crate) async fn list<P: Ports>(
     context.can_sign(ShardId(0)).await;
     let history = context.tickets.history(&context.cluster).ok_or(Unsettled::Unavailable)?;
     let places = places(&context, history, after)?;
-    // One more of each than there is room for tells whether there are more.
+    // One extra event per shard shows whether there is another page.
     let shards = (0..).map(ShardId).zip(places);
     let read = shards.map(|(shard, place)| events(&context, shard, place, limit + 1, call.deadline));
     let all = try_join_all(read).await?;
@@ -39,7 +40,7 @@ pub(crate) async fn list<P: Ports>(
         .into_iter()
         .flat_map(|(shard, events)| events.events.into_iter().map(move |event| (shard, event)))
         .collect();
-    // A shard's time never goes back, so its events stay in their order.
+    // Log time is monotonic within a shard, so sorting by it preserves each shard's order.
     page.sort_by_key(|(shard, event)| (event.at, *shard, event.sequence));
     let has_more = page.len() > limit;
     page.truncate(limit);
@@ -51,7 +52,7 @@ pub(crate) async fn list<P: Ports>(
     Ok(json(StatusCode::OK, &ListJson::endless(data, has_more, cursor)))
 }
 
-/// Where to begin in each shard.
+/// Returns the start position for each shard.
 fn places<P: Ports>(
     context: &Context<P>,
     history: History,
@@ -83,7 +84,7 @@ async fn events<P: Ports>(
 }
 
 fn missed() -> Problem {
-    let detail = "some of the events behind this cursor are not kept any more, or it is none of this cluster's: begin anew with \
-                  after=now, and then read what there is";
+    let detail = "events after this cursor are no longer retained, or the cursor belongs to another cluster; get a \
+         new cursor with after=now, then list the current objects";
     Problem::new(Code::EventsMissed, detail)
 }

@@ -1,5 +1,5 @@
-//! The way of attempts past the router: finding one route among fifty, with parameters kept for whoever may ask for them, takes a
-//! twentieth of an attempt's time.
+//! Serves reservation requests without the axum router. Matching one of about fifty routes and storing its
+//! path parameters costs about 5% of an attempt's time.
 
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -18,16 +18,17 @@ use crate::context::Context;
 use crate::metrics::Series;
 use crate::ports::Ports;
 
-/// An answer under way.
 pub(crate) type Answering = Pin<Box<dyn Future<Output = Response> + Send>>;
 
-/// Answers an attempt at a product. The address is the client's, if requests are limited by it.
+/// A handler for reservation requests. Its arguments are the product, the address that the request is rate
+/// limited by, and the request.
 pub(crate) type Express = Arc<dyn Fn(ProductId, Option<IpAddr>, Request) -> Answering + Send + Sync>;
 
-/// What stands before a product's id in the path of attempts at it, and what behind.
+/// The parts of the reservation route before and after the product id.
 const AROUND_ID: (&str, &str) = around_parameter(reservations::CREATE);
 
-/// Answers attempts as the router would by [`reservations::create`], and counts them among those that it answers: `series` is their route's.
+/// Returns a handler equivalent to the routed [`reservations::create`]. It records latency in that route's
+/// `route_metrics`.
 pub(super) fn express<P: Ports>(context: Context<P>, series: Arc<Series>) -> Express {
     Arc::new(move |product, client, request| {
         let (began, series) = (Instant::now(), Arc::clone(&series));
@@ -40,14 +41,15 @@ pub(super) fn express<P: Ports>(context: Context<P>, series: Arc<Series>) -> Exp
     })
 }
 
-/// The product that `request` is an attempt at. The router knows what is to be said of one that is not written as it should be.
+/// Returns the product id if `request` creates a reservation. Requests with a malformed id fall through to
+/// the router, which reports the error.
 pub(crate) fn attempted(request: &Request) -> Option<ProductId> {
     let (before, after) = AROUND_ID;
     let id = request.uri().path().strip_prefix(before)?.strip_suffix(after)?;
     if request.method() == Method::POST { id.parse().ok() } else { None }
 }
 
-/// A route in two, without its only parameter.
+/// Splits a route around its only parameter.
 const fn around_parameter(route: &str) -> (&str, &str) {
     let (mut begin, mut end) = (0, 0);
     while route.as_bytes()[begin] != b'{' {
@@ -69,7 +71,7 @@ mod tests {
     fn only_attempts_at_products_that_may_exist_take_it() {
         let product = |method: Method, path: &str| {
             let request = Request::builder().method(method).uri(path).body(Body::empty());
-            attempted(&request.expect("a request")).map(|id| id.to_string())
+            attempted(&request.expect("valid request")).map(|id| id.to_string())
         };
         let path = "/v1/products/phone.red/reservations";
         assert_eq!(product(Method::POST, path).as_deref(), Some("phone.red"));

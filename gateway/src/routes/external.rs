@@ -1,4 +1,5 @@
-//! `POST /v1/reservations/{id}/checkout`, `/confirm` and `/release`: the shop takes the payment itself.
+//! `POST /v1/reservations/{id}/checkout`, `/confirm` and `/release`, for payments that the shop collects
+//! itself.
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
@@ -17,7 +18,7 @@ use crate::segment::Segment;
 use crate::view::Audience;
 use crate::{answer, mint};
 
-/// A payment outside begins.
+/// Marks an external payment as started.
 pub(crate) async fn checkout<P: Ports>(
     State(context): State<Context<P>>,
     Segment(reservation): Segment<ReservationId>,
@@ -30,7 +31,7 @@ pub(crate) async fn checkout<P: Ports>(
     step.take(&context, command).await
 }
 
-/// A payment outside succeeded.
+/// Records a successful external payment and creates the order.
 pub(crate) async fn confirm<P: Ports>(
     State(context): State<Context<P>>,
     Segment(reservation): Segment<ReservationId>,
@@ -44,7 +45,7 @@ pub(crate) async fn confirm<P: Ports>(
     step.take(&context, command).await
 }
 
-/// A payment outside failed or was given up.
+/// Records that an external payment failed or was abandoned.
 pub(crate) async fn release<P: Ports>(
     State(context): State<Context<P>>,
     Segment(reservation): Segment<ReservationId>,
@@ -57,7 +58,8 @@ pub(crate) async fn release<P: Ports>(
     step.take(&context, command).await
 }
 
-/// A step of a payment that the shop takes. A key is welcome and not required: the contract asks buyers and admins for one.
+/// An authenticated request for one step of an external payment. The idempotency key is optional here, unlike
+/// on buyer and admin routes.
 struct Step {
     call: Call,
     reservation: ReservationId,

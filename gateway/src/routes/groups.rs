@@ -81,7 +81,7 @@ async fn submit<P: Ports>(
 
 fn explain(problem: Problem) -> Problem {
     match problem.code() {
-        Code::NotFound => problem.detail("no product is in this group; a group is the part of a product id before the first dot"),
+        Code::NotFound => problem.detail("this group has no products; a group is the part of a product ID before the first dot"),
         Code::InvalidRequest => problem.detail("a product of this group would close before it opens; send a `closes_at` after `opens_at`, or null"),
         _ => problem,
     }

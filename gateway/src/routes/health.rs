@@ -1,4 +1,4 @@
-//! `GET /healthz` and `GET /readyz`: for supervisors and load balancers.
+//! `GET /healthz` and `GET /readyz`: liveness and readiness probes.
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
@@ -10,12 +10,12 @@ use crate::problem::{Code, Problem};
 
 const RETRY_AFTER_SECS: u64 = 1;
 
-/// The process is up.
+/// Succeeds whenever the process is running.
 pub(crate) async fn alive() -> &'static str {
     "ok"
 }
 
-/// This node can route attempts, and is not draining.
+/// Succeeds if this node can route attempts and is not draining.
 pub(crate) async fn ready<P: Ports>(State(context): State<Context<P>>) -> Response {
     let ready = match context.drain.has_begun() {
         true => Err("this node is draining".to_owned()),

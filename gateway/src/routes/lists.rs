@@ -1,4 +1,4 @@
-//! Lists of reservations and of orders: a buyer's, and a product's.
+//! Lists of reservations and orders, by buyer or by product.
 
 use std::fmt::Display;
 use std::future::Future;
@@ -26,7 +26,7 @@ use crate::segment::Segment;
 use crate::streams::Signer;
 use crate::view::{Audience, OrderJson, ReservationJson, Word, json};
 
-/// Something that there are lists of.
+/// An object type that has list endpoints.
 pub(crate) trait Listed: Sized + Send + Sync + 'static {
     type Id: Copy + Display + FromStr + Send;
     type Status: Word + Send;
@@ -100,7 +100,7 @@ impl Listed for OrderView {
     }
 }
 
-/// The buyer's, or with a role everybody's.
+/// Lists the calling buyer's objects, or those of all buyers for a role token without `Buyer-Id`.
 pub(crate) async fn of_buyer<T: Listed, P: Ports>(
     State(context): State<Context<P>>,
     request: Request,
@@ -118,7 +118,7 @@ pub(crate) async fn of_buyer<T: Listed, P: Ports>(
     page::<T, P>(&context, call.deadline, filter, after, limit, audience).await
 }
 
-/// A product's.
+/// Lists a product's reservations or orders.
 pub(crate) async fn of_product<T: Listed, P: Ports>(
     State(context): State<Context<P>>,
     Segment(product): Segment<ProductId>,

@@ -1,4 +1,4 @@
-//! `GET /metrics`: everything that is counted on this node.
+//! `GET /metrics`: this node's metrics in OpenMetrics format.
 
 use std::sync::PoisonError;
 
@@ -14,7 +14,7 @@ use crate::problem::Problem;
 
 const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// The metrics, for viewers.
+/// Returns the metrics to a caller with any role token.
 pub(crate) async fn show<P: Ports>(
     State(context): State<Context<P>>,
     request: Request,
@@ -24,7 +24,7 @@ pub(crate) async fn show<P: Ports>(
     write(&context)
 }
 
-/// The metrics, for whoever can reach the admin listener.
+/// Returns the metrics without authentication.
 pub(crate) async fn show_on_admin_listener<P: Ports>(
     State(context): State<Context<P>>,
 ) -> Result<Response, Problem> {
@@ -33,10 +33,10 @@ pub(crate) async fn show_on_admin_listener<P: Ports>(
 
 fn write<P: Ports>(context: &Context<P>) -> Result<Response, Problem> {
     let mut text = String::new();
-    // A collector that panicked under the lock left the registry as it was: it only holds what is registered.
+    // Poisoning is harmless: a collector that panics under the lock does not modify the registry.
     let registry = context.registry.lock().unwrap_or_else(PoisonError::into_inner);
     encode(&mut text, &registry).map_err(|error| {
-        tracing::error!(%error, "the metrics could not be written");
+        tracing::error!(%error, "failed to encode metrics");
         Problem::internal()
     })?;
     Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response())

@@ -1,4 +1,4 @@
-//! The routes, each resource in its own file, put together into the routers of the listeners.
+//! Route handlers, one file per resource, and the routers of the listeners.
 
 mod attempts;
 mod audit;
@@ -38,24 +38,22 @@ pub(crate) use payments::ConfigJson;
 use table::Table;
 pub(crate) use webhooks::{EVENTS, EVENTS_AT_ONCE};
 
-/// Whose routes a router has.
+/// The routes that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Audience {
-    /// Buyers, shops and operators alike.
+    /// Buyer, shop and operator routes.
     All,
-    /// Buyers and shops.
+    /// Buyer and shop routes.
     Buyers,
-    /// Operators; they may read all that buyers may.
+    /// Operator routes, plus the read routes shared with buyers.
     Operators,
 }
 
 const METRICS: &str = "/metrics";
-const ON_ADMIN_LISTENER: &str =
-    "operators' routes answer on the admin listener of this node, and not on this one";
-const ON_PUBLIC_LISTENER: &str =
-    "buyers' and shops' routes answer on the http listener of this node, and not on this one";
+const ON_ADMIN_LISTENER: &str = "this endpoint is only available on the node's admin listener";
+const ON_PUBLIC_LISTENER: &str = "this endpoint is only available on the node's http listener";
 
-/// The router for an audience.
+/// Builds the router for a set of routes.
 pub(crate) fn router<P: Ports>(context: &Context<P>, audience: Audience) -> Router {
     let table = probes(reads(Table::new(context.metrics.clone())));
     let table = match audience {
@@ -73,7 +71,7 @@ pub(crate) fn router<P: Ports>(context: &Context<P>, audience: Audience) -> Rout
     table.into_router(context.clone())
 }
 
-/// The way of attempts past the router for an audience that may make some.
+/// Builds the reservation fast path, if the set includes buyer routes.
 pub(crate) fn express<P: Ports>(context: &Context<P>, audience: Audience) -> Option<Express> {
     let series = || context.metrics.route("POST", reservations::CREATE);
     (audience != Audience::Operators).then(|| express::express(context.clone(), series()))

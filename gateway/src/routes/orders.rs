@@ -12,7 +12,7 @@ use crate::ports::Ports;
 use crate::problem::Problem;
 use crate::segment::Segment;
 
-/// An order as it is now.
+/// Returns an order, read linearizably.
 pub(crate) async fn show<P: Ports>(
     State(context): State<Context<P>>,
     Segment(id): Segment<OrderId>,

@@ -1,4 +1,4 @@
-//! `GET /v1/payment-config` and `POST /v1/reservations/{id}/payment`: the payment provider takes the payment.
+//! `GET /v1/payment-config` and `POST /v1/reservations/{id}/payment`, for payments through the provider.
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
@@ -21,7 +21,7 @@ use crate::segment::Segment;
 use crate::view::{Audience, json};
 use crate::{answer, mint};
 
-/// What a browser tokenises a buyer's card with.
+/// The provider account and publishable key that a browser uses to tokenize a buyer's card.
 #[derive(Serialize, ToSchema)]
 #[schema(as = PaymentConfig)]
 pub(crate) struct ConfigJson<'a> {
@@ -29,7 +29,7 @@ pub(crate) struct ConfigJson<'a> {
     publishable_key: &'a str,
 }
 
-/// Which account the buyer's card is to be tokenised for.
+/// Returns the provider account for tokenizing the buyer's card.
 pub(crate) async fn config<P: Ports>(
     State(context): State<Context<P>>,
     request: Request,
@@ -41,7 +41,7 @@ pub(crate) async fn config<P: Ports>(
     Ok(json(StatusCode::OK, &shown))
 }
 
-/// Begins to pay a reservation.
+/// Starts the payment of a reservation.
 pub(crate) async fn pay<P: Ports>(
     State(context): State<Context<P>>,
     Segment(reservation): Segment<ReservationId>,
@@ -64,7 +64,7 @@ pub(crate) async fn pay<P: Ports>(
     Ok(answer::replayed(response, done.replayed))
 }
 
-/// What a buyer pays with, at their account.
+/// Combines the card with the buyer's provider account.
 pub(super) fn means<P: Ports>(context: &Context<P>, buyer: &BuyerId, card: Card) -> Result<Means, Problem> {
     let account = account_of(context, buyer)?.name;
     Ok(Means { account, method: card.method, return_url: card.return_url })

@@ -68,7 +68,7 @@ pub(crate) async fn patch<P: Ports>(
     respond(&context, compare_and_swap(&context, &id, &precondition, call.deadline, edit).await)
 }
 
-/// Only an admin gets the larger body limit.
+/// Creates the [`Call`], with the larger body limit only if the caller is an admin.
 fn begin<P: Ports>(context: &Context<P>, request: Request) -> Call {
     let mut call = Call::new(context, request);
     if context.identity.operator(&call.headers, Role::Admin).is_ok() {
@@ -102,7 +102,8 @@ async fn compare_and_swap<P: Ports>(
     Err(Unsettled::Unavailable.into())
 }
 
-/// Uses the rules 1 command where it is enough, so that the edit also works during a rolling upgrade.
+/// Builds the command. Uses the one from rules version 1 if it is sufficient, so that the edit also works
+/// during a rolling upgrade.
 fn command(
     id: &ProductId,
     input: ProductInput,
@@ -157,7 +158,8 @@ async fn find<P: Ports>(
     }
 }
 
-/// Clients remove `.` and `..` from the paths of URLs (RFC 3986, 5.2.4), so nobody could ask for such a product.
+/// Rejects the ids `.` and `..`. Clients remove them from URL paths (RFC 3986, section 5.2.4), so such a
+/// product would be unreachable.
 fn expect_addressable(id: &ProductId) -> Result<(), Problem> {
     match &**id {
         "." | ".." => {
@@ -167,12 +169,14 @@ fn expect_addressable(id: &ProductId) -> Result<(), Problem> {
     }
 }
 
-/// A conflict here has few causes, and the product's status alone does not tell which.
+/// Replaces the detail of a conflict with its possible causes, which the product's status alone does not
+/// reveal.
 fn explain_conflict(problem: Problem) -> Problem {
     match problem.code() {
         Code::Conflict => problem.detail(
-            "`stock` is the initial stock and, like `lanes`, stays as it was created (POST stock-adjustments and \
-             `flashsale product adjust` change the stock); a product that is archived or frozen stays as it is altogether",
+            "`stock` (the initial stock) and `lanes` cannot be changed after creation, and an archived or \
+             frozen product cannot be changed at all; to change the stock, use the stock-adjustments \
+             endpoint or `flashsale product adjust`",
         ),
         _ => problem,
     }

@@ -20,7 +20,7 @@ use crate::problem::Problem;
 use crate::segment::Segment;
 use crate::view::{ProductJson, json};
 
-/// Products as this node last saw them.
+/// Lists products from this node's cache.
 pub(crate) async fn list<P: Ports>(
     State(context): State<Context<P>>,
     request: Request,
@@ -35,7 +35,7 @@ pub(crate) async fn list<P: Ports>(
         lists::catch_up(&context, &call.headers, filter.group.as_ref().map(ProductId::from), call.deadline)
             .await?;
     }
-    // One more than asked for tells whether there are more.
+    // One extra item shows whether there is another page.
     let mut products: Vec<Arc<ProductView>> =
         context.ports.sale().products(&filter, after.as_ref(), limit + 1);
     let has_more = products.len() > limit;
@@ -49,7 +49,7 @@ pub(crate) async fn list<P: Ports>(
     Ok(json(StatusCode::OK, &page))
 }
 
-/// A product as it is now.
+/// Returns a product, read linearizably.
 pub(crate) async fn show<P: Ports>(
     State(context): State<Context<P>>,
     Segment(id): Segment<ProductId>,
@@ -61,7 +61,7 @@ pub(crate) async fn show<P: Ports>(
     Ok(answer::product(StatusCode::OK, &product, &context.signer()))
 }
 
-/// The product as its shard's leader has it.
+/// Reads a product from its shard's leader.
 pub(crate) async fn current<P: Ports>(
     context: &Context<P>,
     id: ProductId,
@@ -71,7 +71,8 @@ pub(crate) async fn current<P: Ports>(
     answer::expect_product(found).map(|(product, _)| product)
 }
 
-/// Makes sure that there is such a product. This node's view of it may be a second old, so the leader has the last word.
+/// Checks that a product exists. The cache can be a second out of date, so a miss is confirmed with the
+/// leader.
 pub(crate) async fn expect<P: Ports>(
     context: &Context<P>,
     id: &ProductId,

@@ -17,10 +17,9 @@ use crate::problem::Problem;
 use crate::segment::Segment;
 use crate::turn::Turn;
 
-/// The route of purchases.
 pub(crate) const CREATE: &str = "/v1/products/{id}/purchases";
 
-/// Buys units: with a card, or of a product for which nothing is paid.
+/// Reserves units and pays by card, or creates the order immediately if the product needs no payment.
 pub(crate) async fn create<P: Ports>(
     State(context): State<Context<P>>,
     Segment(product): Segment<ProductId>,
@@ -55,8 +54,8 @@ async fn purchase<P: Ports>(
     send(context, attempt, key, call.deadline).await
 }
 
-/// A card is of no use where nothing is paid, and there needs no account; nor where there is no provider. This node's view
-/// of the product may be a second old; the engine has the last word.
+/// Decides whether the purchase starts a payment. The card is ignored if the product needs no payment or no
+/// provider is configured. The cached product can be a second out of date, so the engine checks again.
 fn aim<P: Ports>(
     context: &Context<P>,
     product: &ProductId,

@@ -18,7 +18,7 @@ use crate::segment::Segment;
 use crate::view::{RefundJson, json};
 use crate::{answer, mint};
 
-/// Records a refund.
+/// Creates a refund.
 pub(crate) async fn create<P: Ports>(
     State(context): State<Context<P>>,
     Segment(order): Segment<OrderId>,
@@ -38,7 +38,7 @@ pub(crate) async fn create<P: Ports>(
     Ok(answer::replayed(response, done.replayed))
 }
 
-/// An order's refunds, newest first.
+/// Lists an order's refunds, newest first.
 pub(crate) async fn list<P: Ports>(
     State(context): State<Context<P>>,
     Segment(order): Segment<OrderId>,
@@ -57,7 +57,7 @@ pub(crate) async fn list<P: Ports>(
     Ok(json(StatusCode::OK, &ListJson::new(&refunds, has_more, |last| last.id.to_string(), RefundJson::from)))
 }
 
-/// A refund as it is now.
+/// Returns a refund, read linearizably.
 pub(crate) async fn show<P: Ports>(
     State(context): State<Context<P>>,
     Segment(id): Segment<RefundId>,

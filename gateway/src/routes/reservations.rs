@@ -19,7 +19,6 @@ use crate::segment::Segment;
 use crate::turn::Turn;
 use crate::view::Audience;
 
-/// The route of attempts.
 pub(crate) const CREATE: &str = "/v1/products/{id}/reservations";
 
 /// Holds units for a buyer.
@@ -32,8 +31,8 @@ pub(crate) fn create<P: Ports>(
     attempt(context, product, call)
 }
 
-/// The same for who knows already what is asked for.
-#[expect(clippy::manual_async_fn, reason = "an `async fn` would have room for the call twice")]
+/// Handles a reservation request whose path is already parsed. Shared by the router and the fast path.
+#[expect(clippy::manual_async_fn, reason = "an `async fn` would store the call twice")]
 pub(super) fn attempt<P: Ports>(
     context: Context<P>,
     product: ProductId,
@@ -68,7 +67,7 @@ async fn reserve<P: Ports>(
     send(context, attempt, key, call.deadline).await
 }
 
-/// A reservation as it is now.
+/// Returns a reservation, read linearizably.
 pub(crate) async fn show<P: Ports>(
     State(context): State<Context<P>>,
     Segment(id): Segment<ReservationId>,
@@ -82,7 +81,7 @@ pub(crate) async fn show<P: Ports>(
     Ok(answer::reservation(StatusCode::OK, &reservation, reader.audience, &context.signer()))
 }
 
-/// Gives a hold back. Doing so again gives the same answer, so it takes no key.
+/// Cancels a reservation. The operation is idempotent, so it needs no idempotency key.
 pub(crate) async fn cancel<P: Ports>(
     State(context): State<Context<P>>,
     Segment(id): Segment<ReservationId>,

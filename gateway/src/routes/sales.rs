@@ -17,7 +17,7 @@ use crate::precondition::Precondition;
 use crate::problem::Problem;
 use crate::segment::Segment;
 
-/// Stops attempts until resumed.
+/// Pauses the sale, so that attempts are refused until it is resumed.
 pub(crate) async fn pause<P: Ports>(
     State(context): State<Context<P>>,
     Segment(product): Segment<ProductId>,
@@ -26,7 +26,7 @@ pub(crate) async fn pause<P: Ports>(
     run(&context, product, request, "pause", StatusChange::Pause).await
 }
 
-/// Takes attempts again.
+/// Resumes a paused sale.
 pub(crate) async fn resume<P: Ports>(
     State(context): State<Context<P>>,
     Segment(product): Segment<ProductId>,
@@ -35,7 +35,7 @@ pub(crate) async fn resume<P: Ports>(
     run(&context, product, request, "resume", StatusChange::Resume).await
 }
 
-/// Ends a product for good.
+/// Takes the product off sale permanently.
 pub(crate) async fn archive<P: Ports>(
     State(context): State<Context<P>>,
     Segment(product): Segment<ProductId>,

@@ -1,4 +1,4 @@
-//! `GET /v1/cluster/shards/{id}/snapshot`: a shard's state, for a backup.
+//! `GET /v1/cluster/shards/{id}/snapshot`: downloads a shard's state for a backup.
 
 use std::time::{Duration, Instant};
 
@@ -15,10 +15,10 @@ use crate::ports::Ports;
 use crate::problem::Problem;
 use crate::segment::{Segment, ShardNumber};
 
-/// How long writing a snapshot may take, before the first byte of it goes out: it is written whole first.
+/// Timeout for creating the snapshot. The file is written completely before its first byte is sent.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(120);
 
-/// A snapshot with all that was acknowledged before it was asked for.
+/// Streams a snapshot that includes every write acknowledged before the request.
 pub(crate) async fn show<P: Ports>(
     State(context): State<Context<P>>,
     Segment(ShardNumber(shard)): Segment<ShardNumber>,

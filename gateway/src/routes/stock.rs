@@ -21,7 +21,7 @@ use crate::segment::Segment;
 use crate::view::{StockJson, json};
 use crate::{answer, mint};
 
-/// The stock as this node last saw it; of a product that it has not seen yet, as the leader has it.
+/// Returns the stock from this node's cache, or from the leader if the product is not cached yet.
 pub(crate) async fn show<P: Ports>(
     State(context): State<Context<P>>,
     Segment(id): Segment<ProductId>,
@@ -53,7 +53,8 @@ pub(crate) async fn adjust<P: Ports>(
     let if_revision = if_revision(&context, &product, call.deadline, &precondition).await?;
     let id = mint::adjustment(shard);
     let command = match (change, expected_sold, if_revision) {
-        // The rules 1 command works during a rolling upgrade, and matches idempotency keys stored before it.
+        // The command from rules version 1 works during a rolling upgrade and matches idempotency keys stored
+        // before the upgrade.
         (StockChange::Delta(delta), None, None) => {
             Command::AdjustStock(AdjustStock { id, product, delta, reason })
         }

@@ -1,4 +1,4 @@
-//! `GET /v1/products/{id}/stock/stream` and `GET /v1/reservations/{id}/stream`: things as they change.
+//! `GET /v1/products/{id}/stock/stream` and `GET /v1/reservations/{id}/stream`: server-sent events.
 
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
@@ -16,7 +16,7 @@ use crate::segment::Segment;
 use crate::streams::{Kind, LAST, ReservationSource, Seat, Subject, Viewer};
 use crate::view::Audience;
 
-/// A product's stock as it changes.
+/// Streams a product's stock.
 pub(crate) async fn stock<P: Ports>(
     State(context): State<Context<P>>,
     Segment(id): Segment<ProductId>,
@@ -34,7 +34,7 @@ pub(crate) async fn stock<P: Ports>(
         Some(product) => product.stock,
         None => products::current(&context, id.clone(), call.deadline).await?.stock,
     };
-    // Looked at once more, so that no change falls between this and the first round.
+    // Read the cache again while subscribing, so that no change is lost before the first broadcast.
     let mut source =
         context.streams.stock(id.clone(), || sale.product(&id).map_or(stock, |now| now.stock))?;
     let again = by_ticket.and_then(|audience| context.tickets.again(subject, audience));
@@ -42,14 +42,14 @@ pub(crate) async fn stock<P: Ports>(
     Ok(Viewer::new(seat, source, &first, again.as_deref()).into_response())
 }
 
-/// A reservation as it changes, until it is over.
+/// Streams a reservation until its status is final.
 pub(crate) async fn reservation<P: Ports>(
     State(context): State<Context<P>>,
     Segment(id): Segment<ReservationId>,
     request: Request,
 ) -> Result<Response, Problem> {
     if last_event(request.headers()) == Some(LAST) {
-        // To browsers this says that there is nothing to connect for again.
+        // A 204 tells `EventSource` not to reconnect.
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     let call = Call::new(&context, request);
@@ -67,23 +67,23 @@ pub(crate) async fn reservation<P: Ports>(
     Ok(Viewer::new(seat, source, &first, again.as_deref()).into_response())
 }
 
-/// A place for one more stream.
+/// Acquires a stream slot, subject to the per-client and per-node limits.
 fn seat<P: Ports>(context: &Context<P>, call: &Call, kind: Kind) -> Result<Seat, Problem> {
-    let many = "as many streams are open from this address as may be: close one first";
+    let many = "too many streams are open from this IP address; close one and retry";
     let guest = context.limiter.watch(call.client);
     let guest = guest.ok_or_else(|| Problem::new(Code::RateLimited, many).retry_after(1))?;
     context.streams.seat(kind, guest)
 }
 
-/// The tickets that a request shows. A browser that connects again repeats the URL, whose ticket may not be good any more,
-/// and tells beside it the id of the last event: a newer one.
+/// Returns the tickets in the URL and in `Last-Event-ID`. A reconnecting browser repeats the URL, whose
+/// ticket may have expired, but its last event id is a newer ticket.
 fn tickets(call: &Call) -> Result<Option<[String; 2]>, Problem> {
     let query = call.query(&["ticket"])?;
     let newer = || last_event(&call.headers).unwrap_or_default().to_owned();
     Ok(query.get("ticket").map(|ticket| [ticket.to_owned(), newer()]))
 }
 
-/// Whom the tickets admit, if any are shown.
+/// Verifies the tickets, if there are any, and returns the audience of the first valid one.
 async fn admitted<P: Ports>(
     context: &Context<P>,
     tickets: Option<[String; 2]>,
@@ -95,8 +95,7 @@ async fn admitted<P: Ports>(
         return Err(Unsettled::Unavailable.into());
     }
     let audience = tickets.iter().find_map(|ticket| context.tickets.admits(subject, ticket));
-    let expired =
-        "the ticket is not good, or not any more: read the thing again, its `stream_url` has a new one";
+    let expired = "the ticket is invalid or expired; retrieve the object again to get a new `stream_url`";
     audience.map(Some).ok_or_else(|| Problem::new(Code::Unauthenticated, expired))
 }
 

@@ -1,4 +1,4 @@
-//! A router in the making: each route is timed under its own name, and stands on the listener's first page.
+//! A router builder that times each route and lists it on the index page.
 
 use axum::Router;
 use axum::extract::Request;
@@ -16,17 +16,17 @@ use crate::openapi;
 use crate::ports::Ports;
 use crate::problem::{Code, Problem};
 
-/// Where the routes are described, for tools and for people.
+/// Paths of the OpenAPI document and its HTML rendering.
 const OPENAPI: &str = "/openapi.json";
 const DOCS: &str = "/docs";
 
-/// Routes, and the metrics that time them.
+/// A router under construction.
 pub(crate) struct Table<P> {
     router: Router<Context<P>>,
     metrics: Metrics,
-    /// The routes that are here, in order: method and path.
+    /// Method and path of each served route, in the order added.
     routes: Vec<(&'static str, &'static str)>,
-    /// Where those answer that are added from now on, if not here.
+    /// If set, routes added from now on return 404 with this detail.
     elsewhere: Option<&'static str>,
 }
 
@@ -35,12 +35,12 @@ impl<P: Ports> Table<P> {
         Table { router: Router::new(), metrics, routes: Vec::new(), elsewhere: None }
     }
 
-    /// The same, with all that is added from now on answering elsewhere: whoever asks for it here is told where.
+    /// Marks all routes added from now on as belonging to another listener. They return 404 with `detail`,
+    /// which names that listener.
     pub(crate) fn elsewhere(self, place: &'static str) -> Table<P> {
         Table { elsewhere: Some(place), ..self }
     }
 
-    /// Adds a route.
     pub(crate) fn on<H, T>(mut self, method: Method, path: &'static str, handler: H) -> Table<P>
     where
         H: Handler<T, Context<P>>,
@@ -58,11 +58,11 @@ impl<P: Ports> Table<P> {
         Table { router: self.router.route(path, route), ..self }
     }
 
-    /// The router, with pages that tell of all its routes, and answers for what it has no route for.
+    /// Builds the router, adding the documentation pages and the 404 and 405 fallbacks.
     pub(crate) fn into_router(mut self, context: Context<P>) -> Router {
         self.routes.extend([("GET", OPENAPI), ("GET", DOCS), ("GET", "/")]);
         let document = openapi::document(&self.routes, context.identity.buyers());
-        // As bytes, so that all answers under way share them.
+        // `Bytes` lets concurrent responses share one buffer.
         let [home, docs] = [home::page(&self.routes), openapi::page(&document)].map(Bytes::from);
         let document = Bytes::from(serde_json::to_vec(&document).unwrap_or_default());
         let json = [(header::CONTENT_TYPE, "application/json")];
@@ -75,7 +75,7 @@ impl<P: Ports> Table<P> {
     }
 }
 
-/// The methods that the contract uses.
+/// Returns the filter and name of a method that the API uses.
 fn filter(method: &Method) -> (MethodFilter, &'static str) {
     match *method {
         Method::POST => (MethodFilter::POST, "POST"),
@@ -87,10 +87,10 @@ fn filter(method: &Method) -> (MethodFilter, &'static str) {
 }
 
 async fn wrong_method(request: Request) -> Problem {
-    Problem::invalid(format!("this path does not take the method {}", request.method()))
+    Problem::invalid(format!("the {} method is not supported for this path", request.method()))
         .status(StatusCode::METHOD_NOT_ALLOWED)
 }
 
 async fn no_route() -> Problem {
-    Problem::not_found().detail("there is no such route; `GET /` lists those that there are")
+    Problem::not_found().detail("no such route; `GET /` lists the available routes")
 }

@@ -1,4 +1,4 @@
-//! A handler that is timed.
+//! Handler wrapper that records request latency.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,8 +11,8 @@ use axum::response::Response;
 
 use crate::metrics::Series;
 
-/// A handler, and the series of its route. A middleware would do the same, but have all that is under way boxed once more, at each
-/// attempt.
+/// A handler that records its latency in its route's metrics. A middleware would box the future once more for
+/// every request.
 #[derive(Clone)]
 pub(super) struct Timed<H> {
     handler: H,
@@ -38,7 +38,7 @@ where
     }
 }
 
-/// A request under way.
+/// The future of a [`Timed`] handler.
 pub(super) struct Timing<F> {
     answering: F,
     series: Arc<Series>,

@@ -1,4 +1,4 @@
-//! `POST /v1/webhooks/stripe`: what the payment provider has to tell.
+//! `POST /v1/webhooks/stripe`: incoming webhooks from the payment provider.
 
 use std::time::Duration;
 
@@ -14,20 +14,20 @@ use crate::port::{Heard, Payments, Unaccepted, Unsettled};
 use crate::ports::Ports;
 use crate::problem::{Code, Problem};
 
-/// The route of the provider's events.
 pub(crate) const EVENTS: &str = "/v1/webhooks/stripe";
-/// An event has a whole object in it, with up to 25 KB of metadata: more than the bodies of buyers. One that is refused
-/// for its length would be lost.
+/// Larger than the usual body limit, because an event embeds a whole object with up to 25 KB of metadata. An
+/// event rejected for its size would be lost.
 const EVENT_BYTES_MAX: usize = 256 * 1024;
-/// How many are heard at once: together at most a quarter of a gigabyte.
+/// Maximum number of concurrent webhook requests, which bounds their bodies to 256 MiB in total.
 pub(crate) const EVENTS_AT_ONCE: usize = 1_024;
-/// How long an event may take to arrive: whose it is shows only when all of it is there, and until then it takes a place.
+/// Timeout for reading the body. The sender is unauthenticated until the whole body has arrived, and holds a
+/// permit meanwhile.
 const ARRIVES_WITHIN: Duration = Duration::from_secs(1);
 const SIGNATURE: HeaderName = HeaderName::from_static("stripe-signature");
-const SIGNATURE_TAKES: &str = "the provider's signature of the body, like t=…,v1=…";
+const SIGNATURE_TAKES: &str = "the provider's signature of the body, in the form t=…,v1=…";
 
-/// Takes an event, and counts what became of it. 2xx says that it is durable, or that nothing comes of it here: whatever else
-/// comes of it, comes of the state.
+/// Handles a webhook and counts its outcome. A 2xx response means that the event was recorded durably or
+/// needs no action. Any follow-up work is driven by the replicated state.
 pub(crate) async fn stripe<P: Ports>(
     State(context): State<Context<P>>,
     request: Request,
@@ -45,7 +45,7 @@ pub(crate) async fn stripe<P: Ports>(
 
 async fn hear<P: Ports>(context: &Context<P>, mut call: Call) -> Result<Heard, Problem> {
     let signature = signature(&call)?;
-    // Nobody waits for a place: whoever takes many could make the provider do so.
+    // Fail instead of queueing. Otherwise a client that holds many permits could make the provider wait.
     let places = context.limiter.hear(call.client).zip(context.events_at_once.try_acquire().ok());
     let Some(_places) = places else { return Err(Unsettled::Overloaded.into()) };
     let arrives = tokio::time::timeout(ARRIVES_WITHIN, call.raw(EVENT_BYTES_MAX)).await;

@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 use super::{Shown, StockJson, Timestamp};
 use crate::openapi::text;
 
-/// An adjustment, with the stock as it was after it.
+/// A stock adjustment and the resulting stock.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Adjustment)]
 pub(crate) struct AdjustmentJson<'a> {

@@ -1,18 +1,18 @@
-//! Who looks.
+//! Controls which reservation fields a caller may see.
 
 use engine::BuyerId;
 
-/// Who is shown a reservation.
+/// The recipient of a rendered reservation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Audience {
-    /// Whoever holds it, or a shop that acts for them.
+    /// The buyer, or a shop acting for the buyer.
     Buyer,
-    /// Operators, who look on.
+    /// An operator or service that is not acting for the buyer.
     Others,
 }
 
 impl Audience {
-    /// Whoever acts for a buyer, or for nobody in particular.
+    /// Returns the audience of a caller that acts for `buyer`, if any.
     pub(crate) fn of(buyer: Option<&BuyerId>) -> Audience {
         if buyer.is_some() { Audience::Buyer } else { Audience::Others }
     }

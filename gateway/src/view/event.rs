@@ -8,11 +8,11 @@ use super::{AdjustmentJson, Audience, OrderJson, ProductJson, RefundJson, Reserv
 use crate::openapi::text;
 use crate::streams::Signer;
 
-/// Something that happened.
+/// A change to a product, its stock, a reservation, an order or a refund.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Event)]
 pub(crate) struct EventJson<'a> {
-    /// The same whenever it is told, by whichever node.
+    /// Unique identifier of the event. It is the same on every node and in every delivery.
     #[schema(schema_with = text::id)]
     id: String,
     #[schema(schema_with = text::time)]
@@ -21,7 +21,7 @@ pub(crate) struct EventJson<'a> {
     fact: FactJson<'a>,
 }
 
-/// What it happened to, as that is since.
+/// The affected object, as it was immediately after the event.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Fact)]
 #[serde(tag = "type", content = "data", rename_all = "snake_case")]
@@ -34,7 +34,7 @@ enum FactJson<'a> {
 }
 
 impl<'a> EventJson<'a> {
-    /// An event of a shard, as operators may see it: always the same, so without leave to watch anything.
+    /// Renders an event for an observer. Stream URLs are omitted so that the output is always the same.
     pub(crate) fn of(shard: ShardId, event: &'a Event) -> EventJson<'a> {
         let signer = &Signer::NONE;
         let fact = match &event.fact {

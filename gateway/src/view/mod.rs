@@ -1,4 +1,5 @@
-//! How things look in JSON. The engine's own types are not serialised: what is kept and what is shown change apart.
+//! JSON representations of API objects. They are separate from the engine's types, so that storage and API
+//! formats can change independently.
 
 mod adjustment;
 mod audience;
@@ -29,7 +30,7 @@ pub(crate) use refund::RefundJson;
 pub(crate) use reservation::ReservationJson;
 pub(crate) use word::Word;
 
-/// An id, a currency or another text, written as it is displayed.
+/// Serializes a value as a string, using its `Display` implementation.
 pub(crate) struct Shown<'a, T>(pub(crate) &'a T);
 
 impl<T: fmt::Display> Serialize for Shown<'_, T> {
@@ -38,7 +39,7 @@ impl<T: fmt::Display> Serialize for Shown<'_, T> {
     }
 }
 
-/// Metadata, written as an object.
+/// Serializes metadata as a JSON object.
 pub(crate) struct MetadataJson<'a>(pub(crate) &'a Metadata);
 
 impl Serialize for MetadataJson<'_> {
@@ -47,7 +48,7 @@ impl Serialize for MetadataJson<'_> {
     }
 }
 
-/// A moment, written as RFC 3339 in UTC with milliseconds.
+/// Serializes a time as RFC 3339 in UTC, with milliseconds.
 #[derive(Clone, Copy)]
 pub(crate) struct Timestamp(pub(crate) LogTime);
 
@@ -63,12 +64,12 @@ impl Serialize for Timestamp {
     }
 }
 
-/// A JSON answer. None may be cached: what it says depends on who asks.
+/// Returns a JSON response. It is marked `no-store` because its content depends on the caller.
 pub(crate) fn json(status: StatusCode, value: &impl Serialize) -> Response {
     let body = match written(value) {
         Ok(body) => body,
         Err(error) => {
-            tracing::error!(%error, "an answer could not be written as JSON");
+            tracing::error!(%error, "failed to serialize a JSON response");
             return axum::response::IntoResponse::into_response(crate::problem::Problem::internal());
         }
     };
@@ -80,9 +81,10 @@ pub(crate) fn json(status: StatusCode, value: &impl Serialize) -> Response {
     response
 }
 
-/// JSON, in memory of just its length: it is written where there is room from the last time.
+/// Serializes `value` into a reused thread-local buffer and returns a copy of exactly the right size.
 pub(crate) fn written(value: &impl Serialize) -> serde_json::Result<Bytes> {
-    /// How much room is kept: most answers are shorter by far, and lists may be a hundred times as long.
+    /// Largest buffer that is kept for reuse. Most responses are far smaller, but lists can be a hundred
+    /// times larger.
     const ROOM: usize = 16 * 1024;
     thread_local! {
         static PAPER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };

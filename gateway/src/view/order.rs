@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 use super::{MetadataJson, Shown, Timestamp, Word};
 use crate::openapi::text;
 
-/// An order.
+/// A completed purchase.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Order)]
 pub(crate) struct OrderJson<'a> {
@@ -19,16 +19,16 @@ pub(crate) struct OrderJson<'a> {
     product_id: &'a str,
     buyer_id: &'a str,
     quantity: u32,
-    /// What was paid, in minor units.
+    /// The amount paid, in the smallest currency unit.
     amount: u64,
     #[schema(schema_with = text::currency)]
     currency: Shown<'a, Currency>,
     reference: Option<&'a str>,
-    /// What the payment is called where it was taken.
+    /// The ID of the payment at the payment provider, or your reference for an external payment.
     payment_id: Option<&'a str>,
     #[schema(schema_with = text::word::<OrderStatus>)]
     status: &'static str,
-    /// How the money was taken.
+    /// The capture status of the payment.
     #[schema(schema_with = text::word::<Capture>)]
     capture: &'static str,
     refunded_amount: u64,

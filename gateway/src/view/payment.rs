@@ -9,24 +9,25 @@ use super::{Audience, Timestamp, Word};
 use crate::openapi::text;
 use crate::problem::Code;
 
-/// A try to pay.
+/// The most recent attempt to pay for a reservation.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Payment)]
 pub(super) struct PaymentJson<'a> {
     #[schema(schema_with = text::word::<PaymentStatus>)]
     status: &'static str,
-    /// Which try it is, from 1.
+    /// The number of this payment attempt, starting at 1.
     #[serde(rename = "try")]
     attempt: u8,
     #[schema(schema_with = text::time)]
     pay_by: Timestamp,
-    /// What the buyer has to do, as the payment provider says it. Others than the buyer see its `type`.
+    /// The action that the buyer must take to continue, in the payment provider's format. Callers that are
+    /// not acting for the buyer see only its `type`.
     #[schema(value_type = Option<Object>)]
     next_action: Option<Value>,
     error: Option<ErrorJson<'a>>,
 }
 
-/// Why a payment came to nothing.
+/// The reason that a payment failed.
 #[derive(Serialize, ToSchema)]
 #[schema(as = PaymentProblem)]
 struct ErrorJson<'a> {
@@ -35,7 +36,7 @@ struct ErrorJson<'a> {
 }
 
 impl<'a> PaymentJson<'a> {
-    /// The last try to pay a reservation, if there was one.
+    /// Returns the reservation's most recent payment attempt, if any.
     pub(super) fn of(reservation: &'a ReservationView, audience: Audience) -> Option<PaymentJson<'a>> {
         match &reservation.payment {
             Some(payment) => Some(by_provider(payment, audience)),
@@ -54,8 +55,8 @@ fn by_provider(payment: &PaymentView, audience: Audience) -> PaymentJson<'_> {
     }
 }
 
-/// What the buyer has to do. It came from the provider as JSON, and is handed on to the buyer as that; whoever has it can go
-/// on with the payment, so others see of which kind it is.
+/// Returns the provider's `next_action` JSON. It is enough to continue the payment, so only the buyer gets
+/// all of it; observers get its `type`.
 fn next_action(action: &str, audience: Audience) -> Option<Value> {
     let action: Value = serde_json::from_str(action).ok()?;
     Some(match audience {
@@ -74,7 +75,7 @@ fn error(error: &PaymentError) -> ErrorJson<'_> {
     ErrorJson { code: code.as_str(), decline_code }
 }
 
-/// A payment that the shop takes: it knows more of it than we do.
+/// Returns a placeholder for an external payment, whose details only the shop knows.
 fn outside(reservation: &ReservationView) -> PaymentJson<'_> {
     PaymentJson {
         status: "processing",

@@ -1,4 +1,4 @@
-//! A product in JSON: what a `PUT` takes, its state and its stock.
+//! A product in JSON: the fields of a `PUT`, plus status and stock.
 
 use engine::view::ProductView;
 use engine::{Currency, LogTime, Money, PaymentMode, ProductStatus, Stock};
@@ -9,7 +9,7 @@ use super::{MetadataJson, Shown, Timestamp, Word};
 use crate::openapi::text;
 use crate::streams::Signer;
 
-/// A product.
+/// An item for sale.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Product)]
 pub(crate) struct ProductJson<'a> {
@@ -25,7 +25,7 @@ pub(crate) struct ProductJson<'a> {
     opens_at: Option<Timestamp>,
     #[schema(schema_with = text::time_or_null)]
     closes_at: Option<Timestamp>,
-    /// Who takes the money.
+    /// The way that payment is collected.
     #[schema(schema_with = text::word::<PaymentMode>)]
     payment: &'static str,
     lanes: u16,
@@ -34,12 +34,12 @@ pub(crate) struct ProductJson<'a> {
     current_stock: StockJson,
     #[schema(schema_with = text::stream_url)]
     stream_url: Option<String>,
-    /// Counts the changes of the description; the `ETag`.
+    /// A counter that increases with each edit of the product's fields. Also returned as the `ETag`.
     revision: u64,
     #[schema(schema_with = text::time)]
     created_at: Timestamp,
     sku: Option<&'a str>,
-    /// Plain text.
+    /// The product's description, as plain text.
     description: Option<&'a str>,
     image_url: Option<&'a str>,
     #[schema(schema_with = text::metadata)]
@@ -51,19 +51,19 @@ pub(crate) struct ProductJson<'a> {
 #[schema(as = GroupChange)]
 pub(crate) struct GroupJson<'a> {
     pub(crate) group: &'a str,
-    /// Products in the group.
+    /// The number of products in the group.
     pub(crate) products: u32,
-    /// Products that changed.
+    /// The number of products that changed.
     pub(crate) changed: u32,
-    /// Products skipped because they are archived or frozen.
+    /// The number of products skipped because they are archived or frozen.
     pub(crate) skipped: u32,
 }
 
-/// The price of one unit, gross.
+/// The gross price of one unit.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Price)]
 struct PriceJson<'a> {
-    /// In minor units.
+    /// The amount in the smallest currency unit, such as cents.
     amount: u64,
     #[schema(schema_with = text::currency)]
     currency: Shown<'a, Currency>,
@@ -76,7 +76,7 @@ impl<'a> From<&'a Money> for PriceJson<'a> {
 }
 
 impl<'a> ProductJson<'a> {
-    /// A product, with a ticket to watch its stock.
+    /// Renders a product with a signed URL for its stock stream.
     pub(crate) fn of(product: &'a ProductView, signer: &Signer<'_>) -> ProductJson<'a> {
         let description = &product.description;
         ProductJson {
@@ -104,13 +104,13 @@ impl<'a> ProductJson<'a> {
     }
 }
 
-/// A product put without `opens_at` opens at the beginning of time. It is shown as it was put, so that putting what was
-/// read changes nothing.
+/// Maps the epoch, which stands for an omitted `opens_at`, back to null. A client can then `PUT` the response
+/// without changing the product.
 fn opens_at(given: LogTime) -> Option<Timestamp> {
     (given != LogTime::default()).then_some(Timestamp(given))
 }
 
-/// A product's units: always `available + held + sold = total`.
+/// A product's stock levels. `available + held + sold` always equals `total`.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Stock)]
 pub(crate) struct StockJson {
@@ -118,7 +118,7 @@ pub(crate) struct StockJson {
     available: u64,
     held: u64,
     sold: u64,
-    /// Grows with every change of the product.
+    /// A counter that increases with every change to the product.
     version: u64,
 }
 

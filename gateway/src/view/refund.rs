@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 use super::{Shown, Timestamp, Word};
 use crate::openapi::text;
 
-/// A refund.
+/// A full or partial refund of an order.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Refund)]
 pub(crate) struct RefundJson<'a> {
@@ -19,7 +19,7 @@ pub(crate) struct RefundJson<'a> {
     amount: u64,
     #[schema(schema_with = text::currency)]
     currency: Shown<'a, Currency>,
-    /// Whether the units go back on sale.
+    /// Whether the refund returns the order's units to stock.
     restock: bool,
     #[schema(schema_with = text::word::<RefundStatus>)]
     status: &'static str,

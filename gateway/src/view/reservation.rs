@@ -10,7 +10,7 @@ use super::{Audience, MetadataJson, Shown, Timestamp, Word};
 use crate::openapi::text;
 use crate::streams::Signer;
 
-/// A reservation.
+/// A temporary hold on units of a product for one buyer.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Reservation)]
 pub(crate) struct ReservationJson<'a> {
@@ -19,11 +19,11 @@ pub(crate) struct ReservationJson<'a> {
     product_id: &'a str,
     buyer_id: &'a str,
     quantity: u32,
-    /// What all units cost, in minor units.
+    /// The total price of all units, in the smallest currency unit.
     amount: u64,
     #[schema(schema_with = text::currency)]
     currency: Shown<'a, Currency>,
-    /// The shop's own id for it.
+    /// Your own identifier for the reservation, such as a cart ID.
     reference: Option<&'a str>,
     /// `paid`, `expired` and `cancelled` are final.
     #[schema(schema_with = text::word::<ReservationStatus>)]
@@ -42,7 +42,7 @@ pub(crate) struct ReservationJson<'a> {
 }
 
 impl<'a> ReservationJson<'a> {
-    /// A reservation as `audience` may see it.
+    /// Renders a reservation with the fields that `audience` may see.
     pub(crate) fn of(
         reservation: &'a ReservationView,
         audience: Audience,

@@ -1,29 +1,29 @@
-//! The words of the contract for states.
+//! The API names of engine enums.
 
 use engine::view::{Capture, OrderStatus, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{PaymentMode, ProductStatus};
 
-/// A state that has a word in the contract.
+/// An enum whose variants appear as strings in the API.
 pub(crate) trait Word: Copy + Sized + 'static {
-    /// All of them.
+    /// All variants.
     const ALL: &'static [Self];
 
-    /// Its word.
+    /// Returns the variant's name in the API.
     fn word(self) -> &'static str;
 
-    /// The state that `text` is the word of.
+    /// Returns the variant with the API name `text`.
     fn read(text: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|state| state.word() == text)
     }
 
-    /// All the words, for people.
+    /// Describes the valid names, for error messages.
     fn takes() -> String {
         let words: Vec<String> = Self::ALL.iter().map(|state| format!("\"{}\"", state.word())).collect();
         format!("one of {}", words.join(", "))
     }
 }
 
-/// Declares the words of an enum.
+/// Implements [`ApiEnum`] from a list of variants and their names.
 macro_rules! words {
     ($type:ident { $($state:ident => $word:literal),+ $(,)? }) => {
         impl Word for $type {

@@ -1,4 +1,4 @@
-//! What happened, for whoever keeps books of their own.
+//! The event feed.
 
 use crate::identity::Role;
 use crate::openapi::caller::Caller;
@@ -9,11 +9,12 @@ use crate::view::EventJson;
 
 pub(super) fn described() -> Vec<Operation> {
     vec![
-        get("/v1/events", "list_events", "What happened, oldest first")
+        get("/v1/events", "list_events", "List events")
             .by(Caller::Role(Role::Service))
             .says(
-                "From the oldest event that is kept, or behind `after`. `next_cursor` is always there: ask with it again for what \
-                 happens next. An event may be told twice, with the same `id`.",
+                "Returns events oldest first, starting after the `after` cursor or else at the oldest \
+                 retained event. `next_cursor` is always set: poll with it to receive new events. An event \
+                 can be returned more than once, so deduplicate by `id`.",
             )
             .lists::<EventJson<'_>>(text::event_cursor())
             .refuses(&[Code::EventsMissed]),

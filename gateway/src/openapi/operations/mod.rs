@@ -1,4 +1,4 @@
-//! What is said of every route, in the order of `docs/api.md`.
+//! Descriptions of all routes, in the order of `docs/api.md`.
 
 mod events;
 mod operators;
@@ -10,42 +10,49 @@ mod reservations;
 
 use super::operation::Operation;
 
-/// Routes that belong together.
+/// An OpenAPI tag and its operations.
 pub(super) struct Group {
     pub(super) name: &'static str,
     pub(super) says: &'static str,
     pub(super) operations: Vec<Operation>,
 }
 
-/// Everything that is said.
 pub(super) fn described() -> Vec<Group> {
     vec![
         Group {
             name: "Products",
-            says: "What is on sale, and how many are left.",
+            says: "Products are the items that you sell. Each has a price, a stock level and an optional sale \
+                 window.",
             operations: products::described(),
         },
         Group {
             name: "Reservations",
-            says: "`held` → `paying` → `paid`; or `expired`, or `cancelled`.",
+            says: "A reservation holds units for a buyer for a limited time. Its status moves from `held` \
+                 through `paying` to `paid`, or ends as `expired` or `cancelled`.",
             operations: reservations::described(),
         },
         Group {
             name: "Payments",
-            says: "By the payment provider where a product's `payment` is `provider`, by the shop where it is `external`.",
+            says: "If a product's `payment` is `provider`, the payment provider collects the payment. If it \
+                 is `external`, you collect the payment and report the result.",
             operations: payments::described(),
         },
-        Group { name: "Orders", says: "What was bought, and given back.", operations: orders::described() },
+        Group {
+            name: "Orders",
+            says: "An order records a completed purchase. You can refund it fully or in part.",
+            operations: orders::described(),
+        },
         Group {
             name: "Events",
-            says: "What happened, for whoever keeps books of their own.",
+            says: "Events record changes to products, stock, reservations, orders and refunds. Use them to \
+                 keep your own systems in sync.",
             operations: events::described(),
         },
-        Group { name: "Operation", says: "How the cluster is.", operations: operators::described() },
         Group {
-            name: "Pages",
-            says: "For people, and for what watches a node.",
-            operations: pages::described(),
+            name: "Operation",
+            says: "Monitor and administer the cluster.",
+            operations: operators::described(),
         },
+        Group { name: "Pages", says: "Health checks and documentation.", operations: pages::described() },
     ]
 }

@@ -1,4 +1,4 @@
-//! What operators look at, and do to the cluster.
+//! Cluster monitoring and administration.
 
 use crate::body::ReplacementForm;
 use crate::identity::Role;
@@ -12,28 +12,38 @@ use crate::problem::Code;
 pub(super) fn described() -> Vec<Operation> {
     let viewer = Caller::Role(Role::Viewer);
     vec![
-        get("/v1/audit", "audit", "Whether everything adds up, on every replica")
+        get("/v1/audit", "audit", "Run a consistency audit")
             .by(viewer)
-            .says("Recounts all reservations, orders, payments and refunds; it may take up to a minute.")
-            .with([query("product_id", text::product_id(), "Only this product.")])
-            .shows::<AuditReport>(200, "What was found.")
+            .says(
+                "Recounts all reservations, orders, payments and refunds on every replica. This can take up \
+                 to a minute.",
+            )
+            .with([query("product_id", text::product_id(), "Only audit this product.")])
+            .shows::<AuditReport>(200, "Returns the audit report.")
             .refuses(&[Code::NotFound]),
-        get("/v1/cluster", "get_cluster", "Nodes, shards and their leaders")
+        get("/v1/cluster", "get_cluster", "Retrieve the cluster status")
             .by(viewer)
-            .shows::<ClusterStatus>(200, "The cluster as this node sees it."),
-        put("/v1/cluster/nodes/{id}/replacement", "replace_node", "Take the replacement of a node further")
+            .shows::<ClusterStatus>(200, "Returns the nodes, shards and leaders as seen by this node."),
+        put("/v1/cluster/nodes/{id}/replacement", "replace_node", "Replace a node")
             .by(Caller::Role(Role::Admin))
-            .says("By as much as can be done at once: it is sent again until `done`. `flashsale cluster replace` does so.")
+            .says(
+                "Advances the replacement as far as possible without waiting. Repeat the request until \
+                 `done` is `true`, or use `flashsale cluster replace`, which does this for you.",
+            )
             .takes::<ReplacementForm>()
-            .shows::<ReplacementStatus>(200, "How far it is.")
+            .shows::<ReplacementStatus>(200, "Returns the progress of the replacement.")
             .refuses(&[Code::Conflict]),
-        get("/v1/cluster/shards/{id}/snapshot", "get_snapshot", "A shard's state as a file")
+        get("/v1/cluster/shards/{id}/snapshot", "get_snapshot", "Download a shard snapshot")
             .by(Caller::Role(Role::Admin))
-            .gives(200, "application/octet-stream", "The file, which has checksums in it.")
-            .headed(&[("Log-Index", "Its place in the shard's log.")]),
-        get("/metrics", "get_metrics", "Everything that is counted on this node")
+            .gives(200, "application/octet-stream", "Returns the snapshot file, which includes checksums.")
+            .headed(&[("Log-Index", "The last log index that the snapshot includes.")]),
+        get("/metrics", "get_metrics", "Retrieve node metrics")
             .by(viewer)
-            .says("On the admin listener, if there is one, for everybody.")
-            .gives(200, "application/openmetrics-text", "The metrics, for Prometheus."),
+            .says("If the node has an admin listener, this endpoint is served there and requires no token.")
+            .gives(
+                200,
+                "application/openmetrics-text",
+                "Returns the metrics in OpenMetrics format, for Prometheus.",
+            ),
     ]
 }

@@ -13,29 +13,33 @@ use crate::view::{OrderJson, RefundJson};
 
 pub(super) fn described() -> Vec<Operation> {
     vec![
-        get("/v1/orders", "list_orders", "Orders, newest first")
+        get("/v1/orders", "list_orders", "List orders, newest first")
             .by(Caller::Reader)
-            .with([query("status", text::word::<OrderStatus>(), "Only in this state.")])
+            .with([query("status", text::word::<OrderStatus>(), "Only return orders with this status.")])
             .with([reference(), group(), consistent()])
             .lists::<OrderJson<'_>>(text::id()),
-        get("/v1/orders/{id}", "get_order", "An order")
+        get("/v1/orders/{id}", "get_order", "Retrieve an order")
             .by(Caller::Reader)
-            .shows::<OrderJson<'_>>(200, "The order as it is now."),
-        post("/v1/orders/{id}/refunds", "refund_order", "Give money back")
+            .shows::<OrderJson<'_>>(200, "Returns the order."),
+        post("/v1/orders/{id}/refunds", "refund_order", "Create a refund")
             .by(Caller::Role(Role::Admin))
             .keyed()
             .takes::<RefundForm>()
-            .shows::<RefundJson<'_>>(202, "The refund, on its way or done.")
+            .shows::<RefundJson<'_>>(202, "Returns the refund, which may still be pending.")
             .headed(&[
-                ("Location", "Where the refund is."),
-                ("Idempotent-Replayed", "`true` if this is the answer of an earlier request."),
+                ("Location", "The path of the refund."),
+                (
+                    "Idempotent-Replayed",
+                    "`true` if this response is a replay of an earlier request with the same idempotency \
+                     key.",
+                ),
             ])
             .refuses(&[Code::Conflict]),
-        get("/v1/orders/{id}/refunds", "list_refunds", "An order's refunds, newest first")
+        get("/v1/orders/{id}/refunds", "list_refunds", "List an order's refunds, newest first")
             .by(Caller::Role(Role::Viewer))
             .lists::<RefundJson<'_>>(text::id()),
-        get("/v1/refunds/{id}", "get_refund", "A refund")
+        get("/v1/refunds/{id}", "get_refund", "Retrieve a refund")
             .by(Caller::Role(Role::Viewer))
-            .shows::<RefundJson<'_>>(200, "The refund as it is now."),
+            .shows::<RefundJson<'_>>(200, "Returns the refund."),
     ]
 }

@@ -1,4 +1,4 @@
-//! Pages for people, and for what watches a node.
+//! Health checks and documentation pages.
 
 use crate::openapi::operation::{Operation, get};
 use crate::problem::Code;
@@ -7,15 +7,27 @@ const HTML: &str = "text/html";
 
 pub(super) fn described() -> Vec<Operation> {
     vec![
-        get("/healthz", "get_health", "Whether the process is up").gives(200, "text/plain", "It is."),
-        get("/readyz", "get_readiness", "Whether this node can take requests")
-            .says("For load balancers.")
-            .gives(200, "text/plain", "It can.")
+        get("/healthz", "get_health", "Check liveness").gives(200, "text/plain", "The process is running."),
+        get("/readyz", "get_readiness", "Check readiness")
+            .says("Use this endpoint for load balancer health checks.")
+            .gives(200, "text/plain", "The node is ready to serve requests.")
             .refuses(&[Code::Unavailable]),
-        get("/problems", "list_problems", "All codes").gives(200, HTML, "A page."),
-        get("/problems/{code}", "get_problem", "A code explained").gives(200, HTML, "A page."),
-        get("/openapi.json", "get_openapi", "This document").gives(200, "application/json", "The document."),
-        get("/docs", "get_docs", "This document as a page").gives(200, HTML, "The page."),
-        get("/", "get_home", "The routes of this listener").gives(200, HTML, "A page."),
+        get("/problems", "list_problems", "List error codes").gives(200, HTML, "Returns an HTML page."),
+        get("/problems/{code}", "get_problem", "Describe an error code").gives(
+            200,
+            HTML,
+            "Returns an HTML page.",
+        ),
+        get("/openapi.json", "get_openapi", "Retrieve the OpenAPI document").gives(
+            200,
+            "application/json",
+            "Returns this document.",
+        ),
+        get("/docs", "get_docs", "View the API reference").gives(
+            200,
+            HTML,
+            "Returns this document as an HTML page.",
+        ),
+        get("/", "get_home", "List this listener's endpoints").gives(200, HTML, "Returns an HTML page."),
     ]
 }

@@ -11,9 +11,13 @@ use crate::openapi::text;
 use crate::problem::Code;
 use crate::view::{AdjustmentJson, GroupJson, OrderJson, ProductJson, ReservationJson, StockJson};
 
-const ETAG: (&str, &str) = ("ETag", "The revision, for `If-Match`.");
-const REPLAYED: (&str, &str) = ("Idempotent-Replayed", "`true` if this is the answer of an earlier request.");
-const LOCATION: (&str, &str) = ("Location", "Where the product is.");
+const ETAG: (&str, &str) =
+    ("ETag", "The product's revision. Send it in `If-Match` to make an update conditional.");
+const REPLAYED: (&str, &str) = (
+    "Idempotent-Replayed",
+    "`true` if this response is a replay of an earlier request with the same idempotency key.",
+);
+const LOCATION: (&str, &str) = ("Location", "The path of the product.");
 
 pub(super) fn described() -> Vec<Operation> {
     let mut all = reads();
@@ -23,35 +27,53 @@ pub(super) fn described() -> Vec<Operation> {
 
 fn reads() -> Vec<Operation> {
     let admin = Caller::Role(Role::Viewer);
-    let buyer = || query("buyer_id", text::buyer_id(), "Only this buyer's.");
+    let buyer = || query("buyer_id", text::buyer_id(), "Only return this buyer's objects.");
     vec![
-        get("/v1/products", "list_products", "Products, in the order of their ids")
+        get("/v1/products", "list_products", "List products, sorted by ID")
             .by(Caller::Anyone)
-            .with([query("sku", text::external_id(), "Only products with exactly this SKU."), group(), consistent()])
+            .with([
+                query("sku", text::external_id(), "Only return products with this exact SKU."),
+                group(),
+                consistent(),
+            ])
             .lists::<ProductJson<'_>>(text::product_id()),
-        get("/v1/products/{id}", "get_product", "A product with its stock")
+        get("/v1/products/{id}", "get_product", "Retrieve a product")
             .by(Caller::Anyone)
-            .shows::<ProductJson<'_>>(200, "The product.")
+            .shows::<ProductJson<'_>>(200, "Returns the product, including its current stock.")
             .headed(&[ETAG]),
-        get("/v1/products/{id}/stock", "get_stock", "A product's stock, as this node last saw it")
+        get("/v1/products/{id}/stock", "get_stock", "Retrieve a product's stock")
             .by(Caller::Anyone)
-            .shows::<StockJson>(200, "The stock."),
-        get("/v1/products/{id}/stock/stream", "watch_stock", "A product's stock as it changes")
+            .shows::<StockJson>(
+                200,
+                "Returns the stock from this node's cache, which can be about a second out of date.",
+            ),
+        get("/v1/products/{id}/stock/stream", "watch_stock", "Stream a product's stock")
             .by(Caller::Anyone)
             .says(
-                "Server-sent events named `stock`, each with the stock as the `GET` has it: the first at once, then at most \
-                 ten a second, the newest always. Browsers open the `stream_url` of the product.",
+                "Streams server-sent events named `stock`, each containing the stock object. The first \
+                 event is sent immediately. After that, at most ten are sent per second, always with the \
+                 latest values. In a browser, open the product's `stream_url`.",
             )
             .or_ticket()
-            .gives(200, EVENTS, "The events."),
-        get("/v1/products/{id}/reservations", "list_reservations_of_product", "A product's reservations, newest first")
+            .gives(200, EVENTS, "Returns an event stream."),
+        get(
+            "/v1/products/{id}/reservations",
+            "list_reservations_of_product",
+            "List a product's reservations, newest first",
+        )
+        .by(admin)
+        .with([
+            query("status", text::word::<ReservationStatus>(), "Only return reservations with this status."),
+            buyer(),
+        ])
+        .with([reference(), consistent()])
+        .lists::<ReservationJson<'_>>(text::id()),
+        get("/v1/products/{id}/orders", "list_orders_of_product", "List a product's orders, newest first")
             .by(admin)
-            .with([query("status", text::word::<ReservationStatus>(), "Only in this state."), buyer()])
-            .with([reference(), consistent()])
-            .lists::<ReservationJson<'_>>(text::id()),
-        get("/v1/products/{id}/orders", "list_orders_of_product", "A product's orders, newest first")
-            .by(admin)
-            .with([query("status", text::word::<OrderStatus>(), "Only in this state."), buyer()])
+            .with([
+                query("status", text::word::<OrderStatus>(), "Only return orders with this status."),
+                buyer(),
+            ])
             .with([reference(), consistent()])
             .lists::<OrderJson<'_>>(text::id()),
     ]
@@ -59,7 +81,8 @@ fn reads() -> Vec<Operation> {
 
 fn changes() -> Vec<Operation> {
     let admin = Caller::Role(Role::Admin);
-    let if_match = || header("If-Match", text::etags(), "Change only this revision.");
+    let if_match =
+        || header("If-Match", text::etags(), "Apply the change only if the product's `ETag` matches.");
     let of_group = |path, id, summary| {
         post(path, id, summary)
             .by(admin)
@@ -73,46 +96,49 @@ fn changes() -> Vec<Operation> {
             .keyed()
             .with([if_match()])
             .takes_nothing()
-            .shows::<ProductJson<'_>>(200, "The product.")
+            .shows::<ProductJson<'_>>(200, "Returns the updated product.")
             .headed(&[ETAG, REPLAYED])
             .refuses(&[Code::PreconditionFailed, Code::Conflict])
     };
     vec![
-        put("/v1/products/{id}", "put_product", "Create or change a product")
+        put("/v1/products/{id}", "put_product", "Create or replace a product")
             .by(admin)
             .says(
                 "Omitted sale terms are reset to their defaults. Omitted `sku`, `description`, `image_url`, \
                  `metadata` and `paused` are kept. `stock` is the initial stock.",
             )
-            .with([if_match(), header("If-None-Match", text::star(), "Only create.")])
+            .with([
+                if_match(),
+                header(
+                    "If-None-Match",
+                    text::star(),
+                    "Set to `*` to create the product only if it does not exist.",
+                ),
+            ])
             .takes::<ProductForm>()
-            .shows::<ProductJson<'_>>(201, "It is new.")
+            .shows::<ProductJson<'_>>(201, "Returns the created product.")
             .headed(&[ETAG, LOCATION])
-            .shows::<ProductJson<'_>>(200, "It was there, and is as said now.")
+            .shows::<ProductJson<'_>>(200, "Returns the updated product.")
             .headed(&[ETAG])
             .refuses(&[Code::PreconditionFailed, Code::Conflict]),
-        patch("/v1/products/{id}", "update_product", "Change only the given fields")
+        patch("/v1/products/{id}", "update_product", "Update a product")
             .by(admin)
             .with([if_match()])
             .takes::<ProductPatch>()
-            .shows::<ProductJson<'_>>(200, "The product.")
+            .shows::<ProductJson<'_>>(200, "Returns the updated product. Fields that you omit are unchanged.")
             .headed(&[ETAG])
             .refuses(&[Code::PreconditionFailed, Code::Conflict]),
-        post(
-            "/v1/products/{id}/stock-adjustments",
-            "adjust_stock",
-            "Add or remove units, or set their number",
-        )
-        .by(admin)
-        .keyed()
-        .with([if_match()])
-        .takes::<AdjustmentForm>()
-        .shows::<AdjustmentJson<'_>>(201, "The adjustment, and the stock after it.")
-        .headed(&[REPLAYED])
-        .refuses(&[Code::PreconditionFailed, Code::StockCommitted, Code::Conflict]),
-        sale("/v1/products/{id}/pause", "pause_product", "Take no attempts until resumed"),
-        sale("/v1/products/{id}/resume", "resume_product", "Take attempts again"),
-        sale("/v1/products/{id}/archive", "archive_product", "Take a product out of sale for good"),
+        post("/v1/products/{id}/stock-adjustments", "adjust_stock", "Adjust a product's stock")
+            .by(admin)
+            .keyed()
+            .with([if_match()])
+            .takes::<AdjustmentForm>()
+            .shows::<AdjustmentJson<'_>>(201, "Returns the adjustment and the resulting stock.")
+            .headed(&[REPLAYED])
+            .refuses(&[Code::PreconditionFailed, Code::StockCommitted, Code::Conflict]),
+        sale("/v1/products/{id}/pause", "pause_product", "Pause a product's sale"),
+        sale("/v1/products/{id}/resume", "resume_product", "Resume a product's sale"),
+        sale("/v1/products/{id}/archive", "archive_product", "Archive a product permanently"),
         of_group("/v1/groups/{group}/pause", "pause_group", "Pause a group").takes_nothing(),
         of_group("/v1/groups/{group}/resume", "resume_group", "Resume a group").takes_nothing(),
         of_group("/v1/groups/{group}/schedule", "schedule_group", "Schedule a group").takes::<ScheduleForm>(),

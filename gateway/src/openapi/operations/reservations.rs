@@ -12,10 +12,13 @@ use crate::problem::Code;
 use crate::view::ReservationJson;
 
 const HEADERS: &[(&str, &str)] = &[
-    ("Location", "Where the reservation is."),
-    ("Idempotent-Replayed", "`true` if this is the answer of an earlier request."),
+    ("Location", "The path of the reservation."),
+    (
+        "Idempotent-Replayed",
+        "`true` if this response is a replay of an earlier request with the same idempotency key.",
+    ),
 ];
-/// Why an attempt comes to nothing.
+/// Codes that an attempt can be refused with.
 const ATTEMPT: &[Code] = &[
     Code::ChallengeRequired,
     Code::SaleNotStarted,
@@ -28,53 +31,67 @@ const ATTEMPT: &[Code] = &[
 
 pub(super) fn described() -> Vec<Operation> {
     let solution = || {
-        let says = "The solution of a `challenge`, where one was required.";
+        let says = "The solution to the `challenge` from a `challenge_required` error.";
         [header("Challenge-Solution", text::solution(), says)]
     };
     vec![
-        post("/v1/products/{id}/reservations", "reserve", "Hold units for a buyer")
+        post("/v1/products/{id}/reservations", "reserve", "Create a reservation")
             .by(Caller::Buyer)
             .keyed()
             .with(solution())
             .takes::<ReservationForm>()
-            .shows::<ReservationJson<'_>>(201, "The units are held until `expires_at`.")
+            .shows::<ReservationJson<'_>>(
+                201,
+                "Returns the reservation. The units are held until `expires_at`.",
+            )
             .headed(HEADERS)
             .refuses(ATTEMPT),
-        post("/v1/products/{id}/purchases", "purchase", "Reserve and pay in one call")
+        post("/v1/products/{id}/purchases", "purchase", "Reserve and pay in one request")
             .by(Caller::Buyer)
             .keyed()
             .with(solution())
             .says(
-                "Where the product's `payment` is `provider` it takes a `payment_method`, and the payment goes on after the \
-                 answer: read or watch the reservation until its status is final.",
+                "If the product's `payment` is `provider`, `payment_method` is required and the payment \
+                 continues after the response. Poll or stream the reservation until its status is final.",
             )
             .takes::<PurchaseForm>()
-            .shows::<ReservationJson<'_>>(201, "Nothing was to be paid: the reservation is an order.")
+            .shows::<ReservationJson<'_>>(
+                201,
+                "Returns the reservation with the ID of its order. No payment was required.",
+            )
             .headed(HEADERS)
-            .shows::<ReservationJson<'_>>(202, "The payment is under way.")
+            .shows::<ReservationJson<'_>>(202, "Returns the reservation. The payment is in progress.")
             .headed(HEADERS)
             .refuses(ATTEMPT),
-        get("/v1/reservations", "list_reservations", "Reservations, newest first")
+        get("/v1/reservations", "list_reservations", "List reservations, newest first")
             .by(Caller::Reader)
-            .with([query("status", text::word::<ReservationStatus>(), "Only in this state.")])
+            .with([query(
+                "status",
+                text::word::<ReservationStatus>(),
+                "Only return reservations with this status.",
+            )])
             .with([reference(), group(), consistent()])
             .lists::<ReservationJson<'_>>(text::id()),
-        get("/v1/reservations/{id}", "get_reservation", "A reservation")
+        get("/v1/reservations/{id}", "get_reservation", "Retrieve a reservation")
             .by(Caller::Reader)
-            .shows::<ReservationJson<'_>>(200, "The reservation as it is now."),
-        get("/v1/reservations/{id}/stream", "watch_reservation", "A reservation as it changes")
+            .shows::<ReservationJson<'_>>(200, "Returns the reservation."),
+        get("/v1/reservations/{id}/stream", "watch_reservation", "Stream a reservation")
             .by(Caller::Reader)
             .says(
-                "Server-sent events named `reservation`, each with the reservation as the `GET` has it: the first at once, then \
-                 at each change. The stream ends with the final state. Browsers open the `stream_url` of the reservation.",
+                "Streams server-sent events named `reservation`, each containing the reservation object. \
+                 The first event is sent immediately, followed by one for each change. The stream ends when \
+                 the status is final. In a browser, open the reservation's `stream_url`.",
             )
             .or_ticket()
-            .gives(200, EVENTS, "The events.")
-            .answers(204, Response::new("The last event was seen: there is nothing to connect for again.")),
-        delete("/v1/reservations/{id}", "cancel_reservation", "Give a hold back")
+            .gives(200, EVENTS, "Returns an event stream.")
+            .answers(
+                204,
+                Response::new("The client has already received the final event and should not reconnect."),
+            ),
+        delete("/v1/reservations/{id}", "cancel_reservation", "Cancel a reservation")
             .by(Caller::Holder)
-            .says("Its units are free at once. Doing so again gives the same answer.")
-            .shows::<ReservationJson<'_>>(200, "The reservation is cancelled.")
+            .says("Releases the held units immediately. Repeating the request returns the same response.")
+            .shows::<ReservationJson<'_>>(200, "Returns the cancelled reservation.")
             .refuses(&[Code::Conflict, Code::ReservationExpired]),
     ]
 }
