@@ -1,21 +1,21 @@
-//! What the provider takes in one payment: in which currencies, and how much.
+//! Currencies and amounts that the provider accepts in one payment.
 //!
-//! The presentment currencies, the minimum and maximum charge amounts and the special cases of
-//! <https://docs.stripe.com/currencies>, as others quote that page: it was not read itself, so compare before relying on a
-//! bound. What is refused here and would be taken there costs a sale; the other way round the provider refuses. Amounts are in the unit that the provider counts in, which is the minor unit of ISO 4217
-//! but for the króna and the shilling.
+//! The tables list the presentment currencies, minimum and maximum charge amounts and special cases of
+//! <https://docs.stripe.com/currencies>. They come from secondary sources, so check that page before relying
+//! on a limit. A limit that is too strict loses a sale; one that is too lax leaves the refusal to the
+//! provider. Amounts are in the provider's unit, which is the ISO 4217 minor unit except for ISK and UGX.
 
 use engine::Currency;
 
-/// All that it takes.
+/// Supported currency codes, sorted.
 const CURRENCIES: &str = "aed afn all amd ang aoa ars aud awg azn bam bbd bdt bgn bhd bif bmd bnd bob brl bsd bwp byn bzd \
     cad cdf chf clp cny cop crc cve czk djf dkk dop dzd egp etb eur fjd fkp gbp gel gip gmd gnf gtq gyd hkd hnl htg huf idr \
     ils inr isk jmd jod jpy kes kgs khr kmf krw kwd kyd kzt lak lbp lkr lrd lsl mad mdl mga mkd mmk mnt mop mur mvr mwk mxn \
     myr mzn nad ngn nio nok npr nzd omr pab pen pgk php pkr pln pyg qar ron rsd rub rwf sar sbd scr sek sgd shp sle sos srd \
     std szl thb tjs tnd top try ttd twd tzs uah ugx usd uyu uzs vnd vuv wst xaf xcd xcg xof xpf yer zar zmw";
 
-/// The least that it takes, by the account's own currency. Where another is charged, what is left after the conversion must
-/// still be that much: of this no table can tell, so the provider has the last word.
+/// Minimum charge by the account's settlement currency. A charge in another currency must still reach that
+/// minimum after conversion, which only the provider can check.
 const LEAST: &[(&str, u64)] = &[
     ("aed", 200),
     ("aud", 50),
@@ -43,28 +43,28 @@ const LEAST: &[(&str, u64)] = &[
     ("usd", 50),
 ];
 
-/// The most: eight digits, and twelve in rupiah.
+/// Maximum charge: eight digits, or twelve for IDR.
 const MOST: u64 = 99_999_999;
 const MOST_RUPIAH: u64 = 999_999_999_999;
 
-/// Currencies of three decimals, of which the last has to be 0; and those without any, of which the provider counts
-/// hundredths all the same.
+/// Three-decimal currencies, whose last digit must be 0, and zero-decimal currencies that the provider still
+/// counts in hundredths.
 const IN_TENS: &[&str] = &["bhd", "jod", "kwd", "omr", "tnd"];
 const IN_HUNDREDS: &[&str] = &["isk", "ugx"];
 
-/// What the provider takes in one payment, in a currency.
+/// Limits on the amount of one payment in a currency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Amounts {
-    /// At least.
+    /// Minimum amount.
     pub least: u64,
-    /// At most.
+    /// Maximum amount.
     pub most: u64,
-    /// It is a multiple of this.
+    /// Granularity: the amount must be a multiple of this.
     pub step: u64,
 }
 
 impl Amounts {
-    /// Those in `currency`; nothing if the provider does not take it.
+    /// Returns the limits for `currency`, or `None` if the provider does not support it.
     pub fn of(currency: Currency) -> Option<Amounts> {
         let code = currency.to_string();
         if !CURRENCIES.split_whitespace().any(|taken| taken == code) {
@@ -107,6 +107,9 @@ mod tests {
         for code in rules {
             assert!(of(code).is_some(), "{code}");
         }
-        assert!(CURRENCIES.split_whitespace().is_sorted(), "or one stands there twice");
+        assert!(
+            CURRENCIES.split_whitespace().is_sorted(),
+            "the currency list must be sorted so that duplicates are visible"
+        );
     }
 }

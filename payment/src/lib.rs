@@ -1,8 +1,8 @@
-//! The payment provider: the client of its API, the pace of calls, the saga's actor, its events, and reconciliation.
+//! Payment provider integration: API client, rate limiting, saga execution, webhooks and reconciliation.
 //!
-//! Nothing here decides whether a buyer gets anything: that is the engine's. What is to be done comes in as tasks, which
-//! are read off the replicated state, and what came of them goes out as reports, which are compared with that state when
-//! they are applied. So everything here may be done twice, by two nodes at once, or be lost with a node.
+//! The engine, not this crate, decides whether a buyer gets an order. This crate receives tasks derived from
+//! the replicated state and returns reports, which the engine checks against that state when it applies them.
+//! Any work here can therefore be repeated, run on two nodes at once, or be lost in a crash.
 
 mod amounts;
 pub mod client;

@@ -1,4 +1,4 @@
-//! What the calls to the provider came to, counted.
+//! Metrics for provider calls and saga reports.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,19 +11,18 @@ use meters::{Histogram, Reading, Scale};
 use crate::client::{Endpoint, IntentStatus, Object, Verdict};
 use crate::saga::Leg;
 
-/// A provider far away answers in tenths of a second, and may be waited for eighty.
+/// Latency buckets. A remote provider responds in tenths of a second, and the longest timeout is 80 s.
 const CALLS: Scale = Scale::micros(&[
     10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000, 5_000_000, 10_000_000,
     30_000_000, 80_000_000,
 ]);
 
-/// What most calls come to.
+/// The most common values of the `result` label.
 const DONE: &str = "done";
 const DECLINED: &str = "declined";
 const ACTION: &str = "requires_action";
 
-/// Counters of what goes on between this node and the provider. A call locks some of them for a moment; there are at most
-/// some hundreds of calls a second.
+/// Counters for this node's provider calls. A mutex is fast enough at a few hundred calls per second.
 #[derive(Debug)]
 pub struct Metrics {
     calls: Mutex<BTreeMap<(Endpoint, &'static str), u64>>,
@@ -35,7 +34,7 @@ pub struct Metrics {
 
 impl Default for Metrics {
     fn default() -> Metrics {
-        // Whoever counts increases misses the first of a series that was not there before.
+        // Start the common series at zero, or a rate query would miss their first increment.
         let usual = Endpoint::ALL.map(|endpoint| ((endpoint, DONE), 0));
         let confirmed = [DECLINED, ACTION].map(|result| ((Endpoint::ConfirmIntent, result), 0));
         Metrics {
@@ -48,32 +47,32 @@ impl Default for Metrics {
     }
 }
 
-/// The counters at one moment.
+/// Point-in-time copy of the payment metrics.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Snapshot {
-    /// Calls by endpoint and by what came of them: `done`, `requires_action` where the buyer has to do something first, `declined`,
-    /// `refused`, `spent`, or why they are to be made again.
+    /// Call counts by endpoint and result: `done`, `requires_action` (the buyer must act first), `declined`,
+    /// `refused`, `spent` (idempotency key exhausted), or the name of a retry reason.
     pub calls: BTreeMap<(Endpoint, &'static str), u64>,
-    /// How long calls took, without the wait for their turn, by endpoint.
+    /// Call latency by endpoint, excluding the wait for a rate limit permit.
     pub latencies: BTreeMap<Endpoint, Reading>,
-    /// Findings that were recorded.
+    /// Number of reports recorded in the log.
     pub reports: u64,
-    /// Findings that could not be recorded, each time.
+    /// Number of failed attempts to record a report.
     pub unrecorded: u64,
-    /// Alarms.
+    /// Number of alarms raised.
     pub alarms: u64,
-    /// How many calls wait for their turn, by account.
+    /// Number of calls waiting for a permit, by account.
     pub waiting: BTreeMap<AccountName, usize>,
-    /// How many tasks there are on this node, or were when the actor last slept.
+    /// Number of tasks on this node when the saga actor last went idle.
     pub tasks: usize,
-    /// How many refunds that arrived are rechecked.
+    /// Number of succeeded refunds that are being rechecked.
     pub rechecks: usize,
-    /// How long the oldest task of each leg has been under way; nothing for a leg without tasks.
+    /// Age of the oldest task in each phase. Phases without tasks are absent.
     pub ages: BTreeMap<Leg, Duration>,
 }
 
 impl Snapshot {
-    /// How many calls came to `result`, at all endpoints.
+    /// Returns the number of calls with the given `result`, summed over all endpoints.
     pub fn results(&self, result: &str) -> u64 {
         self.calls.iter().filter(|((_, name), _)| *name == result).map(|(_, count)| count).sum()
     }
@@ -94,7 +93,7 @@ impl Metrics {
         self.alarms.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// The counters as they are; what others know of waiting and tasks is empty.
+    /// Returns the current counters. The caller fills in the queue and task fields.
     pub(crate) fn snapshot(&self) -> Snapshot {
         Snapshot {
             calls: locked(&self.calls).clone(),
@@ -141,7 +140,11 @@ mod tests {
         let snapshot = metrics.snapshot();
         assert_eq!(snapshot.calls[&(Endpoint::ConfirmIntent, "in_use")], 2);
         assert_eq!((snapshot.results("in_use"), snapshot.results("spent")), (2, 1));
-        assert_eq!(snapshot.calls[&(Endpoint::ConfirmIntent, DECLINED)], 0, "there before the first");
+        assert_eq!(
+            snapshot.calls[&(Endpoint::ConfirmIntent, DECLINED)],
+            0,
+            "the series exists before the first call"
+        );
         let confirm = &snapshot.latencies[&Endpoint::ConfirmIntent];
         assert_eq!((confirm.count(), confirm.sum()), (2, 21_000));
     }
@@ -151,6 +154,10 @@ mod tests {
         let waits = r#"{"id": "pi_1", "status": "requires_action"}"#;
         let intent = || Object::Intent(serde_json::from_str(waits).expect("an intent"));
         assert_eq!(result(Endpoint::ConfirmIntent, &Verdict::Done(intent())), ACTION);
-        assert_eq!(result(Endpoint::GetIntent, &Verdict::Done(intent())), DONE, "that is what was asked");
+        assert_eq!(
+            result(Endpoint::GetIntent, &Verdict::Done(intent())),
+            DONE,
+            "a successful read counts as done"
+        );
     }
 }

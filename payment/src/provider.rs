@@ -1,4 +1,4 @@
-//! The provider as the rest of the house calls it: each call waits for its turn, is made once, and is counted.
+//! Entry point for provider calls: rate limits each call, sends it once and records metrics.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::config::{Accounts, Config};
 use crate::metrics::{Metrics, Snapshot};
 use crate::pace::{Admission, NotPaced, Pacer};
 
-/// The provider. One for a node: its pace is that of all calls.
+/// Rate-limited client for the payment provider. A node has one, so that the limits cover all its calls.
 #[derive(Debug)]
 pub struct Provider {
     client: Client,
@@ -21,15 +21,15 @@ pub struct Provider {
 }
 
 impl Provider {
-    /// The provider as configured. Wants a runtime.
+    /// Creates a provider from `config`. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// [`NoClient`] if the provider is to be known by its certificate, and this machine has no roots.
+    /// Returns [`ClientBuildError`] if the base URL uses HTTPS and the system has no root certificates.
     pub fn new(config: &Config) -> Result<Provider, NoClient> {
         Ok(Provider::by(Client::new(config)?, config))
     }
 
-    /// The provider as configured, to which requests go by `transport`. Wants a runtime.
+    /// Creates a provider that sends requests through `transport`. Must be called within a Tokio runtime.
     pub fn over(transport: Arc<dyn Transport>, config: &Config) -> Provider {
         Provider::by(Client::over(transport, config), config)
     }
@@ -43,8 +43,8 @@ impl Provider {
         }
     }
 
-    /// Waits until a payment at `account` may begin, and tells whether it may: not if it is broken off, or if no wait is
-    /// possible now.
+    /// Waits until a payment at `account` may start. Returns `false` if the wait is cancelled or the rate
+    /// limiter cannot queue it.
     pub async fn begin(
         &self,
         account: &AccountName,
@@ -55,8 +55,11 @@ impl Provider {
         matches!(broken_off.run_until_cancelled(turn).await, Some(Ok(())))
     }
 
-    /// Waits for the call's turn and makes it, once. `due` says who goes first; nothing is due if it may be done however
-    /// late. Who is broken off before the turn has come has sent nothing; a call that was sent is waited for.
+    /// Waits for a rate limit permit, then sends `call` once.
+    ///
+    /// Calls with an earlier `deadline` go first, and `None` has the lowest priority. `cancel` only
+    /// interrupts the wait for the permit, in which case nothing is sent. A call that has been sent runs to
+    /// completion.
     pub async fn call(&self, call: &Call, due: Option<Instant>, broken_off: &CancellationToken) -> Verdict {
         let turn = self.pacer.turn(&call.account, call.endpoint, due);
         match broken_off.run_until_cancelled(turn).await {
@@ -79,29 +82,29 @@ impl Provider {
         verdict
     }
 
-    /// The shop's accounts.
+    /// Returns the configured provider accounts.
     pub fn accounts(&self) -> &Accounts {
         &self.accounts
     }
 
-    /// Tells whether payments can be served.
+    /// Returns a handle for payment admission control.
     pub fn admission(&self) -> Admission {
         self.pacer.admission()
     }
 
-    /// What the calls came to.
+    /// Returns the current call metrics.
     pub fn metrics(&self) -> Snapshot {
         let waiting = self.accounts.iter().map(|account| account.name.clone());
         let waiting = waiting.map(|name| (name.clone(), self.pacer.waiting(&name))).collect();
         Snapshot { waiting, ..self.metrics.snapshot() }
     }
 
-    /// Waits until no call has its turn any more: after [`Provider::shutdown`], or a panic.
+    /// Waits until the rate limiter stops, after [`Provider::shutdown`] or a panic.
     pub(crate) async fn is_over(&self) {
         self.pacer.over().await;
     }
 
-    /// Lets no call go out any more. Those that wait for their turn are broken off.
+    /// Stops sending calls and cancels those that are waiting for a permit.
     pub async fn shutdown(&self) {
         self.pacer.shutdown().await;
     }

@@ -1,4 +1,4 @@
-//! From an answer to a verdict.
+//! Classifies an HTTP response as a call outcome.
 
 use std::time::Duration;
 
@@ -10,10 +10,9 @@ use super::fault::Fault;
 use super::object::Object;
 use super::verdict::{Decline, Failure, Limited, Reason, Refused, Retry, Verdict};
 
-/// A wait that the provider asks for beyond this is not believed, as its own SDKs do.
+/// Longest `Retry-After` that is honoured. The provider's own SDKs also ignore longer values.
 const AFTER_MAX: Duration = Duration::from_secs(60);
 
-/// What an answer says.
 pub(super) fn read(endpoint: Endpoint, status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Verdict {
     if status.is_success() {
         return object(endpoint, body).map_or(Verdict::retry(Reason::Garbled), Verdict::Done);
@@ -34,7 +33,7 @@ fn object(endpoint: Endpoint, body: &[u8]) -> Option<Object> {
     }
 }
 
-/// An answer that is not a success.
+/// A response with a non-2xx status.
 struct Answer<'a> {
     status: u16,
     headers: &'a HeaderMap,
@@ -43,19 +42,19 @@ struct Answer<'a> {
 
 impl Answer<'_> {
     fn verdict(self) -> Verdict {
-        // A twin that is under way may yet do it: whatever else is said, this is no definite answer.
+        // A concurrent request with the same key may still succeed, so this is never a definite result.
         if self.code() == Some("idempotency_key_in_use") {
             return self.retry(Reason::InUse);
         }
-        // A failure that is remembered comes again as long as its key is: whatever is said of retrying, only the next key
-        // can do.
+        // The provider replays a stored failure for as long as it keeps the key. Only a new key can succeed,
+        // whatever `Stripe-Should-Retry` says.
         if self.status >= 500 && self.header("idempotent-replayed") == Some("true") {
             return Verdict::Spent { status: self.status };
         }
         match self.header("stripe-should-retry") {
             Some("true") => return self.retry(self.passing().unwrap_or(Reason::Asked(self.status))),
             Some("false") if self.status >= 500 => return Verdict::Spent { status: self.status },
-            // Too many calls say nothing about this one, whatever the official clients are told to do about it.
+            // A 429 says nothing about this particular call, so it is retried even if the header says not to.
             Some("false") if self.status != 429 => return self.definite(),
             _ => {}
         }
@@ -65,7 +64,7 @@ impl Answer<'_> {
         }
     }
 
-    /// Why the same call may do well later.
+    /// Returns the retry reason if the status indicates a transient error.
     fn passing(&self) -> Option<Reason> {
         match self.status {
             409 => Some(Reason::InUse),
@@ -89,7 +88,7 @@ impl Answer<'_> {
             let code = fault.decline_code.or(fault.code).unwrap_or(kind);
             return Verdict::Declined(Decline { code, intent: fault.payment_intent.map(Box::new) });
         }
-        // Somebody used the key with another body, perhaps another release of ours: nothing more comes of this key.
+        // The key was used with a different body, perhaps by another flashsale release, and is now unusable.
         if kind == "idempotency_error" {
             return Verdict::Spent { status };
         }
@@ -97,8 +96,8 @@ impl Answer<'_> {
         Verdict::Refused(Refused { status, failure, param: fault.param })
     }
 
-    /// Whose limit it was. Only a lock's 429 comes without a reason; a reason that is not known is taken for the
-    /// widest.
+    /// Returns the scope of the rate limit that was hit. Only a lock timeout's 429 lacks the reason header.
+    /// An unknown reason is treated as the widest scope.
     fn limited(&self) -> Limited {
         match self.header("stripe-rate-limited-reason") {
             Some("endpoint-rate" | "endpoint-concurrency") | None => Limited::Endpoint,
@@ -220,7 +219,7 @@ mod tests {
         assert_eq!(read_with(400, &[], &reused), Verdict::Spent { status: 400 });
         let told_to_retry = [("idempotent-replayed", "true"), ("stripe-should-retry", "true")];
         let replayed = read_with(500, &told_to_retry, &api);
-        assert_eq!(replayed, Verdict::Spent { status: 500 }, "the same would come for a day");
+        assert_eq!(replayed, Verdict::Spent { status: 500 }, "the failure would be replayed for a day");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Calls: one request each, made of a task and nothing else.
+//! Requests to the provider. Each is derived only from its task.
 
 use std::fmt::Display;
 
@@ -9,20 +9,21 @@ use engine::vocabulary::text::{AccountName, IntentId, PaymentMethod, ProviderRef
 use super::endpoint::Endpoint;
 use super::form::{Form, segment};
 
-/// Which version of the bodies below this is; it is in the metadata of what they make. A key stands for its body: under
-/// a key that was used with an older version the provider refuses a newer one, and then the saga looks at what there is
-/// and takes the next key.
+/// Version of the request bodies in this module, stored in the metadata of each new intent.
+///
+/// An idempotency key is bound to its body. If a key was used with an older version, the provider refuses the
+/// newer body; the saga then fetches the object and moves on to the next key.
 pub const BODY_VERSION: u16 = 2;
 
-/// How many objects a page of a list has at most.
+/// Maximum number of objects in one page of a list.
 pub const LISTED_MAX: usize = 100;
 
 /// One request to the provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
-    /// At which account.
+    /// Account that the request is sent to.
     pub account: AccountName,
-    /// At which endpoint.
+    /// Endpoint that the request is sent to.
     pub endpoint: Endpoint,
     path: String,
     form: Form,
@@ -30,7 +31,7 @@ pub struct Call {
 }
 
 impl Call {
-    /// Creates the intent of a try, with manual capture, for cards.
+    /// Creates the card intent for a payment attempt, with manual capture.
     pub fn create(task: &Task, method: &PaymentMethod, spent: u32) -> Call {
         let form = Form::new()
             .with(&["amount"], task.price.amount)
@@ -48,7 +49,8 @@ impl Call {
             .keyed(task, "create", spent)
     }
 
-    /// Confirms an intent. Who is not to be sent anywhere goes on by the provider's library in their own page.
+    /// Confirms an intent. Without a return URL, the buyer completes any required action on the shop's page,
+    /// using the provider's SDK.
     pub fn confirm(
         task: &Task,
         intent: &IntentId,
@@ -63,7 +65,7 @@ impl Call {
             .keyed(task, "confirm", spent)
     }
 
-    /// Captures all of an intent.
+    /// Captures the full amount of an intent.
     pub fn capture(task: &Task, intent: &IntentId, order: OrderId, spent: u32) -> Call {
         let form = Form::new().with(&["metadata", "order"], order);
         Call::post(task, Endpoint::CaptureIntent, of_intent(intent, "/capture"), form)
@@ -77,7 +79,8 @@ impl Call {
             .keyed(task, "cancel", spent)
     }
 
-    /// Gives an operator's refund. The refund's id is the key's, whatever the try.
+    /// Creates a refund that an operator requested. The key contains the refund id instead of the attempt
+    /// number.
     pub fn refund(task: &Task, refund: engine::RefundId, intent: &IntentId, amount: u64, spent: u32) -> Call {
         let form = Form::new()
             .with(&["payment_intent"], intent)
@@ -89,8 +92,10 @@ impl Call {
         call
     }
 
-    /// Gives all that is left of an intent's money back. `earlier` refunds of the intent are there already and did not
-    /// bring it all back; their number tells this one from them, and is the same for whoever looks.
+    /// Refunds the remaining amount of an intent.
+    ///
+    /// `earlier_refunds` is the number of existing refunds, which did not return the full amount. It makes
+    /// the key unique to this refund and is the same on every node.
     pub fn compensate(task: &Task, intent: &IntentId, earlier: usize, spent: u32) -> Call {
         let form = Form::new()
             .with(&["payment_intent"], intent)
@@ -100,18 +105,18 @@ impl Call {
         Call::post(task, Endpoint::CreateRefund, "/v1/refunds".to_owned(), form).keyed(task, &step, spent)
     }
 
-    /// Looks at an intent.
+    /// Retrieves an intent.
     pub fn get_intent(account: &AccountName, intent: &IntentId) -> Call {
         let form = Form::new().with(&["expand", "0"], "latest_charge");
         Call::new(account, Endpoint::GetIntent, of_intent(intent, ""), form)
     }
 
-    /// Looks at a refund.
+    /// Retrieves a refund.
     pub fn get_refund(account: &AccountName, refund: &ProviderRefundId) -> Call {
         Call::new(account, Endpoint::GetRefund, format!("/v1/refunds/{}", segment(refund)), Form::new())
     }
 
-    /// A page of an intent's refunds, newest first, from behind `after`.
+    /// Lists one page of an intent's refunds, newest first, starting after the id `after`.
     pub fn list_refunds(account: &AccountName, intent: &IntentId, after: Option<&str>) -> Call {
         let form = Form::new()
             .with(&["payment_intent"], intent)
@@ -120,8 +125,8 @@ impl Call {
         Call::new(account, Endpoint::ListRefunds, "/v1/refunds".to_owned(), form)
     }
 
-    /// A page of an account's intents that were created from `since` to `until` (seconds since the Unix epoch), newest
-    /// first, from behind `after`.
+    /// Lists one page of the intents created from `since` to `until` (Unix seconds), newest first, starting
+    /// after the id `after`.
     pub fn list_intents(account: &AccountName, since: u64, until: u64, after: Option<&str>) -> Call {
         let form = Form::new()
             .with(&["created", "gte"], since)
@@ -145,12 +150,12 @@ impl Call {
         self
     }
 
-    /// The idempotency key; reads have none.
+    /// Returns the idempotency key, or `None` for a read.
     pub fn key(&self) -> Option<&str> {
         self.key.as_deref()
     }
 
-    /// Path and query.
+    /// Returns the path and query.
     pub(crate) fn target(&self) -> String {
         if self.endpoint.is_read() && !self.form.as_str().is_empty() {
             format!("{}?{}", self.path, self.form.as_str())
@@ -159,15 +164,17 @@ impl Call {
         }
     }
 
-    /// The body; reads have none.
+    /// Returns the request body, which is empty for a read.
     pub(crate) fn body(&self) -> &str {
         if self.endpoint.is_read() { "" } else { self.form.as_str() }
     }
 }
 
-/// `{account}:{reservation}:{step}:{try}`, at most 128 characters. `spent` keys before it are known to give nothing but
-/// the failure that the provider remembers for them. Since a key is passed over only for such an answer, whoever does the
-/// task, and how often, takes the same keys in the same order.
+/// Builds the idempotency key `{account}:{reservation}:{step}:{try}`, at most 128 characters long.
+///
+/// `exhausted_keys` counts the earlier keys of this step for which the provider only replays a failure; if
+/// nonzero, it is appended. A key is skipped only after such a response, so every run of the task on any node
+/// uses the same keys in the same order.
 fn key(task: &Task, step: &str, which: impl Display, spent: u32) -> String {
     let key = format!("{}:{}:{step}:{which}", task.account, task.reservation);
     #[cfg(feature = "planted")]
@@ -175,7 +182,7 @@ fn key(task: &Task, step: &str, which: impl Display, spent: u32) -> String {
     if spent == 0 { key } else { format!("{key}:{spent}") }
 }
 
-/// An intent is captured later, unless a bug is planted.
+/// Replaces manual capture with automatic capture if that bug is injected.
 #[cfg(feature = "planted")]
 fn planted_form(task: &Task, method: &PaymentMethod, form: Form) -> Form {
     if !engine::planted::has(engine::planted::Bug::ChargedAtOnce) {
@@ -191,7 +198,7 @@ fn planted_form(task: &Task, method: &PaymentMethod, form: Form) -> Form {
         .with(&["metadata", "reservation"], task.reservation)
 }
 
-/// One task, one key, unless a bug is planted.
+/// Makes the key unique to each call if an injected bug requires it.
 #[cfg(feature = "planted")]
 fn planted_key(key: String) -> String {
     use std::sync::atomic::{AtomicU64, Ordering};

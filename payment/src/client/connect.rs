@@ -1,4 +1,4 @@
-//! Connections to the provider: kept open and used again, encrypted where the provider is not on this machine.
+//! Connection pool for the provider, with TLS if the base URL uses HTTPS.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,14 +13,13 @@ use rustls::{ClientConfig, RootCertStore};
 use super::error::NoClient;
 use crate::config::BaseUrl;
 
-/// How many connections are kept that nobody uses, and for how long. Stripe closes idle ones after about a minute.
+/// Limits on idle connections. Stripe closes an idle connection after about a minute.
 const IDLE_MAX: usize = 64;
 const IDLE_FOR: Duration = Duration::from_secs(45);
 
-/// A pool of connections.
 pub(super) type Pool = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
-/// Makes a pool for a provider. Certificates are checked against this machine's roots.
+/// Creates a connection pool that verifies certificates against the system roots.
 pub(super) fn pool(base: &BaseUrl, connect_timeout: Duration) -> Result<Pool, NoClient> {
     let mut http = HttpConnector::new();
     http.enforce_http(false);
@@ -37,12 +36,12 @@ pub(super) fn pool(base: &BaseUrl, connect_timeout: Duration) -> Result<Pool, No
         .build(connector))
 }
 
-/// Trusts this machine's roots; where nothing is encrypted no certificate is met, and none is trusted.
+/// Builds the TLS configuration. Plain HTTP needs no roots, so the store is left empty in that case.
 fn tls(base: &BaseUrl) -> Result<ClientConfig, NoClient> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .expect("ring has what the protocol versions take");
+        .expect("ring supports the default protocol versions");
     let config = if base.is_encrypted() {
         config.with_native_roots().map_err(NoClient::Roots)?
     } else {

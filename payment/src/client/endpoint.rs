@@ -1,4 +1,4 @@
-//! The provider's endpoints: what is limited, timed and counted apart.
+//! The provider's endpoints. Rate limits, timeouts and metrics are per endpoint.
 
 use std::time::Duration;
 
@@ -30,10 +30,10 @@ pub enum Endpoint {
 }
 
 impl Endpoint {
-    /// How many there are.
+    /// Number of endpoints.
     pub const COUNT: usize = 9;
 
-    /// All of them, in their order.
+    /// All endpoints, in declaration order.
     pub const ALL: [Endpoint; Endpoint::COUNT] = [
         Endpoint::CreateIntent,
         Endpoint::ConfirmIntent,
@@ -46,7 +46,7 @@ impl Endpoint {
         Endpoint::ListRefunds,
     ];
 
-    /// What it is called in metrics and logs.
+    /// Returns the name used in metrics and logs.
     pub fn name(self) -> &'static str {
         match self {
             Endpoint::CreateIntent => "create_intent",
@@ -61,12 +61,11 @@ impl Endpoint {
         }
     }
 
-    /// Its place in [`Endpoint::ALL`].
+    /// Returns the position in [`Endpoint::ALL`].
     pub(crate) fn index(self) -> usize {
         self as usize
     }
 
-    /// Whether it only reads.
     pub(super) fn is_read(self) -> bool {
         matches!(
             self,
@@ -87,7 +86,7 @@ impl Endpoint {
         }
     }
 
-    /// How long an answer may be, in bytes. A page has up to a hundred objects.
+    /// Returns the maximum response size in bytes. A list page holds up to 100 objects.
     pub(super) fn answer_max(self) -> usize {
         if matches!(self, Endpoint::ListIntents | Endpoint::ListRefunds) { 4 << 20 } else { 256 << 10 }
     }

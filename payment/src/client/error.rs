@@ -1,11 +1,11 @@
-//! Why there is no client.
+//! Error from building the client.
 
 use std::io;
 
-/// The client cannot be made.
+/// The provider client could not be built.
 #[derive(Debug, thiserror::Error)]
 pub enum NoClient {
-    /// The machine has no certificates to know the provider by.
-    #[error("cannot load this machine's root certificates: {0}; install the package ca-certificates")]
+    /// The system has no root certificates to verify the provider with.
+    #[error("cannot load the system root certificates: {0}; install the ca-certificates package")]
     Roots(io::Error),
 }

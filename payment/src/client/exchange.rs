@@ -1,4 +1,4 @@
-//! The client: one exchange with the provider at a time, and what came of it.
+//! Sends a single call to the provider and classifies the response.
 
 use std::sync::Arc;
 
@@ -15,13 +15,13 @@ use super::transport::Transport;
 use super::verdict::{Reason, Verdict};
 use crate::config::{Accounts, BaseUrl, Config, Timeouts};
 
-/// The version of the provider's API that requests and objects are of. Releases up to 2026-08-26.dahlia take the bodies of
-/// [`Call`] as they are; from 2026-09-30.endive on, intents take no `payment_method_types`.
+/// Provider API version sent with every request. Versions up to 2026-08-26.dahlia accept the bodies of
+/// [`Call`] unchanged. From 2026-09-30.endive on, intents do not accept `payment_method_types`.
 pub const API_VERSION: &str = "2025-09-30.clover";
 
 const AGENT: &str = concat!("flashsale/", env!("CARGO_PKG_VERSION"));
 
-/// Speaks to the provider. Never repeats anything by itself: that is the saga's, which knows what may be repeated.
+/// Client for the provider's API. It never retries, because only the saga knows what is safe to repeat.
 #[derive(Clone, Debug)]
 pub struct Client {
     transport: Arc<dyn Transport>,
@@ -31,16 +31,16 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client for the provider as configured.
+    /// Creates a client from `config`.
     ///
     /// # Errors
-    /// [`NoClient`] if the provider is to be known by its certificate, and this machine has no roots.
+    /// Returns [`ClientBuildError`] if the base URL uses HTTPS and the system has no root certificates.
     pub fn new(config: &Config) -> Result<Client, NoClient> {
         let pool = connect::pool(&config.base_url, config.timeouts.connect)?;
         Ok(Client::over(Arc::new(pool), config))
     }
 
-    /// A client for the provider as configured, whose requests go by `transport`.
+    /// Creates a client that sends requests through `transport`.
     pub fn over(transport: Arc<dyn Transport>, config: &Config) -> Client {
         Client {
             transport,
@@ -50,7 +50,7 @@ impl Client {
         }
     }
 
-    /// Makes a call and waits for the answer, as long as the timeout of its endpoint is.
+    /// Sends `call` and waits for the response, up to the endpoint's timeout.
     pub async fn send(&self, call: &Call) -> Verdict {
         let Some(request) = self.request(call) else { return Verdict::retry(Reason::NoAccount) };
         let exchange = self.transport.exchange(request, call.endpoint.answer_max());
@@ -64,7 +64,8 @@ impl Client {
     fn request(&self, call: &Call) -> Option<Request<Bytes>> {
         let account = self.accounts.get(&call.account)?;
         let bearer = format!("Bearer {}", account.secret_key.expose());
-        let mut bearer = HeaderValue::from_str(&bearer).expect("a secret is of visible ASCII characters");
+        let mut bearer =
+            HeaderValue::from_str(&bearer).expect("secrets contain only visible ASCII characters");
         bearer.set_sensitive(true);
         let mut request = Request::builder()
             .method(call.endpoint.method())
@@ -82,6 +83,6 @@ impl Client {
                 .header("idempotency-key", key);
         }
         let body = Bytes::copy_from_slice(call.body().as_bytes());
-        Some(request.body(body).expect("what a request is made of is of visible ASCII characters"))
+        Some(request.body(body).expect("request parts contain only visible ASCII characters"))
     }
 }

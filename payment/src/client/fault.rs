@@ -1,16 +1,17 @@
-//! The body of an answer that is an error.
+//! Body of an error response.
 
 use serde::Deserialize;
 
 use super::object::Intent;
 
-/// `{"error": …}`.
+/// The `{"error": …}` envelope.
 #[derive(Debug, Deserialize)]
 pub(super) struct Body {
     pub(super) error: Fault,
 }
 
-/// What the provider says of an error. Its message is not read: it is for people, and may name what buyers typed.
+/// The provider's error object. Its `message` is not parsed, because it may contain buyer input and is not
+/// meant for programs.
 #[derive(Debug, Default, Deserialize)]
 pub(super) struct Fault {
     #[serde(default, rename = "type")]
@@ -26,7 +27,7 @@ pub(super) struct Fault {
 }
 
 impl Fault {
-    /// Reads a body; nothing if it is not the provider's.
+    /// Parses an error body. Returns `None` if it is not in the provider's format.
     pub(super) fn read(body: &[u8]) -> Option<Fault> {
         let fault = serde_json::from_slice::<Body>(body).ok()?.error;
         fault.kind.is_some().then_some(fault)

@@ -1,10 +1,10 @@
-//! Form encoding as the provider takes it: nested fields in brackets.
+//! Form encoding with the provider's bracket syntax for nested fields.
 
 use std::fmt::Display;
 
 use form_urlencoded::Serializer;
 
-/// The fields of a body or a query, in the order in which they were put in: the same task gives the same bytes.
+/// An encoded body or query. Fields keep their insertion order, so the same task produces the same bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Form {
     encoded: String,
@@ -15,8 +15,7 @@ impl Form {
         Form::default()
     }
 
-    /// The form with one more field. `path` is the field's name and what is nested in it: `["metadata", "order"]` is
-    /// `metadata[order]`.
+    /// Appends a field. `path` is the nested field name: `["metadata", "order"]` becomes `metadata[order]`.
     #[must_use]
     pub(super) fn with(self, path: &[&str], value: impl Display) -> Form {
         let mut names = path.iter();
@@ -27,7 +26,7 @@ impl Form {
         Form { encoded: serializer.finish() }
     }
 
-    /// The same if there is no value.
+    /// Appends a field if `value` is `Some`.
     #[must_use]
     pub(super) fn with_some(self, path: &[&str], value: Option<impl Display>) -> Form {
         match value {
@@ -41,7 +40,7 @@ impl Form {
     }
 }
 
-/// An id as a segment of a path: whatever it has, it stays one segment.
+/// Escapes `id` so that it forms exactly one path segment.
 pub(super) fn segment(id: &str) -> String {
     form_urlencoded::byte_serialize(id.as_bytes()).collect()
 }

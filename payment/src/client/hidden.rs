@@ -1,16 +1,16 @@
-//! What the provider tells for the buyer alone.
+//! Wrapper for values that only the buyer may see.
 
 use std::fmt;
 
 use serde::Deserialize;
 
-/// Something that is handed on and never shown: with it a payment can be gone on with in the buyer's name.
+/// A value that `Debug` does not print, because it allows continuing a payment on the buyer's behalf.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 #[serde(transparent)]
 pub struct Hidden<T>(T);
 
 impl<T> Hidden<T> {
-    /// The thing itself, for where it is handed on.
+    /// Returns the value, for passing on to the buyer.
     pub fn expose(&self) -> &T {
         &self.0
     }

@@ -1,7 +1,8 @@
-//! The provider's API over HTTP: calls go out, verdicts come back.
+//! HTTP client for the provider's API.
 //!
-//! A [`Call`] is a plain value made from a task alone, so that two nodes that do one task send the same bytes under the
-//! same key. A [`Verdict`] says what is known after one exchange, and keeps what is unknown apart from what failed.
+//! A [`Call`] is a plain value derived only from a task, so two nodes that run the same task send the same
+//! bytes under the same idempotency key. A [`CallOutcome`] classifies the response and distinguishes an
+//! unknown result from a definite failure.
 
 mod answer;
 mod call;

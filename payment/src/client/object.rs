@@ -1,4 +1,5 @@
-//! The provider's objects, as far as they are read. Unknown fields are passed over, unknown words are kept as such.
+//! The provider's API objects, limited to the fields in use. Unknown fields are ignored and unknown statuses
+//! are preserved.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +8,7 @@ use serde_json::Value;
 
 use super::hidden::Hidden;
 
-/// What the provider answered with.
+/// Body of a successful response.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Object {
     /// A payment intent.
@@ -20,25 +21,25 @@ pub enum Object {
     Refunds(Page<Refund>),
 }
 
-/// How an intent stands.
+/// Status of a payment intent.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(from = "String")]
 pub enum IntentStatus {
-    /// It waits for a card: none was given, or it was declined.
+    /// No card was supplied, or the card was declined.
     RequiresPaymentMethod,
-    /// It waits to be confirmed.
+    /// The intent is waiting to be confirmed.
     RequiresConfirmation,
-    /// The buyer has to do something.
+    /// The buyer must complete an action, such as 3D Secure.
     RequiresAction,
-    /// The provider or a bank is at work.
+    /// The provider or a bank is processing the payment.
     Processing,
-    /// The money is held.
+    /// The funds are authorized and can be captured.
     RequiresCapture,
-    /// The money was taken.
+    /// The funds were captured.
     Succeeded,
-    /// It is dead.
+    /// The intent was cancelled.
     Canceled,
-    /// A word that this release does not know.
+    /// A status that this release does not know.
     Unknown(String),
 }
 
@@ -58,7 +59,7 @@ impl From<String> for IntentStatus {
 }
 
 impl IntentStatus {
-    /// The provider's word for it.
+    /// Returns the status as the provider spells it.
     pub fn word(&self) -> &str {
         match self {
             IntentStatus::RequiresPaymentMethod => "requires_payment_method",
@@ -76,46 +77,46 @@ impl IntentStatus {
 /// A payment intent.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Intent {
-    /// Its id.
+    /// Intent id.
     pub id: String,
-    /// How it stands.
+    /// Current status.
     pub status: IntentStatus,
-    /// How much it is for, in minor units.
+    /// Requested amount, in minor units.
     #[serde(default)]
     pub amount: Option<u64>,
-    /// How much was taken.
+    /// Captured amount, in minor units.
     #[serde(default)]
     pub amount_received: Option<u64>,
-    /// In which currency.
+    /// Currency code.
     #[serde(default)]
     pub currency: Option<String>,
-    /// What the buyer has to do.
+    /// Action that the buyer must complete.
     #[serde(default)]
     pub next_action: Option<Hidden<Value>>,
-    /// What the buyer's browser names the intent by, with the publishable key.
+    /// Secret that the buyer's browser uses, with the publishable key, to access the intent.
     #[serde(default)]
     pub client_secret: Option<Hidden<String>>,
-    /// Why the last card did not do.
+    /// Error from the last card that failed.
     #[serde(default)]
     pub last_payment_error: Option<LastError>,
-    /// Why it was cancelled.
+    /// Reason for the cancellation.
     #[serde(default)]
     pub cancellation_reason: Option<String>,
-    /// The newest charge, if it was asked for.
+    /// Most recent charge. It is a full object only if the request expanded it.
     #[serde(default)]
     pub latest_charge: Option<Expandable<Charge>>,
-    /// What we said of it when we made it.
+    /// Metadata that flashsale attached.
     #[serde(default)]
     pub metadata: Option<BTreeMap<String, String>>,
 }
 
 impl Intent {
-    /// Until when it can be captured, in seconds since the Unix epoch.
+    /// Returns the capture deadline in Unix seconds.
     pub fn capture_before(&self) -> Option<u64> {
         self.charge()?.payment_method_details.as_ref()?.card.as_ref()?.capture_before
     }
 
-    /// The newest charge.
+    /// Returns the most recent charge, if it was expanded.
     pub fn charge(&self) -> Option<&Charge> {
         match self.latest_charge.as_ref()? {
             Expandable::Object(charge) => Some(charge),
@@ -123,35 +124,35 @@ impl Intent {
         }
     }
 
-    /// Why the last card did not do, in the bank's word or else in the provider's.
+    /// Returns the issuer's decline code for the last failed card, or else the provider's error code.
     pub fn decline(&self) -> Option<&str> {
         let error = self.last_payment_error.as_ref()?;
         error.decline_code.as_deref().or(error.code.as_deref())
     }
 
-    /// What was said under `name` when it was made.
+    /// Returns the metadata value for `name`.
     pub fn metadata(&self, name: &str) -> Option<&str> {
         self.metadata.as_ref()?.get(name).map(String::as_str)
     }
 }
 
-/// Something that is an object where it was asked for, and its id where not.
+/// A field that holds an object if the request expanded it, and an id otherwise.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(untagged)]
 pub enum Expandable<T> {
-    /// The object.
+    /// The expanded object.
     Object(T),
-    /// Its id, or nothing that is known.
+    /// The id, or an unrecognized value.
     Other(Value),
 }
 
-/// Why a card did not do.
+/// An intent's `last_payment_error`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct LastError {
-    /// The provider's word.
+    /// The provider's error code.
     #[serde(default)]
     pub code: Option<String>,
-    /// The bank's word.
+    /// The card issuer's decline code.
     #[serde(default)]
     pub decline_code: Option<String>,
 }
@@ -159,9 +160,9 @@ pub struct LastError {
 /// A charge.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Charge {
-    /// Its id.
+    /// Charge id.
     pub id: String,
-    /// How much went back, in minor units.
+    /// Refunded amount, in minor units.
     #[serde(default)]
     pub amount_refunded: Option<u64>,
     #[serde(default)]
@@ -180,19 +181,19 @@ struct Card {
     capture_before: Option<u64>,
 }
 
-/// How a refund stands.
+/// Status of a refund.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(from = "Option<String>")]
 pub enum RefundState {
-    /// It is on its way, or somebody has to do something.
+    /// The refund is in progress or requires an action.
     Pending,
-    /// It arrived.
+    /// The refund succeeded.
     Succeeded,
-    /// It failed, perhaps long after it seemed well.
+    /// The refund failed. This can happen long after it was reported as succeeded.
     Failed,
-    /// It was cancelled.
+    /// The refund was cancelled.
     Canceled,
-    /// A word that this release does not know.
+    /// A status that this release does not know.
     Unknown(String),
 }
 
@@ -211,28 +212,28 @@ impl From<Option<String>> for RefundState {
 /// A refund.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Refund {
-    /// Its id.
+    /// Refund id.
     pub id: String,
-    /// How it stands.
+    /// Current status.
     pub status: RefundState,
-    /// How much goes back, in minor units.
+    /// Amount, in minor units.
     #[serde(default)]
     pub amount: Option<u64>,
-    /// Why it failed.
+    /// Reason for the failure.
     #[serde(default)]
     pub failure_reason: Option<String>,
-    /// What we said of it when we made it.
+    /// Metadata that flashsale attached.
     #[serde(default)]
     pub metadata: Option<BTreeMap<String, String>>,
 }
 
 impl Refund {
-    /// Whether it brings the money back, or may yet.
+    /// Returns whether the refund has succeeded or may still succeed.
     pub fn is_live(&self) -> bool {
         !matches!(self.status, RefundState::Failed | RefundState::Canceled)
     }
 
-    /// What was said under `name` when it was made.
+    /// Returns the metadata value for `name`.
     pub fn metadata(&self, name: &str) -> Option<&str> {
         self.metadata.as_ref()?.get(name).map(String::as_str)
     }
@@ -241,9 +242,9 @@ impl Refund {
 /// A page of a list, newest first.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Page<T> {
-    /// The objects.
+    /// Objects on this page.
     pub data: Vec<T>,
-    /// Whether there are more behind them.
+    /// Whether another page follows.
     #[serde(default)]
     pub has_more: bool,
 }

@@ -1,4 +1,4 @@
-//! What carries requests to the provider and brings answers back: HTTP, or what a simulation puts in its place.
+//! Transport for provider requests: HTTP in production, replaceable in simulations.
 
 use std::fmt;
 use std::pin::Pin;
@@ -11,17 +11,21 @@ use tracing::debug;
 use super::connect::Pool;
 use super::verdict::Reason;
 
-/// An exchange under way.
+/// Future returned by [`Transport::round_trip`].
 pub type Exchange<'a> = Pin<Box<dyn Future<Output = Result<Response<Bytes>, Reason>> + Send + 'a>>;
 
-/// Carries requests to the provider.
+/// Delivers requests to the provider.
 pub trait Transport: fmt::Debug + Send + Sync {
-    /// Sends a request, once, and waits for the whole answer. Takes as long as it takes: the caller has a deadline, and what
-    /// was sent may be done although nobody waits for the answer any more.
+    /// Sends `request` once and waits for the complete response.
+    ///
+    /// There is no timeout; the caller applies its own. The provider may execute the request even if the
+    /// future is dropped.
     ///
     /// # Errors
-    /// [`Reason::Unreachable`] if nothing was sent; [`Reason::Reset`] if the connection broke, and
-    /// [`Reason::Garbled`] if the answer has more than `answer_max` bytes: then it may have been done.
+    /// - [`RetryReason::Unreachable`] if nothing was sent.
+    /// - [`RetryReason::Reset`] if the connection broke. The request may have been executed.
+    /// - [`RetryReason::InvalidResponse`] if the response exceeds `response_bytes_max`. The request may have
+    ///   been executed.
     fn exchange(&self, request: Request<Bytes>, answer_max: usize) -> Exchange<'_>;
 }
 
@@ -29,7 +33,7 @@ impl Transport for Pool {
     fn exchange(&self, request: Request<Bytes>, answer_max: usize) -> Exchange<'_> {
         Box::pin(async move {
             let response = self.request(request.map(Full::new)).await.map_err(|error| {
-                debug!(?error, "the payment provider was not reached, or did not answer");
+                debug!(?error, "request to the payment provider failed");
                 if error.is_connect() { Reason::Unreachable } else { Reason::Reset }
             })?;
             let (head, body) = response.into_parts();

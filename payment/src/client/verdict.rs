@@ -1,124 +1,124 @@
-//! Verdicts: what is known after one exchange with the provider.
+//! Outcome of a single provider call.
 
 use std::time::Duration;
 
 use super::object::{Intent, Object};
 
-/// What is known after a call. [`Verdict::Retry`] alone leaves open whether anything happened.
+/// Classified result of a call. [`CallOutcome::Retry`] means that there is no definite result yet.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Verdict {
-    /// It was done, now or the first time; this is the object.
+    /// The call succeeded, now or in an earlier request with the same key.
     Done(Object),
-    /// The bank said no.
+    /// The card issuer declined the card.
     Declined(Decline),
-    /// The provider does not do it.
+    /// The provider refused the request.
     Refused(Refused),
-    /// The provider remembers a failure of its own for this key, or says that it must not be asked with it again. What
-    /// the object is like can be read; to do more takes another key.
+    /// The idempotency key is no longer usable: the provider stored a failure for it, or forbade retrying
+    /// with it. The object can still be read, but another write needs a new key.
     Spent {
-        /// The status of the answer.
+        /// HTTP status of the response.
         status: u16,
     },
-    /// Nothing is known, or nothing was done: to be called again with the same key.
+    /// The result is unknown, or nothing was executed. Retry with the same key.
     Retry(Retry),
 }
 
-/// The bank said no.
+/// Details of a card decline.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decline {
-    /// The bank's word, or else the provider's.
+    /// The issuer's decline code, or else the provider's error code.
     pub code: String,
-    /// The intent, as it is now.
+    /// State of the intent after the decline.
     pub intent: Option<Box<Intent>>,
 }
 
-/// The provider does not do it.
+/// Details of a request that the provider refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
-    /// The status of the answer.
+    /// HTTP status of the response.
     pub status: u16,
-    /// What went wrong.
+    /// Error type and code.
     pub failure: Failure,
-    /// Which parameter is to blame.
+    /// Request parameter that caused the error.
     pub param: Option<String>,
 }
 
-/// What went wrong, in the provider's words.
+/// Type and code of a provider error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// `invalid_request_error` and the like.
+    /// Error type, such as `invalid_request_error`.
     pub kind: String,
-    /// `payment_intent_unexpected_state` and the like.
+    /// Error code, such as `payment_intent_unexpected_state`.
     pub code: Option<String>,
 }
 
 impl Failure {
-    /// The most telling word: the code, or else the type.
+    /// Returns the error code, or the error type if there is no code.
     pub fn word(&self) -> &str {
         self.code.as_deref().unwrap_or(&self.kind)
     }
 }
 
-/// To be called again.
+/// Details of a call that must be retried.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Retry {
-    /// Not sooner than after this, where the provider said so.
+    /// Minimum delay, if the provider sent `Retry-After`.
     pub after: Option<Duration>,
-    /// Why.
+    /// Cause of the retry.
     pub reason: Reason,
 }
 
-/// Why a call is to be made again.
+/// Reason that a call must be retried.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
-    /// A twin with the same key is being worked on.
+    /// A concurrent request with the same idempotency key is in progress.
     InUse,
-    /// There were too many requests; nothing was done.
+    /// A rate limit was exceeded. Nothing was executed.
     RateLimited(Limited),
-    /// Another request has the object; nothing was done.
+    /// Another request holds the object's lock. Nothing was executed.
     LockTimeout,
-    /// The provider failed.
+    /// The provider returned a 5xx status.
     Server(u16),
-    /// The provider said to try again.
+    /// The provider sent `Stripe-Should-Retry: true`.
     Asked(u16),
-    /// No connection was made; nothing was sent.
+    /// The connection could not be established. Nothing was sent.
     Unreachable,
-    /// The connection broke; what was sent may have been done.
+    /// The connection broke. The request may have been executed.
     Reset,
-    /// No answer came in time; what was sent may have been done.
+    /// The call timed out. The request may have been executed.
     TimedOut,
-    /// The answer is not one of the provider's, or too long.
+    /// The response is too long or not in the provider's format.
     Garbled,
-    /// The key of the account does not do: an operator has to look.
+    /// The provider rejected the account's API key. Needs an operator.
     Unauthorized(u16),
-    /// The answer is not one of an API: an operator has to look at what stands between.
+    /// The response did not come from the API. An operator should check any proxy on the path.
     Unexpected(u16),
-    /// No account of this name is configured: an operator has to look.
+    /// No account with this name is configured. Needs an operator.
     NoAccount,
-    /// Too many calls wait for their turn already; nothing was sent.
+    /// The rate limiter's queue is full. Nothing was sent.
     QueueFull,
-    /// It was broken off here; what was sent may have been done.
+    /// The call was cancelled locally. The request may have been executed.
     BrokenOff,
 }
 
-/// Whose limit was reached.
+/// Scope of the rate limit that was exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limited {
-    /// The account's.
+    /// The whole account.
     Account,
-    /// The endpoint's.
+    /// One endpoint.
     Endpoint,
-    /// That of the object concerned.
+    /// One object.
     Resource,
 }
 
 impl Reason {
-    /// Whether this does not pass by itself.
+    /// Returns whether the error persists until an operator intervenes.
     pub fn needs_an_operator(&self) -> bool {
         matches!(self, Reason::Unauthorized(_) | Reason::Unexpected(_) | Reason::NoAccount)
     }
 
-    /// What it is called in metrics and logs.
+    /// Returns the name used in metrics and logs.
     pub fn name(&self) -> &'static str {
         match self {
             Reason::InUse => "in_use",
@@ -140,7 +140,7 @@ impl Reason {
 }
 
 impl Verdict {
-    /// A retry for this reason, whenever it suits.
+    /// Creates a retry outcome with no minimum delay.
     pub fn retry(reason: Reason) -> Verdict {
         Verdict::Retry(Retry { after: None, reason })
     }

@@ -1,4 +1,4 @@
-//! The shop's accounts at the provider, and which of them a buyer pays at.
+//! The shop's provider accounts and the assignment of buyers to them.
 
 use std::collections::BTreeMap;
 
@@ -8,25 +8,26 @@ use sha2::{Digest, Sha256};
 
 use super::Secret;
 
-/// The most accounts: more would not sell faster than a cluster does.
+/// Maximum number of accounts. With more, the cluster would be the bottleneck.
 const COUNT_MAX: usize = 64;
-/// What the provider's secrets begin with: those that calls are made with, in full or in part, and those that sign events.
+/// Prefixes of the provider's secret keys, restricted keys and webhook secrets.
 const SECRETS_BEGIN: [&str; 3] = ["sk_", "rk_", "whsec_"];
-/// What the keys begin with that buyers are told.
 const PUBLISHABLE_BEGINS: &str = "pk_";
 
-/// How many requests a second one node asks of an account at most. Nodes do not share it: only those that lead a sale ask,
-/// and where several do at once the provider sees their sum, and its complaints slow each of them down.
+/// Rate limits that one node applies to an account, in requests per second.
+///
+/// Nodes do not coordinate these limits. Only shard leaders call the provider. If several do so at once, the
+/// provider sees the sum, and its 429 responses slow each of them down.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Rates {
-    /// In all.
+    /// Limit across all endpoints.
     pub account: f64,
-    /// At each endpoint.
+    /// Limit per endpoint.
     pub endpoint: f64,
 }
 
 impl Default for Rates {
-    /// Stripe's own, for live keys.
+    /// Returns Stripe's limits for live mode.
     fn default() -> Rates {
         Rates { account: 100.0, endpoint: 25.0 }
     }
@@ -35,63 +36,63 @@ impl Default for Rates {
 /// One of the shop's accounts at the provider.
 #[derive(Clone, Debug)]
 pub struct Account {
-    /// What the configuration calls it. Reservations keep this name, so it outlives a rotation of the keys.
+    /// Name in the configuration. Reservations store it, so they survive key rotation.
     pub name: AccountName,
-    /// The key that requests are made with.
+    /// API key that authenticates requests.
     pub secret_key: Secret,
-    /// The key that buyers' cards are tokenised with; public.
+    /// Public key for tokenising buyers' cards.
     pub publishable_key: String,
-    /// How many requests a second it takes.
+    /// Rate limits.
     pub rates: Rates,
-    /// It gets no new buyers; what was begun there goes on.
+    /// Whether the account is closed to new buyers. Its existing payments continue.
     pub retired: bool,
 }
 
-/// The accounts cannot be so.
+/// Invalid account configuration.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum BadAccounts {
-    /// There is none that takes buyers.
-    #[error("no payment account takes buyers: name at least one that is not retired")]
+    /// There are no accounts, or all are retired.
+    #[error("no payment account accepts buyers: configure at least one that is not retired")]
     None,
-    /// There are too many.
-    #[error("there are {0} payment accounts, and at most 64 are taken")]
+    /// There are too many accounts.
+    #[error("{0} payment accounts are configured, but the maximum is 64")]
     TooMany(usize),
-    /// Two have one name.
-    #[error("two payment accounts are called {0}: names are unique")]
+    /// Two accounts have the same name.
+    #[error("two payment accounts are named {0}: names must be unique")]
     Twice(AccountName),
-    /// What every buyer is told is a secret.
+    /// The publishable key, which every buyer receives, is a secret.
     #[error(
-        "the publishable_key of the payment account {0} begins like a secret, and every buyer is told it: give the key \
-         that begins with pk_, and roll this one at the provider if anybody was told it"
+        "the publishable_key of the payment account {0} looks like a secret and would be sent to every \
+         buyer: use the key that begins with pk_, and roll this one at the provider if it was exposed"
     )]
     PublishedSecret(AccountName),
-    /// What calls are made with is what buyers are told.
+    /// The secret key is a publishable key.
     #[error(
-        "the secret_key of the payment account {0} begins with pk_, so it is the publishable one: give the key that \
-         begins with sk_ or rk_"
+        "the secret_key of the payment account {0} begins with pk_, so it is a publishable key: use the key \
+         that begins with sk_ or rk_"
     )]
     PublicSecret(AccountName),
-    /// Two have one key, and so are one.
+    /// Two accounts share a secret key and are therefore the same provider account.
     #[error(
         "the payment accounts {0} and {1} have the same secret_key, so they are one account: give each its own key, or \
          leave one of them out"
     )]
     OneKey(AccountName, AccountName),
-    /// A rate is no number of requests a second.
-    #[error("the rates of the payment account {0} are numbers of requests a second above 0.01")]
+    /// A rate limit is out of range.
+    #[error("the rate limits of the payment account {0} must be between 0.01 and 100000 requests per second")]
     Rates(AccountName),
 }
 
-/// All accounts.
+/// Validated set of accounts.
 #[derive(Clone, Debug)]
 pub struct Accounts(BTreeMap<AccountName, Account>);
 
 impl Accounts {
-    /// Puts accounts together.
+    /// Validates `accounts` and indexes them by name.
     ///
     /// # Errors
-    /// [`BadAccounts`] if none takes buyers, there are too many, names or secret keys are not unique, keys are in each
-    /// other's place, or a rate is none.
+    /// Returns [`AccountsError`] if no account is active, there are too many, a name or secret key is
+    /// duplicated, a key is of the wrong kind, or a rate limit is out of range.
     pub fn new(accounts: Vec<Account>) -> Result<Accounts, BadAccounts> {
         if accounts.len() > COUNT_MAX {
             return Err(BadAccounts::TooMany(accounts.len()));
@@ -114,33 +115,34 @@ impl Accounts {
         Ok(Accounts(named))
     }
 
-    /// The account of this name.
+    /// Returns the account called `name`.
     pub fn get(&self, name: &str) -> Option<&Account> {
         self.0.get(name)
     }
 
-    /// All, in the order of their names.
+    /// Iterates over the accounts in name order.
     pub fn iter(&self) -> impl Iterator<Item = &Account> {
         self.0.values()
     }
 
-    /// The account that a buyer pays at: known before the sale, because the card is tokenised for it.
+    /// Returns the account at which `buyer` pays. It must be known before the sale, because cards are
+    /// tokenised per account.
     ///
-    /// Rendezvous hashing (Thaler and Ravishankar, 1998): each account is weighed by a hash of its name and the buyer,
-    /// and the heaviest wins. An account more takes its share of the buyers from all others, and moves nobody between
-    /// them; one that retires leaves only its own to be spread. The hash is the first 8 bytes of the SHA-256 of the
-    /// name, a zero byte (which no name has) and the buyer, so it is the same on every node and in every release.
-    /// Cost: one hash for each account.
+    /// Uses rendezvous hashing (Thaler and Ravishankar, 1998): the account with the highest hash of its name
+    /// and the buyer wins. Adding an account only moves buyers to that account, and retiring one only moves
+    /// its own buyers. The hash is the first 8 bytes of the SHA-256 of the name, a zero byte (which no name
+    /// contains) and the buyer id, so it is the same on every node and in every release. Costs one hash per
+    /// account.
     pub fn of_buyer(&self, buyer: &BuyerId) -> &Account {
         self.0
             .values()
             .filter(|account| !account.retired)
             .max_by_key(|account| weight(&account.name, buyer))
-            .expect("at least one account takes buyers, as was checked when they were put together")
+            .expect("the constructor checked that at least one account is active")
     }
 }
 
-/// A key in the place of the other, as far as its beginning tells.
+/// Checks by prefix that the secret and publishable keys are not mixed up.
 fn check_keys(account: &Account) -> Result<(), BadAccounts> {
     if SECRETS_BEGIN.iter().any(|begin| account.publishable_key.starts_with(begin)) {
         return Err(BadAccounts::PublishedSecret(account.name.clone()));
@@ -151,7 +153,7 @@ fn check_keys(account: &Account) -> Result<(), BadAccounts> {
     Ok(())
 }
 
-/// Two names for one account would make twice the calls that it takes.
+/// Rejects duplicate secret keys. Two names for one account would allow twice its rate limit.
 fn check_keys_differ(accounts: &BTreeMap<AccountName, Account>) -> Result<(), BadAccounts> {
     let mut names: BTreeMap<&str, &AccountName> = BTreeMap::new();
     for (name, account) in accounts {
@@ -184,7 +186,7 @@ mod tests {
     }
 
     fn accounts(names: &[&str]) -> Accounts {
-        Accounts::new(names.iter().map(|name| account(name)).collect()).expect("good accounts")
+        Accounts::new(names.iter().map(|name| account(name)).collect()).expect("valid accounts")
     }
 
     fn buyers() -> impl Iterator<Item = BuyerId> {
@@ -222,7 +224,7 @@ mod tests {
     fn a_retired_account_gets_nobody() {
         let mut list = vec![account("a"), account("b")];
         list[0].retired = true;
-        let accounts = Accounts::new(list.clone()).expect("good accounts");
+        let accounts = Accounts::new(list.clone()).expect("valid accounts");
         assert!(buyers().all(|buyer| &*accounts.of_buyer(&buyer).name == "b"));
         assert!(accounts.get("a").is_some());
         list[1].retired = true;
@@ -239,7 +241,8 @@ mod tests {
         }
         assert!(Accounts::new(vec![published("task_sk_")]).is_ok());
         let secret_key = Secret::new("pk_live_x7").expect("a secret");
-        let refused = Accounts::new(vec![Account { secret_key, ..account("a") }]).expect_err("it is public");
+        let refused = Accounts::new(vec![Account { secret_key, ..account("a") }])
+            .expect_err("the secret key is publishable");
         assert_eq!(refused, BadAccounts::PublicSecret(account("a").name));
     }
 
@@ -248,7 +251,7 @@ mod tests {
         let secret_key = Secret::new("sk_live_x7").expect("a secret");
         let of = |name: &str| Account { secret_key: secret_key.clone(), ..account(name) };
         let twins = vec![of("a"), account("b"), Account { retired: true, ..of("c") }];
-        let refused = Accounts::new(twins).expect_err("they are one");
+        let refused = Accounts::new(twins).expect_err("the secret key is duplicated");
         assert_eq!(refused, BadAccounts::OneKey(account("a").name, account("c").name));
         assert!(!format!("{refused} {refused:?}").contains("x7"), "{refused}");
     }

@@ -1,18 +1,20 @@
-//! Where the provider is.
+//! Base URL of the provider's API.
 
 use std::fmt;
 use std::net::IpAddr;
 
 use http::Uri;
 
-/// A text does not say where the provider is.
+/// Invalid base URL.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum NotABaseUrl {
-    /// It is no URL of the form taken.
-    #[error("a provider's base URL is https://HOST, perhaps with a port, and nothing behind")]
+    /// The URL is not of the form `scheme://host[:port]`.
+    #[error("the provider's base URL must be https://HOST or https://HOST:PORT, with no path or query")]
     Malformed,
-    /// Secret keys would travel in the clear.
-    #[error("a provider off this machine takes https; http is for loopback, or where `insecure` is set")]
+    /// Secret keys would be sent unencrypted.
+    #[error(
+        "a remote provider requires https; http is for loopback addresses only, unless `insecure` is set"
+    )]
     Insecure,
 }
 
@@ -24,13 +26,13 @@ pub struct BaseUrl {
 }
 
 impl BaseUrl {
-    /// Where Stripe is.
+    /// Base URL of Stripe's API.
     pub const STRIPE: &'static str = "https://api.stripe.com";
 
-    /// Reads a base URL. `insecure` allows `http` off loopback.
+    /// Parses a base URL. `insecure` allows `http` for hosts other than loopback.
     ///
     /// # Errors
-    /// [`NotABaseUrl`] if it is none, or if it is unencrypted and must not be.
+    /// Returns [`BaseUrlError`] if the URL is malformed, or uses `http` where that is not allowed.
     pub fn new(text: &str, insecure: bool) -> Result<BaseUrl, NotABaseUrl> {
         let uri: Uri = text.parse().map_err(|_| NotABaseUrl::Malformed)?;
         let authority = uri.authority().ok_or(NotABaseUrl::Malformed)?;
@@ -49,12 +51,12 @@ impl BaseUrl {
         Ok(BaseUrl { text: format!("{scheme}://{authority}"), encrypted })
     }
 
-    /// Whether the connection is encrypted.
+    /// Returns whether the scheme is `https`.
     pub fn is_encrypted(&self) -> bool {
         self.encrypted
     }
 
-    /// The URL, without a slash at its end.
+    /// Returns the URL without a trailing slash.
     pub fn as_str(&self) -> &str {
         &self.text
     }
@@ -66,7 +68,8 @@ impl fmt::Debug for BaseUrl {
     }
 }
 
-/// A name other than `localhost` is not looked up: what it says can change.
+/// Returns whether `host` is `localhost` or a loopback address. Other names are not resolved, because DNS
+/// records can change.
 fn is_loopback(host: &str) -> bool {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     host == "localhost" || bare.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())

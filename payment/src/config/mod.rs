@@ -1,4 +1,4 @@
-//! What the operator says about the payment provider.
+//! Payment provider configuration.
 
 mod accounts;
 mod base_url;
@@ -14,26 +14,26 @@ pub use base_url::{BaseUrl, NotABaseUrl};
 pub use secret::{NotASecret, Secret};
 pub use timeouts::Timeouts;
 
-/// A secret that the provider signs events with.
+/// A webhook signing secret.
 #[derive(Clone, Debug)]
 pub struct WebhookSecret {
-    /// Whose events: those of this account, or of whichever.
+    /// Account whose events the secret signs, or `None` for any account.
     pub account: Option<AccountName>,
-    /// The secret. While it is rotated there are two for one account.
+    /// The secret. An account has two during rotation.
     pub secret: Secret,
 }
 
-/// The provider, as the operator describes it.
+/// Payment provider settings.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Where it is.
+    /// Base URL of the API.
     pub base_url: BaseUrl,
-    /// The shop's accounts there.
+    /// The shop's accounts at the provider.
     pub accounts: Accounts,
-    /// What its events are signed with.
+    /// Secrets for verifying webhook signatures.
     pub webhook_secrets: Vec<WebhookSecret>,
-    /// How long its answers are waited for.
+    /// Request timeouts.
     pub timeouts: Timeouts,
-    /// How often a refund that arrived is looked at again, in case the bank returns it.
+    /// Interval between polls of a succeeded refund, which the bank may still return.
     pub refund_recheck: Duration,
 }

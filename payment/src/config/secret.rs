@@ -1,30 +1,31 @@
-//! Secrets: what must not be shown.
+//! Secret strings that are redacted in output.
 
 use std::fmt;
 
-/// The longest secret, in bytes.
+/// Maximum length of a secret, in bytes.
 const LENGTH_MAX: usize = 256;
 
-/// A text cannot be a secret.
+/// The string is not a valid secret.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("a secret is 1 to 256 visible ASCII characters")]
+#[error("a secret must be 1 to 256 visible ASCII characters")]
 pub struct NotASecret;
 
-/// A secret. Neither `Debug` nor a log ever shows it.
+/// A secret that never appears in `Debug` output or logs.
 #[derive(Clone)]
 pub struct Secret(String);
 
 impl Secret {
-    /// Takes a secret that can stand in an HTTP header.
+    /// Creates a secret that is valid in an HTTP header.
     ///
     /// # Errors
-    /// [`NotASecret`] if it is empty, too long, or has other than visible ASCII characters.
+    /// Returns [`InvalidSecret`] if `text` is empty, too long, or contains anything but visible ASCII
+    /// characters.
     pub fn new(text: &str) -> Result<Secret, NotASecret> {
         let good = (1..=LENGTH_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
         if good { Ok(Secret(text.to_owned())) } else { Err(NotASecret) }
     }
 
-    /// The secret itself, for the few places that send it or compute with it.
+    /// Returns the plaintext.
     pub(crate) fn expose(&self) -> &str {
         &self.0
     }

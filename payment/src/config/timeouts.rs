@@ -1,20 +1,22 @@
-//! How long an answer of the provider is waited for.
+//! Timeouts for provider requests.
 
 use std::time::Duration;
 
-/// How long an answer is waited for, by what is asked. What is not answered in time is unknown and asked again with the
-/// same key, so a short time costs a repetition and never a truth. Stripe itself may take up to 80 seconds.
+/// Timeouts by kind of request.
+///
+/// A request that times out has an unknown result and is retried with the same idempotency key, so a short
+/// timeout costs a retry but never correctness. Stripe may take up to 80 seconds to respond.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
-    /// To connect.
+    /// Timeout for connecting.
     pub connect: Duration,
-    /// To read an object or a list.
+    /// Timeout for reading an object or a list.
     pub read: Duration,
-    /// To create an intent: nothing is asked of a bank.
+    /// Timeout for creating an intent, which does not involve a bank.
     pub create: Duration,
-    /// To confirm: the bank is asked while the buyer waits.
+    /// Timeout for confirming an intent, which contacts the bank while the buyer waits.
     pub confirm: Duration,
-    /// To capture, cancel or refund.
+    /// Timeout for capturing, cancelling or refunding.
     pub settle: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! Payments that wait to begin.
+//! Queue of payments waiting to start.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,12 +6,12 @@ use std::time::Duration;
 use super::endpoints::Place;
 use super::promises::Promises;
 
-/// How many seconds' worth of payments have begun ahead of their first call: enough to make use of every turn, whatever
-/// the log takes to record that one has begun.
+/// How many seconds' worth of payments may start ahead of their first call. This keeps every permit in use
+/// while the log records the starts.
 const AHEAD_SECONDS: f64 = 2.0;
 
-/// Payments that wait to begin. The time that a payment has counts from its beginning, so it begins when its first call
-/// is about to have its turn, and not when it comes into line.
+/// Payments waiting to start. The payment window runs from the start, so a payment starts only when its first
+/// call is about to get a permit.
 #[derive(Debug)]
 pub(super) struct Beginners<W> {
     waiting: BTreeMap<Place, W>,
@@ -23,12 +23,11 @@ impl<W> Beginners<W> {
         Beginners { waiting: BTreeMap::new(), begun: Promises::default() }
     }
 
-    /// How many wait.
     pub(super) fn waiting(&self) -> usize {
         self.waiting.len()
     }
 
-    /// How many have begun whose first call has not come into line yet.
+    /// Returns the number of started payments whose first call is not queued yet.
     pub(super) fn begun(&mut self, now: Duration) -> usize {
         self.begun.count(now)
     }
@@ -41,12 +40,13 @@ impl<W> Beginners<W> {
         self.waiting.remove(&place);
     }
 
-    /// The first call of one that had begun came into line.
+    /// Records that the first call of a started payment was queued.
     pub(super) fn came(&mut self) {
         self.begun.came();
     }
 
-    /// Who may begin at `now`, if `calls` first calls wait, of which `rate` are made in a second.
+    /// Returns the next waiter that may start at `now`, given `queued_creates` create calls that drain at
+    /// `rate` per second.
     pub(super) fn turn(&mut self, now: Duration, calls: usize, rate: f64) -> Option<W> {
         let ahead = f64::from(u32::try_from(calls + self.begun.count(now)).unwrap_or(u32::MAX));
         if ahead >= (rate * AHEAD_SECONDS).max(1.0) {
@@ -57,7 +57,7 @@ impl<W> Beginners<W> {
         Some(waiter)
     }
 
-    /// When one that had begun is not expected any more, and another may begin instead.
+    /// Returns when the oldest started payment stops being counted, which lets a waiting one start.
     pub(super) fn next_turn(&self) -> Option<Duration> {
         if self.waiting.is_empty() { None } else { self.begun.counts_until() }
     }

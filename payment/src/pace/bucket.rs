@@ -1,21 +1,23 @@
-//! A bucket of one token: how often something may be done, and how that yields when the provider complains.
+//! Single-token bucket with an adaptive rate: additive increase, multiplicative decrease.
 
 use std::time::Duration;
 
-/// Which part of the permitted rate is made use of, and how late a token may be taken without the next being late, too.
-/// The one pays for the other: r + 1 tokens span at least r / (0.98 r) s - 20 ms, so no second ever sees more than r.
+/// Fraction of the limit that is used, and how late a token may be taken without delaying the next one. The
+/// first compensates for the second: r + 1 tokens span at least r / (0.98 r) s - 20 ms, so no second contains
+/// more than r.
 const USED: f64 = 0.98;
 const CAUGHT_UP: Duration = Duration::from_millis(20);
-/// What is left of a rate after the provider complained.
+/// Factor applied to the rate after a 429 response.
 const CUT: f64 = 0.5;
-/// The rate never falls below this part of what is permitted: somebody has to find out that it is well again.
+/// Lowest rate, as a fraction of the maximum. Some calls must go through to detect recovery.
 const FLOOR: f64 = 1.0 / 32.0;
-/// How much of what is permitted the rate regains in a second without complaint.
+/// Fraction of the maximum rate that is regained per second without a 429.
 const GAIN: f64 = 0.05;
-/// Complaints about calls that were under way together count as one.
+/// 429 responses within this window count as one, because their calls were in flight together.
 const TOGETHER: Duration = Duration::from_secs(1);
 
-/// Spaces tokens evenly and saves none up, so that no second sees more than is permitted. Times are since whenever the owner likes.
+/// Token bucket that spaces tokens evenly and allows no bursts, so that no second exceeds the limit. Times
+/// are relative to an epoch that the caller chooses.
 #[derive(Debug)]
 pub(super) struct Bucket {
     permitted: f64,
@@ -26,25 +28,25 @@ pub(super) struct Bucket {
 }
 
 impl Bucket {
-    /// A full bucket that gives at most `permitted` tokens in any second.
+    /// Creates a full bucket that yields at most `limit` tokens in any second.
     pub(super) fn new(permitted: f64) -> Bucket {
         let permitted = permitted * USED;
         Bucket { permitted, rate: permitted, next: Duration::ZERO, cut_at: None, gained_at: Duration::ZERO }
     }
 
-    /// When there is a token.
+    /// Returns when the next token is available.
     pub(super) fn ready_at(&self) -> Duration {
         self.next
     }
 
-    /// Takes the token that there is at `now`.
+    /// Takes a token, which must be available at `now`.
     pub(super) fn take(&mut self, now: Duration) {
-        debug_assert!(now >= self.next, "nothing is taken before it is there");
+        debug_assert!(now >= self.next, "token taken before it was available");
         self.regain(now);
         self.next = self.next.max(now.saturating_sub(CAUGHT_UP)) + self.interval();
     }
 
-    /// The provider complained: half the rate, and nothing at all for a while.
+    /// Handles a 429 response: halves the rate and pauses for at least `retry_after`.
     pub(super) fn cut(&mut self, now: Duration, after: Option<Duration>) {
         self.regain(now);
         self.next = self.next.max(now + after.unwrap_or_default().max(self.interval()));
@@ -57,7 +59,7 @@ impl Bucket {
         self.next = self.next.max(now + self.interval());
     }
 
-    /// Tokens a second, as things are at `now`.
+    /// Returns the rate at `now`, in tokens per second.
     pub(super) fn rate(&self, now: Duration) -> f64 {
         let quiet = now.saturating_sub(self.gained_at);
         (self.rate + quiet.as_secs_f64() * GAIN * self.permitted).min(self.permitted)
@@ -108,7 +110,7 @@ mod tests {
             bucket.take(at);
             times.push(at);
         }
-        let last = times.last().expect("a thousand").as_secs_f64();
+        let last = times.last().expect("tokens were taken").as_secs_f64();
         assert!(last <= 1_000.0 / 25.0 / 0.95, "{last}");
         let second = |from: Duration| times.iter().filter(move |at| **at >= from && **at < from + MS(1_000));
         assert!(times.iter().all(|from| second(*from).count() <= 25));

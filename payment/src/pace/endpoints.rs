@@ -1,4 +1,4 @@
-//! Those who wait at one account, by endpoint.
+//! Per-endpoint call queues of one account.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,18 +7,18 @@ use super::bucket::Bucket;
 use crate::client::Endpoint;
 use crate::config::Rates;
 
-/// The place of somebody who waits: who is due first is first, and of those who came first.
+/// Sort key of a waiter: deadline, then arrival order.
 pub(super) type Place = (Duration, u64);
 
-/// What may be done however late is due at the end of time, and has its places from here.
+/// Lowest key of the waiters without a deadline, which are queued with `Duration::MAX`.
 const UNTIMED: Place = (Duration::MAX, 0);
-/// How many turns in a row those have who are due at some time. The next is for what may be done however late, which
-/// would wait as long as payments come otherwise: what is to be cancelled blocks a buyer's money all that time.
+/// Number of consecutive permits for calls with a deadline, after which a call without one is served.
+/// Otherwise a steady flow of payments would starve cancellations, and buyers' funds would stay on hold.
 const TIMED_IN_A_ROW: u32 = 7;
-/// The part of an account's turns that those can count on who are due at some time.
+/// Share of an account's permits that is guaranteed to calls with a deadline.
 pub(super) const TIMED_SHARE: f64 = 7.0 / 8.0;
 
-/// One endpoint of an account.
+/// Rate limit and waiters of one endpoint.
 #[derive(Debug)]
 pub(super) struct Queue<W> {
     pub(super) bucket: Bucket,
@@ -26,7 +26,7 @@ pub(super) struct Queue<W> {
 }
 
 impl<W> Queue<W> {
-    /// Who is first from `place` on, if the endpoint can be called at `now`.
+    /// Returns the first key at or after `from`, if the endpoint has a token at `now`.
     fn head(&self, now: Duration, from: Place) -> Option<Place> {
         if self.bucket.ready_at() > now {
             return None;
@@ -35,16 +35,16 @@ impl<W> Queue<W> {
     }
 }
 
-/// All endpoints of an account, and the account's own limit.
+/// All endpoint queues of an account, plus the account-wide rate limit.
 #[derive(Debug)]
 pub(super) struct Endpoints<W> {
     pub(super) bucket: Bucket,
     queues: [Queue<W>; Endpoint::COUNT],
-    /// How many wait, in all.
+    /// Total number of waiters.
     pub(super) waiting: usize,
-    /// How many of them are due at some time.
+    /// Number of waiters that have a deadline.
     pub(super) timed: usize,
-    /// How many turns in a row such had.
+    /// Number of consecutive permits granted to waiters with a deadline.
     timed_in_a_row: u32,
 }
 
@@ -68,22 +68,20 @@ impl<W> Endpoints<W> {
         &mut self.queues[endpoint.index()]
     }
 
-    /// Puts somebody into line.
     pub(super) fn enqueue(&mut self, endpoint: Endpoint, place: Place, waiter: W) {
         self.queue_mut(endpoint).waiting.insert(place, waiter);
         self.waiting += 1;
         self.timed += usize::from(is_timed(place));
     }
 
-    /// Somebody does not wait any more.
     pub(super) fn leave(&mut self, endpoint: Endpoint, place: Place) {
         if self.queue_mut(endpoint).waiting.remove(&place).is_some() {
             self.left(place);
         }
     }
 
-    /// Whose turn it is at `now`: of the endpoints that can be called, the one where somebody is due first; after some
-    /// turns of those who are due, one of those who are not.
+    /// Grants a permit to the waiter with the earliest deadline among the endpoints that have a token at
+    /// `now`. After `DEADLINE_STREAK_MAX` such permits, prefers a waiter without a deadline.
     pub(super) fn turn(&mut self, now: Duration) -> Option<W> {
         if self.bucket.ready_at() > now {
             return None;
@@ -110,7 +108,7 @@ impl<W> Endpoints<W> {
         self.timed -= usize::from(is_timed(place));
     }
 
-    /// When it may be somebody's turn next.
+    /// Returns the earliest time at which another permit can be granted.
     pub(super) fn next_turn(&self) -> Option<Duration> {
         let waited_for = self.queues.iter().filter(|queue| !queue.waiting.is_empty());
         let first = waited_for.map(|queue| queue.bucket.ready_at()).min()?;

@@ -1,4 +1,4 @@
-//! The line of those who want to call the provider: who may go, when it is looked again, how long it takes.
+//! Earliest-deadline-first queue of provider calls. Grants permits and estimates queueing delay.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,32 +11,32 @@ use super::promises::Promises;
 use crate::client::{Endpoint, Limited};
 use crate::config::Accounts;
 
-/// How many may wait at one account who are due at some time, and how many who are not: more of the former would not be
-/// served within the quarter of an hour that a payment has, and neither kind keeps the other out.
+/// Maximum number of waiters per account. Waiters with and without a deadline are counted separately, so that
+/// neither kind blocks the other. A longer queue would not drain within the 15 minutes that a payment has.
 const WAITING_MAX: usize = 50_000;
-/// What a payment takes besides waiting for its turns: the log, and the provider's answers to two calls.
+/// Time that a payment needs besides waiting for permits: log commits and two provider round trips.
 const UNDER_WAY: Duration = Duration::from_secs(3);
 
-/// Why somebody may not wait.
+/// Reason that a permit was not granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotPaced {
-    /// Too many wait already.
-    #[error("too many calls wait for their turn at this account: try again later")]
+    /// The account's queue is full.
+    #[error("the call queue of this payment account is full; try again later")]
     Full,
-    /// Nothing is known of the account.
-    #[error("no payment account of this name is configured")]
+    /// The account is not configured.
+    #[error("no payment account with this name is configured")]
     NoAccount,
-    /// The line ended.
-    #[error("the node stops, and calls the provider no more")]
+    /// The rate limiter has shut down.
+    #[error("the node is shutting down and no longer calls the provider")]
     Ended,
 }
 
-/// What somebody waits for.
+/// Kind of permit that a waiter requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wish {
-    /// To begin a payment, which is no call yet.
+    /// Permission to start a payment. Does not consume a token.
     Begin,
-    /// To call an endpoint.
+    /// Permission to call an endpoint.
     Call(Endpoint),
 }
 
@@ -47,8 +47,8 @@ struct Account<W> {
     promises: Promises,
 }
 
-/// Those who wait, at all accounts. `W` is how to tell one that it is their turn. Times are since whenever the owner
-/// likes, and never go back.
+/// Waiters of all accounts. `W` is the handle that wakes a waiter. Times are monotonic and relative to an
+/// epoch that the caller chooses.
 #[derive(Debug)]
 pub(super) struct Line<W> {
     accounts: BTreeMap<AccountName, Account<W>>,
@@ -65,7 +65,7 @@ impl<W> Line<W> {
         Line { accounts: accounts.iter().map(account).collect(), arrivals: 0 }
     }
 
-    /// Puts somebody into line who is due at `due`, and tells their place.
+    /// Queues `waiter` and returns its key.
     pub(super) fn enqueue(
         &mut self,
         account: &str,
@@ -94,7 +94,6 @@ impl<W> Line<W> {
         Ok(place)
     }
 
-    /// Somebody does not wait any more.
     pub(super) fn leave(&mut self, account: &str, wish: Wish, place: Place) {
         let Some(account) = self.accounts.get_mut(account) else { return };
         match wish {
@@ -103,18 +102,18 @@ impl<W> Line<W> {
         }
     }
 
-    /// Somebody whose turn it is at `now`; call until there is none.
+    /// Returns a waiter that gets a permit at `now`. Call repeatedly until it returns `None`.
     pub(super) fn turn(&mut self, now: Duration) -> Option<W> {
         self.accounts.values_mut().find_map(|account| account.turn(now))
     }
 
-    /// When it may be somebody's turn next.
+    /// Returns the earliest time at which another permit can be granted.
     pub(super) fn next_turn(&self) -> Option<Duration> {
         let turns = |account: &Account<W>| [account.endpoints.next_turn(), account.beginners.next_turn()];
         self.accounts.values().flat_map(turns).flatten().min()
     }
 
-    /// The provider said that there were too many calls.
+    /// Lowers the rate after a 429 response.
     pub(super) fn complained(
         &mut self,
         account: &str,
@@ -127,19 +126,19 @@ impl<W> Line<W> {
         match limited {
             Limited::Account => account.endpoints.bucket.cut(now, after),
             Limited::Endpoint => account.endpoints.queue_mut(endpoint).bucket.cut(now, after),
-            // It is one object that was asked for too often: the call itself waits, and nobody else.
+            // The limit applies to a single object, so only the affected call backs off.
             Limited::Resource => {}
         }
     }
 
-    /// How many wait at an account.
+    /// Returns the number of waiters at `account`.
     pub(super) fn waiting(&self, account: &str) -> usize {
         self.accounts
             .get(account)
             .map_or(0, |account| account.endpoints.waiting + account.beginners.waiting())
     }
 
-    /// Promises a payment that it will be authorized by `deadline`, or tells by how much it would be late.
+    /// Admits a payment that can be authorized by `deadline`, or returns how late it would be.
     pub(super) fn promise(
         &mut self,
         account: &str,
@@ -155,7 +154,7 @@ impl<W> Line<W> {
         Ok(())
     }
 
-    /// A payment that was promised will not come.
+    /// Releases the capacity of an admitted payment that will not be made.
     pub(super) fn forgo(&mut self, account: &str) {
         if let Some(account) = self.accounts.get_mut(account) {
             account.promises.came();
@@ -177,9 +176,11 @@ impl<W> Account<W> {
         })
     }
 
-    /// How long a payment takes that comes now. All that wait for a time go before it, since whoever came earlier is due
-    /// earlier; what may be done however late has its share. Those to be created want to be confirmed, too. It is a bound
-    /// from the rates as they are.
+    /// Estimates an upper bound, at the current rates, on the time to authorize a payment that arrives at
+    /// `now`.
+    ///
+    /// All waiters with a deadline go first, because earlier arrivals have earlier deadlines. Waiters without
+    /// one still get their share. Every pending create also needs a confirm.
     fn takes(&mut self, now: Duration) -> Duration {
         let to_come = self.promises.count(now) + self.beginners.waiting() + self.beginners.begun(now) + 1;
         let waiting = |endpoint| self.endpoints.queue(endpoint).waiting.len();

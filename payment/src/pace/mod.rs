@@ -1,7 +1,7 @@
-//! Pacing: calls go out no faster than the provider takes them, earliest deadline first.
+//! Client-side rate limiting of provider calls, earliest deadline first.
 //!
-//! The line decides, and knows no clock and no tasks; [`Pacer`] is its shell. Limits are an account's: the
-//! calls of all shards that a node leads stand in one line per account.
+//! The call queue holds the scheduling logic and uses no clock or tasks; [`CallRateLimiter`] drives it.
+//! Limits apply per account, so all shards that a node leads share one queue for each account.
 
 mod admission;
 mod beginners;

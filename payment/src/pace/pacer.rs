@@ -1,4 +1,4 @@
-//! The pacer: lets callers through when it is their turn.
+//! Async rate limiter that drives the call queue.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use super::line::{Line, Wish};
 use crate::client::{Endpoint, Limited};
 use crate::config::Accounts;
 
-/// What the pacer, its callers and admission share.
+/// State shared by the limiter task, its callers and admission control.
 #[derive(Debug)]
 pub(super) struct Shared {
     line: Mutex<Line<oneshot::Sender<()>>>,
@@ -37,30 +37,31 @@ impl Shared {
         moment.saturating_duration_since(self.epoch)
     }
 
-    /// Lets everybody through whose turn it is, and tells when it may be the next one's.
+    /// Grants all available permits and returns when the next one can be granted.
     fn let_through(&self) -> Option<Instant> {
         let now = self.now();
         let mut line = self.line();
         while let Some(waiter) = line.turn(now) {
-            // Who left in this very moment wastes a token, which errs on the provider's side.
+            // If the waiter was just dropped, its token is wasted. That errs on the side of fewer calls.
             let _gone = waiter.send(());
         }
         line.next_turn().map(|at| self.epoch + at)
     }
 }
 
-/// Keeps calls below the provider's limits. Owns one task, which ends with [`Pacer::shutdown`].
+/// Keeps calls within the provider's rate limits. Owns a background task that runs until
+/// [`CallRateLimiter::shutdown`].
 #[derive(Debug)]
 pub struct Pacer {
     shared: Arc<Shared>,
     ended: CancellationToken,
-    /// Cancelled when the task is over, however that came.
+    /// Cancelled when the background task exits for any reason.
     over: CancellationToken,
     task: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl Pacer {
-    /// A pacer for these accounts. Wants a runtime with a clock.
+    /// Creates a limiter for `accounts`. Must be called within a Tokio runtime with timers enabled.
     pub fn new(accounts: &Accounts) -> Pacer {
         let line = Mutex::new(Line::new(accounts));
         let shared = Arc::new(Shared { line, changed: Notify::new(), epoch: Instant::now() });
@@ -75,19 +76,20 @@ impl Pacer {
         Pacer { shared, ended, over, task: Mutex::new(Some(task)) }
     }
 
-    /// Waits until a payment that is due at `due` may begin: its first call is about to have its turn then. Who is due
-    /// earlier goes first. Whoever drops the future gives up the place.
+    /// Waits until a payment may start, which is when its first call is about to get a permit. Earlier
+    /// deadlines go first. Dropping the future leaves the queue.
     ///
     /// # Errors
-    /// [`NotPaced`] if too many wait, the account is not known, or the pacer has ended.
+    /// Returns [`PermitError`] if the queue is full, the account is unknown, or the limiter has shut down.
     pub async fn begin(&self, account: &AccountName, due: Option<Instant>) -> Result<(), NotPaced> {
         self.wait(account, Wish::Begin, due).await
     }
 
-    /// Waits for a turn to call `endpoint`. Who is due earlier goes first. Whoever drops the future gives up the place.
+    /// Waits for a permit to call `endpoint`. Earlier deadlines go first. Dropping the future leaves the
+    /// queue.
     ///
     /// # Errors
-    /// [`NotPaced`] if too many wait, the account is not known, or the pacer has ended.
+    /// Returns [`PermitError`] if the queue is full, the account is unknown, or the limiter has shut down.
     pub async fn turn(
         &self,
         account: &AccountName,
@@ -112,7 +114,7 @@ impl Pacer {
         }
     }
 
-    /// The provider said that there were too many calls.
+    /// Lowers the rate after a 429 response.
     pub fn complained(
         &self,
         account: &AccountName,
@@ -123,22 +125,22 @@ impl Pacer {
         self.shared.line().complained(account, endpoint, limited, self.shared.now(), after);
     }
 
-    /// Tells whether payments can be served.
+    /// Returns a handle for payment admission control.
     pub fn admission(&self) -> Admission {
         Admission { shared: Arc::clone(&self.shared) }
     }
 
-    /// Waits until nobody is let through any more: after [`Pacer::shutdown`], or a panic.
+    /// Waits until the limiter stops, after [`CallRateLimiter::shutdown`] or a panic.
     pub async fn over(&self) {
         self.over.cancelled().await;
     }
 
-    /// How many wait at an account.
+    /// Returns the number of waiters at `account`.
     pub fn waiting(&self, account: &str) -> usize {
         self.shared.line().waiting(account)
     }
 
-    /// Lets nobody through any more, and tells those who wait.
+    /// Stops granting permits and fails all waiters.
     pub async fn shutdown(&self) {
         self.ended.cancel();
         let task = self.task.lock().unwrap_or_else(PoisonError::into_inner).take();
@@ -160,7 +162,7 @@ async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// Somebody's place in line, given up when this is dropped.
+/// Removes a waiter from the queue when dropped.
 struct Waiting<'a> {
     shared: &'a Shared,
     account: &'a str,

@@ -1,37 +1,37 @@
-//! Payments that were let through somewhere and have not turned up at the next place yet.
+//! Tracks payments that have passed one stage but not yet reached the next queue.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// How long a payment counts that never comes, and of which nobody says so: what the log takes in between is done within
-/// this, or unknown to who promised it.
+/// How long a payment is counted if it neither arrives nor is released. By then, the log write between the
+/// two stages has completed or its outcome is unknown to the proposer.
 const COUNTS_FOR: Duration = Duration::from_secs(5);
 
-/// Payments let through, oldest first. Without them a crowd that comes in one instant would find the next place empty,
-/// each of them.
+/// Times at which payments passed a stage, oldest first. Without this record, every payment in a burst would
+/// find the next queue empty.
 #[derive(Debug, Default)]
 pub(super) struct Promises(VecDeque<Duration>);
 
 impl Promises {
-    /// One more was let through.
+    /// Records a payment that passed at `now`.
     pub(super) fn promise(&mut self, now: Duration) {
         self.forget(now);
         self.0.push_back(now);
     }
 
-    /// One turned up, or will not. Whichever it is, the oldest stands for it: the others then count longer rather than
-    /// shorter.
+    /// Records that a payment arrived or was abandoned. Always removes the oldest entry, which errs towards
+    /// counting the others for longer.
     pub(super) fn came(&mut self) {
         self.0.pop_front();
     }
 
-    /// How many are still to come.
+    /// Returns the number of payments that are still expected.
     pub(super) fn count(&mut self, now: Duration) -> usize {
         self.forget(now);
         self.0.len()
     }
 
-    /// When the oldest is not expected any more.
+    /// Returns when the oldest entry expires.
     pub(super) fn counts_until(&self) -> Option<Duration> {
         self.0.front().map(|promised| *promised + COUNTS_FOR)
     }

@@ -1,4 +1,4 @@
-//! Pacing under virtual time.
+//! Rate limiter tests with paused time.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -27,30 +27,31 @@ fn accounts(names: &[&str]) -> Accounts {
         rates: Rates::default(),
         retired: false,
     };
-    Accounts::new(names.iter().map(account).collect()).expect("good accounts")
+    Accounts::new(names.iter().map(account).collect()).expect("valid accounts")
 }
 
 type Log = Arc<Mutex<BTreeMap<(AccountName, Endpoint), Vec<Duration>>>>;
 
-/// How long an authorization can be captured.
+/// Period in which an authorization can be captured.
 const CAPTURE_WITHIN: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
-/// Takes an order's turns, due as the saga has them due, and writes down when it got them. Its units are given back at
-/// `release_by`: it is lost for waiting if it has no turn to be confirmed by then, or within its window.
+/// Acquires the permits for one order, with the deadlines that the saga uses, and logs when each was granted.
+/// Panics if a permit is late: the confirm must come within the payment window and by `release_by`, when the
+/// units are released.
 async fn order(pacer: Arc<Pacer>, log: Log, account: AccountName, release_by: Instant, began: Instant) {
-    pacer.begin(&account, Some(release_by)).await.expect("a turn to begin");
+    pacer.begin(&account, Some(release_by)).await.expect("a start permit");
     let window = Duration::from_millis(PAYMENT_WINDOW.0);
     let pay_by = (Instant::now() + window).min(release_by);
     for endpoint in STEPS {
         let due = if endpoint == Endpoint::CaptureIntent { began + CAPTURE_WITHIN } else { pay_by };
-        pacer.turn(&account, endpoint, Some(due)).await.expect("a turn");
+        pacer.turn(&account, endpoint, Some(due)).await.expect("a permit");
         let (at, due) = (began.elapsed(), due - began);
-        assert!(at <= due, "{endpoint:?} at {account} had its turn at {at:?} and was due at {due:?}");
+        assert!(at <= due, "{endpoint:?} at {account} got its permit at {at:?}, after the deadline {due:?}");
         log.lock().expect("the log").entry((account.clone(), endpoint)).or_default().push(at);
     }
 }
 
-/// The most that fell into any second.
+/// Returns the highest number of `times` in any one-second window.
 fn busiest_second(times: &[Duration]) -> usize {
     let second = Duration::from_secs(1);
     let within = |from: Duration| times.iter().filter(move |at| **at >= from && **at < from + second).count();
@@ -64,19 +65,20 @@ async fn ten_thousand_orders_drain_at_the_permitted_rate_and_no_faster_and_none_
     let (admission, log, began) = (pacer.admission(), Log::default(), Instant::now());
     let mut orders = JoinSet::new();
     for n in 0..10_000_u64 {
-        let account = name(names[usize::try_from(n % 5).expect("small")]);
-        // Half a second more than admission wants for those before it at the account, so that nobody can be let past another:
-        // 24.5 a second, and three seconds under way.
-        let behind = u32::try_from(n / 5).expect("two thousand");
+        let account = name(names[usize::try_from(n % 5).expect("fits in usize")]);
+        // Allow only half a second more than admission requires (24.5 payments per second plus 3 s of
+        // overhead), so that there is no slack for reordering.
+        let behind = u32::try_from(n / 5).expect("fits in u32");
         let release_by = began + Duration::from_millis(3_500) + Duration::from_secs(2) * (behind + 1) / 49;
-        admission.would_be_served_by(&account, release_by).expect("each is in time");
+        admission.would_be_served_by(&account, release_by).expect("every order is admitted");
         orders.spawn(order(Arc::clone(&pacer), Arc::clone(&log), account, release_by, began));
     }
     while let Some(ended) = orders.join_next().await {
         ended.expect("an order");
     }
     let seconds = began.elapsed().as_secs_f64();
-    // 2,000 orders an account, 25 a second at each of three endpoints: 80 seconds and the pipeline's ends.
+    // 2,000 orders per account at 25 per second and endpoint take 80 s, plus filling and draining the
+    // pipeline.
     assert!(seconds <= 80.0 / 0.95, "{seconds} s");
     pacer.shutdown().await;
     let log = log.lock().expect("the log");
@@ -95,7 +97,7 @@ async fn the_limit_of_the_account_holds_over_all_endpoints() {
     for n in 0..9 * 25 {
         let (pacer, endpoint) = (Arc::clone(&pacer), Endpoint::ALL[n % 9]);
         calls.spawn(async move {
-            pacer.turn(&name("a"), endpoint, None).await.expect("a turn");
+            pacer.turn(&name("a"), endpoint, None).await.expect("a permit");
             began.elapsed()
         });
     }
@@ -109,21 +111,21 @@ async fn the_limit_of_the_account_holds_over_all_endpoints() {
 async fn who_is_due_first_goes_first_and_who_leaves_gives_up_the_place() {
     let pacer = Arc::new(Pacer::new(&accounts(&["a"])));
     let began = Instant::now();
-    pacer.turn(&name("a"), Endpoint::CreateIntent, None).await.expect("the first turn");
+    pacer.turn(&name("a"), Endpoint::CreateIntent, None).await.expect("the first permit");
     let order = Arc::new(Mutex::new(Vec::new()));
     let mut calls = JoinSet::new();
     for due in [None, Some(30), Some(10), Some(20)] {
         let (pacer, order) = (Arc::clone(&pacer), Arc::clone(&order));
         calls.spawn(async move {
             let at = due.map(|due| began + Duration::from_secs(due));
-            pacer.turn(&name("a"), Endpoint::CreateIntent, at).await.expect("a turn");
+            pacer.turn(&name("a"), Endpoint::CreateIntent, at).await.expect("a permit");
             order.lock().expect("the order").push(due);
         });
     }
     let account = name("a");
     let leaver = pacer.turn(&account, Endpoint::CreateIntent, Some(began));
     let left = tokio::time::timeout(Duration::from_millis(1), leaver).await;
-    assert!(left.is_err(), "the next turn is later");
+    assert!(left.is_err(), "the next permit is not available yet");
     assert_eq!(pacer.waiting("a"), 4);
     calls.join_all().await;
     assert_eq!(*order.lock().expect("the order"), [Some(10), Some(20), Some(30), None]);
@@ -137,7 +139,7 @@ async fn complaints_slow_an_account_down_and_leave_the_others_alone() {
     let twenty = async |account: &str| {
         let began = Instant::now();
         for _ in 0..20 {
-            pacer.turn(&name(account), Endpoint::ConfirmIntent, None).await.expect("a turn");
+            pacer.turn(&name(account), Endpoint::ConfirmIntent, None).await.expect("a permit");
         }
         began.elapsed()
     };
@@ -145,10 +147,13 @@ async fn complaints_slow_an_account_down_and_leave_the_others_alone() {
     pacer.complained(&name("a"), Endpoint::ConfirmIntent, Limited::Endpoint, None);
     let (after, other) = (twenty("a").await, twenty("b").await);
     assert!(after > before.mul_f64(1.7), "{before:?}, then {after:?}");
-    assert!(other <= before + Duration::from_millis(40), "{before:?}, the other {other:?}");
+    assert!(
+        other <= before + Duration::from_millis(40),
+        "{before:?} before, {other:?} for the other account"
+    );
     advance(Duration::from_secs(30)).await;
     let later = twenty("a").await;
-    assert!(later <= before + Duration::from_millis(40), "{before:?}, at last {later:?}");
+    assert!(later <= before + Duration::from_millis(40), "{before:?} before, {later:?} after recovery");
     pacer.shutdown().await;
 }
 
@@ -158,14 +163,17 @@ async fn a_payment_that_would_be_late_is_refused_at_once() {
     let admission = pacer.admission();
     let deadline = Instant::now() + Duration::from_secs(120);
     let admitted = (0..10_000).filter(|_| admission.would_be_served_by("a", deadline).is_ok()).count();
-    // A little less than 25 a second for the 117 seconds that are left after what is under way.
+    // Just under 25 per second for the 117 s that remain after the fixed overhead.
     assert!((2_840..=2_925).contains(&admitted), "{admitted}");
-    let refused = admission.would_be_served_by("a", deadline).expect_err("there is no room");
+    let refused = admission.would_be_served_by("a", deadline).expect_err("no capacity is left");
     assert!(refused.0 <= Duration::from_secs(1), "{refused}");
     assert!(admission.would_be_served_by("b", deadline).is_ok());
     assert!(admission.would_be_served_by("none", deadline).is_err());
     advance(Duration::from_secs(6)).await;
-    assert!(admission.would_be_served_by("a", deadline).is_ok(), "who never came does not count for ever");
+    assert!(
+        admission.would_be_served_by("a", deadline).is_ok(),
+        "admitted payments that never arrive expire"
+    );
     pacer.shutdown().await;
 }
 
@@ -181,7 +189,7 @@ async fn a_promise_that_is_given_back_makes_room_for_one_payment() {
         admission.forgo("a");
     }
     assert_eq!((0..10).filter(|_| admit("a")).count(), 3);
-    // Nobody was promised anything there: nothing is owed for it either.
+    // Releasing without an admitted payment has no effect.
     let empty = Pacer::new(&accounts(&["a"]));
     ["a", "none"].iter().for_each(|account| empty.admission().forgo(account));
     assert!(empty.admission().would_be_served_by("a", deadline).is_ok());
@@ -196,7 +204,7 @@ async fn what_was_admitted_is_served_in_time() {
     let due = began + Duration::from_secs(40);
     let mut orders = JoinSet::new();
     let mut refused = 0;
-    // Half a minute in which forty a second want to pay, of whom twenty-five can.
+    // For 30 s, 40 payments per second arrive against a capacity of 25.
     for _ in 0..30 * 40 {
         sleep(Duration::from_millis(25)).await;
         match admission.would_be_served_by("a", due) {
@@ -212,7 +220,7 @@ async fn what_was_admitted_is_served_in_time() {
     let confirmed = &log[&(name("a"), Endpoint::ConfirmIntent)];
     assert!(confirmed.iter().all(|at| *at <= Duration::from_secs(40)), "{:?}", confirmed.last());
     assert_eq!(refused + confirmed.len(), 1_200);
-    assert!(confirmed.len() >= 880, "{} confirmed of about 900 that can be", confirmed.len());
+    assert!(confirmed.len() >= 880, "{} confirmed of about 900 possible", confirmed.len());
 }
 
 #[tokio::test(start_paused = true)]
@@ -224,24 +232,24 @@ async fn a_payment_begins_when_its_first_call_is_about_to_have_its_turn() {
         let pacer = Arc::clone(&pacer);
         orders.spawn(async move {
             let due = began + Duration::from_secs(900) + Duration::from_millis(n);
-            pacer.begin(&name("a"), Some(due)).await.expect("a turn to begin");
-            // The log takes its time to record that it began.
+            pacer.begin(&name("a"), Some(due)).await.expect("a start permit");
+            // Simulate the log commit that records the start.
             sleep(Duration::from_millis(200)).await;
             let begun = Instant::now();
             for endpoint in &STEPS[..2] {
                 pacer
                     .turn(&name("a"), *endpoint, Some(begun + Duration::from_secs(120)))
                     .await
-                    .expect("a turn");
+                    .expect("a permit");
             }
             begun.elapsed()
         });
     }
     let times = orders.join_all().await;
-    let longest = times.iter().max().expect("five thousand");
-    assert!(*longest <= Duration::from_secs(4), "a payment took {longest:?} from its beginning");
+    let longest = times.iter().max().expect("orders completed");
+    assert!(*longest <= Duration::from_secs(4), "a payment took {longest:?} from its start");
     let seconds = began.elapsed().as_secs_f64();
-    assert!(seconds <= 200.0 / 0.95, "turns were left unused: {seconds} s");
+    assert!(seconds <= 200.0 / 0.95, "permits were left unused: {seconds} s");
     pacer.shutdown().await;
 }
 
@@ -250,9 +258,13 @@ async fn what_begins_and_never_calls_keeps_nobody_waiting() {
     let pacer = Pacer::new(&accounts(&["a"]));
     let began = Instant::now();
     for _ in 0..100 {
-        pacer.begin(&name("a"), None).await.expect("a turn to begin");
+        pacer.begin(&name("a"), None).await.expect("a start permit");
     }
-    assert!(began.elapsed() >= Duration::from_secs(5), "more began than could call: {:?}", began.elapsed());
+    assert!(
+        began.elapsed() >= Duration::from_secs(5),
+        "payments started faster than they could call: {:?}",
+        began.elapsed()
+    );
     assert!(began.elapsed() <= Duration::from_secs(11), "{:?}", began.elapsed());
     pacer.shutdown().await;
 }
@@ -262,7 +274,7 @@ async fn what_may_be_done_however_late_has_its_share_of_a_busy_account() {
     let pacer = Arc::new(Pacer::new(&accounts(&["a"])));
     let began = Instant::now();
     let mut busy = JoinSet::new();
-    // Four endpoints that are always wanted use up all that the account permits.
+    // Four saturated endpoints use up the account's limit.
     for n in 0..4 * 2_000 {
         let (pacer, endpoint) = (Arc::clone(&pacer), Endpoint::ALL[n % 4]);
         busy.spawn(async move {
@@ -275,11 +287,11 @@ async fn what_may_be_done_however_late_has_its_share_of_a_busy_account() {
     {
         let from = Instant::now();
         for _ in 0..25 {
-            pacer.turn(&name("a"), endpoint, None).await.expect("a turn");
+            pacer.turn(&name("a"), endpoint, None).await.expect("a permit");
         }
         assert!(from.elapsed() <= Duration::from_secs(3), "{endpoint:?}: {:?}", from.elapsed());
     }
-    assert!(pacer.waiting("a") > 4 * 1_000, "the account was busy all the time");
+    assert!(pacer.waiting("a") > 4 * 1_000, "the account stayed saturated");
     pacer.shutdown().await;
     busy.join_all().await;
 }
@@ -300,7 +312,7 @@ fn neither_kind_keeps_the_other_out() {
 #[tokio::test(start_paused = true)]
 async fn a_pacer_that_ends_tells_those_who_wait() {
     let pacer = Arc::new(Pacer::new(&accounts(&["a"])));
-    pacer.turn(&name("a"), Endpoint::GetIntent, None).await.expect("the first turn");
+    pacer.turn(&name("a"), Endpoint::GetIntent, None).await.expect("the first permit");
     let waiter = Arc::clone(&pacer);
     let waiting = tokio::spawn(async move { waiter.turn(&name("a"), Endpoint::GetIntent, None).await });
     tokio::task::yield_now().await;
@@ -318,9 +330,10 @@ async fn a_provider_that_permits_less_is_not_stormed() {
     let pacer = Pacer::new(&accounts(&["a"]));
     let began = Instant::now();
     let (mut taken, mut refused) = (Vec::<Duration>::new(), 0_u32);
-    // It takes ten a second where twenty-five are configured, perhaps because another node calls it, too.
+    // The provider accepts 10 calls per second although 25 are configured, as if another node were also
+    // calling it.
     while began.elapsed() < Duration::from_secs(120) {
-        pacer.turn(&name("a"), Endpoint::ConfirmIntent, None).await.expect("a turn");
+        pacer.turn(&name("a"), Endpoint::ConfirmIntent, None).await.expect("a permit");
         let now = began.elapsed();
         let lately = taken.iter().rev().take_while(|at| **at + Duration::from_secs(1) > now).count();
         if lately < 10 {
@@ -330,7 +343,7 @@ async fn a_provider_that_permits_less_is_not_stormed() {
             pacer.complained(&name("a"), Endpoint::ConfirmIntent, Limited::Endpoint, None);
         }
     }
-    assert!(taken.len() >= 120 * 6, "{} taken of 1,200 that it would take", taken.len());
+    assert!(taken.len() >= 120 * 6, "{} accepted of 1,200 possible", taken.len());
     assert!(refused <= 60, "{refused} refused");
     pacer.shutdown().await;
 }

@@ -1,4 +1,4 @@
-//! Whether an intent is what our books have it for.
+//! Checks a single intent against the local records.
 
 use engine::OrderId;
 use engine::vocabulary::text::AccountName;
@@ -8,7 +8,7 @@ use super::money::{Back, held, kept, received};
 use super::sale::{Sale, Taken};
 use crate::client::{Intent, IntentStatus};
 
-/// Where an order and its intent differ.
+/// Returns the differences between an order and its intent.
 pub(super) fn of_sale(account: &AccountName, sale: &Sale, intent: &Intent, back: Back) -> Vec<Difference> {
     match (sale.taken, &intent.status) {
         (Taken::Failed, _) => {
@@ -18,13 +18,13 @@ pub(super) fn of_sale(account: &AccountName, sale: &Sale, intent: &Intent, back:
         (_, IntentStatus::Succeeded) => {
             wrong_amount(sale, intent).into_iter().chain(wrong_refund(sale, intent, back)).collect()
         }
-        // The saga is about to make them agree.
+        // The saga has yet to capture the funds.
         (Taken::Pending, IntentStatus::RequiresCapture) => Vec::new(),
         (_, status) => vec![missing(sale, Some(status.word().to_owned()))],
     }
 }
 
-/// What is wrong with an intent that nothing is to be taken by: for no order, or for one that is cancelled.
+/// Checks an intent that should neither keep nor hold funds, because its order is missing or cancelled.
 pub(super) fn of_none(
     account: &AccountName,
     reservation: String,
@@ -42,7 +42,6 @@ pub(super) fn of_none(
     }
 }
 
-/// The provider has not taken what it should have.
 pub(super) fn missing(sale: &Sale, status: Option<String>) -> Difference {
     Difference::MissingCharge { order: sale.order, intent: sale.intent.to_string(), status }
 }

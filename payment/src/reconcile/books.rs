@@ -1,44 +1,45 @@
-//! What our books say of one payment, order or refund, asked while the ledger goes by.
+//! Live queries for reservations, orders and refunds during reconciliation.
 
 use engine::OrderId;
 
 use super::sale::Sale;
 
-/// How a reservation stands, as far as its payments are concerned.
+/// Progress of a reservation's payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// Nothing is to come of it: it is over without an order, or not known any more, or never was.
+    /// The reservation ended without an order, is no longer stored, or never existed.
     Over,
-    /// A payment of it is being carried out or undone.
+    /// A payment is being made or reversed.
     UnderWay {
-        /// Which try.
+        /// Number of the current payment attempt.
         attempt: u8,
     },
-    /// It became an order.
+    /// The reservation became an order.
     Sold(Sale),
 }
 
-/// Our books. The list of our sales is older than the ledger; whoever is asked here answers as of now.
+/// Source of the current local state. The list of sales is older than the ledger, so suspected differences
+/// are checked against this.
 pub trait Books {
-    /// Why they could not be asked.
+    /// Error from a failed query.
     type Error;
 
-    /// How the reservation of this id stands. The id is whatever the ledger has: it may be none of ours.
+    /// Returns the progress of `reservation`. The id comes from the ledger and may not be a flashsale id.
     ///
     /// # Errors
-    /// If it is not known.
+    /// Returns an error if the query fails.
     fn standing(&self, reservation: &str) -> impl Future<Output = Result<Standing, Self::Error>> + Send;
 
-    /// An order that was listed, as a sale as it is now; nothing if it is none any more.
+    /// Returns the current record of a previously listed order, or `None` if it no longer counts as a sale.
     ///
     /// # Errors
-    /// If it is not known.
+    /// Returns an error if the query fails.
     fn sale(&self, order: OrderId) -> impl Future<Output = Result<Option<Sale>, Self::Error>> + Send;
 
-    /// Whether a refund of this id is on its way: ours, and by our books neither arrived nor failed. The id is whatever the
-    /// ledger has: it may be none of ours.
+    /// Returns whether `refund` is known locally and has neither succeeded nor failed. The id comes from the
+    /// ledger and may not be a flashsale id.
     ///
     /// # Errors
-    /// If it is not known.
+    /// Returns an error if the query fails.
     fn is_on_its_way(&self, refund: &str) -> impl Future<Output = Result<bool, Self::Error>> + Send;
 }

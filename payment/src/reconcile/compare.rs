@@ -1,5 +1,4 @@
-//! The comparison: our sales by intent, struck off as the provider's ledger goes by. The provider gives no id twice, at
-//! whichever account.
+//! Matches sales to ledger entries by intent id. Intent ids are unique across all accounts.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +11,8 @@ use super::money::{Back, held, kept};
 use super::sale::{Sale, Taken};
 use crate::client::Intent;
 
-/// Sales that the ledger has not shown yet. Takes memory for each sale.
+/// State of a running reconciliation. Memory use is proportional to the number of sales not yet seen in the
+/// ledger.
 #[derive(Debug)]
 pub(super) struct Comparison {
     sales: BTreeMap<String, Sale>,
@@ -27,7 +27,8 @@ impl Comparison {
         Comparison { sales, found: Reconciliation { orders, ..Reconciliation::default() } }
     }
 
-    /// The ledger has this intent. Gives what is to be held against our books as they are now.
+    /// Matches one intent from the ledger. Returns a suspected difference, which the caller must verify
+    /// against current state.
     pub(super) fn shown(&mut self, account: &AccountName, intent: &Intent) -> Option<Doubt> {
         let sale = self.sales.remove(&intent.id);
         match (sale, intent.metadata("reservation")) {
@@ -48,12 +49,13 @@ impl Comparison {
         }
     }
 
-    /// This is what was left of a doubt.
+    /// Records differences that have been verified.
     pub(super) fn stands(&mut self, settled: Vec<Difference>) {
         settled.into_iter().for_each(|difference| self.found.note(difference));
     }
 
-    /// The ledger has no more. What it lacks of sales that were read before it, it never had: there is nothing to look at again.
+    /// Reports the unmatched sales as missing charges. They need no verification, because the sales were read
+    /// before the ledger.
     pub(super) fn finish(mut self) -> Reconciliation {
         for sale in std::mem::take(&mut self.sales).into_values() {
             if sale.is_due && sale.taken != Taken::Failed {
@@ -97,7 +99,7 @@ mod tests {
         .expect("an intent")
     }
 
-    /// What comes of it where our books, asked again, give `standing`.
+    /// Runs a comparison in which every reservation query returns `progress`.
     fn compared_by(sales: &[Sale], intents: &[Intent], standing: &Standing) -> Reconciliation {
         let mut comparison = Comparison::of(sales.to_vec());
         for intent in intents {
@@ -219,7 +221,7 @@ mod tests {
         let sold = |n, taken| Standing::Sold(sale(n, taken, 0));
         for (standing, differs) in [
             (Standing::UnderWay { attempt: 2 }, false),
-            // An earlier try may still be undone.
+            // An earlier attempt may still be being reversed.
             (Standing::UnderWay { attempt: 3 }, false),
             (Standing::UnderWay { attempt: 1 }, true),
             (sold(1, Taken::Pending), false),

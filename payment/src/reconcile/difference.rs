@@ -1,88 +1,89 @@
-//! Where our books and the provider's differ.
+//! Reconciliation results.
 
 use engine::OrderId;
 use engine::vocabulary::text::AccountName;
 
-/// The most differences that are listed; the rest is counted.
+/// Maximum number of differences listed. Further ones are only counted.
 const LISTED_MAX: usize = 10_000;
 
-/// Where our books and the provider's differ. Amounts are in minor units.
+/// A difference between the local records and the provider's ledger. Amounts are in minor units.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Difference {
-    /// By our books the money was taken, or is to be; the provider did not and holds none.
+    /// The order is captured or awaiting capture, but the provider shows no matching capture or
+    /// authorization.
     MissingCharge {
-        /// The order.
+        /// Order id.
         order: OrderId,
-        /// Its intent.
+        /// Intent id.
         intent: String,
-        /// The intent's status, if the provider has it.
+        /// Status of the intent, or `None` if it is not in the ledger.
         status: Option<String>,
     },
-    /// The provider took money, and did not give it back, for which there is no order.
+    /// The provider captured funds that have no order and were not refunded.
     ExtraCharge {
-        /// At which account.
+        /// Provider account.
         account: AccountName,
-        /// The intent.
+        /// Intent id.
         intent: String,
-        /// The reservation that it was made for.
+        /// Reservation that the intent was created for.
         reservation: String,
-        /// How much is kept.
+        /// Amount captured and not refunded.
         kept: u64,
     },
-    /// The provider holds money on a card that nothing is taken for: there is no order, or it is cancelled.
+    /// Funds are authorized on a card, but the order is missing or cancelled.
     HeldCharge {
-        /// At which account.
+        /// Provider account.
         account: AccountName,
-        /// The intent.
+        /// Intent id.
         intent: String,
-        /// The reservation that it was made for.
+        /// Reservation that the intent was created for.
         reservation: String,
-        /// The order that was cancelled, if there is one.
+        /// The cancelled order, if any.
         order: Option<OrderId>,
-        /// How much is held.
+        /// Authorized amount.
         held: u64,
     },
-    /// The provider took another amount, or another currency.
+    /// The provider captured a different amount or currency.
     WrongAmount {
-        /// The order.
+        /// Order id.
         order: OrderId,
-        /// Its intent.
+        /// Intent id.
         intent: String,
-        /// What the order cost.
+        /// Price of the order.
         expected: String,
-        /// What was taken.
+        /// Amount and currency captured.
         taken: String,
     },
-    /// The provider gave another amount back.
+    /// The provider refunded a different amount.
     WrongRefund {
-        /// The order.
+        /// Order id.
         order: OrderId,
-        /// Its intent.
+        /// Intent id.
         intent: String,
-        /// What went back by our books.
+        /// Refunded amount according to the local records.
         expected: u64,
-        /// What went back by the provider's.
+        /// Refunded amount according to the provider.
         refunded: u64,
     },
 }
 
-/// What a reconciliation came to.
+/// Result of a reconciliation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reconciliation {
-    /// The differences, at most 10,000 of them.
+    /// The first 10,000 differences.
     pub differences: Vec<Difference>,
-    /// How many more there are.
+    /// Number of further differences.
     pub unlisted: u64,
-    /// How many orders were compared.
+    /// Number of orders compared.
     pub orders: u64,
-    /// How many intents of ours the provider has.
+    /// Number of intents in the ledger that flashsale created.
     pub intents: u64,
-    /// How many intents of others it has, made by something else with the same account.
+    /// Number of intents that other software created with the same accounts.
     pub foreign: u64,
 }
 
 impl Reconciliation {
-    /// Whether the books agree.
+    /// Returns whether no differences were found.
     pub fn is_clean(&self) -> bool {
         self.differences.is_empty()
     }

@@ -1,4 +1,4 @@
-//! What was read of our books and of the ledger and does not agree: perhaps a difference, perhaps just being carried out.
+//! Apparent differences, which may only reflect a payment in progress.
 
 use engine::OrderId;
 
@@ -6,23 +6,23 @@ use super::books::Standing;
 use super::sale::{Sale, Taken};
 use crate::client::Intent;
 
-/// An intent that is to be held against our books as they are now.
+/// An apparent difference that must be verified against current state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Doubt {
-    /// It is not as its order says, which was read before it.
+    /// The intent does not match its order, which was read earlier.
     Differs(Box<Sale>),
-    /// It has money, and no order that was read.
+    /// The intent keeps or holds funds but matches no listed order.
     Stray(Stray),
 }
 
-/// An intent with money that our sales do not account for.
+/// An intent with funds that no listed sale accounts for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Stray {
-    /// The reservation that it was made for.
+    /// Reservation that the intent was created for.
     pub(super) reservation: String,
-    /// For which try of it, if it says so.
+    /// Payment attempt, from the intent's metadata.
     attempt: Option<u8>,
-    /// The order that it was made for and that is cancelled.
+    /// The intent's order, if that was cancelled.
     pub(super) order: Option<OrderId>,
 }
 
@@ -32,8 +32,8 @@ impl Stray {
         Stray { reservation, attempt, order: None }
     }
 
-    /// What is left of it by our books: nothing if they know of this payment, and it is being carried out or undone, or is the
-    /// one of an order that stands. While a try is carried out, those before it may still be undone.
+    /// Returns `None` if `progress` explains the intent: its payment is being made or reversed, or it belongs
+    /// to a valid order. While an attempt is in progress, earlier attempts may still be being reversed.
     pub(super) fn remains(self, intent: &Intent, standing: &Standing) -> Option<Stray> {
         match standing {
             Standing::UnderWay { attempt } => self.attempt.is_some_and(|own| own > *attempt).then_some(self),

@@ -1,4 +1,4 @@
-//! The provider's ledger, page by page.
+//! Paginated reads of the provider's ledger.
 
 use std::time::Duration;
 
@@ -9,19 +9,19 @@ use tokio_util::sync::CancellationToken;
 use crate::client::{Call, Intent, Object, Page, Refund, Verdict};
 use crate::provider::Provider;
 
-/// How often a page is asked for, and how long is waited in between at first; it doubles.
+/// Number of attempts per request, and the initial backoff, which doubles after each attempt.
 const TRIES_MAX: u32 = 8;
 const FIRST_WAIT: Duration = Duration::from_millis(500);
-/// No intent has more refunds than this, or somebody plays with us.
+/// Sanity limit on the number of refunds of one intent.
 const REFUNDS_MAX: usize = 1_000;
 
-/// Which part of the ledger is compared: intents created from `since` to `until`, in seconds since the Unix epoch. It is
-/// to have the intents of all sales: a payment begins minutes before its order.
+/// Range of intent creation times to compare, in Unix seconds. It must cover the intents of all listed sales;
+/// a payment starts minutes before its order is created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Period {
-    /// From.
+    /// Start of the range, inclusive.
     pub since: u64,
-    /// To.
+    /// End of the range, inclusive.
     pub until: u64,
 }
 
@@ -29,20 +29,20 @@ pub struct Period {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the ledger of the payment account {account} cannot be read: {why}; try again later")]
 pub struct Unavailable {
-    /// Whose ledger.
+    /// Account whose ledger was requested.
     pub account: AccountName,
-    /// What the provider said last.
+    /// Description of the last failure.
     pub why: String,
 }
 
-/// Why there is no reconciliation.
+/// Reason that a reconciliation failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unreconciled<E> {
     /// The ledger could not be read.
     #[error(transparent)]
     Ledger(#[from] Unavailable),
-    /// Our books could not.
-    #[error("our books cannot be read")]
+    /// The local records could not be read.
+    #[error("the cluster's orders cannot be read")]
     Books(E),
 }
 
@@ -54,7 +54,7 @@ pub(super) struct Ledger<'a> {
 }
 
 impl Ledger<'_> {
-    /// A page of it, newest first, from behind `after`.
+    /// Fetches one page of intents, newest first, starting after the id `after`.
     pub(super) async fn page(self, period: Period, after: Option<&str>) -> Result<Page<Intent>, Unavailable> {
         match self.ask(&Call::list_intents(self.account, period.since, period.until, after)).await? {
             Object::Intents(page) => Ok(page),
@@ -62,7 +62,7 @@ impl Ledger<'_> {
         }
     }
 
-    /// An intent as it is now.
+    /// Fetches the current state of an intent.
     pub(super) async fn intent(self, id: &IntentId) -> Result<Intent, Unavailable> {
         match self.ask(&Call::get_intent(self.account, id)).await? {
             Object::Intent(intent) => Ok(*intent),
@@ -70,7 +70,7 @@ impl Ledger<'_> {
         }
     }
 
-    /// All refunds of an intent, newest first.
+    /// Fetches all refunds of an intent, newest first.
     pub(super) async fn refunds(self, intent: &IntentId) -> Result<Vec<Refund>, Unavailable> {
         let mut refunds: Vec<Refund> = Vec::new();
         loop {

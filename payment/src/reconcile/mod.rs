@@ -1,4 +1,4 @@
-//! Reconciliation: our orders against the provider's ledger, read through its API.
+//! Reconciles flashsale's orders with the provider's ledger, which is read through its API.
 
 mod agreement;
 mod books;

@@ -1,34 +1,35 @@
-//! What our orders say.
+//! Local record of a paid order.
 
 use engine::vocabulary::text::IntentId;
 use engine::{Money, OrderId, ReservationId};
 
-/// How an order's money stands, by our own books.
+/// Capture state of an order according to the local records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Taken {
-    /// It is held, and will be taken.
+    /// The funds are authorized and will be captured.
     Pending,
-    /// It was taken.
+    /// The funds were captured.
     Captured,
-    /// It could not be taken; the order is cancelled.
+    /// The capture failed and the order is cancelled.
     Failed,
 }
 
-/// An order that was paid at the provider.
+/// An order that was paid through the provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sale {
-    /// The order.
+    /// Order id.
     pub order: OrderId,
-    /// The reservation that it came from.
+    /// Reservation that became the order.
     pub reservation: ReservationId,
-    /// With which intent.
+    /// Intent that paid for the order.
     pub intent: IntentId,
-    /// What it cost.
+    /// Total price.
     pub price: Money,
-    /// Whether the money was taken.
+    /// Capture state.
     pub taken: Taken,
-    /// How much went back, in minor units.
+    /// Refunded amount, in minor units.
     pub refunded: u64,
-    /// Whether the period has its payment for certain: one that was made early in it may have been begun before.
+    /// Whether the intent is certain to be in the compared period. The payment for an order early in the
+    /// period may have started before it.
     pub is_due: bool,
 }

@@ -1,5 +1,5 @@
-//! The second look: our books and the provider are asked once more before a difference is noted. What was read first was read
-//! at different times, and is changed by whoever sells meanwhile.
+//! Verifies a suspected difference by reading both sides again. The first reads happened at different times,
+//! and sales may have continued in between.
 
 use engine::vocabulary::text::IntentId;
 
@@ -12,17 +12,17 @@ use super::money::{self, Back};
 use super::sale::{Sale, Taken};
 use crate::client::{Intent, IntentStatus};
 
-/// How often an order and its intent are looked at, until they agree or differ twice in the same way.
+/// Maximum number of times that an order and its intent are re-read. Re-reading stops early once they match
+/// or show the same difference twice in a row.
 const LOOKS_MAX: u32 = 5;
 
-/// Who looks.
 pub(super) struct SecondLook<'a, B> {
     pub(super) ledger: Ledger<'a>,
     pub(super) books: &'a B,
 }
 
 impl<B: Books> SecondLook<'_, B> {
-    /// What is left of a doubt about an intent.
+    /// Returns the differences that remain after verification.
     pub(super) async fn settle(
         &self,
         doubt: Doubt,
@@ -34,8 +34,8 @@ impl<B: Books> SecondLook<'_, B> {
         }
     }
 
-    /// First our books are asked, then the provider: what was being undone when it was listed may be dead since, and our books
-    /// know that.
+    /// Queries the local state before the provider. A reversal that was in progress when the intent was
+    /// listed may have finished since, and the intent must be read after the local state shows that.
     async fn stray(
         &self,
         stray: Stray,
@@ -52,7 +52,8 @@ impl<B: Books> SecondLook<'_, B> {
         Ok(agreement::of_none(account, reservation, order, &now))
     }
 
-    /// Between two reads of one look the sale goes on, so one look that finds a difference proves none.
+    /// Re-reads a sale until the result is stable. State can change between the two reads of one round, so a
+    /// single round does not prove a difference.
     async fn differs(&self, listed: &Sale) -> Result<Vec<Difference>, Unreconciled<B::Error>> {
         let mut last = Vec::new();
         for _ in 0..LOOKS_MAX {
@@ -73,8 +74,8 @@ impl<B: Books> SecondLook<'_, B> {
         Ok(agreement::of_sale(self.ledger.account, &sale, &intent, back))
     }
 
-    /// What went back, refund by refund if the sum is another than by our books: the provider counts what is on its way, and
-    /// our books what arrived.
+    /// Returns the refund totals. If the intent's sum differs from the local one, classifies each refund,
+    /// because the provider's sum includes pending refunds and the local one does not.
     async fn back(&self, sale: &Sale, intent: &Intent) -> Result<Back, Unreconciled<B::Error>> {
         let told = Back::told_by(intent);
         let is_taken = sale.taken != Taken::Failed && intent.status == IntentStatus::Succeeded;

@@ -1,4 +1,4 @@
-//! The way through the ledgers of all accounts.
+//! Runs a reconciliation over the ledgers of all accounts.
 
 use super::books::Books;
 use super::compare::Comparison;
@@ -8,13 +8,15 @@ use super::sale::Sale;
 use super::second_look::SecondLook;
 use crate::provider::Provider;
 
-/// Compares our sales with the ledger of all accounts. Reads a hundred intents a call, one call after the other. The sales
-/// are to be read *before* this is called: then whatever the ledger lacks of them is missing. What it has beside them, or has
-/// otherwise, is held against `books` as they are now and looked at once more, so that what is being carried out, or was since
-/// the sales were read, is no difference; nor is a refund that is on its way.
+/// Compares `sales` with the ledgers of all accounts, reading pages of 100 intents sequentially.
+///
+/// Read `sales` *before* calling this function, so that a sale absent from the ledger is known to be missing.
+/// Extra or mismatched intents are verified against `orders` and fetched again. Payments in progress, changes
+/// made since `sales` was read, and pending refunds are therefore not reported.
 ///
 /// # Errors
-/// [`Unreconciled`] if a page cannot be had after several tries, or our books cannot be asked.
+/// Returns [`ReconcileError`] if a provider request still fails after retries, or if `orders` cannot be
+/// queried.
 pub async fn reconcile<B: Books + Sync>(
     provider: &Provider,
     sales: impl IntoIterator<Item = Sale>,

@@ -1,4 +1,4 @@
-//! The shell of the saga: takes in what shards tell, makes the calls and reports that the core wants.
+//! Async driver for the saga core: feeds it shard updates and runs the calls and reports that it requests.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -22,29 +22,30 @@ use super::work::{Ended, Work};
 use crate::metrics::Snapshot;
 use crate::provider::Provider;
 
-/// How long calls that were sent are waited for at the end.
+/// How long shutdown waits for calls that are in flight.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// How long a report is waited for: whether it is in the log is unknown then, and it is made again.
+/// Timeout for recording a report. After it, the outcome is unknown and the report is retried.
 const RECORDED_WITHIN: Duration = Duration::from_secs(10);
 
-/// What log time it is in a shard, as far as this node knows. Only waits and deadlines are measured with it.
+/// Returns this node's estimate of a shard's log time. Used only to measure delays and deadlines.
 pub type Clock = Arc<dyn Fn(ShardId) -> LogTime + Send + Sync>;
 
-/// The saga of a node. Owns one task, and through it all calls and reports; they end with [`Saga::shutdown`].
+/// Handle to a node's saga executor. Owns the actor task, and through it all calls and reports, until
+/// [`SagaExecutor::shutdown`].
 pub struct Saga {
     inbox: Arc<Inbox>,
     provider: Arc<Provider>,
     clock: Clock,
     open: Arc<Open>,
     ended: CancellationToken,
-    /// Cancelled when the task is over, however that came.
+    /// Cancelled when the actor task exits for any reason.
     over: CancellationToken,
     task: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl Saga {
-    /// Begins to carry out what shards will tell. `seed` is for the jitter of waits. Wants a runtime.
+    /// Starts the executor. `seed` seeds the backoff jitter. Must be called within a Tokio runtime.
     pub fn start<J: Journal>(
         provider: Arc<Provider>,
         journal: J,
@@ -72,22 +73,23 @@ impl Saga {
         Saga { inbox, provider, clock, open, ended, over, task: Mutex::new(Some(task)) }
     }
 
-    /// This node leads a shard, and these are all tasks that its state has. Never waits, as none of the three.
+    /// Signals that this node now leads `shard`, whose complete task list is `tasks`. Never blocks.
     pub fn took(&self, shard: ShardId, tasks: Vec<Task>) {
         self.inbox.took(shard, tasks);
     }
 
-    /// The tasks of these reservations changed; without any, all is done. Ignored if the shard is not led.
+    /// Replaces the tasks of the given reservations; an empty list means that a reservation is finished.
+    /// Ignored unless this node leads `shard`. Never blocks.
     pub fn offer(&self, shard: ShardId, changed: Vec<SagaTasks>) {
         self.inbox.offer(shard, changed);
     }
 
-    /// This node leads a shard no more.
+    /// Signals that this node no longer leads `shard`. Never blocks.
     pub fn lost(&self, shard: ShardId) {
         self.inbox.lost(shard);
     }
 
-    /// Waits until no task is carried out any more: after [`Saga::shutdown`] or that of its provider, or a panic in either.
+    /// Waits until the executor or its provider stops, after a shutdown or a panic.
     pub async fn over(&self) {
         tokio::select! {
             () = self.over.cancelled() => {}
@@ -95,7 +97,7 @@ impl Saga {
         }
     }
 
-    /// What the calls and reports came to.
+    /// Returns the current call, report and task metrics.
     pub fn metrics(&self) -> Snapshot {
         let [tasks, rechecks] =
             [&self.open.tasks, &self.open.rechecks].map(|count| count.load(Ordering::Relaxed));
@@ -105,19 +107,19 @@ impl Saga {
         Snapshot { tasks, rechecks, ages, ..self.provider.metrics() }
     }
 
-    /// Ends: makes no new call, waits two seconds for those that were sent, and breaks off the rest.
+    /// Stops making calls, waits up to two seconds for those in flight, and aborts the rest.
     pub async fn shutdown(&self) {
         self.ended.cancel();
         let task = self.task.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(task) = task
             && let Err(broken) = task.await
         {
-            error!(error = %broken, "the payment saga broke");
+            error!(error = %broken, "payment saga task failed");
         }
     }
 }
 
-/// How much there was of either when the actor last slept.
+/// Task statistics, published each time the actor goes idle.
 #[derive(Debug, Default)]
 struct Open {
     tasks: AtomicUsize,
@@ -204,7 +206,7 @@ impl<J: Journal> Actor<J> {
                     let due = self.due(ticket, due);
                     let provider = Arc::clone(&self.provider);
                     let make = |off| async move {
-                        // Nobody asked for this: it follows from the state, so its trace is the reservation's.
+                        // No request triggers this call directly, so its span joins the reservation's trace.
                         let span = traces::Span::of_thing(ticket.reservation().0, call.endpoint.name());
                         traces::during(span, provider.call(&call, due, &off)).await
                     };
@@ -226,7 +228,7 @@ impl<J: Journal> Actor<J> {
                     warn!(
                         reservation = %alarm.reservation,
                         attempt = alarm.attempt,
-                        "a payment needs to be looked at: {}", alarm.trouble
+                        "payment needs attention: {}", alarm.trouble
                     );
                 }
             }
@@ -237,7 +239,7 @@ impl<J: Journal> Actor<J> {
         (due != LogTime::NEVER).then(|| self.instant(ticket.shard(), due))
     }
 
-    /// When it is that log time in a shard, as far as this node knows.
+    /// Converts a shard's log time to an estimated local instant.
     fn instant(&self, shard: ShardId, at: LogTime) -> Instant {
         let wait = at.since((self.clock)(shard));
         let now = Instant::now();

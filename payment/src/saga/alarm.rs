@@ -1,42 +1,42 @@
-//! Alarms: what the saga goes on trying, and an operator should look at.
+//! Alarms for payment problems that an operator should investigate.
 
 use engine::ReservationId;
 
-/// Something is not as it should be with a payment.
+/// A problem with a payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alarm {
-    /// Whose payment.
+    /// Reservation that the payment belongs to.
     pub reservation: ReservationId,
-    /// Which try.
+    /// Payment attempt number.
     pub attempt: u8,
-    /// What is the matter.
+    /// Cause of the alarm.
     pub trouble: Trouble,
-    /// Whether the same was told of the same task just before: it is tried again, and nothing is new.
+    /// Whether the task's previous alarm had the same cause.
     pub again: bool,
 }
 
-/// What is the matter with a payment.
+/// Cause of a payment alarm.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Trouble {
-    /// A status that this release does not know: it is watched until it changes.
-    #[error("the provider says that an object is {0:?}, which this release does not know")]
+    /// An object has a status that this release does not know. It is polled until the status changes.
+    #[error("the provider returned the unknown status {0:?}")]
     UnknownStatus(String),
-    /// The account's key, its name or the way to the provider does not do.
+    /// The account's key or name, or the route to the provider, is misconfigured.
     #[error("the provider cannot be called: {0}; check the account's key and the base URL")]
     NotCallable(&'static str),
-    /// The provider does not do what it always does.
-    #[error("the provider refuses a step with {0:?}: it is tried again")]
+    /// The provider refused a request that normally succeeds.
+    #[error("the provider refused a request with {0:?}; retrying")]
     Refused(String),
-    /// An object is not ours.
-    #[error("the provider's object {0:?} is not the one of this payment")]
+    /// The returned object does not match the payment.
+    #[error("the provider's object {0:?} does not match this payment")]
     Foreign(String),
-    /// An id or a list is not what it can be.
-    #[error("the provider's answer cannot be used: {0}")]
+    /// The response has an invalid id, an oversized list or an unexpected object.
+    #[error("invalid response from the provider: {0}")]
     Unusable(&'static str),
-    /// The money of an order could not be taken.
-    #[error("the money of an order cannot be taken: {0}")]
+    /// An order's funds could not be captured.
+    #[error("capture failed: {0}")]
     CaptureFailed(String),
-    /// Money that must go back did not arrive.
-    #[error("a refund failed: {0}")]
+    /// A refund failed.
+    #[error("refund failed: {0}")]
     RefundFailed(String),
 }

@@ -1,8 +1,8 @@
-//! How long to wait before the next try: doubling, with jitter, so that those who failed together do not return together.
+//! Exponential backoff with jitter, so that tasks that failed together do not retry together.
 
 use engine::Span;
 
-/// Randomness from a seed: SplitMix64 (Steele, Lea and Flood, 2014). The same seed gives the same story.
+/// Deterministic random number generator: SplitMix64 (Steele, Lea and Flood, 2014).
 #[derive(Clone, Debug)]
 pub(super) struct Jitter(u64);
 
@@ -11,13 +11,13 @@ impl Jitter {
         Jitter(seed)
     }
 
-    /// Half of `span` to all of it.
+    /// Returns a random duration between half of `delay` and `delay`.
     pub(super) fn of(&mut self, span: Span) -> Span {
         let half = span.0 / 2;
         Span(span.0 - self.draw() % (half + 1))
     }
 
-    /// Nothing to all of `span`.
+    /// Returns a random duration between zero and `delay`.
     pub(super) fn below(&mut self, span: Span) -> Span {
         Span(self.draw() % span.0.saturating_add(1))
     }
@@ -31,7 +31,7 @@ impl Jitter {
     }
 }
 
-/// `first`, doubled `times` times, at most `cap`.
+/// Returns `initial * 2^exponent`, limited to `cap`.
 pub(super) fn doubled(first: Span, times: u32, cap: Span) -> Span {
     let factor = 1_u64.checked_shl(times).unwrap_or(u64::MAX);
     Span(first.0.saturating_mul(factor).min(cap.0))

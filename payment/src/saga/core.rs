@@ -1,4 +1,4 @@
-//! The core of the saga: every decision, as a plain function of tasks, verdicts and the time.
+//! Sans-I/O core of the saga. Makes every decision from tasks, call outcomes and time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -20,11 +20,11 @@ use super::rhythm::Rhythm;
 use super::ruling::Ruling;
 use crate::client::{Call, Verdict};
 
-/// Where the ids of reservations begin and end.
+/// Bounds of the reservation id range.
 const FIRST: ReservationId = ReservationId([0; 16]);
 const LAST: ReservationId = ReservationId([0xff; 16]);
 
-/// Which wait, call or report.
+/// Identifies one start permit request, provider call or report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket {
     job: Job,
@@ -32,34 +32,35 @@ pub struct Ticket {
 }
 
 impl Ticket {
-    /// Of which shard.
+    /// Returns the shard that the operation belongs to.
     pub fn shard(&self) -> ShardId {
         self.job.shard
     }
 
-    /// Of which reservation.
+    /// Returns the reservation that the operation belongs to.
     pub fn reservation(&self) -> ReservationId {
         self.job.reservation
     }
 }
 
-/// What the core wants done.
+/// Side effect that the core requests from its driver.
 #[derive(Debug)]
 pub enum Action {
-    /// Tell when a payment at this account, due then, may begin: [`Core::on_turn`].
+    /// Wait for a permit to start a payment with this account and deadline, then call
+    /// [`SagaCore::on_start_permit`].
     Begin(Ticket, AccountName, LogTime),
-    /// Make this call, before others that are due later, and say what came of it: [`Core::answered`].
+    /// Send this call, prioritized by its deadline, then call [`SagaCore::on_call_outcome`].
     Call(Ticket, Box<Call>, LogTime),
-    /// Record this, and say whether it was: [`Core::recorded`].
+    /// Record this report in the log, then call [`SagaCore::on_report_result`].
     Report(Ticket, Report),
-    /// Nobody wants the call, or the turn, any more; if it was not sent it need not be.
+    /// Cancel this call or permit request, unless it has already been sent.
     Drop(Ticket),
-    /// Tell an operator.
+    /// Alert an operator.
     Alarm(Alarm),
 }
 
-/// The saga, on one node, of all shards that it leads. Each shard has a time of its own: what is called `now` is the log
-/// time of the shard that it is about.
+/// Saga state for all shards that this node leads. Each shard has its own clock: `now` is always the log time
+/// of the shard concerned.
 #[derive(Debug)]
 pub struct Core {
     led: BTreeSet<ShardId>,
@@ -72,7 +73,7 @@ pub struct Core {
 }
 
 impl Core {
-    /// A saga of no shards. `seed` is all the randomness there is.
+    /// Creates a core with no shards. `seed` is its only source of randomness.
     pub fn new(rhythm: Rhythm, seed: u64) -> Core {
         Core {
             led: BTreeSet::new(),
@@ -85,14 +86,14 @@ impl Core {
         }
     }
 
-    /// This node leads a shard, and these are all tasks that its state has.
+    /// Starts running the tasks of `shard`, which this node now leads. `tasks` is the complete list.
     pub fn took(&mut self, now: LogTime, shard: ShardId, tasks: Vec<Task>) {
         self.led.insert(shard);
         let all = Job::range(shard, FIRST, LAST);
         self.replace(now, all, tasks);
     }
 
-    /// The tasks of these reservations changed. Ignored if the shard is not led: what is to be done is then another's.
+    /// Replaces the tasks of the given reservations. Ignored unless this node leads `shard`.
     pub fn offer(&mut self, now: LogTime, shard: ShardId, changed: Vec<SagaTasks>) {
         if !self.led.contains(&shard) {
             return;
@@ -102,14 +103,14 @@ impl Core {
         }
     }
 
-    /// This node leads a shard no more. Calls that were sent may end; nothing comes of them here.
+    /// Drops all tasks of `shard`. The outcomes of calls still in flight are ignored.
     pub fn lost(&mut self, shard: ShardId) {
         self.led.remove(&shard);
         self.replace(LogTime(0), Job::range(shard, FIRST, LAST), Vec::new());
         self.wakes.remove(&shard);
     }
 
-    /// A payment may begin now; or not, since no wait for a turn is possible, and is to ask again.
+    /// Handles the result of a start permit request. If it was not granted, retries after a backoff.
     pub fn on_turn(&mut self, now: LogTime, ticket: Ticket, is_turn: bool) {
         let Some((job, mut entry)) = self.take(ticket) else { return };
         if !is_turn {
@@ -119,7 +120,7 @@ impl Core {
         self.act(now, job, entry);
     }
 
-    /// A call came to this.
+    /// Handles the outcome of a provider call.
     pub fn answered(&mut self, now: LogTime, ticket: Ticket, verdict: Verdict) {
         let Some((job, mut entry)) = self.take(ticket) else { return };
         let Phase::Calling { endpoint, .. } = entry.phase else { return self.keep(job, entry) };
@@ -152,7 +153,7 @@ impl Core {
         }
     }
 
-    /// A report was recorded, or was not.
+    /// Handles the result of submitting a report.
     pub fn recorded(&mut self, now: LogTime, ticket: Ticket, result: Result<Applied, Unrecorded>) {
         let Some((job, mut entry)) = self.take(ticket) else { return };
         let Ok(applied) = result else { return self.again(now, job, entry, Span(0)) };
@@ -160,7 +161,7 @@ impl Core {
         if entry.findings.is_empty() { self.rest(now, job, entry) } else { self.act(now, job, entry) }
     }
 
-    /// Does what it is time for in a shard.
+    /// Advances all tasks of `shard` whose timers have expired.
     pub fn on_time(&mut self, now: LogTime, shard: ShardId) {
         while self.wake_at(shard).is_some_and(|at| at <= now) {
             let first = self.wakes.get_mut(&shard).and_then(BTreeSet::pop_first);
@@ -172,37 +173,37 @@ impl Core {
         }
     }
 
-    /// When [`Core::on_time`] has something to do for a shard.
+    /// Returns when [`SagaCore::on_timer`] must next be called for `shard`.
     pub fn wake_at(&self, shard: ShardId) -> Option<LogTime> {
         self.wakes.get(&shard)?.first().map(|(at, _)| *at)
     }
 
-    /// The shards that this node leads.
+    /// Returns the shards that this node leads.
     pub fn led(&self) -> impl Iterator<Item = ShardId> {
         self.led.iter().copied()
     }
 
-    /// What is wanted since the last time.
+    /// Removes and returns the pending actions.
     pub fn actions(&mut self) -> Vec<Action> {
         std::mem::take(&mut self.actions)
     }
 
-    /// How many tasks there are, beside rechecks.
+    /// Returns the number of tasks, excluding refund rechecks.
     pub fn tasks(&self) -> usize {
         self.entries.to_be_done()
     }
 
-    /// How many refunds that arrived are rechecked.
+    /// Returns the number of succeeded refunds that are being rechecked.
     pub fn rechecks(&self) -> usize {
         self.entries.rechecks()
     }
 
-    /// Since when the oldest task of a leg is under way, and in which shard.
+    /// Returns the shard and start time of the oldest task in `phase`.
     pub fn oldest(&self, leg: Leg) -> Option<(ShardId, LogTime)> {
         self.entries.oldest(leg)
     }
 
-    /// The jobs in a range are those of these tasks, and no others.
+    /// Replaces all jobs in `range` with those of `tasks`.
     fn replace(&mut self, now: LogTime, range: RangeInclusive<Job>, tasks: Vec<Task>) {
         let tasks: BTreeMap<Job, Task> =
             tasks.into_iter().map(|task| (Job::of(range.start().shard, &task), task)).collect();
@@ -231,8 +232,8 @@ impl Core {
         }
     }
 
-    /// Begins with a task. What only rechecks begins with a wait, as likely to be short as long: neither a new leader nor
-    /// many refunds at once shall make many looks at once.
+    /// Starts a task. A recheck first waits for a uniformly random delay, so that a leader change or a mass
+    /// refund does not cause a burst of polls.
     fn start(&mut self, now: LogTime, job: Job, mut entry: Entry) {
         if !entry.is_recheck() {
             return self.act(now, job, entry);
@@ -248,7 +249,7 @@ impl Core {
         }
     }
 
-    /// Nothing comes any more of what was going on with an entry.
+    /// Cancels the timer, permit request or call that `entry` is waiting for.
     fn forget(&mut self, job: Job, entry: &Entry) {
         match entry.phase {
             Phase::Waiting(at) => self.unwake(at, job),
@@ -259,7 +260,7 @@ impl Core {
         }
     }
 
-    /// The entry that waits for this ticket, and for no later one.
+    /// Removes and returns the entry that is waiting for `op_id`, or `None` if the operation is stale.
     fn take(&mut self, ticket: Ticket) -> Option<(Job, Entry)> {
         let job = ticket.job;
         let waits = self.entries.get(&job).is_some_and(|entry| match entry.phase {
@@ -271,7 +272,7 @@ impl Core {
         if waits { self.entries.remove(&job).map(|entry| (job, entry)) } else { None }
     }
 
-    /// Goes on with a task: records what is known, or else does what is planned.
+    /// Advances a task: reports a pending result if there is one, and otherwise runs the next planned step.
     fn act(&mut self, now: LogTime, job: Job, mut entry: Entry) {
         if entry.findings.is_empty() {
             match plan::next(&entry.task, &entry.course, now) {
@@ -287,7 +288,7 @@ impl Core {
                     let ticket = self.ticket(job);
                     entry.phase = Phase::Calling { number: ticket.number, endpoint: call.endpoint };
                     entry.ask(&call);
-                    // What is only rechecked stands behind all that must be done.
+                    // Rechecks have the lowest priority.
                     let due = if entry.is_recheck() { LogTime::NEVER } else { entry.task.due };
                     self.actions.push(Action::Call(ticket, Box::new(call), due));
                     return self.keep(job, entry);
@@ -301,14 +302,15 @@ impl Core {
         self.keep(job, entry);
     }
 
-    /// The same again, after a wait that grows.
+    /// Schedules a retry with exponential backoff.
     fn again(&mut self, now: LogTime, job: Job, mut entry: Entry, at_least: Span) {
         entry.course.failures = entry.course.failures.saturating_add(1);
         let wait = self.jitter.of(self.rhythm.retry(&entry.task, entry.course.failures));
         self.wait(now, job, entry, wait.max(at_least));
     }
 
-    /// Nothing to be done, until it is time to look. Whatever was known is found out anew then.
+    /// Schedules the next poll, which fetches the object afresh. Polls immediately if a new webhook event has
+    /// arrived.
     fn rest(&mut self, now: LogTime, job: Job, mut entry: Entry) {
         if entry.has_news() {
             entry.look_again();

@@ -1,4 +1,5 @@
-//! What is known on the way to the end of a task. It lives as long as the leadership, and is found out again if lost.
+//! Volatile progress of one task. It lasts for one leader term; a new leader rebuilds it from the provider's
+//! responses.
 
 use engine::LogTime;
 use engine::vocabulary::saga::Task;
@@ -7,53 +8,51 @@ use engine::vocabulary::text::DeclineCode;
 use super::rhythm::KEYS_LAST;
 use crate::client::Refund;
 
-/// Whether the provider's object is to be looked at before anything is done to it.
+/// Whether the provider's object must be fetched before the next write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Look {
-    /// Only if the keys are old.
+    /// Fetch only if the idempotency keys may have expired.
     #[default]
     AsNeeded,
-    /// Yes: something was refused or failed for good, and what came of it must be seen.
+    /// Fetch first, for example to learn the object's state after a refusal or a stored failure.
     First,
-    /// It was looked at just now, and the task is still to be done.
+    /// The object was just fetched, and the write is still needed.
     Done,
-    /// The refund of a compensation arrived, and is not all of the price: all refunds of the intent are to be seen.
+    /// The compensating refund succeeded for less than the price. List all refunds of the intent next.
     Refunds,
-    /// They were seen, and some bring money back: how much was taken is to be seen.
+    /// The refunds were listed and some are active. Fetch the intent next to learn the captured amount.
     Taken,
 }
 
 /// A step that the provider refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Refusal {
-    /// Why.
+    /// The provider's error code.
     pub(super) code: DeclineCode,
-    /// Whether it will be refused ever again.
+    /// Whether every retry would be refused too.
     pub(super) is_final: bool,
 }
 
-/// What is known on the way.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Course {
-    /// How many keys of the step are passed over, because all that comes of them is a failure that is remembered.
+    /// Number of this step's idempotency keys to skip, because the provider only replays a failure for them.
     pub(super) spent: u32,
-    /// How often the task failed in a row.
+    /// Number of consecutive failures.
     pub(super) failures: u32,
-    /// Whether the next try has to wait, although the look allows it.
+    /// Whether to back off before the next write, even if the fetched state allows it.
     pub(super) wait: bool,
-    /// How often the object was looked at in a row without news.
+    /// Number of consecutive polls since the last webhook event.
     pub(super) looks: u32,
-    /// Whether it is to be looked first.
     pub(super) look: Look,
-    /// The newest refusal, until the object was looked at.
+    /// Most recent refusal, kept until the object has been fetched.
     pub(super) refusal: Option<Refusal>,
-    /// The intent's refunds, as far as the list was read.
+    /// Refunds of the intent that have been listed so far.
     pub(super) refunds: Vec<Refund>,
 }
 
 impl Course {
-    /// Whether the object is to be looked at before something is done to it: past 23 hours always, since what was done
-    /// under the same key is forgotten then and would be done again.
+    /// Returns whether to fetch the object before writing to it. After 23 hours every write needs a fetch,
+    /// because the provider may have expired the key and would execute a repeated request again.
     pub(super) fn must_look(&self, task: &Task, now: LogTime) -> bool {
         match self.look {
             Look::First | Look::Refunds | Look::Taken => true,
@@ -62,18 +61,18 @@ impl Course {
         }
     }
 
-    /// The object is to be looked at, whatever was seen before.
+    /// Forces a fetch and discards any refunds listed so far.
     pub(super) fn look_first(&mut self) {
         self.look = Look::First;
         self.refunds.clear();
     }
 
-    /// Whether what is asked next adds to what was seen before.
+    /// Returns whether the next read continues a fetch that takes several requests.
     pub(super) fn is_midway(&self) -> bool {
         matches!(self.look, Look::Refunds | Look::Taken) || !self.refunds.is_empty()
     }
 
-    /// What was seen is not news any more.
+    /// Marks the fetched state as stale.
     pub(super) fn forget_look(&mut self) {
         if matches!(self.look, Look::Done | Look::Refunds | Look::Taken) {
             self.look = Look::AsNeeded;
@@ -82,7 +81,7 @@ impl Course {
     }
 }
 
-/// Whether the provider may have forgotten the keys of a task.
+/// Returns whether the provider may have expired the task's idempotency keys.
 pub(super) fn keys_are_old(task: &Task, now: LogTime) -> bool {
     now.since(task.since) >= KEYS_LAST
 }

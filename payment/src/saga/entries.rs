@@ -1,4 +1,4 @@
-//! The tasks that a node has, by job.
+//! Table of the tasks on this node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -9,7 +9,7 @@ use super::entry::Entry;
 use super::job::Job;
 use super::leg::Leg;
 
-/// The entries, how many of them only recheck what is done, and which of the others are the oldest.
+/// Task entries by job, with a count of refund rechecks and an index by phase and age.
 #[derive(Debug, Default)]
 pub(super) struct Entries {
     by_job: BTreeMap<Job, Entry>,
@@ -42,17 +42,16 @@ impl Entries {
         self.by_job.range(range).map(|(job, _)| *job)
     }
 
-    /// How many have something to be done.
+    /// Returns the number of tasks, excluding refund rechecks.
     pub(super) fn to_be_done(&self) -> usize {
         self.by_job.len() - self.rechecks
     }
 
-    /// How many only recheck what is done.
     pub(super) fn rechecks(&self) -> usize {
         self.rechecks
     }
 
-    /// Since when the oldest of a leg is under way, by the log time of its shard.
+    /// Returns the shard and start time (in that shard's log time) of the oldest task in `phase`.
     pub(super) fn oldest(&self, leg: Leg) -> Option<(ShardId, LogTime)> {
         let (of, since, job) = self.by_age.range((leg, LogTime(0), Job::FIRST)..).next()?;
         (*of == leg).then_some((job.shard, *since))

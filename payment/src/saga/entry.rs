@@ -1,4 +1,4 @@
-//! A task, and how far it is.
+//! A task and its execution state.
 
 use std::collections::VecDeque;
 
@@ -10,44 +10,35 @@ use super::course::Course;
 use super::journal::Applied;
 use crate::client::{Call, Endpoint};
 
-/// What is going on with a task. At most one thing is.
+/// The single thing that a task is waiting for.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Phase {
-    /// It is looked at again then.
+    /// A timer that expires at this time.
     Waiting(LogTime),
-    /// It waits for its turn to begin.
-    InLine {
-        /// Which wait.
-        number: u64,
-    },
-    /// The provider is called.
-    Calling {
-        /// Which call.
-        number: u64,
-        /// Where.
-        endpoint: Endpoint,
-    },
-    /// The first of the findings is being recorded.
-    Reporting {
-        /// Which report.
-        number: u64,
-    },
+    /// A permit to start the payment.
+    InLine { number: u64 },
+    /// A provider call.
+    Calling { number: u64, endpoint: Endpoint },
+    /// The report of the first pending result.
+    Reporting { number: u64 },
 }
 
-/// A task, and how far it is.
 #[derive(Debug)]
 pub(super) struct Entry {
     pub(super) task: Task,
     pub(super) course: Course,
     pub(super) phase: Phase,
-    /// What is known and not recorded yet, in its order.
+    /// Results that are not yet recorded in the log, in order.
     pub(super) findings: VecDeque<Finding>,
-    /// What was recorded last of this try.
+    /// Last result recorded for this job.
     pub(super) said: Option<Finding>,
-    /// What was the matter last, and was told.
+    /// Cause of the last alarm raised.
     pub(super) trouble: Option<Trouble>,
-    /// The last notice of the provider's that was heard of; the last that had been when the look began whose findings these
-    /// are, for what it shows may be older than what came since; and the last that a recorded report settled. 0 for none.
+    /// Webhook event numbers, 0 for none:
+    /// - `event_seen`: the latest event received.
+    /// - `event_at_fetch`: the latest event when the current fetch started. Its results may predate later
+    ///   events.
+    /// - `event_settled`: the latest event covered by an accepted report.
     heard: u64,
     asked: u64,
     told: u64,
@@ -68,7 +59,8 @@ impl Entry {
         }
     }
 
-    /// Takes the task as it is now, which asks for the same. Whether there is a notice that was not heard of.
+    /// Replaces the task with a newer version of the same work. Returns whether it carries a new webhook
+    /// event.
     pub(super) fn renew(&mut self, task: Task) -> bool {
         let noticed = task.noticed.unwrap_or(0);
         let is_news = noticed > self.heard;
@@ -77,33 +69,34 @@ impl Entry {
         is_news
     }
 
-    /// This call is made now. What is read will be as new as the last notice, unless it adds to what was read before; what
-    /// is done under a key may have been done long since, and be answered with what was then.
+    /// Notes that `call` is being sent. Only the first read of a fetch reflects all events seen so far. A
+    /// write does not, because the provider may replay an old response for its key.
     pub(super) fn ask(&mut self, call: &Call) {
         if call.key().is_none() && !self.course.is_midway() {
             self.asked = self.heard;
         }
     }
 
-    /// Whether a notice came after the look had begun: then it is looked again, from the beginning.
+    /// Returns whether a webhook event arrived after the current fetch started, so that the fetch must be
+    /// repeated.
     pub(super) fn has_news(&self) -> bool {
         self.heard > self.asked
     }
 
-    /// Looks again from the beginning, since there is news. Nothing is left to be recorded of what was seen before.
+    /// Restarts the fetch after a new webhook event. There must be no pending results.
     pub(super) fn look_again(&mut self) {
         self.asked = self.heard;
         self.course.look_first();
     }
 
-    /// What the first finding is reported as.
+    /// Builds the report for the first pending result.
     pub(super) fn report(&self) -> Option<Report> {
         let finding = self.findings.front()?.clone();
         let Task { reservation, attempt, .. } = self.task;
         Some(Report { reservation, attempt, noticed: self.asked, finding })
     }
 
-    /// The report of the first finding was recorded.
+    /// Removes the first pending result after its report was recorded.
     pub(super) fn recorded(&mut self, applied: Applied) {
         if applied == Applied::Taken {
             self.told = self.told.max(self.asked);
@@ -114,19 +107,20 @@ impl Entry {
         }
     }
 
-    /// Whether another task asks for the same: then what is going on goes on.
+    /// Returns whether `task` describes the same work, in which case the current operation continues.
     pub(super) fn is_same_work(&self, task: &Task) -> bool {
         let of = |task: &Task| (task.attempt, task.account.clone(), task.price);
         of(&self.task) == of(task) && self.task.step == task.step
     }
 
-    /// Whether it only looks whether what is done stays so.
+    /// Returns whether the task only rechecks a succeeded refund.
     pub(super) fn is_recheck(&self) -> bool {
         matches!(self.task.step, Step::Recheck { .. })
     }
 
-    /// What of `findings` is to be recorded. While an object is watched, what was said already is not said again; that
-    /// it was looked at is, if somebody waits to hear it.
+    /// Queues `results` for reporting. While an intent is polled, an intermediate result that is already
+    /// recorded is skipped. If nothing remains and a webhook event is unsettled, queues an "unchanged" result
+    /// to settle it.
     pub(super) fn note(&mut self, findings: Vec<Finding>) {
         let watched = matches!(self.task.step, Step::Watch { .. });
         let known = |finding: &Finding| watched && is_passing(finding) && self.said.as_ref() == Some(finding);
@@ -140,7 +134,7 @@ impl Entry {
     }
 }
 
-/// Whether a finding is of something that goes on.
+/// Returns whether `result` describes a payment that is still in progress.
 fn is_passing(finding: &Finding) -> bool {
     matches!(finding, Finding::ActionRequired(_) | Finding::Processing)
 }

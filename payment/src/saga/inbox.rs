@@ -1,4 +1,4 @@
-//! What the shards' actors tell the saga, until it has time: what is newest of each reservation, and nothing else.
+//! Coalescing inbox for shard updates. Keeps only the latest tasks of each reservation.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -7,18 +7,18 @@ use engine::vocabulary::saga::{SagaTasks, Task};
 use engine::{ReservationId, ShardId};
 use tokio::sync::Notify;
 
-/// What came of one shard since the last time.
+/// Changes to one shard since the inbox was last drained.
 #[derive(Debug, Default)]
 pub(super) struct Mail {
-    /// Leadership was lost, before anything else below.
+    /// Whether this node stopped leading the shard. Applies before the other fields.
     pub(super) lost: bool,
-    /// Leadership was taken: `changed` has all tasks then.
+    /// Whether this node became the leader. If so, `changed` holds all tasks of the shard.
     pub(super) took: bool,
-    /// All tasks of each reservation that changed.
+    /// Complete task list of each changed reservation.
     pub(super) changed: BTreeMap<ReservationId, Vec<Task>>,
 }
 
-/// The inbox. Telling never waits, and what is in it is bounded by the live reservations of the shards.
+/// Inbox of the saga actor. Sending never blocks, and its size is bounded by the number of live reservations.
 #[derive(Debug, Default)]
 pub(super) struct Inbox {
     mail: Mutex<BTreeMap<ShardId, Mail>>,
@@ -46,7 +46,7 @@ impl Inbox {
         self.came.notify_one();
     }
 
-    /// What came since the last time; waits until something did.
+    /// Waits until there are updates, then removes and returns all of them.
     pub(super) async fn mail(&self) -> BTreeMap<ShardId, Mail> {
         loop {
             let mail = std::mem::take(&mut *self.locked());

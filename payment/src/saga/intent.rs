@@ -1,4 +1,4 @@
-//! What an intent, or a refusal to do something to it, means for a task.
+//! Handles the outcomes of calls on payment intents.
 
 use engine::LogTime;
 use engine::vocabulary::saga::{Finding, Step, Task};
@@ -10,13 +10,13 @@ use super::ruling::Ruling;
 use super::word;
 use crate::client::{Intent, IntentStatus};
 
-/// The state of an intent does not allow the step; what it is, is seen by looking.
+/// The intent's status does not allow the step. A fetch reveals the actual status.
 const UNEXPECTED_STATE: &str = "payment_intent_unexpected_state";
-/// The hold is over; nothing will ever be captured.
+/// The authorization has expired and can never be captured.
 const EXPIRED: &str = "charge_expired_for_capture";
 const ALREADY_CAPTURED: &str = "charge_already_captured";
 
-/// The provider shows the intent.
+/// Handles a response that contains the intent.
 pub(super) fn done(judge: &mut Judge<'_>, looked: bool, intent: &Intent) -> Ruling {
     if is_dead_of(judge.task, intent) {
         return Ruling::Report(vec![Finding::Cancelled]);
@@ -40,12 +40,12 @@ pub(super) fn done(judge: &mut Judge<'_>, looked: bool, intent: &Intent) -> Ruli
         Step::Capture { .. } => capturing(judge, looked, intent),
         Step::Cancel { .. } => cancelling(judge, looked, intent),
         Step::Begin | Step::Compensate { .. } | Step::Refund { .. } | Step::Recheck { .. } => {
-            judge.unusable("an intent for no step")
+            judge.unusable("unexpected intent for this step")
         }
     }
 }
 
-/// The provider refused the step.
+/// Handles a step that the provider refused.
 pub(super) fn refused(judge: &mut Judge<'_>, word: &str) -> Ruling {
     match judge.task.step {
         Step::Create { .. } => Ruling::Report(vec![Finding::Rejected(word::code(word))]),
@@ -53,7 +53,8 @@ pub(super) fn refused(judge: &mut Judge<'_>, word: &str) -> Ruling {
             if !matches!(word, UNEXPECTED_STATE | EXPIRED | ALREADY_CAPTURED) {
                 judge.troubles.push(Trouble::Refused(word.to_owned()));
             }
-            // The refusal itself is remembered for the key: should the state allow the step later, the key would not.
+            // The provider stores the refusal under this key. If the status allows the step later, it needs a
+            // new key.
             judge.course.spent = judge.course.spent.saturating_add(1);
             judge.course.wait = true;
             judge.look_why(word, word == EXPIRED)
@@ -62,7 +63,7 @@ pub(super) fn refused(judge: &mut Judge<'_>, word: &str) -> Ruling {
     }
 }
 
-/// The bank said no.
+/// Handles a card decline.
 pub(super) fn declined(judge: &mut Judge<'_>, code: &str, intent: Option<&Intent>) -> Ruling {
     match judge.task.step {
         Step::Confirm { .. } => match intent {
@@ -86,7 +87,7 @@ fn waits_for_a_card(status: &IntentStatus) -> bool {
 fn created(judge: &mut Judge<'_>, intent: &Intent) -> Ruling {
     match IntentId::new(&intent.id) {
         Ok(id) => Ruling::Report(vec![Finding::Created(id)]),
-        Err(_) => judge.unusable("an intent's id that is none"),
+        Err(_) => judge.unusable("invalid intent id"),
     }
 }
 
@@ -109,7 +110,7 @@ fn authorizing(judge: &mut Judge<'_>, looked: bool, intent: &Intent) -> Ruling {
     Ruling::Report(vec![finding])
 }
 
-/// Whatever was sent, the intent was not confirmed.
+/// Handles an intent that is still in `requires_confirmation`.
 fn unconfirmed(judge: &mut Judge<'_>, looked: bool) -> Ruling {
     match (&judge.task.step, &judge.course.refusal) {
         (Step::Watch { .. }, _) => Ruling::Rest,
@@ -148,7 +149,8 @@ fn cancelling(judge: &mut Judge<'_>, looked: bool, intent: &Intent) -> Ruling {
     }
 }
 
-/// Why it did not do: what was said to us, or else what the object tells.
+/// Chooses the failure code to report. A final refusal takes precedence, then the intent's own code, then any
+/// other refusal, then `fallback`.
 fn why(judge: &Judge<'_>, told: Option<&str>, otherwise: &str) -> DeclineCode {
     let refusal = judge.course.refusal.as_ref().filter(|refusal| refusal.is_final || told.is_none());
     refusal.map_or_else(|| word::code(told.unwrap_or(otherwise)), |refusal| refusal.code.clone())
@@ -158,13 +160,14 @@ fn capture_before(intent: &Intent) -> Option<LogTime> {
     intent.capture_before().map(|seconds| LogTime(seconds.saturating_mul(1_000)))
 }
 
-/// Whether the intent that is to be cancelled is dead, whatever somebody made of its amount before.
+/// Returns whether the intent to be cancelled is cancelled. Ignores the amount, which may have been changed
+/// outside flashsale.
 fn is_dead_of(task: &Task, intent: &Intent) -> bool {
     let is_it = matches!(&task.step, Step::Cancel { intent: ours } if **ours == *intent.id);
     is_it && intent.status == IntentStatus::Canceled
 }
 
-/// Whether the intent is the one of this task, as far as it tells.
+/// Returns whether the intent's id, amount and currency match the task, where present.
 fn is_ours(task: &Task, intent: &Intent) -> bool {
     let id = match &task.step {
         Step::Confirm { intent, .. }

@@ -1,10 +1,10 @@
-//! Jobs: what is one piece of work from its first task to its last.
+//! Stable identity of a payment attempt or refund across its successive tasks.
 
 use engine::vocabulary::saga::{Step, Task};
 use engine::{RefundId, ReservationId, ShardId};
 
-/// A try to pay, or a refund. Several of one reservation may be under way: a declined try is cancelled while the next is
-/// made.
+/// Identifies a payment attempt or a refund. A reservation can have several at once: a declined attempt is
+/// cancelled while the next one runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Job {
     pub(super) shard: ShardId,
@@ -19,11 +19,11 @@ enum Matter {
 }
 
 impl Job {
-    /// The one that stands before all others.
+    /// The smallest id in sort order.
     pub(super) const FIRST: Job =
         Job { shard: ShardId(0), reservation: ReservationId([0; 16]), matter: Matter::Try(0) };
 
-    /// The job that a task is part of.
+    /// Returns the job that `task` belongs to.
     pub(super) fn of(shard: ShardId, task: &Task) -> Job {
         let matter = match &task.step {
             Step::Refund { refund, .. } | Step::Recheck { refund: Some(refund), .. } => {
@@ -34,7 +34,7 @@ impl Job {
         Job { shard, reservation: task.reservation, matter }
     }
 
-    /// The first and the last job that reservations from `first` to `last` can have.
+    /// Returns the range that covers all jobs of the reservations from `first` to `last`.
     pub(super) fn range(
         shard: ShardId,
         first: ReservationId,

@@ -1,34 +1,34 @@
-//! What the saga needs of the house: a log that takes its reports.
+//! Interface through which the saga writes reports to the replicated log.
 
 use std::future::Future;
 
 use engine::ShardId;
 use engine::vocabulary::saga::Report;
 
-/// What became of a report.
+/// Result of applying a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Applied {
-    /// The state was as the report supposes, and took it in.
+    /// The report matched the state and was applied.
     Taken,
-    /// The state had moved on: the report says nothing any more.
+    /// The state had already changed, so the report was ignored.
     Stale,
 }
 
-/// A report is not known to be in the log: it is made again, for as long as its task stands.
+/// A report is not known to be in the log. The saga retries it for as long as its task exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unrecorded {
-    /// This node does not lead the shard, or takes nothing more just now: the report is not in the log.
+    /// The report is not in the log: this node does not lead the shard or cannot accept proposals now.
     #[error("this node cannot propose the report now")]
     NotProposed,
-    /// The report may be in the log.
-    #[error("nobody can tell whether the report is in the log")]
+    /// The report may or may not be in the log.
+    #[error("it is unknown whether the report was committed")]
     Unknown,
 }
 
-/// The log, as far as the saga writes into it.
+/// The saga's write access to the replicated log.
 pub trait Journal: Send + Sync + 'static {
-    /// Compares a report with the state of its shard and, if it fits, makes it part of the log. Returns when it is
-    /// applied here; what is to be done then comes as changed tasks.
+    /// Checks `report` against the shard's state and commits it if it matches. Returns once it is applied on
+    /// this node. Follow-up work arrives separately as task updates.
     fn report(
         &self,
         shard: ShardId,

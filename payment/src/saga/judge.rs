@@ -1,4 +1,4 @@
-//! The judge: what a verdict means for a task.
+//! Maps a call outcome to the task's next action.
 
 use engine::LogTime;
 use engine::vocabulary::saga::{Step, Task};
@@ -9,7 +9,7 @@ use super::ruling::Ruling;
 use super::{intent, refund, word};
 use crate::client::{Endpoint, Object, Retry, Verdict};
 
-/// What it takes to rule. Nothing here waits or calls; the course learns, and troubles are noted.
+/// Context for handling one call outcome. Does no I/O; it updates the task's progress and collects alarms.
 #[derive(Debug)]
 pub(super) struct Judge<'a> {
     pub(super) task: &'a Task,
@@ -19,7 +19,7 @@ pub(super) struct Judge<'a> {
 }
 
 impl Judge<'_> {
-    /// Rules on what `endpoint` answered.
+    /// Decides what to do after a call to `endpoint`.
     pub(super) fn rule(&mut self, endpoint: Endpoint, verdict: Verdict) -> Ruling {
         let looked = is_look(endpoint);
         match verdict {
@@ -51,7 +51,7 @@ impl Judge<'_> {
             Object::Intent(intent) => intent::done(self, looked, &intent),
             Object::Refund(refund) => refund::done(self, &refund),
             Object::Refunds(page) => refund::listed(self, page),
-            Object::Intents(_) => self.unusable("a list of intents, which no task asks for"),
+            Object::Intents(_) => self.unusable("unexpected list of intents"),
         }
     }
 
@@ -63,7 +63,8 @@ impl Judge<'_> {
         Ruling::Again(retry.after)
     }
 
-    /// Nothing more comes of the key. What came of it already is seen by looking, and then the next key's turn is.
+    /// Handles an unusable idempotency key: fetches the object to see whether the write took effect, then
+    /// moves on to the next key.
     fn spent(&mut self, looked: bool, status: u16) -> Ruling {
         if status < 500 {
             self.troubles.push(Trouble::Refused("idempotency_error".to_owned()));
@@ -80,28 +81,30 @@ impl Judge<'_> {
         Ruling::GoOn
     }
 
-    /// The provider does not show an object that was there: perhaps a wrong key. Nothing follows for the payment.
+    /// Handles a refused read of a known object. The API key may be wrong, so this says nothing about the
+    /// payment.
     fn lost(&mut self, word: &str) -> Ruling {
         self.troubles.push(Trouble::Refused(word.to_owned()));
         self.course.forget_look();
         Ruling::Again(None)
     }
 
-    /// What the provider says cannot be used.
+    /// Raises an alarm for an invalid response and retries, starting with a fetch.
     pub(super) fn unusable(&mut self, what: &'static str) -> Ruling {
         self.troubles.push(Trouble::Unusable(what));
         self.course.look_first();
         Ruling::Again(None)
     }
 
-    /// The step was refused: what is true now is seen by looking.
+    /// Remembers a refusal and fetches the object to learn its actual state.
     pub(super) fn look_why(&mut self, word: &str, is_final: bool) -> Ruling {
         self.course.refusal = Some(Refusal { code: word::code(word), is_final });
         self.course.look_first();
         Ruling::GoOn
     }
 
-    /// The look allows to do what the task says; after a wait, if it was done just now and did not do.
+    /// Proceeds with the write after a fetch has shown that it is needed. Backs off first if the previous
+    /// write failed.
     pub(super) fn act(&mut self) -> Ruling {
         self.course.look = Look::Done;
         self.course.refusal = None;

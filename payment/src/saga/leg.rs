@@ -1,28 +1,28 @@
-//! The legs of a payment's way, by which it is told how old what is under way has become.
+//! Payment phases, used to label task age metrics.
 
 use engine::LogTime;
 use engine::vocabulary::saga::{Step, Task};
 
-/// What tasks of a kind are about.
+/// Phase of a payment that a task belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Leg {
-    /// To wait for its turn.
+    /// Waiting for a permit to start.
     Queue,
-    /// To have the money held on the card.
+    /// Authorizing funds on the card.
     Authorize,
-    /// To take the money of an order.
+    /// Capturing an order's funds.
     Capture,
-    /// To let go of money that is held for nothing.
+    /// Releasing an authorization that is not needed.
     Cancel,
-    /// To give money back.
+    /// Refunding captured funds.
     Refund,
 }
 
 impl Leg {
-    /// All, in their order.
+    /// All phases, in order.
     pub const ALL: [Leg; 5] = [Leg::Queue, Leg::Authorize, Leg::Capture, Leg::Cancel, Leg::Refund];
 
-    /// What it is called in metrics.
+    /// Returns the metric label value.
     pub fn name(self) -> &'static str {
         match self {
             Leg::Queue => "queue",
@@ -33,7 +33,7 @@ impl Leg {
         }
     }
 
-    /// The leg that a task is of; none if it only looks whether what is done stays so.
+    /// Returns the phase of `task`, or `None` if the task only rechecks finished work.
     pub(super) fn of(task: &Task) -> Option<Leg> {
         match task.step {
             Step::Begin => Some(Leg::Queue),

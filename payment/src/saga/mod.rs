@@ -1,7 +1,7 @@
-//! The saga's actor: carries out, on the node that leads a shard, what the shard's state says is to be done.
+//! Saga executor: runs the payment tasks of the shards that this node leads.
 //!
-//! [`Core`] decides: a plain function of tasks, verdicts and the time, which tests drive without a runtime. [`Saga`] is
-//! its shell: it makes the calls and hands reports to the [`Journal`].
+//! [`SagaCore`] makes all decisions from tasks, call outcomes and time, so tests can drive it without a
+//! runtime. [`SagaExecutor`] does the I/O: it calls the provider and submits reports to the [`Journal`].
 
 mod actor;
 mod alarm;

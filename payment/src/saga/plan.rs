@@ -1,4 +1,4 @@
-//! What is to be done next for a task, from the task, the way so far, and the time.
+//! Chooses a task's next step from its progress and the current time.
 
 use engine::LogTime;
 use engine::vocabulary::saga::{Finding, Step, Task};
@@ -8,33 +8,35 @@ use super::course::{Course, Look, keys_are_old};
 use super::word;
 use crate::client::Call;
 
-/// What is to be done next.
+/// Next step of a task.
 #[derive(Debug)]
 pub(super) enum Next {
-    /// The payment may begin when its first call is about to have its turn.
+    /// Wait for a permit to start the payment.
     Begin,
-    /// This is known without asking.
+    /// Report a result that needs no provider call.
     Report(Finding),
-    /// The provider is called.
+    /// Call the provider.
     Call(Call),
-    /// Nothing, for the time being.
+    /// Do nothing until the next poll.
     Rest,
 }
 
-/// Plans. Everything that is sent is made of the task; the course only says which of the things that the task allows.
+/// Returns the next step. Requests are built from the task; `progress` only selects among those that the task
+/// allows.
 pub(super) fn next(task: &Task, course: &Course, now: LogTime) -> Next {
     let (late, spent) = (now >= task.due, course.spent);
     match &task.step {
-        // Late, the state itself gives the try up; until then there is nothing to be gained.
+        // Past the deadline, the state machine abandons the attempt, so starting it is pointless.
         Step::Begin if late => Next::Rest,
         Step::Begin => Next::Begin,
-        // The key is forgotten. Whatever was created under it was never confirmed, and can be told off.
+        // The key may have expired. Any intent created under it was never confirmed, so the attempt can be
+        // rejected safely.
         Step::Create { .. } if keys_are_old(task, now) => {
             Next::Report(Finding::Rejected(word::code("try_too_old")))
         }
         Step::Create { .. } if late => Next::Rest,
         Step::Create { method } => Next::Call(Call::create(task, method, spent)),
-        // Late, nothing is confirmed any more; what a confirmation came to can still be seen.
+        // Never confirm past the deadline, but still fetch the result of an earlier confirmation.
         Step::Confirm { intent, .. } if late || course.must_look(task, now) => look(task, intent),
         Step::Confirm { intent, method, return_url } => {
             Next::Call(Call::confirm(task, intent, method, return_url.as_ref(), spent))
@@ -51,7 +53,8 @@ pub(super) fn next(task: &Task, course: &Course, now: LogTime) -> Next {
         Step::Compensate { made: Some(made), .. }
         | Step::Refund { made: Some(made), .. }
         | Step::Recheck { made, .. } => Next::Call(Call::get_refund(&task.account, made)),
-        // Always from the list: a refund that failed is followed by another, and its place in the list is its key.
+        // Always list first: a failed refund is followed by another, whose key depends on the number of
+        // earlier refunds.
         Step::Compensate { intent, made: None } if course.look != Look::Done => list(task, intent, course),
         Step::Compensate { intent, made: None } => {
             Next::Call(Call::compensate(task, intent, course.refunds.len(), spent))

@@ -1,4 +1,4 @@
-//! What a refund, a list of refunds, or a refusal to give one means for a task.
+//! Handles the outcomes of calls for refunds and compensations.
 
 use engine::RefundId;
 use engine::vocabulary::saga::{Finding, Step};
@@ -11,23 +11,23 @@ use super::ruling::Ruling;
 use super::word;
 use crate::client::{Intent, IntentStatus, Page, Refund, RefundState};
 
-/// No intent has more refunds than this, or somebody plays with us.
+/// Sanity limit on the number of refunds of one intent.
 const LISTED_MAX: usize = 1_000;
-/// The intent is not there: a wrong key, and nothing that is true of the refund.
+/// The intent was not found. This points to a wrong API key and says nothing about the refund.
 const MISSING: &str = "resource_missing";
 const ALREADY_REFUNDED: &str = "charge_already_refunded";
-/// What a compensation fails with whose refund arrived and whose others failed: our word.
+/// flashsale's own failure code for a compensation whose tracked refund succeeded while others failed.
 const INCOMPLETE: &str = "refund_incomplete";
 
-/// What a task wants with money that goes back.
+/// Kind of refund that a task pursues, and whether it has been created at the provider.
 enum Wanted {
     Compensation { made: bool },
     Refund { id: RefundId, made: bool },
 }
 
-/// The provider shows a refund.
+/// Handles a response that contains a refund.
 pub(super) fn done(judge: &mut Judge<'_>, refund: &Refund) -> Ruling {
-    let Some(wanted) = wanted(judge) else { return judge.unusable("a refund for no step") };
+    let Some(wanted) = wanted(judge) else { return judge.unusable("unexpected refund for this step") };
     let is_whole = refund.amount.is_none_or(|amount| amount >= judge.task.price.amount);
     match wanted {
         Wanted::Compensation { made } if refund.status == RefundState::Succeeded && !is_whole => {
@@ -37,7 +37,8 @@ pub(super) fn done(judge: &mut Judge<'_>, refund: &Refund) -> Ruling {
     }
 }
 
-/// A refund of less than the price arrived: whether all that was taken is back, the others and the intent tell.
+/// Handles a succeeded refund of less than the price. Only the other refunds and the intent show whether the
+/// whole captured amount has been returned.
 fn part(judge: &mut Judge<'_>, made: bool, refund: &Refund) -> Ruling {
     if is_recheck(&judge.task.step) {
         return Ruling::Rest;
@@ -49,17 +50,17 @@ fn part(judge: &mut Judge<'_>, made: bool, refund: &Refund) -> Ruling {
     }
     match ProviderRefundId::new(&refund.id) {
         Ok(id) => Ruling::Report(vec![Finding::CompensationMade(id)]),
-        Err(_) => judge.unusable("a refund's id that is none"),
+        Err(_) => judge.unusable("invalid refund id"),
     }
 }
 
-/// What is known by a refund that stands for all that the task wants.
+/// Reports the state of a refund that represents the task's whole goal.
 fn known(judge: &mut Judge<'_>, wanted: &Wanted, refund: &Refund) -> Ruling {
     if let RefundState::Unknown(status) = &refund.status {
         judge.troubles.push(Trouble::UnknownStatus(status.clone()));
     }
     let Ok(id) = ProviderRefundId::new(&refund.id) else {
-        return judge.unusable("a refund's id that is none");
+        return judge.unusable("invalid refund id");
     };
     let mut findings = Vec::with_capacity(2);
     match wanted {
@@ -71,7 +72,7 @@ fn known(judge: &mut Judge<'_>, wanted: &Wanted, refund: &Refund) -> Ruling {
     if findings.is_empty() { Ruling::Rest } else { Ruling::Report(findings) }
 }
 
-/// What the refund came to, if it is at its end.
+/// Returns the result to report if the refund has reached a final status.
 fn end(judge: &mut Judge<'_>, wanted: &Wanted, refund: &Refund) -> Option<Finding> {
     let finding = match (&refund.status, wanted) {
         (RefundState::Pending | RefundState::Unknown(_), _) => return None,
@@ -85,7 +86,7 @@ fn end(judge: &mut Judge<'_>, wanted: &Wanted, refund: &Refund) -> Option<Findin
     Some(finding)
 }
 
-/// Whether it was known that the refund had arrived.
+/// Returns whether the refund is already recorded as succeeded.
 fn is_recheck(step: &Step) -> bool {
     matches!(step, Step::Recheck { .. })
 }
@@ -97,7 +98,7 @@ fn failed(wanted: &Wanted, reason: &str) -> Finding {
     }
 }
 
-/// The provider shows a page of the intent's refunds.
+/// Handles one page of the intent's refunds.
 pub(super) fn listed(judge: &mut Judge<'_>, page: Page<Refund>) -> Ruling {
     let more = page.has_more && !page.data.is_empty();
     judge.course.refunds.extend(page.data);
@@ -110,11 +111,12 @@ pub(super) fn listed(judge: &mut Judge<'_>, page: Page<Refund>) -> Ruling {
     match wanted(judge) {
         Some(Wanted::Compensation { made }) => compensation(judge, made),
         Some(Wanted::Refund { id, .. }) => own(judge, id),
-        None => judge.unusable("a list of refunds for no step"),
+        None => judge.unusable("unexpected list of refunds for this step"),
     }
 }
 
-/// All refunds of a charge that is to be undone were seen. If any bring money back, it is to be seen how much was taken.
+/// Continues a compensation once all refunds are listed. If any is active, fetches the intent to learn the
+/// captured amount.
 fn compensation(judge: &mut Judge<'_>, made: bool) -> Ruling {
     if judge.course.refunds.iter().any(Refund::is_live) {
         judge.course.look = Look::Taken;
@@ -123,8 +125,8 @@ fn compensation(judge: &mut Judge<'_>, made: bool) -> Ruling {
     incomplete(judge, made)
 }
 
-/// The provider shows the intent of a charge that is to be undone: whether all that was taken is on its way back already, by
-/// whichever refunds. That may be less than the price, if somebody captured a part of the hold in the provider's dashboard.
+/// Handles the intent of a compensation: checks whether active refunds already cover the captured amount.
+/// That amount may be less than the price after a partial capture in the provider's dashboard.
 pub(super) fn taken(judge: &mut Judge<'_>, intent: &Intent) -> Ruling {
     let made = match (wanted(judge), &judge.task.step) {
         (Some(Wanted::Compensation { made }), Step::Compensate { intent: own, .. })
@@ -132,7 +134,7 @@ pub(super) fn taken(judge: &mut Judge<'_>, intent: &Intent) -> Ruling {
         {
             made
         }
-        _ => return judge.unusable("an intent for no step"),
+        _ => return judge.unusable("unexpected intent for this step"),
     };
     let received = intent.amount_received.filter(|_| intent.status == IntentStatus::Succeeded);
     let goal = received.unwrap_or(judge.task.price.amount);
@@ -148,8 +150,9 @@ pub(super) fn taken(judge: &mut Judge<'_>, intent: &Intent) -> Ruling {
     }
 }
 
-/// Some of the money is not on its way back. Another refund is made; those that failed before it are reason to wait. If one
-/// is held to be the last, it is not: the state makes room for another.
+/// Handles a compensation that existing refunds do not cover. If the state already tracks a refund, reports a
+/// failure so that it allows a new one. Otherwise creates another refund, with a backoff that grows with the
+/// number of earlier ones.
 fn incomplete(judge: &mut Judge<'_>, made: bool) -> Ruling {
     if made {
         judge.troubles.push(Trouble::RefundFailed(INCOMPLETE.to_owned()));
@@ -161,7 +164,7 @@ fn incomplete(judge: &mut Judge<'_>, made: bool) -> Ruling {
     judge.act()
 }
 
-/// Whether the operator's refund is there already.
+/// Searches the listed refunds for the one that the operator requested.
 fn own(judge: &mut Judge<'_>, id: RefundId) -> Ruling {
     let name = id.to_string();
     let ours = |refund: &&Refund| refund.metadata("refund") == Some(&name);
@@ -177,18 +180,19 @@ fn own(judge: &mut Judge<'_>, id: RefundId) -> Ruling {
     }
 }
 
-/// The provider does not give the refund.
+/// Handles a refund that the provider refused.
 pub(super) fn refused(judge: &mut Judge<'_>, word: &str) -> Ruling {
     let made = match wanted(judge) {
         Some(Wanted::Refund { .. }) if word != MISSING => return judge.look_why(word, true),
         Some(Wanted::Compensation { made } | Wanted::Refund { made, .. }) => made,
-        None => return judge.unusable("a refund for no step"),
+        None => return judge.unusable("unexpected refund for this step"),
     };
     if word != ALREADY_REFUNDED {
         judge.troubles.push(Trouble::Refused(word.to_owned()));
     }
     if !made {
-        // The refusal is remembered for the key; it is passed over once the list shows what is true.
+        // The provider stores the refusal under this key. List the refunds, then use the next key if one is
+        // still needed.
         judge.course.spent = judge.course.spent.saturating_add(1);
         judge.course.look_first();
     }

@@ -1,4 +1,4 @@
-//! How often things are tried, and looked at.
+//! Retry and polling intervals.
 
 use engine::vocabulary::saga::{Step, Task};
 use engine::{LogTime, Span};
@@ -6,26 +6,26 @@ use engine::{LogTime, Span};
 use super::backoff::doubled;
 use crate::config::Config;
 
-/// Past this age of a try no key of it is used without looking first. The provider keeps keys for 24 hours; the hour
-/// is for clocks that disagree and requests that linger.
+/// Task age after which an idempotency key is not reused without fetching the object first. The provider
+/// keeps keys for 24 hours; the one-hour margin covers clock skew and delayed requests.
 pub(super) const KEYS_LAST: Span = Span::from_secs(23 * 3_600);
 
-/// How often things are tried, and looked at. All of it is shortened by up to a half at random.
+/// Retry and polling intervals. Jitter shortens each by up to half.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rhythm {
-    /// The wait after the first failure; it doubles with each further one.
+    /// Backoff after the first failure. Doubles with each further failure.
     pub first_retry: Span,
-    /// The longest wait while a buyer waits.
+    /// Maximum backoff while a buyer is waiting.
     pub authorize_cap: Span,
-    /// The longest wait for what must be done however late.
+    /// Maximum backoff for captures, cancellations and refunds.
     pub settle_cap: Span,
-    /// The first wait between two looks at an object that the provider works on; it doubles.
+    /// Initial interval between polls of an object in progress. Doubles with each poll.
     pub first_look: Span,
-    /// The longest wait between two looks at an intent: the provider's events tell sooner.
+    /// Maximum interval between polls of an intent. Webhook events trigger earlier polls.
     pub watch_cap: Span,
-    /// The longest wait between two looks at a refund, which may be on its way for days.
+    /// Maximum interval between polls of a refund, which may be pending for days.
     pub refund_cap: Span,
-    /// The wait between two looks at a refund that arrived.
+    /// Interval between polls of a succeeded refund.
     pub recheck: Span,
 }
 
@@ -44,28 +44,29 @@ impl Default for Rhythm {
 }
 
 impl Rhythm {
-    /// As the operator has it.
+    /// Returns the default policy with the configured recheck interval.
     pub fn of(config: &Config) -> Rhythm {
         let recheck = u64::try_from(config.refund_recheck.as_millis()).unwrap_or(u64::MAX);
         Rhythm { recheck: Span(recheck), ..Rhythm::default() }
     }
 
-    /// The wait after `failures` failures in a row, from 1.
+    /// Returns the backoff after `failures` consecutive failures, counted from 1.
     pub(super) fn retry(&self, task: &Task, failures: u32) -> Span {
         let cap = match task.step {
-            // Nobody waits: an event came about a payment that is over.
+            // No buyer is waiting: a webhook event arrived for a finished payment.
             Step::Watch { .. } if task.due == LogTime::NEVER => self.settle_cap,
             Step::Begin | Step::Create { .. } | Step::Confirm { .. } | Step::Watch { .. } => {
                 self.authorize_cap
             }
-            // For thirty days: where an account was closed since, that is no reason to knock every minute.
+            // Rechecks run for 30 days. If the account was closed meanwhile, retrying every minute is
+            // pointless.
             Step::Recheck { .. } => self.refund_cap,
             _ => self.settle_cap,
         };
         doubled(self.first_retry, failures.saturating_sub(1), cap)
     }
 
-    /// The wait between the looks `looks` and `looks + 1`, from 0.
+    /// Returns the interval between poll number `polls` and the next, counted from 0.
     pub(super) fn look(&self, task: &Task, looks: u32) -> Span {
         let cap = match task.step {
             Step::Recheck { .. } => return self.recheck,

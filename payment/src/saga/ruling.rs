@@ -1,18 +1,18 @@
-//! Rulings: what follows from a verdict.
+//! Decision that follows a call outcome.
 
 use std::time::Duration;
 
 use engine::vocabulary::saga::Finding;
 
-/// What follows from a verdict.
+/// A task's next action after a call.
 #[derive(Debug, PartialEq)]
 pub(super) enum Ruling {
-    /// This is definite: it is reported, in this order.
+    /// Report these definite results, in order.
     Report(Vec<Finding>),
-    /// The plan goes on at once: to look, to read the next page, or to do what the look allows.
+    /// Run the next planned step immediately: a fetch, the next page, or the write.
     GoOn,
-    /// The same after a wait that grows, and no sooner than after this.
+    /// Retry with backoff, waiting at least this long.
     Again(Option<Duration>),
-    /// The object is in order, and not at its end: it is looked at now and then.
+    /// Poll later, because the object has not reached a final status.
     Rest,
 }

@@ -1,4 +1,4 @@
-//! The provider's words as the log takes them: whatever it said, something that can be kept.
+//! Converts arbitrary provider strings to values that can be stored in the log.
 
 use engine::vocabulary::text::{DeclineCode, NextAction};
 use serde_json::{Value, json};
@@ -6,18 +6,21 @@ use serde_json::{Value, json};
 use crate::client::Intent;
 
 const LENGTH_MAX: usize = 64;
-/// The action that nobody but the provider's own library can carry out in the buyer's browser.
+/// Action type that only the provider's SDK can perform, in the buyer's browser.
 const USE_SDK: &str = "use_stripe_sdk";
 
-/// Why the provider said no. What cannot stand in a code is left out.
+/// Converts a provider error code, dropping invalid characters and truncating it.
 pub(super) fn code(word: &str) -> DeclineCode {
     let kept: String = word.chars().filter(char::is_ascii_graphic).take(LENGTH_MAX).collect();
-    DeclineCode::new(&kept).unwrap_or_else(|_| DeclineCode::new("unknown").expect("a word of seven letters"))
+    DeclineCode::new(&kept)
+        .unwrap_or_else(|_| DeclineCode::new("unknown").expect("the fallback code is valid"))
 }
 
-/// What the buyer has to do, as the provider said it. The provider's library asks for the intent by its client secret, so
-/// that stands beside what is the library's to do. If it is too long to be kept, its kind and that secret do: with them the
-/// buyer's page asks the provider.
+/// Returns the intent's `next_action` for the buyer.
+///
+/// SDK actions also get the client secret, which the SDK needs to retrieve the intent. An action that is too
+/// long to store is reduced to its type and that secret, which let the buyer's page fetch the rest from the
+/// provider.
 pub(super) fn next_action(intent: &Intent) -> Option<NextAction> {
     let action = intent.next_action.as_ref()?.expose();
     let kind = json!({ "type": action.get("type") });
@@ -43,14 +46,14 @@ mod tests {
         assert_eq!(&*code(&"x".repeat(100)), "x".repeat(64));
     }
 
-    /// What the buyer is told of an intent with this action, whose client secret is `pi_1_secret_2`.
+    /// Returns what the buyer receives for an intent with `action` and the client secret `pi_1_secret_2`.
     fn told(action: &Value) -> Value {
         let object = json!({
             "id": "pi_1", "status": "requires_action", "client_secret": "pi_1_secret_2", "next_action": action,
         });
         let intent: Intent = serde_json::from_value(object).expect("an intent");
         assert!(!format!("{intent:?}").contains("secret_2"), "{intent:?}");
-        serde_json::from_str(&next_action(&intent).expect("kept")).expect("JSON")
+        serde_json::from_str(&next_action(&intent).expect("a storable action")).expect("JSON")
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The waits, calls and reports that are under way, each in a task of its own, and all owned here.
+//! Owns the Tokio tasks that run start permit requests, provider calls and reports.
 
 use std::collections::{BTreeMap, HashMap};
 use std::future::Future;
@@ -12,22 +12,21 @@ use super::core::Ticket;
 use super::journal::{Applied, Unrecorded};
 use crate::client::{Reason, Verdict};
 
-/// What ended.
+/// A finished operation.
 #[derive(Debug)]
 pub(super) enum Ended {
-    /// A wait for a turn to begin, and whether it is one.
+    /// A start permit request, and whether it was granted.
     Turn(Ticket, bool),
-    /// A call.
+    /// A provider call.
     Call(Ticket, Verdict),
     /// A report.
     Report(Ticket, Result<Applied, Unrecorded>),
 }
 
-/// What a task of this kind ends with if it panicked: nobody knows.
+/// Builds the completion for an operation that panicked, whose outcome is unknown.
 type Panicked = fn(Ticket) -> Ended;
 
-/// The waits, calls and reports that are under way: at most one of each reservation, and those calls that nobody wants any
-/// more and that were sent already.
+/// Operations in flight: at most one per job, plus cancelled calls that had already been sent.
 #[derive(Debug, Default)]
 pub(super) struct Work {
     tasks: JoinSet<Ended>,
@@ -36,7 +35,7 @@ pub(super) struct Work {
 }
 
 impl Work {
-    /// Waits for a turn to begin. The token is cancelled when nobody wants it any more.
+    /// Spawns a start permit request. [`Self::cancel`] cancels the token that it receives.
     pub(super) fn turn<F>(&mut self, ticket: Ticket, turn: impl FnOnce(CancellationToken) -> F)
     where
         F: Future<Output = bool> + Send + 'static,
@@ -47,7 +46,7 @@ impl Work {
         });
     }
 
-    /// Makes a call. The token is cancelled when nobody wants it any more.
+    /// Spawns a provider call. [`Self::cancel`] cancels the token that it receives.
     pub(super) fn call<F>(&mut self, ticket: Ticket, call: impl FnOnce(CancellationToken) -> F)
     where
         F: Future<Output = Verdict> + Send + 'static,
@@ -57,7 +56,6 @@ impl Work {
         self.spawn(ticket, async move { Ended::Call(ticket, call.await) }, panicked);
     }
 
-    /// Makes a report.
     pub(super) fn report<F>(&mut self, ticket: Ticket, report: F)
     where
         F: Future<Output = Result<Applied, Unrecorded>> + Send + 'static,
@@ -80,19 +78,19 @@ impl Work {
         self.tickets.insert(task.id(), (ticket, panicked));
     }
 
-    /// Nobody wants this call any more.
+    /// Cancels a permit request, or a call that has not been sent yet.
     pub(super) fn drop_call(&mut self, ticket: Ticket) {
         if let Some(broken_off) = self.calls.remove(&ticket) {
             broken_off.cancel();
         }
     }
 
-    /// What ended next; nothing if nothing is under way.
+    /// Waits for the next operation to finish. Returns `None` if there are none.
     pub(super) async fn ended(&mut self) -> Option<Ended> {
         let (id, ended) = match self.tasks.join_next_with_id().await? {
             Ok((id, ended)) => (id, Some(ended)),
             Err(broken) => {
-                error!(error = %broken, "a call to the payment provider, or its report, broke");
+                error!(error = %broken, "payment provider call or report task failed");
                 (broken.id(), None)
             }
         };
@@ -101,8 +99,8 @@ impl Work {
         Some(ended.unwrap_or_else(|| panicked(ticket)))
     }
 
-    /// Ends all: what waits for its turn at once, what was sent after `grace` at the latest. Whatever was under way is
-    /// found out by whoever leads next, so nothing is lost but time.
+    /// Cancels operations that are waiting for a permit, and aborts the others after `grace`. This only costs
+    /// time, because the next leader recovers their results.
     pub(super) async fn shutdown(mut self, grace: Duration) {
         self.calls.values().for_each(CancellationToken::cancel);
         let all = async { while self.tasks.join_next().await.is_some() {} };

@@ -1,4 +1,4 @@
-//! The body of an event, read as leniently as it can be: a field that is missing or odd is not told of.
+//! Lenient parser for event bodies. Missing or invalid optional fields are ignored.
 
 use engine::vocabulary::text::ProviderEventId;
 use serde::Deserialize;
@@ -15,7 +15,7 @@ struct Event {
     data: Value,
 }
 
-/// Reads an event. Nothing if it is none: without an id and a type it cannot be told from another.
+/// Parses an event. Returns `None` if it has no valid id or type.
 pub(super) fn read(body: &[u8]) -> Option<Notice> {
     let event: Event = serde_json::from_slice(body).ok()?;
     let object = event.data.get("object").unwrap_or(&Value::Null);
@@ -53,7 +53,7 @@ mod tests {
     fn told(kind: &str, object: &str) -> Notice {
         let body =
             format!(r#"{{"id": "evt_1", "type": "{kind}", "data": {{"object": {object}}}, "new": []}}"#);
-        read(body.as_bytes()).expect("a notice")
+        read(body.as_bytes()).expect("a valid event")
     }
 
     #[test]

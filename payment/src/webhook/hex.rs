@@ -1,6 +1,6 @@
-//! Hexadecimal digits.
+//! Hexadecimal decoding.
 
-/// The bytes that `text` spells; nothing if it spells other than `N` bytes.
+/// Decodes `text`. Returns `None` unless it is valid hex for exactly `N` bytes.
 pub(super) fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
     let digits = text.as_bytes();
     if digits.len() != 2 * N {

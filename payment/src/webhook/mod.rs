@@ -1,7 +1,7 @@
-//! The provider's events: checked to be the provider's, and read as far as they tell where to look.
+//! Verifies and parses the provider's webhook events.
 //!
-//! An event is a hint: events come more than once, in any order, and days late. What is true is the object, which the
-//! saga then looks at.
+//! An event is only a hint: it may be duplicated, reordered or days late. The saga responds by fetching the
+//! object, which is the source of truth.
 
 mod event;
 mod hex;

@@ -1,36 +1,36 @@
-//! Notices: what an event tells.
+//! Parsed form of a verified webhook event.
 
 use engine::vocabulary::text::{AccountName, IntentId, ProviderEventId, ProviderRefundId};
 use engine::{RefundId, ReservationId};
 
-/// What an event of the provider tells: where to look.
+/// A verified webhook event, reduced to the ids of the objects to fetch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
-    /// The event. The provider sends it again until it is answered well, so it is to be taken in once.
+    /// Event id, for deduplication. The provider resends an event until it gets a success response.
     pub event: ProviderEventId,
-    /// The account whose secret signed it, where a secret is an account's.
+    /// Account whose secret signed the event, if the secret belongs to one account.
     pub account: Option<AccountName>,
-    /// The intent that it is about.
+    /// Intent that the event refers to.
     pub intent: Option<IntentId>,
-    /// The refund that it is about, as the provider calls it.
+    /// The provider's id of the refund that the event refers to.
     pub refund: Option<ProviderRefundId>,
-    /// The operator's refund that the object was made for, if it says so.
+    /// Id of the operator's refund, from the object's metadata.
     pub wanted_refund: Option<RefundId>,
-    /// The reservation that the object was made for, if it says so.
+    /// Reservation id, from the object's metadata.
     pub reservation: Option<ReservationId>,
-    /// What it is about.
+    /// Category of the event.
     pub kind: Kind,
 }
 
-/// What an event is about.
+/// Category of a webhook event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// An intent, or a charge of one.
+    /// An intent or its charge changed.
     Intent,
-    /// A refund, or a charge's.
+    /// A refund changed, or a charge was refunded.
     Refund,
-    /// A dispute: a buyer wants money back from the bank.
+    /// A buyer disputed a charge with their bank.
     Dispute,
-    /// Something that does not concern the saga.
+    /// Any event that does not concern the saga.
     Other,
 }

@@ -1,4 +1,5 @@
-//! The header `Stripe-Signature`: `t=…,v1=…`, several `v1` while secrets rotate, other schemes passed over.
+//! The `Stripe-Signature` header: `t=…,v1=…`. It has several `v1` entries during secret rotation. Other
+//! schemes are ignored.
 
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
@@ -6,22 +7,22 @@ use sha2::Sha256;
 use super::hex;
 use crate::config::Secret;
 
-/// How long a header may be, and how many signatures are looked at: each costs a comparison with each secret.
+/// Limits on the header length and the number of signatures. Each signature costs one comparison per secret.
 const HEADER_MAX: usize = 4_096;
 const SIGNATURES_MAX: usize = 8;
 
-/// What the header says.
+/// Parsed `Stripe-Signature` header.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Signature {
-    /// When it was signed, in seconds since the Unix epoch.
+    /// Signing time, in Unix seconds.
     pub(super) at: u64,
-    /// The time as it stands there, which is part of what was signed.
+    /// The timestamp exactly as sent, which is part of the signed payload.
     spelled: String,
     signatures: Vec<[u8; 32]>,
 }
 
 impl Signature {
-    /// Reads the header; nothing if it is none, or has no signature of the scheme that is known.
+    /// Parses the header. Returns `None` if it is malformed or has no `v1` signature.
     pub(super) fn read(header: &str) -> Option<Signature> {
         if header.len() > HEADER_MAX {
             return None;
@@ -41,10 +42,11 @@ impl Signature {
         if signatures.is_empty() { None } else { Some(Signature { at, spelled, signatures }) }
     }
 
-    /// Whether one of the signatures is that of `secret` for this time and `body`. Compared in constant time.
+    /// Returns whether any signature matches the timestamp and `body` under `secret`. Compares in constant
+    /// time.
     pub(super) fn is_of(&self, secret: &Secret, body: &[u8]) -> bool {
         let mac = Hmac::<Sha256>::new_from_slice(secret.expose().as_bytes());
-        let mac = mac.expect("a key of any length will do").chain_update(&self.spelled);
+        let mac = mac.expect("HMAC accepts keys of any length").chain_update(&self.spelled);
         let mac = mac.chain_update(b".").chain_update(body);
         let is_signed = |signature: &[u8; 32]| mac.clone().verify_slice(signature).is_ok();
         self.signatures.iter().any(is_signed)

@@ -1,53 +1,57 @@
-//! The verifier: an event in, a notice out, or why not.
+//! Webhook signature verification.
 
 use super::event;
 use super::notice::Notice;
 use super::signature::Signature;
 use crate::config::WebhookSecret;
 
-/// How long an event may be, in bytes. Whoever reads it from the network stops there.
+/// Maximum size of an event body, in bytes. The HTTP layer should stop reading at this limit.
 pub const BODY_MAX: usize = 256 << 10;
-/// How old an event may be, or how far ahead of this node's clock, in seconds: a repetition is signed anew.
+/// Maximum difference between an event's timestamp and the local clock. The provider signs each redelivery
+/// anew.
 const TOLERANCE: u64 = 300;
 
-/// Why an event is not taken.
+/// Reason that an event was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejected {
     /// No secret is configured.
     #[error("no webhook secret is configured: set payment.webhook_secrets")]
     NoSecret,
-    /// It is too long.
+    /// The body exceeds [`BODY_MAX`].
     #[error("the event is longer than {BODY_MAX} bytes")]
     TooLong,
-    /// The header does not say who signed it, or when.
-    #[error("the header Stripe-Signature takes t=TIME,v1=SIGNATURE")]
+    /// The signature header is malformed.
+    #[error("the Stripe-Signature header must have the form t=TIME,v1=SIGNATURE")]
     BadHeader,
-    /// None of the secrets signed it.
+    /// The signature matches none of the secrets.
     #[error("the event is not signed with any of the webhook secrets")]
     Forged,
-    /// It was signed too long ago, or too far ahead.
-    #[error("the event was signed {0} s away from now: an old one was sent again, or a clock is wrong")]
+    /// The timestamp is this many seconds from the local clock, which exceeds the tolerance.
+    #[error(
+        "the event's timestamp is {0} s from the current time: the event was replayed or a clock is wrong"
+    )]
     Stale(u64),
-    /// It is signed well, and no event.
-    #[error("the event has no id and type, or is not JSON")]
+    /// The signature is valid, but the body is not an event.
+    #[error("the event is not JSON or lacks an id or type")]
     Malformed,
 }
 
-/// Checks and reads events. Costs one HMAC for each secret at most.
+/// Verifies and parses webhook events. Computes at most one HMAC per secret.
 #[derive(Clone, Debug)]
 pub struct Verifier(Vec<WebhookSecret>);
 
 impl Verifier {
-    /// A verifier of these secrets.
+    /// Creates a verifier that accepts any of `secrets`.
     pub fn new(secrets: Vec<WebhookSecret>) -> Verifier {
         Verifier(secrets)
     }
 
-    /// Checks that the provider signed `body`, the bytes as they came, not long before `now` (seconds since the Unix
-    /// epoch of this node's clock), and reads it.
+    /// Verifies the signature and timestamp of the raw `body`, then parses it. `now` is the local time in
+    /// Unix seconds.
     ///
     /// # Errors
-    /// [`Rejected`] if the provider did not, or not lately, or if it is not an event.
+    /// Returns [`VerifyError`] if the signature is invalid, the timestamp is out of tolerance, or the body is
+    /// not an event.
     pub fn read(&self, header: &str, body: &[u8], now: u64) -> Result<Notice, Rejected> {
         if self.0.is_empty() {
             return Err(Rejected::NoSecret);
@@ -56,7 +60,7 @@ impl Verifier {
             return Err(Rejected::TooLong);
         }
         let signature = Signature::read(header).ok_or(Rejected::BadHeader)?;
-        // First, for it costs nothing: a signature costs a pass over the body for each secret.
+        // Check the timestamp first. It is free, whereas the signature check hashes the body once per secret.
         let away = now.abs_diff(signature.at);
         if away > TOLERANCE {
             return Err(Rejected::Stale(away));
@@ -77,7 +81,7 @@ mod tests {
 
     const BODY: &str = r#"{"id":"evt_1","type":"payment_intent.succeeded","data":{"object":{}}}"#;
     const AT: u64 = 1_763_856_000;
-    // Made with OpenSSL: `printf '1763856000.BODY' | openssl dgst -sha256 -hmac SECRET`.
+    // Generated with OpenSSL: `printf '1763856000.BODY' | openssl dgst -sha256 -hmac SECRET`.
     const OLD: &str = "b9f824d8e068586ac163bbe859319bc064b687c82797c676b391b52efa0bac08";
     const NEW: &str = "9824a48fdef56925b344c9217daa2f2b961db37871fe6072cac3f3d94316d5ed";
 

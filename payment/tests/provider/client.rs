@@ -1,4 +1,4 @@
-//! The client: what it sends, and what it makes of everything that can come back.
+//! Client tests: request format and response classification.
 
 use std::time::Duration;
 
@@ -44,7 +44,7 @@ async fn a_request_carries_what_it_must() {
     for asked in &asked {
         assert_eq!(asked.header("authorization"), Some(format!("Bearer {SECRET}").as_str()));
         assert_eq!(asked.header("stripe-version"), Some(API_VERSION));
-        assert_eq!(asked.connection, 0, "the connection is used again");
+        assert_eq!(asked.connection, 0, "the connection is reused");
     }
 }
 
@@ -78,7 +78,11 @@ async fn errors_come_through_with_their_headers() {
     assert!(matches!(declined, Verdict::Declined(_)), "{declined:?}");
     let redirect = vec![("Location", "http://127.0.0.1:1/")];
     let redirected = verdict(Exchange::Answer(302, redirect, String::new())).await;
-    assert_eq!(redirected, Verdict::retry(Reason::Unexpected(302)), "a secret key is not carried elsewhere");
+    assert_eq!(
+        redirected,
+        Verdict::retry(Reason::Unexpected(302)),
+        "a redirect must not be followed with the secret key"
+    );
 }
 
 #[tokio::test]
@@ -112,7 +116,7 @@ async fn an_encrypted_provider_must_show_its_certificate() {
             assert!(closed.contains(&answer), "{answer:?}");
             assert!(server.asked().is_empty());
         }
-        // A machine without root certificates says so, and connects to nobody.
+        // Without root certificates, building the client fails before it connects.
         Err(NoClient::Roots(error)) => assert!(!error.to_string().is_empty()),
     }
 }

@@ -1,4 +1,4 @@
-//! The client, the saga and reconciliation over real HTTP on loopback, against a server that plays single exchanges.
+//! Tests of the client, saga and reconciliation against a scripted HTTP server on loopback.
 
 mod client;
 mod reconcile;

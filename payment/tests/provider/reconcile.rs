@@ -1,4 +1,4 @@
-//! Reconciliation reads the whole ledger, page by page.
+//! Reconciliation tests: pagination, retries and orphan intents.
 
 use engine::{OrderId, ReservationId};
 use payment::Provider;
@@ -21,7 +21,7 @@ fn sale(n: u64) -> Sale {
     }
 }
 
-/// Books in which every reservation stands like this, and no order is asked for.
+/// Order source that returns the same progress for every reservation and expects no other queries.
 struct All(Result<Standing, &'static str>);
 
 impl Books for All {
@@ -33,11 +33,11 @@ impl Books for All {
     }
 
     async fn sale(&self, order: OrderId) -> Result<Option<Sale>, &'static str> {
-        panic!("nothing is doubted of {order}")
+        panic!("unexpected query for order {order}")
     }
 
     async fn is_on_its_way(&self, refund: &str) -> Result<bool, &'static str> {
-        panic!("nothing is doubted of {refund}")
+        panic!("unexpected query for refund {refund}")
     }
 }
 
@@ -80,7 +80,8 @@ async fn a_ledger_that_is_not_shown_is_no_reconciliation() {
     let server = Server::playing(vec![Exchange::error(401, "invalid_request_error", "")]).await;
     let provider = Provider::new(&shop::config(&server)).expect("a provider");
     let books = All(Ok(Standing::Over));
-    let unreconciled = reconcile(&provider, [sale(1)], &books, PERIOD).await.expect_err("nothing is known");
+    let unreconciled =
+        reconcile(&provider, [sale(1)], &books, PERIOD).await.expect_err("the ledger is unreadable");
     assert!(matches!(unreconciled, Unreconciled::Ledger(unavailable) if unavailable.account == shop::eu()));
     provider.shutdown().await;
 }

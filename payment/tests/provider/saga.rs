@@ -1,4 +1,4 @@
-//! The saga's shell over real HTTP: from tasks to reports, and its end.
+//! Saga executor tests over HTTP: tasks to reports, leader changes and shutdown.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use crate::server::{Exchange, Server};
 use crate::shop::{self, SHARD};
 
-/// A journal that hands every report to the test, which is the state.
+/// Journal that forwards every report to the test, which acts as the state machine.
 struct Pages(mpsc::Sender<Report>);
 
 impl Journal for Pages {
@@ -75,7 +75,7 @@ async fn a_payment_goes_through_whatever_the_network_does() {
     let mut stage = Stage::of(&server);
     stage.saga.took(SHARD, vec![shop::task(Step::Begin)]);
     assert_eq!(stage.finding().await, Finding::Begun);
-    assert!(server.asked().is_empty(), "nothing is sent before it is recorded that it begins");
+    assert!(server.asked().is_empty(), "nothing is sent before the start is recorded");
     stage.offer(Some(shop::create()));
     assert_eq!(stage.finding().await, Finding::Created("pi_1".parse().expect("an id")));
     stage.offer(Some(shop::confirm()));
@@ -116,5 +116,5 @@ async fn a_saga_ends_although_the_provider_is_silent() {
         tokio::task::yield_now().await;
     }
     let ended = tokio::time::timeout(Duration::from_secs(10), stage.end()).await;
-    assert_eq!(ended.expect("it ends").reports, 0);
+    assert_eq!(ended.expect("shutdown completes").reports, 0);
 }

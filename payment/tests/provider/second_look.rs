@@ -1,4 +1,4 @@
-//! An order and its intent that do not agree are read once more: what was read first was read at different times.
+//! Tests that reconciliation re-reads a mismatched order and intent before it reports a difference.
 
 use engine::{OrderId, ReservationId};
 use payment::Provider;
@@ -21,7 +21,7 @@ fn sale(taken: Taken, refunded: u64) -> Sale {
     }
 }
 
-/// Books as they are now: the order, and whether the refund "ours" is on its way.
+/// Current local state: the order, and whether the refund with id "ours" is pending.
 struct Now {
     sale: Sale,
     is_on_its_way: bool,
@@ -31,7 +31,7 @@ impl Books for Now {
     type Error = &'static str;
 
     async fn standing(&self, reservation: &str) -> Result<Standing, &'static str> {
-        panic!("the order is known, and asked for itself, not by {reservation}")
+        panic!("unexpected query for reservation {reservation}")
     }
 
     async fn sale(&self, order: OrderId) -> Result<Option<Sale>, &'static str> {
@@ -59,11 +59,12 @@ fn refund(status: &str, metadata: &str) -> String {
     format!(r#"{{"id": "re_1", "status": "{status}", "amount": 100, "metadata": {metadata}}}"#)
 }
 
-/// What comes of an order that was listed as `listed` and of these exchanges, and how many of them there were.
+/// Reconciles the `listed` order against the scripted responses. Returns the differences and the number of
+/// requests.
 async fn reconciled(listed: Sale, now: Now, exchanges: Vec<Exchange>) -> (Vec<Difference>, usize) {
     let server = Server::playing(exchanges).await;
     let provider = Provider::new(&shop::config(&server)).expect("a provider");
-    let found = reconcile(&provider, [listed], &now, PERIOD).await.expect("both books");
+    let found = reconcile(&provider, [listed], &now, PERIOD).await.expect("both sides are readable");
     provider.shutdown().await;
     (found.differences, server.asked().len())
 }
@@ -71,7 +72,7 @@ async fn reconciled(listed: Sale, now: Now, exchanges: Vec<Exchange>) -> (Vec<Di
 #[tokio::test]
 async fn what_changed_since_the_orders_were_listed_is_no_difference() {
     for (now, then) in [
-        // A refund arrived, or a hold could not be captured.
+        // A refund succeeded, or a capture failed.
         (sale(Taken::Captured, 100), intent("succeeded", 100)),
         (sale(Taken::Failed, 0), intent("canceled", 0)),
     ] {
@@ -93,7 +94,7 @@ async fn what_is_so_at_every_look_is_a_difference() {
     let now = Now { sale: books.clone(), is_on_its_way: false };
     let exchanges = vec![page(&canceled), Exchange::ok(&canceled), Exchange::ok(&canceled)];
     assert_eq!(reconciled(books.clone(), now, exchanges).await, (vec![missing("canceled")], 3));
-    // It changes while it is looked at, and agrees at last.
+    // The intent changes between reads and finally matches.
     let (held, taken) = (intent("requires_capture", 0), intent("succeeded", 0));
     let now = Now { sale: books.clone(), is_on_its_way: false };
     let exchanges = vec![page(&canceled), Exchange::ok(&held), Exchange::ok(&taken)];

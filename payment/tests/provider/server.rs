@@ -1,4 +1,4 @@
-//! A server that plays exchanges from a script, one for each request, and writes down what it was asked.
+//! Mock HTTP server that plays one scripted response per request and records the requests.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -8,20 +8,20 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
 
-/// What happens to a request.
+/// The server's reaction to one request.
 #[derive(Clone, Debug)]
 pub(crate) enum Exchange {
-    /// It is answered, and the connection is kept.
+    /// Responds with this status, headers and body, and keeps the connection open.
     Answer(u16, Vec<(&'static str, &'static str)>, String),
-    /// It is read, and these bytes come back, and then the end.
+    /// Reads the request, writes these bytes and closes the connection.
     Raw(String),
-    /// The connection breaks before it is read.
+    /// Resets the connection without reading the request.
     ResetBefore,
-    /// The connection breaks after it was read.
+    /// Reads the request, then closes the connection.
     ResetAfter,
-    /// It is read, and nothing comes back.
+    /// Reads the request and never responds.
     Stall,
-    /// It is answered with a body that does not end.
+    /// Responds with an infinite body.
     Endless,
 }
 
@@ -36,13 +36,12 @@ impl Exchange {
     }
 }
 
-/// What the server was asked.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Asked {
     pub(crate) line: String,
     headers: Vec<(String, String)>,
     pub(crate) body: String,
-    /// On which connection, counted from 0.
+    /// Index of the connection, starting at 0.
     pub(crate) connection: usize,
 }
 
@@ -98,7 +97,7 @@ async fn accept(listener: TcpListener, script: Arc<Mutex<Script>>) {
 
 async fn converse(mut stream: TcpStream, number: usize, script: Arc<Mutex<Script>>) {
     loop {
-        // What is not read when the stream is dropped makes the kernel send a reset.
+        // Dropping a stream with unread data makes the kernel send a reset.
         if stream.readable().await.is_err() {
             return;
         }
@@ -107,7 +106,7 @@ async fn converse(mut stream: TcpStream, number: usize, script: Arc<Mutex<Script
             return;
         }
         let exchange = script.lock().expect("the script").exchanges.pop_front();
-        let exchange = exchange.unwrap_or_else(|| panic!("a request for which there is no exchange"));
+        let exchange = exchange.unwrap_or_else(|| panic!("no scripted response left for this request"));
         if matches!(exchange, Exchange::ResetBefore) {
             return;
         }
@@ -119,7 +118,7 @@ async fn converse(mut stream: TcpStream, number: usize, script: Arc<Mutex<Script
     }
 }
 
-/// Plays an exchange; whether the connection goes on.
+/// Plays `response` and returns whether to keep the connection open.
 async fn play(stream: &mut TcpStream, exchange: Exchange) -> bool {
     match exchange {
         Exchange::Answer(status, headers, body) => {
@@ -146,7 +145,7 @@ async fn play(stream: &mut TcpStream, exchange: Exchange) -> bool {
     }
 }
 
-/// Reads a request; nothing if the connection ends before it.
+/// Reads a request. Returns `None` if the connection closes first.
 async fn read(stream: &mut TcpStream, connection: usize) -> Option<Asked> {
     let mut bytes = Vec::new();
     loop {

@@ -1,4 +1,4 @@
-//! A shop: its configuration, a task, and what the provider answers.
+//! Test configuration, tasks and provider responses.
 
 use std::time::Duration;
 
@@ -67,7 +67,7 @@ pub(crate) fn config_at(base: &str) -> Config {
     let timeouts = Timeouts { connect: short, read: short, create: short, confirm: short, settle: short };
     Config {
         base_url: BaseUrl::new(base, false).expect("a base URL"),
-        accounts: Accounts::new(vec![account]).expect("good accounts"),
+        accounts: Accounts::new(vec![account]).expect("valid accounts"),
         webhook_secrets: Vec::new(),
         timeouts,
         refund_recheck: Duration::from_secs(86_400),

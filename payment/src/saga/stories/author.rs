@@ -1,4 +1,4 @@
-//! What stories are made of: tasks, objects and verdicts.
+//! Builders for tasks, provider objects and call outcomes.
 
 use engine::vocabulary::saga::{SagaTasks, Step, Task};
 use engine::vocabulary::text::{
@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use crate::client::{Decline, Failure, Object, Refused, Verdict};
 
 pub(super) const SHARD: ShardId = ShardId(3);
-/// When the stories begin.
+/// Start time of every scenario.
 pub(super) const NOON: LogTime = LogTime(1_763_856_000_000);
-/// When a payment must be authorized.
+/// Authorization deadline.
 pub(super) const DUE: LogTime = LogTime(NOON.0 + 120_000);
 pub(super) const PRICE: u64 = 99_900;
 
@@ -20,7 +20,7 @@ pub(super) fn reservation() -> ReservationId {
     ReservationId::new(SHARD, NOON.0, 1)
 }
 
-/// All that is to be done for the one reservation.
+/// Wraps `tasks` as the complete task list of the test reservation.
 pub(super) fn of_one(tasks: Vec<Task>) -> Vec<SagaTasks> {
     vec![SagaTasks { reservation: reservation(), tasks }]
 }
@@ -109,7 +109,7 @@ fn with(mut object: Value, more: Value) -> Value {
     object
 }
 
-/// An intent in this status, with these fields besides.
+/// Returns an intent with `status` and the `extra` fields.
 pub(super) fn intent_with(status: &str, more: Value) -> Verdict {
     let object = json!({"id": "pi_1", "status": status, "amount": PRICE, "currency": "usd"});
     let object = serde_json::from_value(with(object, more)).expect("an intent");
@@ -120,7 +120,7 @@ pub(super) fn intent(status: &str) -> Verdict {
     intent_with(status, json!({}))
 }
 
-/// The intent of a charge, of which so much was taken.
+/// Returns a succeeded intent with the captured amount `received`.
 pub(super) fn taken(received: u64) -> Verdict {
     intent_with("succeeded", json!({"amount_received": received}))
 }

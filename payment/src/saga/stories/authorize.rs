@@ -1,4 +1,4 @@
-//! Until the money is held: begin, create, confirm, watch.
+//! Authorization scenarios: start, create, confirm and poll.
 
 use engine::LogTime;
 use engine::vocabulary::saga::Finding;
@@ -37,7 +37,9 @@ fn nothing_is_sent_before_it_is_recorded_that_it_begins() {
 #[test]
 fn a_payment_that_is_given_up_leaves_the_line_and_begins_no_more() {
     let mut stage = Stage::with(engine::vocabulary::saga::Step::Begin);
-    let Some(Action::Begin(ticket, account, due)) = stage.next() else { panic!("a turn is wanted") };
+    let Some(Action::Begin(ticket, account, due)) = stage.next() else {
+        panic!("expected a start permit request")
+    };
     assert_eq!((&*account, due), ("eu", DUE));
     stage.core.offer(stage.now, SHARD, of_one(Vec::new()));
     assert!(matches!(stage.next(), Some(Action::Drop(dropped)) if dropped == ticket));

@@ -1,4 +1,4 @@
-//! A reservation's state in memory, as far as the saga sees it: a step, and how reports turn it.
+//! In-memory model of a reservation's saga state: the current step and its transitions.
 
 use engine::vocabulary::saga::{Finding, Report, Step, Task};
 use engine::vocabulary::text::IntentId;
@@ -9,7 +9,7 @@ use crate::saga::Applied;
 #[derive(Debug)]
 pub(super) struct Book {
     pub(super) step: Option<Step>,
-    /// The payment was given up: nothing may be kept.
+    /// Whether the payment was abandoned, so that no funds may be kept.
     pub(super) given_up: bool,
 }
 
@@ -22,7 +22,7 @@ impl Book {
         self.step.clone().map(task)
     }
 
-    /// Compares a report with the state, and takes it in if it fits.
+    /// Applies `report` if it matches the current step.
     pub(super) fn apply(&mut self, report: &Report) -> Applied {
         let Some(step) = self.step.clone() else { return Applied::Stale };
         let next = match (step, report.finding.clone()) {
@@ -47,14 +47,14 @@ impl Book {
                 Some(Step::Compensate { intent, made: None })
             }
             (Step::Capture { .. }, Finding::CaptureFailed(code)) => panic!("the capture failed: {code}"),
-            (Step::Create { .. }, Finding::Rejected(code)) => panic!("the try was rejected: {code}"),
+            (Step::Create { .. }, Finding::Rejected(code)) => panic!("the attempt was rejected: {code}"),
             _ => return Applied::Stale,
         };
         self.step = next;
         Applied::Taken
     }
 
-    /// The payment's time is up. What was confirmed may be authorized, and is cancelled; an order stands.
+    /// Expires the payment. An intent that may be authorized is cancelled; an existing order is unaffected.
     pub(super) fn give_up(&mut self) {
         let next = match self.step.take() {
             Some(Step::Begin | Step::Create { .. }) => None,
@@ -73,6 +73,6 @@ fn after_confirmation(intent: IntentId, finding: &Finding) -> Option<Step> {
     match finding {
         Finding::Authorized { .. } => Some(Step::Capture { intent, order: order() }),
         Finding::Processing | Finding::ActionRequired(_) => Some(Step::Watch { intent }),
-        other => panic!("a good card gives no {other:?}"),
+        other => panic!("unexpected result for a valid card: {other:?}"),
     }
 }

@@ -1,4 +1,5 @@
-//! Crashes, faults and second leaders at every point: at most one charge is kept, and the end is reached.
+//! Injects crashes, faults and concurrent leaders at every step. The saga must finish and keep at most one
+//! charge.
 
 use engine::vocabulary::saga::Step;
 use engine::{LogTime, ShardId};
@@ -12,8 +13,8 @@ use crate::saga::{Applied, Rhythm, Unrecorded};
 
 const STEPS_MAX: usize = 2_000;
 
-/// A story: a reservation, a provider, and the leaders that carry the saga out. The last leader is the true one; those
-/// before it do not know yet that they were deposed.
+/// A reservation, a fake provider and the leaders that run the saga. The last leader is the current one; the
+/// others have been deposed but do not know it yet.
 struct Story {
     book: Book,
     ledger: Ledger,
@@ -30,22 +31,23 @@ impl Story {
         story
     }
 
-    /// A new leader begins with what the state says.
+    /// Adds a leader that starts from the replicated state.
     fn elect(&mut self) {
-        let seed = u64::try_from(self.told.len()).expect("small");
+        let seed = u64::try_from(self.told.len()).expect("fits in u64");
         let mut core = Core::new(Rhythm::default(), seed);
         core.took(self.now, SHARD, self.book.task().into_iter().collect());
         self.leaders.push((core, Vec::new()));
         self.told.push("elected".to_owned());
     }
 
-    /// Everyone but the last leader is gone.
+    /// Removes all leaders except the current one.
     fn bury(&mut self) {
         let last = self.leaders.pop().expect("there is a leader");
         self.leaders = vec![last];
     }
 
-    /// One thing that leader `at` wants is done, or time goes on. `heard` is whether it learns what came of it.
+    /// Runs one action of the leader at index `leader`, or advances time if it has none. `deliver` controls
+    /// whether the leader receives the result.
     fn step(&mut self, at: usize, fault: Fault, heard: bool) {
         let (core, wanted) = &mut self.leaders[at];
         wanted.extend(core.actions());
@@ -79,7 +81,7 @@ impl Story {
         }
     }
 
-    /// The true leader hears of the new state; a deposed one does not.
+    /// Sends the current task to the current leader only.
     fn tell(&mut self) {
         let task = self.book.task();
         let (core, _) = self.leaders.last_mut().expect("there is a leader");
@@ -88,7 +90,7 @@ impl Story {
 
     fn give_up(&mut self) {
         self.book.give_up();
-        self.told.push("given up".to_owned());
+        self.told.push("abandoned".to_owned());
         self.tell();
     }
 
@@ -96,7 +98,7 @@ impl Story {
         self.book.step.is_none()
     }
 
-    /// Without faults the last leader brings it to the end, and the provider's ledger is right.
+    /// Runs the current leader to completion without faults, then checks the provider's ledger.
     fn end(&mut self, seed: u64) {
         for _ in 0..STEPS_MAX {
             if self.is_over() {
@@ -104,7 +106,7 @@ impl Story {
             }
             self.step(self.leaders.len() - 1, Fault::None, true);
         }
-        // Whoever was deposed does what it still wanted to do: it must not matter any more.
+        // Let deposed leaders run their remaining actions, which must have no effect.
         for at in 0..self.leaders.len() {
             (0..10).for_each(|_| self.step(at, Fault::None, true));
         }
@@ -155,11 +157,12 @@ fn at_random() {
         for _ in 0..draw(60) {
             let faults = [Fault::Lost, Fault::AnswerLost, Fault::Failed, Fault::FailedAfter];
             let fault = match draw(3) {
-                0 => faults[usize::try_from(draw(4)).expect("small")],
+                0 => faults[usize::try_from(draw(4)).expect("fits in usize")],
                 _ => Fault::None,
             };
             let at =
-                usize::try_from(draw(u64::try_from(story.leaders.len()).expect("small"))).expect("small");
+                usize::try_from(draw(u64::try_from(story.leaders.len()).expect("the leader index fits")))
+                    .expect("the leader index fits");
             story.step(at, fault, draw(20) != 0);
             match draw(40) {
                 0 | 1 => story.elect(),
@@ -171,7 +174,7 @@ fn at_random() {
                 _ => {}
             }
         }
-        // One that did not hear would wait for ever; a process that dies does not.
+        // A leader that missed a result would wait forever. That models a crash, so elect a successor.
         story.elect();
         story.end(seed);
     }

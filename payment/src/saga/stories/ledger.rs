@@ -1,4 +1,4 @@
-//! A provider in memory: intents, refunds, and keys that it remembers. The saga's real counterpart is tested over HTTP.
+//! In-memory provider with intents, refunds and idempotency keys. The integration tests cover real HTTP.
 
 use std::collections::BTreeMap;
 
@@ -7,33 +7,33 @@ use serde_json::{Value, json};
 use super::author::{PRICE, intent_with, refused};
 use crate::client::{Call, Endpoint, Object, Reason, Verdict};
 
-/// What goes wrong with a call.
+/// Fault injected into a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     None,
-    /// It does not get there.
+    /// The request never arrives.
     Lost,
-    /// It is done, and the answer does not get back.
+    /// The request is executed, but the response is lost.
     AnswerLost,
-    /// The provider fails before it does anything, and remembers that.
+    /// The provider fails before executing the request and stores the failure under the key.
     Failed,
-    /// The provider does it, fails then, and remembers that.
+    /// The provider fails after executing the request and stores the failure under the key.
     FailedAfter,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    /// The status of each intent.
+    /// Status of each intent.
     pub(super) intents: Vec<&'static str>,
-    /// Of which intent, how it stands.
+    /// Intent index and status of each refund.
     pub(super) refunds: Vec<(usize, &'static str)>,
     remembered: BTreeMap<String, (String, Verdict)>,
-    /// How many of the refunds that are made fail.
+    /// Number of initial refunds that fail.
     pub(super) refunds_that_fail: usize,
 }
 
 impl Ledger {
-    /// Takes a call; nothing if no answer comes back.
+    /// Handles `call` with `fault` injected. A lost message appears as a connection reset.
     pub(super) fn take(&mut self, call: &Call, fault: Fault) -> Verdict {
         if fault == Fault::Lost {
             return Verdict::retry(Reason::Reset);
@@ -48,7 +48,7 @@ impl Ledger {
     fn keyed(&mut self, key: String, call: &Call, fault: Fault) -> Verdict {
         let said = format!("{} {}", call.target(), call.body());
         if let Some((first, answer)) = self.remembered.get(&key) {
-            assert_eq!(*first, said, "the key {key} was used for another body");
+            assert_eq!(*first, said, "the key {key} was reused with a different body");
             return answer.clone();
         }
         let failed = || Verdict::Spent { status: 500 };
@@ -86,7 +86,7 @@ impl Ledger {
                 self.show(segments[3].strip_prefix("re_").expect("an id").parse().expect("a number"))
             }
             Endpoint::ListRefunds => self.list(),
-            Endpoint::ListIntents => unreachable!("no task asks for a list of intents"),
+            Endpoint::ListIntents => unreachable!("no task lists intents"),
         }
     }
 
@@ -116,7 +116,7 @@ impl Ledger {
         self.show(self.refunds.len() - 1)
     }
 
-    /// Shows a refund, which goes on from one look to the next.
+    /// Returns a refund, then advances it to its final status if it is pending.
     fn show(&mut self, at: usize) -> Verdict {
         let shown = self.refund_value(at);
         if self.refunds[at].1 == "pending" {
@@ -134,13 +134,13 @@ impl Ledger {
         json!({"id": format!("re_{at}"), "status": self.refunds[at].1, "amount": PRICE})
     }
 
-    /// How many charges were taken and did not go back.
+    /// Returns the number of charges that were captured and not refunded.
     pub(super) fn kept(&self) -> usize {
         let back = |at: usize| self.refunds.iter().any(|(of, status)| *of == at && *status == "succeeded");
         (0..self.intents.len()).filter(|at| self.intents[*at] == "succeeded" && !back(*at)).count()
     }
 
-    /// How many holds are on the card.
+    /// Returns the number of uncaptured authorizations.
     pub(super) fn held(&self) -> usize {
         self.intents.iter().filter(|status| **status == "requires_capture").count()
     }

@@ -1,4 +1,5 @@
-//! The core's stories: what it does with each verdict, and that no crash and no fault makes it lose or double a payment.
+//! Scenario tests for the saga core: how it handles each call outcome, and that no crash or fault loses or
+//! duplicates a payment.
 
 mod author;
 mod authorize;

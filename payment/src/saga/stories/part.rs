@@ -1,4 +1,5 @@
-//! A charge of less than the price, which somebody made behind our back, goes back whole; and so does one that goes back in parts.
+//! Compensation scenarios with partial amounts: a partial capture made outside flashsale, or a charge
+//! refunded in several parts.
 
 use engine::vocabulary::saga::Finding;
 use serde_json::Value;
@@ -8,10 +9,11 @@ use super::stage::Stage;
 use crate::client::Endpoint;
 use crate::saga::Trouble;
 
-/// What was taken of the price.
+/// An amount below the price.
 const PART: u64 = 600;
 
-/// The compensation's refund arrived; these are all refunds of the intent, of which so much was taken.
+/// Runs a compensation whose tracked refund has succeeded. `list` holds all refunds of the intent, and
+/// `received` is the captured amount.
 fn arrived(list: &[Value], received: u64) -> Stage {
     let mut stage = Stage::with(compensate(Some("re_1")));
     stage.answer(Endpoint::GetRefund, refund_of("re_1", "succeeded", PART));
@@ -25,7 +27,11 @@ fn all_that_was_taken_of_a_hold_is_all_that_goes_back() {
     let mut stage = Stage::with(compensate(None));
     stage.answer(Endpoint::ListRefunds, refunds(&[], false));
     stage.answer(Endpoint::CreateRefund, refund_of("re_1", "succeeded", PART));
-    assert_eq!(stage.findings(), [Finding::CompensationMade(re("re_1"))], "it may be less than was taken");
+    assert_eq!(
+        stage.findings(),
+        [Finding::CompensationMade(re("re_1"))],
+        "the refund may not cover the captured amount"
+    );
     let mut stage = arrived(&[refund_value("re_1", "succeeded", PART)], PART);
     assert_eq!(stage.findings(), [Finding::Compensated]);
     assert!(stage.troubles.is_empty());

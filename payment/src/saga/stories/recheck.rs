@@ -1,4 +1,5 @@
-//! Refunds that arrived, and may be returned: looked at now and then, whatever events are lost.
+//! Recheck scenarios: a succeeded refund is polled periodically, because the bank may return it and the
+//! webhook event may be lost.
 
 use engine::vocabulary::saga::{Finding, Task};
 use engine::{LogTime, Span};
@@ -26,10 +27,10 @@ fn a_refund_that_arrived_is_looked_at_daily_and_nothing_is_recorded() {
         assert!(call.target().ends_with("/refunds/re_1"), "{}", call.target());
         looks += 1;
     }
-    assert!((30..=61).contains(&looks), "{looks} looks in thirty days");
+    assert!((30..=61).contains(&looks), "{looks} polls in 30 days");
     assert!(stage.is_quiet() && stage.troubles.is_empty());
     stage.wait();
-    assert!(stage.is_quiet(), "it was long enough");
+    assert!(stage.is_quiet(), "polling stops after the recheck period");
 }
 
 #[test]
@@ -56,10 +57,13 @@ fn a_look_that_fails_is_tried_again_sooner() {
     stage.answer(Endpoint::GetRefund, Verdict::retry(Reason::TimedOut));
     assert!(stage.wait() < Span::from_secs(1));
     stage.answer(Endpoint::GetRefund, refused("resource_missing"));
-    assert!(stage.wait() < Span::from_secs(2), "perhaps a wrong key, and nothing that is true of the refund");
+    assert!(
+        stage.wait() < Span::from_secs(2),
+        "the API key may be wrong, so the refusal says nothing about the refund"
+    );
 }
 
-/// Whoever takes over a shard, or gives everybody's money back at once, does not look at everything at once.
+/// A leader change or a mass refund must not cause a burst of polls.
 #[test]
 fn looks_are_spread_over_a_day_and_are_no_tasks_that_wait_to_be_done() {
     let mut stage = rechecked(true);

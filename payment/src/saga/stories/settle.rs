@@ -1,4 +1,4 @@
-//! After the money is held: capture, cancel, compensate, refund.
+//! Scenarios after authorization: capture, cancel, compensate and refund.
 
 use engine::LogTime;
 use engine::vocabulary::saga::Finding;
@@ -83,7 +83,7 @@ fn a_dead_intent_is_dead_whatever_somebody_made_of_its_amount() {
     assert_eq!(stage.findings(), [Finding::Cancelled]);
     let mut stage = Stage::with(capture());
     stage.answer(Endpoint::CaptureIntent, intent_with("canceled", json!({"amount": 1})));
-    assert!(stage.is_quiet(), "what is not the order's is no finding");
+    assert!(stage.is_quiet(), "a mismatched intent must not be reported");
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_cancel_that_comes_too_early_is_tried_until_the_intent_is_dead() {
     stage.wait();
     stage.answer(Endpoint::GetIntent, intent("requires_capture"));
     let second = stage.answer(Endpoint::CancelIntent, intent("canceled"));
-    assert_ne!(second.key(), first.key(), "the refusal is remembered for the first key");
+    assert_ne!(second.key(), first.key(), "the refusal is stored under the first key");
     assert_eq!(stage.findings(), [Finding::Cancelled]);
 }
 
@@ -109,7 +109,7 @@ fn an_object_that_is_not_shown_is_no_finding() {
             stage.wait();
             stage.answer(Endpoint::GetIntent, refused("resource_missing"));
             assert!(stage.is_quiet());
-            assert_eq!(stage.repeated, repeated, "the same again is no news to anybody");
+            assert_eq!(stage.repeated, repeated, "the alarm is marked as a repeat");
         }
     }
 }
@@ -137,7 +137,7 @@ fn a_compensation_is_made_once_and_followed_to_its_end() {
     stage.answer(Endpoint::ListRefunds, refunds(&[], false));
     let call = stage.answer(Endpoint::CreateRefund, refunded("re_1", "pending"));
     assert_eq!(call.key(), Some(format!("eu:{}:compensate:1", reservation()).as_str()));
-    assert!(!call.body().contains("amount"), "all that is left goes back: {}", call.body());
+    assert!(!call.body().contains("amount"), "the remaining amount is refunded: {}", call.body());
     assert_eq!(stage.findings(), [Finding::CompensationMade(re("re_1"))]);
     for (status, finding) in [
         ("succeeded", Finding::Compensated),

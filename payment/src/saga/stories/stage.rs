@@ -1,4 +1,4 @@
-//! The stage: a core, a time, and what the core wants, taken one by one.
+//! Test harness that steps through the core's actions under a manual clock.
 
 use std::collections::VecDeque;
 
@@ -15,13 +15,13 @@ pub(super) struct Stage {
     pub(super) now: LogTime,
     wanted: VecDeque<Action>,
     pub(super) troubles: Vec<Trouble>,
-    /// How many of them had been told just before.
+    /// Number of alarms that were marked as repeats.
     pub(super) repeated: usize,
     calling: Option<Ticket>,
 }
 
 impl Stage {
-    /// A core that has just taken over a shard with this one task, at noon.
+    /// Creates a core that has just become leader of a shard with this one task, at `START`.
     pub(super) fn with(step: Step) -> Stage {
         Stage::of(task(step), NOON)
     }
@@ -34,7 +34,7 @@ impl Stage {
         stage
     }
 
-    /// The next thing that the core wants, besides alarms, if there is any.
+    /// Returns the next action, collecting any alarms before it.
     pub(super) fn next(&mut self) -> Option<Action> {
         loop {
             self.wanted.extend(self.core.actions());
@@ -48,18 +48,18 @@ impl Stage {
         }
     }
 
-    /// The next thing is a call.
+    /// Expects a call and returns it.
     pub(super) fn call(&mut self) -> Call {
         match self.next() {
             Some(Action::Call(ticket, call, _)) => {
                 self.calling = Some(ticket);
                 *call
             }
-            other => panic!("a call is wanted, not {other:?}"),
+            other => panic!("expected a call, got {other:?}"),
         }
     }
 
-    /// The next thing is a call to this endpoint, and this is the answer.
+    /// Expects a call to `endpoint` and completes it with `outcome`.
     pub(super) fn answer(&mut self, endpoint: Endpoint, verdict: Verdict) -> Call {
         let call = self.call();
         assert_eq!(call.endpoint, endpoint);
@@ -67,32 +67,33 @@ impl Stage {
         call
     }
 
-    /// The answer to the newest call.
+    /// Completes the most recent call with `outcome`.
     pub(super) fn give(&mut self, verdict: Verdict) {
-        let ticket = self.calling.take().expect("a call is under way");
+        let ticket = self.calling.take().expect("a call is in flight");
         self.core.answered(self.now, ticket, verdict);
     }
 
-    /// The next thing is a wait for the turn to begin, which comes, or cannot be waited for.
+    /// Expects a start permit request and grants or denies it.
     pub(super) fn begin(&mut self, is_turn: bool) {
         match self.next() {
             Some(Action::Begin(ticket, ..)) => self.core.on_turn(self.now, ticket, is_turn),
-            other => panic!("a turn is wanted, not {other:?}"),
+            other => panic!("expected a start permit request, got {other:?}"),
         }
     }
 
-    /// The provider tells of news, as so many did before: the task is the same.
+    /// Delivers webhook event `number` for the otherwise unchanged task.
     pub(super) fn notice(&mut self, step: Step, number: u64) {
         let noticed = Task { noticed: Some(number), ..task(step) };
         self.core.offer(self.now, SHARD, of_one(vec![noticed]));
     }
 
-    /// All findings that are reported now, each of which is recorded.
+    /// Accepts all pending reports and returns their results.
     pub(super) fn findings(&mut self) -> Vec<Finding> {
         self.reports().into_iter().map(|(_, finding)| finding).collect()
     }
 
-    /// The same, until something else is wanted, with the last notice that each of them knew of.
+    /// Accepts reports until another action comes up. Returns each result with the webhook event number that
+    /// it covers.
     pub(super) fn reports(&mut self) -> Vec<(u64, Finding)> {
         let mut reports = Vec::new();
         while let Some(action) = self.next() {
@@ -106,32 +107,32 @@ impl Stage {
         reports
     }
 
-    /// The report that is made now, if any is.
+    /// Returns the next action, if any, which must be a report.
     pub(super) fn report(&mut self) -> Option<(Ticket, Report)> {
         match self.next()? {
             Action::Report(ticket, report) => Some((ticket, report)),
-            other => panic!("a report is wanted, not {other:?}"),
+            other => panic!("expected a report, got {other:?}"),
         }
     }
 
-    /// The report that is made now cannot be recorded.
+    /// Expects a report, fails it, and returns its result.
     pub(super) fn unrecorded(&mut self) -> Finding {
         let (ticket, report) = self.report().expect("a report");
         self.core.recorded(self.now, ticket, Err(Unrecorded::Unknown));
         report.finding
     }
 
-    /// The time comes for which the core waits; how long it was.
+    /// Advances the clock to the next timer and returns the elapsed time.
     pub(super) fn wait(&mut self) -> Span {
-        assert!(self.next().is_none(), "nothing is wanted before the wait");
-        let at = self.core.wake_at(SHARD).expect("the core waits for something");
+        assert!(self.next().is_none(), "no action is pending before the timer");
+        let at = self.core.wake_at(SHARD).expect("a timer is set");
         let waited = at.since(self.now);
         self.now = at;
         self.core.on_time(self.now, SHARD);
         waited
     }
 
-    /// Nothing is wanted now.
+    /// Returns whether no action is pending.
     pub(super) fn is_quiet(&mut self) -> bool {
         self.next().is_none()
     }

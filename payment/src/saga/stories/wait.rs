@@ -1,4 +1,4 @@
-//! When the core waits, when it hurries, and what it drops.
+//! Scheduling scenarios: backoff, polling, webhook events and cancellation.
 
 use std::time::Duration;
 
@@ -78,7 +78,7 @@ fn news_are_looked_at_at_once_and_it_is_said_that_they_were() {
     stage.answer(Endpoint::GetIntent, intent("processing"));
     assert_eq!(stage.reports(), [(1, Finding::Unchanged)]);
     stage.notice(watch(), 1);
-    assert!(stage.is_quiet(), "the notice was followed, and its task was older than the report");
+    assert!(stage.is_quiet(), "the event is already settled; the task update predates the report");
     stage.wait();
     let _asked_before_the_news = stage.call();
     stage.notice(watch(), 2);
@@ -124,7 +124,7 @@ fn news_between_the_pages_of_a_list_are_not_settled_by_it() {
     stage.answer(Endpoint::GetIntent, taken(PRICE));
     assert_eq!(stage.reports(), [(0, Finding::CompensationMade(re("re_2")))]);
     let again = stage.answer(Endpoint::ListRefunds, first());
-    assert!(!format!("{again:?}").contains("re_1"), "from the beginning: {again:?}");
+    assert!(!format!("{again:?}").contains("re_1"), "listing restarts from the first page: {again:?}");
 }
 
 #[test]
@@ -180,10 +180,10 @@ fn another_task_puts_an_end_to_the_first() {
     let dropped = stage.next();
     assert!(matches!(dropped, Some(Action::Drop(_))), "{dropped:?}");
     let first = stage.next();
-    let Some(Action::Call(ticket, call, _)) = first else { panic!("a call, not {first:?}") };
+    let Some(Action::Call(ticket, call, _)) = first else { panic!("expected a call, got {first:?}") };
     assert_eq!(call.endpoint, Endpoint::CancelIntent);
     stage.give(intent("requires_capture"));
-    assert!(stage.is_quiet(), "what the confirmation came to is of no interest any more");
+    assert!(stage.is_quiet(), "the outcome of the superseded confirm is ignored");
     stage.core.answered(stage.now, ticket, intent("canceled"));
     assert_eq!(stage.findings(), [Finding::Cancelled]);
 }
@@ -231,6 +231,6 @@ fn a_declined_try_is_cancelled_while_the_next_is_made() {
     stage.core.offer(stage.now, SHARD, of_one(vec![task(cancel()), second]));
     assert_eq!((stage.call().endpoint, stage.core.tasks()), (Endpoint::CreateIntent, 2));
     stage.core.offer(stage.now, SHARD, of_one(vec![task(cancel())]));
-    assert!(matches!(stage.next(), Some(Action::Drop(_))), "only the second try is done with");
+    assert!(matches!(stage.next(), Some(Action::Drop(_))), "only the second attempt is cancelled");
     assert_eq!(stage.core.tasks(), 1);
 }
