@@ -1,4 +1,4 @@
-//! The command line: what can be asked for.
+//! Command-line parsing and dispatch.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -10,26 +10,27 @@ use crate::config::{self, Config};
 use crate::failure::{Failure, MISUSED};
 use crate::{backup, certs, client, demo, file_size_limit, logging, output, rehearse, serve, simulate, up};
 
-/// Sells limited stock to a crowd: exactly what there is, never more, to each buyer once, whatever fails.
+/// Sells limited stock under heavy load, without overselling or duplicate orders, even when nodes fail.
 ///
-/// See it work: `flashsale demo`. Try it by hand: `flashsale up`. Run it: `flashsale serve` on 1, 3, 5 or 7 machines.
+/// Run `flashsale demo` for a demonstration, `flashsale up` for a local cluster, or `flashsale serve` on 1,
+/// 3, 5 or 7 machines for production.
 #[derive(Debug, Parser)]
 #[command(name = "flashsale", version, max_term_width = 100, disable_help_subcommand = true)]
 pub(crate) struct CommandLine {
     #[command(subcommand)]
     command: Command,
-    /// How log lines look. Logs go to stderr, filtered by RUST_LOG (like `info` or `raft=debug`).
+    /// Log format. Logs go to stderr and are filtered by RUST_LOG, such as `info` or `raft=debug`.
     #[arg(long, global = true, value_enum, default_value_t, value_name = "FORMAT", help_heading = "Logs")]
     log_format: logging::Format,
 }
 
-// What is said of a command here would stand in the place of all that its arguments say of it.
+// A doc comment on a variant would replace the help text of its `Args` type.
 #[derive(Debug, Subcommand)]
 enum Command {
     Demo(demo::Args),
     Up(up::Args),
     Serve(ServeArgs),
-    /// Tells what a configuration means.
+    /// Inspects a configuration file.
     #[command(subcommand)]
     Config(ConfigCommand),
     Certs(certs::Args),
@@ -40,33 +41,34 @@ enum Command {
     Client(Box<client::Command>),
 }
 
-/// Runs one node of a cluster, in the foreground, until SIGTERM or Ctrl-C.
+/// Runs one node of a cluster in the foreground until SIGTERM or Ctrl-C.
 ///
-/// All nodes are given the same configuration; each is told which one it is. A node that is told to stop hands over
-/// what it leads, finishes what is under way and exits with 0.
+/// All nodes use the same configuration; --node selects the one to run. On shutdown, the node transfers
+/// leadership of its shards, finishes in-flight requests and exits with status 0.
 #[derive(Debug, clap::Args)]
 struct ServeArgs {
-    /// The cluster's configuration (see `cluster.toml`); FLASHSALE__SECTION__KEY overrides a value of it.
+    /// The cluster's configuration file (see `cluster.toml`). FLASHSALE__SECTION__KEY overrides a setting.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// The id of the [[node]] that this one is.
+    /// The id of the [[node]] to run.
     #[arg(long, value_name = "ID")]
     node: u64,
-    /// Stop when stdin ends: for a parent that wants no orphans.
+    /// Stop when stdin is closed, so that the node does not outlive its parent process.
     #[arg(long, hide = true)]
     leashed: bool,
 }
 
 #[derive(Debug, Subcommand)]
 enum ConfigCommand {
-    /// Checks a configuration, and prints each setting: its value, where that comes from, whose it is.
+    /// Validates a configuration and prints each setting with its value, source and scope.
     ///
-    /// Secrets are resolved and checked, and never printed. Exit status 2 if the configuration cannot be used.
+    /// Secrets are resolved and validated, but never printed. Exits with status 2 if the configuration is
+    /// invalid.
     Check {
-        /// The cluster's configuration; FLASHSALE__SECTION__KEY overrides a value of it.
+        /// The cluster's configuration file. FLASHSALE__SECTION__KEY overrides a setting.
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
-        /// Tell only what it means to this node.
+        /// Show only the settings that apply to this node.
         #[arg(long, value_name = "ID")]
         node: Option<u64>,
         /// Print one JSON object.
@@ -75,7 +77,8 @@ enum ConfigCommand {
     },
 }
 
-/// Reads the command line. What there is to say about it is said; the exit status is the error.
+/// Parses the command line. For help, version and usage errors, prints the message and returns the exit code
+/// as `Err`.
 pub(crate) fn parse() -> Result<CommandLine, ExitCode> {
     CommandLine::try_parse().map_err(|error| {
         if !error.use_stderr() {
@@ -92,7 +95,7 @@ pub(crate) fn parse() -> Result<CommandLine, ExitCode> {
     })
 }
 
-/// clap tells a mistake in paragraphs, usage and all. The first ones say what is wrong and what to do.
+/// Joins the cause and tips of a clap error into one line, dropping the usage section.
 fn in_one_line(error: &clap::Error) -> String {
     let rendered = error.render().to_string();
     let is_about_help = |paragraph: &&str| {
@@ -102,11 +105,11 @@ fn in_one_line(error: &clap::Error) -> String {
     let said = said.map(|paragraph| paragraph.split_whitespace().collect::<Vec<_>>().join(" "));
     let said = said.collect::<Vec<_>>().join("; ");
     let said = said.strip_prefix("error: ").unwrap_or(&said);
-    format!("{}; --help tells what it takes", said.trim_end_matches('.'))
+    format!("{}; see --help", said.trim_end_matches('.'))
 }
 
 impl CommandLine {
-    /// Does what was asked for.
+    /// Runs the selected command.
     pub(crate) fn run(self) -> Result<(), Failure> {
         logging::start(self.log_format);
         file_size_limit::outlive().map_err(Failure::Signals)?;

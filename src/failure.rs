@@ -1,11 +1,11 @@
-//! Why a command did not do what it was asked for, and the exit status that tells it to scripts.
+//! The top-level error type and its exit codes.
 
 use std::process::ExitCode;
 
-/// Why a command failed.
+/// An error from any command.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
-    #[error("cannot listen to signals: {0}")]
+    #[error("cannot install signal handlers: {0}")]
     Signals(std::io::Error),
     #[error(transparent)]
     Config(#[from] crate::config::Error),
@@ -27,13 +27,13 @@ pub(crate) enum Failure {
     Rehearse(#[from] crate::rehearse::Error),
 }
 
-/// The thing failed.
+/// Exit code for a runtime failure.
 pub(crate) const FAILED: u8 = 1;
-/// Bad usage or configuration.
+/// Exit code for invalid usage or configuration.
 pub(crate) const MISUSED: u8 = 2;
 
 impl Failure {
-    /// 2 where the caller has to say something else, 1 where the thing itself failed.
+    /// Returns 2 for invalid usage or configuration, and 1 for any other failure.
     pub(crate) fn exit_code(&self) -> ExitCode {
         let misused = match self {
             Failure::Signals(_) => false,

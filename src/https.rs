@@ -1,4 +1,4 @@
-//! What calls others by HTTP, encrypted where they want it.
+//! HTTP client for outbound calls, with optional TLS.
 
 use std::io;
 use std::sync::Arc;
@@ -11,19 +11,20 @@ use hyper_util::client::legacy::{Client as Pool, connect::HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use rustls::{ClientConfig, RootCertStore};
 
-/// Keeps connections, for a while.
+/// An HTTP client with a connection pool.
 pub(crate) type Client = Pool<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
-/// What calls these URLs. Certificates are checked against this machine's roots; where no URL is `https` none is met, and none is
-/// trusted.
+/// Builds a client for `urls`.
+///
+/// Certificates are verified against the system's roots, which are loaded only if a URL is `https`.
 ///
 /// # Errors
-/// If a URL is `https`, and this machine has no roots.
+/// Fails if a URL is `https` and the system has no root certificates.
 pub(crate) fn client<'a>(urls: impl IntoIterator<Item = &'a Uri>) -> io::Result<Client> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .expect("ring has what the protocol versions take");
+        .expect("ring supports the default protocol versions");
     let config = if urls.into_iter().any(|url| url.scheme_str() == Some("https")) {
         config.with_native_roots()?
     } else {

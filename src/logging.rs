@@ -1,4 +1,4 @@
-//! Logs: to stderr, filtered by `RUST_LOG`.
+//! Logging to stderr, filtered by `RUST_LOG`.
 
 use std::fmt;
 
@@ -10,26 +10,27 @@ use tracing_subscriber::fmt::format::{self, JsonFields, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
 use tracing_subscriber::registry::LookupSpan;
 
-/// How a log line looks.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Format {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// For machines: one JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// What is logged unless `RUST_LOG` is set. openraft warns of every heartbeat that a node which is down does not answer;
-/// that it is down, and when it is back, the peer connections say once. The payment simulator tells of every fault it was told
-/// to make.
+/// The filter used when `RUST_LOG` is unset.
+///
+/// openraft warns on every failed heartbeat, although the peer connections already log each outage and
+/// recovery once. The payment simulator logs every injected fault.
 const DEFAULT_FILTER: &str = "info,openraft=error,simulator=warn";
 
-/// Begins to log.
+/// Installs the global subscriber.
 pub(crate) fn start(format: Format) {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
     let is_terminal = std::io::IsTerminal::is_terminal(&std::io::stderr());
-    // It fails only if something logs already, and then there is nothing to start.
+    // Fails only if a subscriber is already installed.
     let _ = set_global_default(writing(std::io::stderr, filter, format, is_terminal));
 }
 
@@ -46,8 +47,10 @@ where
     }
 }
 
-/// Lines that name the request that they are about, and the trace. A span for each request would do the same, at a cost that every refused
-/// attempt had to bear, logged or not.
+/// An event formatter that appends the current request id and trace id.
+///
+/// A span per request would do the same, but would slow down every refused attempt, even one that logs
+/// nothing.
 struct Named<L> {
     lines: L,
     format: Format,
@@ -77,7 +80,7 @@ where
             Format::Json => (line.trim_end().strip_suffix('}').unwrap_or_default(), "}"),
         };
         write!(writer, "{line}")?;
-        // Neither needs an escape, in either format.
+        // Neither value needs escaping in either format.
         for (name, value) in request.into_iter().chain(trace) {
             match self.format {
                 Format::Text => write!(writer, " {name}={value}")?,
@@ -102,7 +105,7 @@ mod tests {
 
     impl Write for Paper {
         fn write(&mut self, text: &[u8]) -> io::Result<usize> {
-            self.0.lock().expect("unbroken").write(text)
+            self.0.lock().expect("lock is not poisoned").write(text)
         }
 
         fn flush(&mut self) -> io::Result<()> {
@@ -110,7 +113,7 @@ mod tests {
         }
     }
 
-    /// What is logged within a request that is called `cart-7`, and then outside of one.
+    /// Logs one line inside request `cart-7` and one outside it, and returns both.
     async fn logged(format: Format) -> Vec<String> {
         let (paper, mut headers) = (Paper::default(), HeaderMap::new());
         headers.insert("x-request-id", "cart-7".parse().expect("a header"));
@@ -119,7 +122,7 @@ mod tests {
         let _logging = tracing::dispatcher::set_default(&log);
         RequestId::of(&headers).during(async { tracing::info!(unit = "{}", "sold") }).await;
         tracing::info!("closed");
-        let text = String::from_utf8(paper.0.lock().expect("unbroken").clone()).expect("text");
+        let text = String::from_utf8(paper.0.lock().expect("lock is not poisoned").clone()).expect("text");
         text.lines().map(str::to_owned).collect()
     }
 

@@ -1,6 +1,6 @@
-//! flashsale sells limited stock to a crowd: one binary that is the server, its local cluster, its demonstration and
-//! the tool of those who run it. This package is the command line and the composition root, the only place that knows
-//! all the crates.
+//! The `flashsale` binary: server, local cluster, demo, load generator and admin CLI.
+//!
+//! This package is the composition root, the only place that depends on all the other crates.
 
 mod backup;
 mod certs;
@@ -22,7 +22,7 @@ mod up;
 
 use std::process::ExitCode;
 
-/// Of no effect but on speed: see the workspace's `Cargo.toml`.
+/// Affects performance only; see the workspace's `Cargo.toml`.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,14 +1,14 @@
-//! What people and programs get to read: results on stdout, everything else on stderr.
+//! Terminal output: results go to stdout, everything else to stderr.
 //!
-//! Buyers and catalog files supply much of the text, so characters that a terminal would act on are escaped here. The
-//! escapes are JSON's, so printed JSON keeps its values.
+//! Buyers and catalog files supply much of the text, so characters that a terminal would act on are escaped
+//! here. The escapes are JSON's, so printed JSON keeps its values.
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};
 
 use serde::Serialize;
 
-/// Prints a line of a result. Whoever reads it may stop reading, as `head` does: then there is nothing more to say.
+/// Prints a line to stdout. Exits with status 0 if the reader has closed the pipe, as `head` does.
 pub(crate) fn line(text: impl Display) {
     let text = escape_lines(&text.to_string());
     if let Err(error) = writeln!(std::io::stdout().lock(), "{text}")
@@ -18,18 +18,18 @@ pub(crate) fn line(text: impl Display) {
     }
 }
 
-/// Prints a result for machines: one JSON value on one line.
+/// Prints `value` to stdout as one line of JSON.
 pub(crate) fn json(value: &impl Serialize) {
     line(serde_json::to_string(value).unwrap_or_else(|error| format!("{{\"error\":\"{error}\"}}")));
 }
 
-/// Tells what goes on.
+/// Prints a progress message or warning to stderr.
 pub(crate) fn note(text: impl Display) {
-    // If nobody can read notes any more, nobody can be told so.
+    // A failure to write to stderr cannot be reported anywhere.
     let _ = writeln!(std::io::stderr().lock(), "{}", escape_lines(&text.to_string()));
 }
 
-/// Tells what is wrong, in one line.
+/// Prints an error to stderr on one line.
 pub(crate) fn complain(error: &dyn Display) {
     note(format_args!("flashsale: {}", error.to_string().replace('\n', " ")));
 }
@@ -54,7 +54,8 @@ fn escape_lines(text: &str) -> String {
     text.split('\n').map(escape).collect::<Vec<_>>().join("\n")
 }
 
-/// C0 and C1 controls, Unicode's `Bidi_Control` characters, and the line and paragraph separators.
+/// Returns whether `character` is a C0 or C1 control, a Unicode `Bidi_Control`, or a line or paragraph
+/// separator.
 fn affects_terminal(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')

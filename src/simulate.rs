@@ -1,4 +1,4 @@
-//! `flashsale simulator`: the payment provider's simulator alone.
+//! `flashsale simulator`: runs the payment provider simulator standalone.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -11,40 +11,39 @@ use crate::output;
 use crate::tls::pem;
 use crate::up::Signals;
 
-/// Runs a simulator of the payment provider until Ctrl-C.
+/// Runs a payment provider simulator until Ctrl-C.
 ///
-/// It speaks the provider's payment API: point `payment.base_url` of a configuration, or the base URL of an official
-/// client, at it. Everything is kept in DIR, and is there at the next start. docs/simulator.md says what it does, what
-/// it does not, and how faults are scripted.
+/// The simulator implements the provider's payment API: point `payment.base_url`, or the base URL of an
+/// official client, at it. Its state is stored in DIR and survives restarts. See docs/simulator.md for the
+/// supported features and fault scripts.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The port that it listens on, on 127.0.0.1.
+    /// The port to listen on, on 127.0.0.1.
     #[arg(long, value_name = "PORT", default_value_t = simulator::PORT)]
     port: u16,
-    /// Where its ledger is kept.
+    /// The directory that stores the ledger.
     #[arg(long, value_name = "DIR", default_value = "flashsale-simulator")]
     data: PathBuf,
-    /// What goes wrong, and when: a TOML file of [[fault]] tables.
+    /// Faults to inject: a TOML file of [[fault]] tables.
     #[arg(long, value_name = "FILE")]
     faults: Option<PathBuf>,
-    /// Believe endpoints of webhooks that speak HTTPS by the certificates in this file, beside the authorities that this machine
-    /// knows.
+    /// CA certificates to trust for HTTPS webhook endpoints, in addition to the system's roots.
     #[arg(long, value_name = "FILE")]
     ca: Option<PathBuf>,
-    /// What ids and faults derive from; the same seed, the same faults.
+    /// Random seed for ids and faults. The same seed produces the same faults.
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
-    /// Run by a clock that stands still until moved, from TIME, like 2026-11-27T18:00:00Z, or now
+    /// Use a manually advanced clock that starts at TIME, such as 2026-11-27T18:00:00Z, or now
     ///
-    /// It dates objects, ends holds after seven days, ages idempotency keys and paces webhooks;
-    /// delays by script and rate limits stay real. To move it on by a week, and let happen what is
-    /// due by then:
+    /// The clock sets object timestamps, expires authorizations after seven days, expires idempotency
+    /// keys and schedules webhooks. Scripted delays and rate limits still use real time. To advance
+    /// the clock by a week and run everything that becomes due:
     ///
     ///   curl -u sk_test_flashsale_0001: -d seconds=604800 \
     ///     http://127.0.0.1:12111/_simulator/clock/advance
     ///
-    /// GET /_simulator/clock shows it. It never goes back: where the ledger in DIR ends later than
-    /// TIME, it begins there.
+    /// GET /_simulator/clock returns the current time. The clock never goes back: if the ledger in
+    /// DIR ends after TIME, the clock starts where the ledger ends.
     #[arg(
         long,
         value_name = "TIME",
@@ -54,12 +53,12 @@ pub(crate) struct Args {
         verbatim_doc_comment
     )]
     virtual_clock: Option<Option<SystemTime>>,
-    /// Print one JSON object when ready, instead of lines.
+    /// Print one JSON object when ready, instead of text.
     #[arg(long)]
     json: bool,
 }
 
-/// Why the simulator does not run.
+/// An error from `flashsale simulator`.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("--faults: {0}")]
@@ -73,13 +72,13 @@ pub(crate) enum Error {
 }
 
 impl Error {
-    /// Whether the caller has to say something else.
+    /// Returns whether the error is caused by invalid usage or configuration.
     pub(crate) fn is_misuse(&self) -> bool {
         matches!(self, Error::Faults(_) | Error::Simulator(simulator::Error::Ca { .. }))
     }
 }
 
-/// Runs the simulator until it is told to stop.
+/// Runs the simulator until SIGINT or SIGTERM.
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(Error::Runtime)?;
     runtime.block_on(serve(args))
@@ -113,7 +112,8 @@ fn script(path: &Path) -> Result<Script, ScriptError> {
     )
 }
 
-/// A copy of the certificates in `path` as plain ASCII, the only encoding that the simulator reads.
+/// Copies the certificates in `path` to a temporary file as plain ASCII, the only encoding that the simulator
+/// reads.
 fn normalized_ca(path: &Path) -> Result<NamedTempFile, simulator::Error> {
     let failed = |reason| simulator::Error::Ca { path: path.to_owned(), reason };
     let text = pem::text(&pem::certificates(path).map_err(|error| failed(error.to_string()))?);
@@ -121,13 +121,13 @@ fn normalized_ca(path: &Path) -> Result<NamedTempFile, simulator::Error> {
     file.map_err(|error| failed(error.to_string()))
 }
 
-/// Since the Unix epoch, which no time that can be given is before.
+/// Returns milliseconds since the Unix epoch. `parse_time` rejects earlier times.
 fn milliseconds(at: SystemTime) -> i64 {
     let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Says what there is, and last that it is ready.
+/// Prints the accounts and URL, followed by the `ready` line.
 fn tell(args: &Args, running: &simulator::Running) {
     if args.json {
         let accounts = running.accounts().iter();
@@ -146,7 +146,7 @@ fn tell(args: &Args, running: &simulator::Running) {
     if args.virtual_clock.is_some() {
         let now = UNIX_EPOCH + Duration::from_millis(u64::try_from(running.now_ms()).unwrap_or(0));
         let now = humantime::format_rfc3339_millis(now);
-        output::line(format_args!("the clock stands at {now} until it is moved: /_simulator/clock/advance"));
+        output::line(format_args!("the clock is frozen at {now}; advance it with /_simulator/clock/advance"));
     }
     output::line(format_args!("{}", running.url()));
     output::line("ready");

@@ -1,39 +1,39 @@
-//! Why a backup cannot be written or used.
+//! Backup and restore errors.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Why a backup cannot be written or used.
+/// An error while writing or restoring a backup.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("cannot {what} {path}: {source}", path = .path.display())]
     Io { what: &'static str, path: PathBuf, source: io::Error },
-    #[error("{path} is not empty: a backup takes a directory of its own", path = .path.display())]
+    #[error("{path} is not empty; a backup requires a new or empty directory", path = .path.display())]
     NotEmpty { path: PathBuf },
     #[error(
-        "{path} has what is left of a backup that was broken off, and no manifest: remove it, or take another directory",
+        "{path} contains an interrupted backup without a manifest; remove it or choose another directory",
         path = .path.display()
     )]
     BrokenOff { path: PathBuf },
-    #[error("{path} is not a backup's manifest: {reason}; a directory without one holds no whole backup", path = .path.display())]
+    #[error("invalid backup manifest {path}: {reason}; a backup without a valid manifest is incomplete", path = .path.display())]
     Manifest { path: PathBuf, reason: String },
-    #[error("{path} is not the file that the manifest names: {reason}", path = .path.display())]
+    #[error("{path} does not match the manifest: {reason}", path = .path.display())]
     Mismatch { path: PathBuf, reason: String },
     #[error(transparent)]
     Files(#[from] raft::restore::Error),
     #[error(transparent)]
     Config(#[from] Box<crate::config::Error>),
     #[error(
-        "{path} names the cluster {name:?}, which the backup was taken of: a restored cluster takes another name, so that \
-         its nodes and those of the old one never meet",
+        "{path} uses the cluster name {name:?}, the same as the backup; choose another name so that \
+         restored nodes never connect to the old ones",
         path = .path.display()
     )]
     SameName { path: PathBuf, name: String },
-    #[error("{path} says {configured} shards, and the backup has {shards}: the number never changes", path = .path.display())]
+    #[error("{path} configures {configured} shards, but the backup has {shards}; the shard count cannot change", path = .path.display())]
     Shards { path: PathBuf, configured: u16, shards: usize },
     #[error(
-        "node {node} of the cluster {cluster:?} still answers at {http}: two clusters with the same payments would both \
-         carry them out; stop the old one for good first, or restore without [payment] to look at the data"
+        "node {node} of cluster {cluster:?} is still running at {http}, so both clusters would process the \
+         same payments; stop the old cluster permanently, or restore without [payment] to inspect the data"
     )]
     StillRuns { node: u64, cluster: String, http: String },
     #[error("cannot start a runtime: {0}")]
@@ -46,7 +46,7 @@ impl Error {
         move |source| Error::Io { what, path, source }
     }
 
-    /// Whether the caller has to say something else.
+    /// Returns whether the error is caused by invalid usage or configuration.
     pub(crate) fn is_misuse(&self) -> bool {
         matches!(
             self,

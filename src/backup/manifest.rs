@@ -1,4 +1,4 @@
-//! The manifest: what a backup is of, and which files belong to it. It is written last, so a directory that has one has all.
+//! The backup manifest. It is written last, so its presence means that the backup is complete.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -11,53 +11,53 @@ use serde::{Deserialize, Serialize};
 use super::{Error, private};
 
 const NAME: &str = "manifest.json";
-/// The form of the manifest.
+/// The manifest format version.
 const FORMAT: u32 = 1;
 
-/// What a backup is of.
+/// The source cluster and files of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     pub(crate) format: u32,
     /// The cluster's name.
     pub(crate) cluster: String,
-    /// When the last of it was taken, by the clock of whoever took it.
+    /// The time at which the backup finished, by the clock of the machine that ran the command.
     pub(crate) taken_at: String,
-    /// The version of the software that took it.
+    /// The flashsale version that took the backup.
     pub(crate) version: String,
-    /// The cluster's nodes by then.
+    /// The cluster's nodes at the time of the backup.
     pub(crate) nodes: Vec<Node>,
     /// The shards, in order.
     pub(crate) shards: Vec<Shard>,
 }
 
-/// A node of the cluster.
+/// A node of the source cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Node {
     pub(crate) id: u64,
     pub(crate) http: String,
 }
 
-/// A shard's file.
+/// A shard's snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Shard {
     pub(crate) file: String,
     pub(crate) bytes: u64,
     /// CRC-32C of the file.
     pub(crate) crc32c: u32,
-    /// The place in the shard's log that it covers.
+    /// The last log index included in the snapshot.
     pub(crate) log_index: u64,
 }
 
-/// The manifest as it stands in its file.
+/// The contents of `manifest.json`.
 #[derive(Serialize, Deserialize)]
 struct Sealed {
     manifest: Manifest,
-    /// CRC-32C of the manifest in JSON without spaces.
+    /// CRC-32C of the manifest as compact JSON.
     crc32c: u32,
 }
 
 impl Manifest {
-    /// Of a backup whose shards' files are in `dir`, each checked here. Blocks.
+    /// Verifies the shard files in `dir` and builds their manifest. Performs blocking I/O.
     pub(crate) fn of(dir: &Path, cluster: String, nodes: Vec<Node>, shards: u16) -> Result<Manifest, Error> {
         let shards = (0..shards).map(|number| {
             let file = file_of(number);
@@ -70,7 +70,7 @@ impl Manifest {
         Ok(Manifest { format: FORMAT, cluster, taken_at, version, nodes, shards })
     }
 
-    /// Writes it into `dir`, durably, behind all that it names.
+    /// Syncs the shard files, then writes the manifest to `dir` atomically and durably.
     pub(crate) fn write(self, dir: &Path) -> Result<(), Error> {
         for shard in &self.shards {
             let path = dir.join(&shard.file);
@@ -80,7 +80,7 @@ impl Manifest {
         let (path, aside) = (dir.join(NAME), dir.join(format!("{NAME}.unfinished")));
         let crc32c = self.crc32c();
         let text = serde_json::to_string_pretty(&Sealed { manifest: self, crc32c });
-        let text = text.expect("a manifest has nothing that JSON has not");
+        let text = text.expect("a manifest serializes to JSON");
         let written = private::create_file(&aside).and_then(|mut file| {
             file.write_all(text.as_bytes())?;
             file.sync_all()
@@ -90,29 +90,32 @@ impl Manifest {
         File::open(dir).and_then(|dir| dir.sync_all()).map_err(Error::io("sync", dir))
     }
 
-    /// Whether a directory that is not empty has what is left of a backup that was broken off: files of shards, and no
-    /// manifest.
+    /// Returns whether `dir` holds an interrupted backup: shard files without a manifest.
     pub(crate) fn is_missing(dir: &Path) -> bool {
         dir.join(file_of(0)).exists() && !dir.join(NAME).exists()
     }
 
-    /// Reads the manifest in `dir`, and checks all files that it names. Blocks. Gives them too, in the order of shards.
+    /// Reads the manifest in `dir` and verifies its files. Returns the manifest and the file paths in shard
+    /// order. Performs blocking I/O.
     pub(crate) fn read(dir: &Path) -> Result<(Manifest, Vec<PathBuf>), Error> {
         let path = dir.join(NAME);
         let wrong = |reason: String| Error::Manifest { path: path.clone(), reason };
         let text = match catalog::text::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(wrong("it is not there".to_owned()));
+                return Err(wrong("file not found".to_owned()));
             }
             text => text.map_err(Error::io("read", &path))?,
         };
         let sealed: Sealed = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
         let Sealed { manifest, crc32c } = sealed;
         if manifest.crc32c() != crc32c {
-            return Err(wrong("it does not match its checksum".to_owned()));
+            return Err(wrong("checksum mismatch".to_owned()));
         }
         if manifest.format != FORMAT {
-            return Err(wrong(format!("it has format {}, this version knows {FORMAT}", manifest.format)));
+            return Err(wrong(format!(
+                "unsupported format {}; this version supports format {FORMAT}",
+                manifest.format
+            )));
         }
         let mut files = Vec::new();
         for (number, shard) in (0..).zip(&manifest.shards) {
@@ -120,7 +123,7 @@ impl Manifest {
             let checked = restore::check(&file, ShardId(number))?;
             let found = (checked.bytes, checked.crc32c, checked.log_index);
             if found != (shard.bytes, shard.crc32c, shard.log_index) {
-                let reason = format!("it is at log index {}, or another file", checked.log_index);
+                let reason = format!("its size, checksum or log index ({}) differs", checked.log_index);
                 return Err(Error::Mismatch { path: file, reason });
             }
             files.push(file);
@@ -129,12 +132,12 @@ impl Manifest {
     }
 
     fn crc32c(&self) -> u32 {
-        let text = serde_json::to_vec(self).expect("a manifest has nothing that JSON has not");
+        let text = serde_json::to_vec(self).expect("a manifest serializes to JSON");
         restore::crc32c(&text)
     }
 }
 
-/// What a shard's file is called.
+/// Returns the name of a shard's snapshot file.
 pub(crate) fn file_of(shard: u16) -> String {
     format!("shard-{shard:05}.snapshot")
 }

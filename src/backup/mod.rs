@@ -1,4 +1,4 @@
-//! Backups: a directory with a snapshot of every shard and a manifest, and the data directories that are made of it.
+//! Backup and restore. A backup is a directory with a snapshot of every shard and a manifest.
 
 mod error;
 pub(crate) mod manifest;

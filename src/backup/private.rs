@@ -1,16 +1,16 @@
-//! What only its owner may read: a backup has all that buyers did.
+//! Creates files and directories that only their owner can read. Backups contain buyer data.
 
 use std::fs::{DirBuilder, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 
-/// Makes a directory that is not there yet, and those above it. One that is there stays as it is.
+/// Creates a directory and its parents with mode 0700. An existing directory is left unchanged.
 pub(crate) fn create_dir(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
-/// Makes a file, or empties the one that is there, and opens it for writing.
+/// Opens a file for writing, truncating it or creating it with mode 0600.
 pub(crate) fn create_file(path: &Path) -> io::Result<File> {
     File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
 }

@@ -1,4 +1,4 @@
-//! `flashsale restore`: data directories for a new cluster, made of a backup.
+//! `flashsale restore`: creates a new cluster's data directories from a backup.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,24 +10,24 @@ use super::{Error, Manifest};
 use crate::config::{Config, Node};
 use crate::output;
 
-/// How long it is waited for a node of the old cluster that does not answer.
+/// Connect timeout for probing a node of the old cluster.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
-/// Makes data directories for a new cluster of a backup.
+/// Creates the data directories of a new cluster from a backup.
 ///
-/// The new cluster has a name of its own, the same number of shards, and 1, 3, 5 or 7 nodes. Each node's directory is made on
-/// its machine (`--node`), all of the same backup; then the nodes are started as always. What was acknowledged after the
-/// backup is not in it. Holds whose time went by meanwhile end at once, and payments that were under way are taken up again,
-/// under the same keys at the payment provider: so the old cluster must never run beside the new one.
+/// The new cluster needs a different name, the same number of shards, and 1, 3, 5 or 7 nodes. Restore the
+/// same backup on each machine with `--node`, then start the nodes as usual. Writes acknowledged after the
+/// backup are lost. Overdue holds expire immediately, and in-flight payments resume with the same idempotency
+/// keys at the payment provider, so the old cluster must never run alongside the new one.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The backup's directory.
+    /// The backup directory.
     #[arg(long, value_name = "DIR")]
     from: PathBuf,
-    /// The new cluster's configuration; FLASHSALE__SECTION__KEY overrides a value of it.
+    /// The new cluster's configuration file. FLASHSALE__SECTION__KEY overrides a setting.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Make only this node's directory; all nodes' if it is not said.
+    /// Restore only this node's directory [default: all nodes].
     #[arg(long, value_name = "ID")]
     node: Option<u64>,
     /// Print one JSON object.
@@ -35,7 +35,7 @@ pub(crate) struct Args {
     json: bool,
 }
 
-/// Makes the directories.
+/// Runs `flashsale restore`.
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let config = Config::load(&args.config).map_err(Box::new)?;
     let nodes: Vec<&Node> = match args.node {
@@ -70,12 +70,13 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         output::json(&json!({ "cluster": config.cluster.name, "of": manifest.cluster, "nodes": made }));
     } else {
         let (name, old, taken) = (&config.cluster.name, &manifest.cluster, &manifest.taken_at);
-        output::line(format!("cluster {name} begins with the state of cluster {old} of {taken}"));
+        output::line(format!("restored cluster {name} from the backup of cluster {old} taken at {taken}"));
     }
     Ok(())
 }
 
-/// That no node of the old cluster answers, as far as can be told from here.
+/// Fails if a node of the old cluster accepts a connection. Nodes that this machine cannot reach go
+/// undetected.
 fn expect_silence(manifest: &Manifest) -> Result<(), Error> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Error::Runtime)?;

@@ -1,4 +1,4 @@
-//! Calls to a cluster, wherever it can be reached.
+//! HTTP client for a cluster, with retries and failover between nodes.
 
 use std::io::Write;
 use std::path::Path;
@@ -23,31 +23,31 @@ use super::reply::Reply;
 use crate::backup;
 use crate::config::Secret;
 
-/// How long a call is tried before it is given up.
+/// How long a call is retried.
 const PATIENCE: Duration = Duration::from_secs(15);
-/// How long one node may take.
+/// Timeout for one request to one node.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
-/// How long a file may take, from the first byte to the last.
+/// Timeout for a download's whole body.
 const DOWNLOAD_MAX: Duration = Duration::from_secs(3_600);
-/// How long until a file's first byte: a node gives itself two minutes to write the snapshot.
+/// Timeout for a download's response headers. A node allows itself two minutes to write the snapshot.
 const DOWNLOAD_BEGINS_WITHIN: Duration = Duration::from_secs(130);
-/// How long no byte of a file may come: then another node is asked.
+/// How long a download may stall before the next node is tried.
 const DOWNLOAD_PAUSE_MAX: Duration = Duration::from_secs(30);
-/// How long to wait after all nodes were asked in vain: about as long as an election takes.
+/// Delay after every node has failed, roughly the duration of an election.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// The nodes of a cluster.
+/// A client for the nodes of a cluster.
 #[derive(Debug)]
 pub(crate) struct Api {
     nodes: Vec<Uri>,
-    /// The node that answered last. Calls start there, so that a hung node delays only the first of many.
+    /// The node that responded last. Calls start there, so that a hung node delays only the first of many.
     preferred: AtomicUsize,
     token: Option<HeaderValue>,
     tls: Arc<ClientConfig>,
     http: Pool,
 }
 
-/// A call.
+/// An API request that is safe to retry.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
     method: Method,
@@ -58,28 +58,25 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// A call that only reads.
     pub(crate) fn get(path: impl Into<String>) -> Call {
         Call { method: Method::GET, path: path.into(), query: Vec::new(), body: None, headers: Vec::new() }
     }
 
-    /// A call that can be repeated as it is.
     pub(crate) fn put(path: impl Into<String>, body: Value) -> Call {
         Call { method: Method::PUT, body: Some(body), ..Call::get(path) }
     }
 
-    /// A partial update, which can be repeated as it is.
     pub(crate) fn patch(path: impl Into<String>, body: Value) -> Call {
         Call { method: Method::PATCH, ..Call::put(path, body) }
     }
 
-    /// A call that is done once, however often it is sent: it carries an idempotency key of its own.
+    /// Creates a POST request with a fresh idempotency key, so that retries take effect at most once.
     pub(crate) fn post(path: impl Into<String>, body: Option<Value>) -> Call {
         let call = Call { method: Method::POST, body, ..Call::get(path) };
         call.header("Idempotency-Key", uuid::Uuid::now_v7().to_string())
     }
 
-    /// What it is about, for people: `product sneaker.42`.
+    /// Describes the requested resource for error messages, such as `product sneaker.42`.
     fn thing(&self) -> String {
         let product = self.query.iter().find(|(name, _)| *name == "product_id");
         let mut segments = self.path.trim_start_matches("/v1/").split('/');
@@ -92,33 +89,33 @@ impl Call {
         }
     }
 
-    /// The same with a header.
+    /// Adds a header.
     pub(crate) fn header(mut self, name: &'static str, value: impl Into<String>) -> Call {
         self.headers.push((name, value.into()));
         self
     }
 
-    /// The same with a parameter, if there is a value for it.
+    /// Adds a query parameter if `value` is `Some`.
     pub(crate) fn query(mut self, name: &'static str, value: Option<impl Into<String>>) -> Call {
         self.query.extend(value.map(|value| (name, value.into())));
         self
     }
 }
 
-/// A node gave no definite answer.
+/// A request to one node that ended without a definite response.
 struct Unsettled {
     reason: String,
-    /// Whether asking again later may help.
+    /// Whether a later retry may succeed.
     alive: bool,
 }
 
 impl Api {
-    /// The API of the nodes at `urls`, called with `token`. Those that speak HTTPS are believed on the word of the authorities in
-    /// the file `ca`, or of this machine's.
+    /// Creates a client for the nodes at `urls`. HTTPS certificates are verified against the file `ca`, or
+    /// else the system's roots.
     pub(crate) fn new(urls: &[String], token: Option<Secret>, ca: Option<&Path>) -> Result<Api, Error> {
         let nodes = urls.iter().map(|url| parse(url)).collect::<Result<Vec<_>, _>>()?;
         if nodes.is_empty() {
-            return Err(Error::Url { url: String::new(), reason: "there is none".to_owned() });
+            return Err(Error::Url { url: String::new(), reason: "no URL given".to_owned() });
         }
         let bearer = token.and_then(|token| HeaderValue::try_from(format!("Bearer {}", token.expose())).ok());
         let token = bearer.map(|mut bearer| {
@@ -130,7 +127,7 @@ impl Api {
         Ok(Api { nodes, preferred: AtomicUsize::new(0), token, tls: Arc::new(tls), http })
     }
 
-    /// Where the nodes are to be connected to, for who wants no more than bytes.
+    /// Resolves the nodes' addresses, for callers that open their own connections.
     pub(crate) async fn endpoints(&self) -> Result<Vec<Endpoint>, Error> {
         let mut endpoints = Vec::new();
         for node in &self.nodes {
@@ -140,7 +137,8 @@ impl Api {
         Ok(endpoints)
     }
 
-    /// Makes a call: at the first node that gives a definite answer, once more at each while an election may be on.
+    /// Tries each node until one gives a definite response. Retries while any node is reachable, because an
+    /// election may be in progress.
     pub(crate) async fn call(&self, call: Call) -> Result<Reply, Error> {
         let start = Instant::now();
         loop {
@@ -166,7 +164,7 @@ impl Api {
         }
     }
 
-    /// Makes a call whose answer is a file, and writes that to `path`: at the first node that gives it to its end.
+    /// Downloads the response body to `path`, trying each node until one sends all of it.
     pub(crate) async fn download(&self, call: &Call, path: &Path) -> Result<(), Error> {
         let start = Instant::now();
         loop {
@@ -215,7 +213,7 @@ impl Api {
             Ok(Err(unsettled)) => return Ok(Err(unsettled)),
             Err(_) => return Ok(Err(Unsettled { reason: silent(ANSWER_MAX), alive: true })),
         };
-        // 503: nothing happened. 504: it may have, and the key makes asking again harmless.
+        // 503 means not executed. 504 means unknown, and the idempotency key makes a retry safe.
         if matches!(reply.status, 503 | 504) {
             return Ok(Err(Unsettled { reason: reply.problem(), alive: true }));
         }
@@ -254,7 +252,8 @@ impl Api {
     }
 }
 
-/// Writes an answer to a file: whole, or why not.
+/// Streams a response body to a file. The outer error is a local I/O failure; the inner one is a failed
+/// transfer.
 async fn save(response: Response<Incoming>, path: &Path) -> Result<Result<(), String>, Error> {
     let mut file = backup::private::create_file(path).map_err(backup::Error::io("create", path))?;
     let mut body = response.into_body();
@@ -272,7 +271,7 @@ async fn save(response: Response<Incoming>, path: &Path) -> Result<Result<(), St
     }
 }
 
-/// A node's URL, without the slash at its end.
+/// Returns a node's URL without the trailing slash.
 fn shown(node: &Uri) -> String {
     node.to_string().trim_end_matches('/').to_owned()
 }
@@ -281,21 +280,21 @@ fn parse(text: &str) -> Result<Uri, Error> {
     let wrong = |reason: &str| Error::Url { url: text.to_owned(), reason: reason.to_owned() };
     let url: Uri = text.parse().map_err(|error: InvalidUri| wrong(&error.to_string()))?;
     if !matches!(url.scheme_str(), Some("http" | "https")) {
-        return Err(wrong("it begins neither with http:// nor with https://"));
+        return Err(wrong("the scheme must be http:// or https://"));
     }
     if url.authority().is_some_and(|authority| authority.as_str().contains('@')) {
-        return Err(wrong("a user in it is not taken"));
+        return Err(wrong("credentials in the URL are not supported"));
     }
-    // The command knows the paths. One that is given here is most likely the beginning of those, and would stand twice.
+    // Commands append their own paths. A path here is most likely their prefix, which would then appear
+    // twice.
     if url.path() != "/" || url.query().is_some() || text.contains('#') {
-        return Err(wrong("what stands behind the port is not taken"));
+        return Err(wrong("a path, query or fragment after the port is not supported"));
     }
     Ok(url)
 }
 
-/// What to say of a node that neither answers nor goes away.
 fn silent(within: Duration) -> String {
-    format!("said nothing for {} s", within.as_secs())
+    format!("no response for {} s", within.as_secs())
 }
 
 #[cfg(test)]

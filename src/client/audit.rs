@@ -1,4 +1,4 @@
-//! `flashsale audit`: whether everything adds up.
+//! `flashsale audit`: checks the cluster's consistency.
 
 mod payments;
 
@@ -6,21 +6,21 @@ use super::shape::AuditReport;
 use super::table::Table;
 use super::{Call, Error, Target};
 
-/// Lets the cluster audit itself; exit status 1 unless everything adds up.
+/// Audits the cluster's consistency; exits with status 1 on a violation.
 ///
-/// Every replica that is reached recounts its units against reservations and orders, and its orders against charges and
-/// refunds; replicas are compared where they have applied as much. Open alarms are listed: they are no violations, and
-/// somebody has to look at them.
+/// Every reachable replica recounts its stock against reservations and orders, and its orders against charges
+/// and refunds. Replicas are compared at a log index that all of them have applied. Open payment alarms are
+/// listed too: they are not violations, but need an operator's attention.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Only this product.
+    /// Audit only this product.
     #[arg(long, value_name = "ID")]
     product: Option<String>,
     #[command(flatten)]
     target: Target,
 }
 
-/// Lets the cluster audit itself.
+/// Runs `flashsale audit`.
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let reply = args.target.api()?.call(Call::get("/v1/audit").query("product_id", args.product)).await?;
     let json = args.target.json.then(|| reply.text.clone());
@@ -52,19 +52,23 @@ fn verdict(report: &AuditReport) -> String {
     let mut said = report.violations.clone();
     let (reached, missing) = (&report.reached, &report.not_reached);
     match (report.ok, missing.is_empty()) {
-        (true, true) => said.push("everything adds up".to_owned()),
+        (true, true) => said.push("audit passed".to_owned()),
         (true, false) => {
-            let verb = if reached.len() == 1 { "adds" } else { "add" };
-            said.push(format!("{} {verb} up; {} could not be asked", nodes(reached), nodes(missing)));
+            let verb = if reached.len() == 1 { "is" } else { "are" };
+            said.push(format!(
+                "{} {verb} consistent; {} could not be reached",
+                nodes(reached),
+                nodes(missing)
+            ));
         }
         (false, true) => {}
-        (false, false) => said.push(format!("{} could not be asked", nodes(missing))),
+        (false, false) => said.push(format!("{} could not be reached", nodes(missing))),
     }
     said.extend(payments::verdict(&report.payments));
     said.join("\n")
 }
 
-/// Nodes as a sentence names them: `node 2`, `nodes 1 and 3`, `nodes 1, 2 and 3`.
+/// Formats node ids as `node 2`, `nodes 1 and 3` or `nodes 1, 2 and 3`.
 fn nodes(ids: &[u64]) -> String {
     let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
     match ids.split_last() {
@@ -92,11 +96,11 @@ mod tests {
 
     #[test]
     fn the_verdict_is_of_those_who_were_asked() {
-        assert_eq!(verdict(&report(true, &[], &[1, 2, 3], &[])), "everything adds up");
+        assert_eq!(verdict(&report(true, &[], &[1, 2, 3], &[])), "audit passed");
         let two = report(true, &[], &[1, 3], &[2]);
-        assert_eq!(verdict(&two), "nodes 1 and 3 add up; node 2 could not be asked");
+        assert_eq!(verdict(&two), "nodes 1 and 3 are consistent; node 2 could not be reached");
         let one = report(false, &["shard 0: it does not"], &[1], &[2, 3]);
-        assert_eq!(verdict(&one), "shard 0: it does not\nnodes 2 and 3 could not be asked");
+        assert_eq!(verdict(&one), "shard 0: it does not\nnodes 2 and 3 could not be reached");
         assert_eq!(verdict(&report(false, &["it does not"], &[1, 2, 3], &[])), "it does not");
     }
 
@@ -104,9 +108,9 @@ mod tests {
     fn open_alarms_are_told_beside_the_verdict() {
         let mut good = report(true, &[], &[1, 2, 3], &[]);
         good.payments.counts.alarms.unsettled = 1;
-        let one = "1 payment alarm is open: it is no violation, and somebody has to look at it";
-        assert_eq!(verdict(&good), format!("everything adds up\n{one}"));
+        let one = "1 payment alarm is open: not a violation, but it needs attention";
+        assert_eq!(verdict(&good), format!("audit passed\n{one}"));
         good.payments.counts.alarms.capture_failed = 6;
-        assert!(verdict(&good).starts_with("everything adds up\n7 payment alarms are open"));
+        assert!(verdict(&good).starts_with("audit passed\n7 payment alarms are open"));
     }
 }

@@ -1,4 +1,4 @@
-//! `flashsale backup`: the state of every shard, into a directory.
+//! `flashsale backup`: downloads a snapshot of every shard.
 
 use std::path::{Path, PathBuf};
 
@@ -9,21 +9,22 @@ use super::{Api, Call, Error, Target};
 use crate::backup::{self, Manifest, manifest};
 use crate::output;
 
-/// Takes a backup of a running cluster, for `flashsale restore`.
+/// Backs up a running cluster, for use with `flashsale restore`.
 ///
-/// Each shard's state is taken at one committed place in its log, with all in it that was acknowledged before the backup
-/// began. Sales go on meanwhile. All files are checked, and named in a manifest that is written last: a directory without
-/// one is no backup. It holds what buyers did, and is as secret as the data directories.
+/// Each shard is snapshotted at one committed log index and includes every write acknowledged before the
+/// backup started. Sales continue during the backup. All files are verified and listed in a manifest, which
+/// is written last: a directory without one is incomplete. A backup contains buyer data, so protect it like
+/// the data directories.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The directory to write into: a new one, or an empty one.
+    /// The output directory, which must be new or empty.
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
     #[command(flatten)]
     target: Target,
 }
 
-/// Takes a backup.
+/// Runs `flashsale backup`.
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let Args { out, target } = args;
     let api = target.api()?;
@@ -32,7 +33,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let shards = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
     for shard in 0..shards {
         fetch(&api, shard, &out).await?;
-        output::note(format!("shard {shard} of {shards} is taken"));
+        output::note(format!("downloaded shard {shard} of {shards}"));
     }
     let nodes = status.nodes.iter().map(|node| manifest::Node { id: node.id, http: node.http.clone() });
     let manifest = Manifest::of(&out, status.name, nodes.collect(), shards)?;
@@ -42,7 +43,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     } else {
         let bytes: u64 = manifest.shards.iter().map(|shard| shard.bytes).sum();
         output::line(format!(
-            "{} has {shards} shards, {bytes} bytes, of {}",
+            "{} has {shards} shards, {bytes} bytes, taken at {}",
             out.display(),
             manifest.taken_at
         ));

@@ -1,4 +1,4 @@
-//! `flashsale cluster`: how the cluster is, and who belongs to it.
+//! `flashsale cluster`: cluster status and membership.
 
 use std::time::Duration;
 
@@ -13,18 +13,18 @@ use super::{Api, Call, Error, Target, replace};
 use crate::config::NO_FAILOVER;
 use crate::output;
 
-/// How long `--check` waits for an election in a shard whose majority is reachable.
+/// How long `--check` waits for an election in a shard whose quorum is reachable.
 const ELECTION_WAIT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long `--check` waits for each node in total.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// What can be asked about a cluster.
+/// Subcommands of `flashsale cluster`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Shows nodes, shards, leaders, and how far each replica is.
+    /// Shows nodes, shards, leaders and replication progress.
     Status {
-        /// Exit with status 1 unless every shard has a leader and a reachable majority.
+        /// Exit with status 1 unless every shard has a leader and a reachable quorum.
         #[arg(long)]
         check: bool,
         #[command(flatten)]
@@ -33,7 +33,7 @@ pub(crate) enum Command {
     Replace(replace::Args),
 }
 
-/// Does what a command asks for.
+/// Runs a `flashsale cluster` subcommand.
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::Status { check: true, target } => check(&target).await,
@@ -64,13 +64,13 @@ async fn best_view(target: &Target) -> Result<(String, ClusterStatus), Error> {
             Ok(Ok(view)) => degraded = Some(view),
             Ok(Err(Error::Unanswered { tried })) => failures.push(tried),
             Ok(Err(error)) => refusal = Some(error),
-            Err(_) => failures.push(format!("{url}: no answer within {} s", CHECK_TIMEOUT.as_secs())),
+            Err(_) => failures.push(format!("{url}: no response within {} s", CHECK_TIMEOUT.as_secs())),
         }
     }
     degraded.ok_or_else(|| refusal.unwrap_or(Error::Unanswered { tried: failures.join("; ") }))
 }
 
-/// One node's status, raw and parsed, after any election in progress.
+/// Returns one node's status, raw and parsed, after waiting for any election in progress.
 async fn view(api: &Api) -> Result<(String, ClusterStatus), Error> {
     let deadline = Instant::now() + ELECTION_WAIT;
     loop {
@@ -83,7 +83,8 @@ async fn view(api: &Api) -> Result<(String, ClusterStatus), Error> {
     }
 }
 
-/// A node reports a leader only if that leader and a majority responded during the request, so this is never stale.
+/// Returns the shards without a leader. A node reports a leader only if that leader and a quorum responded
+/// during the request, so the result is never stale.
 fn leaderless(status: &ClusterStatus) -> impl Iterator<Item = &Shard> {
     status.shards.iter().filter(|shard| shard.leader.is_none())
 }
@@ -107,12 +108,12 @@ fn show(cluster: ClusterStatus) -> String {
     });
     let shards = Table::new(["shard", "members", "leader", "term", "applied by node"]).rows(shards).render();
     format!(
-        "cluster {}, as node {} sees it\n\n{nodes}\n\n{shards}{warning}",
+        "cluster {}, as seen by node {}\n\n{nodes}\n\n{shards}{warning}",
         cluster.name, cluster.answered_by
     )
 }
 
-/// Who belongs to a shard's group, and what whoever does not simply vote is.
+/// Formats a shard's members, with the role of each one that is not a plain voter.
 fn members(shard: &Shard) -> String {
     let member = |Member { node, role }: &Member| match role.as_str() {
         "voter" => node.to_string(),
@@ -121,11 +122,11 @@ fn members(shard: &Shard) -> String {
     shard.members.iter().map(member).collect::<Vec<_>>().join(", ")
 }
 
-/// Who leads a shard, or why nobody is known to.
+/// Formats a shard's leader, or the reason why it has none.
 fn leader(shard: &Shard) -> String {
     match shard.leader {
         Some(leader) => leader.to_string(),
-        None if !has_majority(shard) => "no majority".to_owned(),
+        None if !has_majority(shard) => "no quorum".to_owned(),
         None => "none".to_owned(),
     }
 }
@@ -162,7 +163,7 @@ mod tests {
     fn a_shard_without_a_leader_says_why() {
         assert_eq!(leader(&shard(Some(2), &[0, 0])), "2");
         assert_eq!(leader(&shard(None, &[0, 0])), "none");
-        assert_eq!(leader(&shard(None, &[0])), "no majority");
+        assert_eq!(leader(&shard(None, &[0])), "no quorum");
     }
 
     #[test]

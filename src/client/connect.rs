@@ -1,4 +1,4 @@
-//! Connections to nodes, encrypted where their URLs say so.
+//! Connection pool and TLS settings of the admin client.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,10 +16,10 @@ use rustls::{ClientConfig, RootCertStore};
 use super::Error;
 use crate::tls::pem;
 
-/// A pool of connections.
 pub(super) type Pool = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
-/// Makes a pool. A proxy of the environment is meant for the web, not for a cluster next door, and is not used.
+/// Creates a connection pool. Proxy environment variables are ignored: they are meant for the internet, not
+/// for the cluster's network.
 pub(super) fn pool(tls: ClientConfig) -> Pool {
     let mut http = HttpConnector::new();
     http.enforce_http(false);
@@ -29,13 +29,12 @@ pub(super) fn pool(tls: ClientConfig) -> Pool {
     Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector)
 }
 
-/// Who is believed to be one of the nodes at `urls`: whom the authorities in the file `ca` vouch for, or this machine's if there
-/// is none.
+/// Builds a TLS configuration that trusts the certificates in `ca`, or else the system's roots.
 pub(super) fn tls(urls: &[Uri], ca: Option<&Path>) -> Result<ClientConfig, Error> {
     let is_encrypted = urls.iter().any(|url| url.scheme() == Some(&Scheme::HTTPS));
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
-        .expect("ring has what the protocol versions take");
+        .expect("ring supports the default protocol versions");
     let config = match ca {
         Some(path) => config.with_root_certificates(authorities(path)?),
         None if is_encrypted => config.with_native_roots().map_err(|source| Error::Roots { source })?,
@@ -53,7 +52,7 @@ fn authorities(path: &Path) -> Result<RootCertStore, Error> {
     Ok(roots)
 }
 
-/// What went wrong, at bottom: "connection refused", and not that a request could not be sent.
+/// Describes the innermost source of `error`, such as "connection refused".
 pub(super) fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     let mut cause = error;
     while let Some(deeper) = cause.source() {
@@ -61,15 +60,15 @@ pub(super) fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     }
     match of_tls(cause) {
         Some(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer)) => {
-            "nobody who is believed here vouches for its certificate; --ca takes the certificate of the cluster's CA"
+            "the server's certificate has an unknown issuer; pass the cluster's CA certificate with --ca"
                 .to_owned()
         }
-        Some(rustls::Error::InvalidMessage(_)) => "it does not speak TLS; try http://".to_owned(),
+        Some(rustls::Error::InvalidMessage(_)) => "the server does not use TLS; try http://".to_owned(),
         _ => cause.to_string(),
     }
 }
 
-/// What TLS complains of. It comes wrapped, by as many as handed it on.
+/// Extracts a rustls error from any number of `io::Error` wrappers.
 fn of_tls<'e>(error: &'e (dyn std::error::Error + 'static)) -> Option<&'e rustls::Error> {
     match error.downcast_ref::<rustls::Error>() {
         Some(found) => Some(found),

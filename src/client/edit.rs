@@ -112,7 +112,8 @@ fn body(fields: &Fields, file: Option<&Path>) -> Result<Value, Error> {
     Ok(body)
 }
 
-/// Sends a write and prints the product. The changes go to stderr with `--json`, so that stdout stays the API's answer.
+/// Sends a write and prints the product. With `--json`, the changes go to stderr so that stdout has only the
+/// API response.
 pub(super) async fn write(target: &Target, id: &str, call: Call) -> Result<(), Error> {
     let api = target.api()?;
     let old = match api.call(Call::get(path::of_product(id, ""))).await {

@@ -1,4 +1,4 @@
-//! Where a node is connected to, for who wants no more than bytes of it.
+//! Raw TCP or TLS connections to a node, used by the load generator.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,37 +13,37 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
-/// Bytes from and to a node.
+/// A plain or TLS connection to a node.
 pub(crate) type Stream = Either<TcpStream, TlsStream<TcpStream>>;
 
-/// A node's address, and who it has to prove to be if what is said there is encrypted.
+/// A node's resolved address and TLS settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Endpoint {
     address: SocketAddr,
-    /// What stands in the header `Host`: what is in front of the node may know it by that.
+    /// The `Host` header value, which a proxy in front of the node may route by.
     host: String,
     tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
 }
 
 impl Endpoint {
-    /// Looks up where the node at `url` is. `config` says who is believed.
+    /// Resolves `url`. `config` is used only if the scheme is `https`.
     pub(super) async fn find(url: &Uri, config: &Arc<ClientConfig>) -> io::Result<Endpoint> {
         let is_encrypted = url.scheme() == Some(&Scheme::HTTPS);
         let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
         let port = url.port_u16().unwrap_or(if is_encrypted { 443 } else { 80 });
         let authority = url.authority().map_or_else(String::new, ToString::to_string);
         let address = tokio::net::lookup_host((host, port)).await?.next();
-        let address = address.ok_or_else(|| io::Error::other("it has no address"))?;
+        let address = address.ok_or_else(|| io::Error::other("the host has no address"))?;
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         Ok(Endpoint { address, host: authority, tls: is_encrypted.then(|| (Arc::clone(config), name)) })
     }
 
-    /// What stands in the header `Host`.
+    /// Returns the `Host` header value.
     pub(crate) fn host(&self) -> &str {
         &self.host
     }
 
-    /// Connects, without delay for small writes.
+    /// Opens a connection with `TCP_NODELAY` set.
     pub(crate) async fn connect(&self) -> io::Result<Stream> {
         let stream = TcpStream::connect(self.address).await?;
         stream.set_nodelay(true)?;
@@ -54,7 +54,7 @@ impl Endpoint {
 }
 
 impl From<SocketAddr> for Endpoint {
-    /// That of a node that speaks plain HTTP.
+    /// Creates a plain HTTP endpoint.
     fn from(address: SocketAddr) -> Endpoint {
         Endpoint { address, host: address.to_string(), tls: None }
     }

@@ -1,35 +1,32 @@
-//! Why a call to a cluster came to nothing.
+//! Admin client errors.
 
 use std::path::PathBuf;
 
 use crate::config;
 
-/// Why a call to a cluster came to nothing.
+/// An error from an admin command.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
-    #[error("--url {url}: {reason}; it takes a URL like http://127.0.0.1:8080")]
+    #[error("--url {url}: {reason}; expected a URL such as http://127.0.0.1:8080")]
     Url { url: String, reason: String },
     #[error("--ca: {source}")]
     Ca { source: crate::tls::Error },
-    #[error(
-        "this machine knows no authorities to believe ({source}); --ca takes the certificate of the cluster's CA"
-    )]
+    #[error("no trusted root certificates found ({source}); pass the cluster's CA certificate with --ca")]
     Roots { source: std::io::Error },
-    #[error("FLASHSALE_TOKEN: {source}; it takes one of the cluster's tokens")]
+    #[error("FLASHSALE_TOKEN: {source}; set it to one of the cluster's tokens")]
     Token { source: config::SecretError },
     #[error(
-        "no node gave a definite answer ({tried}); --url takes the address at which a running node answers HTTP, and can be repeated"
+        "no node gave a definite response ({tried}); pass the HTTP address of a running node with --url, \
+         which can be repeated"
     )]
     Unanswered { tried: String },
     #[error("{status} {code}: {detail}")]
     Refused { status: u16, code: String, detail: String },
-    #[error("{url} answered what this version does not understand: {reason}")]
+    #[error("cannot parse the response from {url}: {reason}")]
     Garbled { url: String, reason: String },
-    #[error("--file {path}: {reason}; it takes a JSON object as `PUT /v1/products/ID` does", path = .path.display())]
+    #[error("--file {path}: {reason}; expected a JSON object, as for `PUT /v1/products/ID`", path = .path.display())]
     ProductFile { path: PathBuf, reason: String },
-    #[error(
-        "node {new} has not taken the place of node {old} yet ({why}); the same command again goes on from there"
-    )]
+    #[error("node {new} has not replaced node {old} yet ({why}); run the same command again to resume")]
     Unfinished { old: u64, new: u64, why: String },
     #[error("{0}")]
     Usage(String),
@@ -45,13 +42,13 @@ pub(crate) enum Error {
     Violations { count: usize },
     #[error(transparent)]
     Config(#[from] Box<config::Error>),
-    #[error("{path}: it has no [payment], so there is nothing to compare with", path = .path.display())]
+    #[error("{path} has no [payment] section, so there is no provider to reconcile with", path = .path.display())]
     NoProvider { path: PathBuf },
-    #[error("the payment provider cannot be called: {source}")]
+    #[error("cannot create the payment provider client: {source}")]
     Provider { source: payment::client::NoClient },
     #[error("{source}")]
     Ledger { source: payment::reconcile::Unavailable },
-    #[error("the books differ in {count} places")]
+    #[error("reconciliation found {count} differences")]
     Differences { count: u64 },
     #[error(transparent)]
     Backup(#[from] crate::backup::Error),
@@ -60,7 +57,7 @@ pub(crate) enum Error {
 }
 
 impl Error {
-    /// Whether the caller has to say something else.
+    /// Returns whether the error is caused by invalid usage or configuration.
     pub(crate) fn is_misuse(&self) -> bool {
         match self {
             Error::Url { .. } | Error::Token { .. } | Error::ProductFile { .. } | Error::Ca { .. } => true,

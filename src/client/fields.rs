@@ -65,7 +65,7 @@ enum Clearable {
     ClosesAt,
 }
 
-/// When a sale opens and closes.
+/// The opening and closing times of a sale.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub(crate) struct Schedule {
@@ -81,7 +81,7 @@ pub(crate) struct Schedule {
 }
 
 impl Fields {
-    /// A request body with only the fields that were given.
+    /// Builds a request body with only the fields that were given.
     pub(super) fn body(&self) -> Result<Value, Error> {
         let price = given([
             ("amount", json!(self.price)),
@@ -145,7 +145,7 @@ pub(super) fn now() -> Timestamp {
     Timestamp::UNIX_EPOCH + wall_clock::now()
 }
 
-/// An object of the members that are neither null nor an empty object.
+/// Builds an object from the members that are neither null nor an empty object.
 pub(super) fn given<const N: usize>(members: [(&str, Value); N]) -> Value {
     members.into_iter().filter(|(_, value)| !value.is_null() && *value != json!({})).collect()
 }

@@ -1,4 +1,4 @@
-//! The admin API for people: each command is one call, sent to the first node that answers.
+//! Admin commands: a command-line client for the cluster's HTTP API.
 
 mod api;
 mod audit;
@@ -31,29 +31,29 @@ pub(crate) use shape::{AuditReport, ClusterStatus, List, Order, Product, Refund,
 
 use crate::config::Secret;
 
-/// What can be asked of a running cluster.
+/// Commands that operate on a running cluster.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Imports, creates, changes, shows and pauses products.
+    /// Imports, creates, updates, shows and pauses products.
     #[command(subcommand)]
     Product(product::Command),
-    /// Lists orders, gives refunds.
+    /// Lists, shows, exports and refunds orders.
     #[command(subcommand)]
     Order(order::Command),
-    // What is said of these here would stand in the place of all that their arguments say.
+    // A doc comment on these variants would replace the help text of their `Args` types.
     Audit(audit::Args),
     Reconcile(reconcile::Args),
     Backup(backup::Args),
-    /// Tells how the cluster is, puts a node in the place of another.
+    /// Shows cluster status and replaces nodes.
     #[command(subcommand)]
     Cluster(cluster::Command),
 }
 
-/// Which cluster is asked, and how the answer looks.
+/// Connection and output options shared by the admin commands.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Target {
-    /// A node's URL; repeat it for more, or put commas or spaces between them: if one does not answer, the next is asked,
-    /// with the same idempotency key. The token is taken from FLASHSALE_TOKEN.
+    /// A node's URL. Repeat the flag, or separate URLs with commas or spaces: if a node does not respond, the
+    /// request is retried on the next with the same idempotency key. The token is read from FLASHSALE_TOKEN.
     #[arg(
         long = "url",
         value_name = "URL",
@@ -61,27 +61,26 @@ pub(crate) struct Target {
         default_values_t = ["http://127.0.0.1:8080", "http://127.0.0.1:8081", "http://127.0.0.1:8082"].map(String::from)
     )]
     urls: Vec<String>,
-    /// Believe nodes that speak HTTPS on the word of the certificates in this file, which are those of the cluster's CA, and not
-    /// of the authorities that this machine knows.
+    /// The cluster's CA certificate, trusted for HTTPS instead of the system's roots.
     #[arg(long, value_name = "FILE", env = "FLASHSALE_CA")]
     ca: Option<PathBuf>,
-    /// Print the answer as it came, in JSON.
+    /// Print the result as JSON.
     #[arg(long)]
     json: bool,
 }
 
 impl Target {
-    /// The API of the nodes meant.
+    /// Returns a client for the nodes given by `--url`.
     pub(crate) fn api(&self) -> Result<Api, Error> {
         self.api_at(&self.urls)
     }
 
-    /// The API of the nodes at other URLs.
+    /// Returns a client for `urls`, with the same token and CA.
     pub(crate) fn api_at(&self, urls: &[String]) -> Result<Api, Error> {
         Api::new(&apart(urls), Target::token()?, self.ca.as_deref())
     }
 
-    /// The nodes by their URLs, each with an API of its own.
+    /// Returns each node's URL with a client for that node alone.
     pub(crate) fn nodes(&self) -> Result<Vec<(String, Api)>, Error> {
         let node = |url: String| {
             let api = Api::new(std::slice::from_ref(&url), Target::token()?, self.ca.as_deref())?;
@@ -90,7 +89,7 @@ impl Target {
         apart(&self.urls).into_iter().map(node).collect()
     }
 
-    /// What the cluster is called with.
+    /// Reads the API token from `FLASHSALE_TOKEN`.
     pub(crate) fn token() -> Result<Option<Secret>, Error> {
         match std::env::var("FLASHSALE_TOKEN") {
             Err(_) => Ok(None),
@@ -98,12 +97,11 @@ impl Target {
         }
     }
 
-    /// Whether the result is for machines.
     pub(crate) fn wants_json(&self) -> bool {
         self.json
     }
 
-    /// Makes a call and prints its answer, with `show` for people.
+    /// Sends a request and prints the response: raw with `--json`, otherwise formatted by `show`.
     async fn ask<T: serde::de::DeserializeOwned>(
         &self,
         call: Call,
@@ -119,20 +117,20 @@ impl Target {
     }
 }
 
-/// URLs of which each may be several, with commas or spaces between them.
+/// Splits each argument at commas and whitespace.
 fn apart(urls: &[String]) -> Vec<String> {
     let is_between = |character: char| character == ',' || character.is_whitespace();
     let apart = urls.iter().flat_map(|url| url.split(is_between));
     apart.filter(|url| !url.is_empty()).map(str::to_owned).collect()
 }
 
-/// An amount of money on the command line.
+/// Parses an amount of money in minor units.
 fn minor_units(text: &str) -> Result<u64, String> {
-    let takes = "it takes a whole number of minor units, like 1950 for 19.50 of a currency with cents";
+    let takes = "expected a whole number of minor units, such as 1950 for 19.50 in a currency with cents";
     text.parse().map_err(|_| takes.to_owned())
 }
 
-/// Does what a command asks for.
+/// Runs an admin command.
 pub(crate) fn run(command: Command) -> Result<(), Error> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

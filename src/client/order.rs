@@ -1,4 +1,4 @@
-//! `flashsale order`: what was sold.
+//! `flashsale order`: lists, shows, exports and refunds orders.
 
 mod export;
 mod query;
@@ -15,17 +15,17 @@ use super::{Call, Error, Target, path};
 use crate::output;
 use query::{Filter, OrderDetails, Pages};
 
-/// What can be done with orders.
+/// Subcommands of `flashsale order`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Lists orders, newest first.
     List {
         #[command(flatten)]
         filter: Filter,
-        /// How many, from 1 to 100.
+        /// Page size, from 1 to 100.
         #[arg(long, value_name = "N")]
         limit: Option<u16>,
-        /// From behind the cursor that the page before ended with.
+        /// Continue from the cursor printed with the previous page.
         #[arg(long, value_name = "CURSOR")]
         after: Option<String>,
         #[command(flatten)]
@@ -33,20 +33,21 @@ pub(crate) enum Command {
     },
     /// Shows an order with its metadata and refunds.
     Show {
-        /// The order.
+        /// The order's id.
         id: String,
         #[command(flatten)]
         target: Target,
     },
     Export(export::Args),
-    /// Gives money back: by the payment provider if it took it; else it records what the shop gave back itself.
+    /// Refunds an order through the payment provider, or records the shop's own refund if it was paid
+    /// elsewhere.
     Refund {
-        /// The order.
+        /// The order's id.
         id: String,
-        /// How much, in minor units [default: all that is left].
+        /// The amount in minor units [default: the unrefunded remainder].
         #[arg(long, value_parser = super::minor_units)]
         amount: Option<u64>,
-        /// Put the units back on sale; only with the refund that completes the order's amount.
+        /// Put the units back on sale; allowed only if this refund completes a full refund of the order.
         #[arg(long)]
         restock: bool,
         #[command(flatten)]
@@ -54,7 +55,7 @@ pub(crate) enum Command {
     },
 }
 
-/// Does what a command asks for.
+/// Runs a `flashsale order` subcommand.
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::List { filter, limit, after, target } => {
@@ -73,7 +74,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
 }
 
 fn list(orders: List<OrderDetails>) -> String {
-    let headings = ["order", "status", "units", "amount", "refunded", "buyer", "made", "product", "sku"];
+    let headings = ["order", "status", "units", "amount", "refunded", "buyer", "created", "product", "sku"];
     let rows = orders.data.into_iter().map(|OrderDetails { order, product_id, sku, .. }| {
         let [amount, refunded] =
             [order.amount, order.refunded_amount].map(|amount| display(amount, &order.currency));

@@ -1,4 +1,4 @@
-//! `flashsale product`: what is sold.
+//! `flashsale product`: manages products and their stock.
 
 use clap::{ArgGroup, Subcommand};
 use serde::Deserialize;
@@ -12,7 +12,7 @@ use super::table::Table;
 use super::{Call, Error, Target, import};
 use crate::output::escape;
 
-/// What can be done with products.
+/// Subcommands of `flashsale product`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Creates and updates products from a shop's export or a spreadsheet.
@@ -36,10 +36,10 @@ pub(crate) enum Command {
         /// Only products of this group.
         #[arg(long)]
         group: Option<String>,
-        /// How many, from 1 to 100.
+        /// Page size, from 1 to 100.
         #[arg(long, value_name = "N")]
         limit: Option<u16>,
-        /// From behind the cursor that the page before ended with.
+        /// Continue from the cursor printed with the previous page.
         #[arg(long, value_name = "CURSOR")]
         after: Option<String>,
         #[command(flatten)]
@@ -47,7 +47,7 @@ pub(crate) enum Command {
     },
     /// Shows a product.
     Show {
-        /// The product.
+        /// The product's id.
         id: String,
         #[command(flatten)]
         target: Target,
@@ -55,7 +55,7 @@ pub(crate) enum Command {
     /// Changes a product's stock by a number of units, or sets it. Held and sold units cannot be removed.
     #[command(group = ArgGroup::new("units").required(true))]
     Adjust {
-        /// The product.
+        /// The product's id.
         id: String,
         /// Units to add, or to remove if negative.
         #[arg(long, allow_negative_numbers = true, value_name = "UNITS", group = "units")]
@@ -69,7 +69,7 @@ pub(crate) enum Command {
         /// Fail unless exactly this many units are sold.
         #[arg(long, value_name = "UNITS")]
         expected_sold: Option<u64>,
-        /// Why, for the record.
+        /// The reason, recorded with the adjustment.
         #[arg(long, value_name = "TEXT")]
         reason: String,
         #[command(flatten)]
@@ -89,9 +89,9 @@ pub(crate) enum Command {
         #[command(flatten)]
         selection: Selection,
     },
-    /// Takes a product out of sale for good. Holds, payments and orders go on; it cannot be undone.
+    /// Permanently removes a product from sale. Existing holds, payments and orders are unaffected.
     Archive {
-        /// The product.
+        /// The product's id.
         id: String,
         #[command(flatten)]
         precondition: Precondition,
@@ -103,7 +103,7 @@ pub(crate) enum Command {
 /// One product, or all products of a group.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Selection {
-    /// The product.
+    /// The product's id.
     #[arg(required_unless_present = "group")]
     id: Option<String>,
     /// Change all products of this group atomically. A group is the part of an id before the first dot.
@@ -144,7 +144,7 @@ impl Selection {
     }
 }
 
-/// Does what a command asks for.
+/// Runs a `flashsale product` subcommand.
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::Import(args) => import::run(args).await,
@@ -218,7 +218,7 @@ pub(super) fn show(product: Product) -> String {
         ("payment", product.payment),
         ("per buyer", product.max_per_buyer.to_string()),
         ("hold", format!("{} s", product.hold_seconds)),
-        ("opens", product.opens_at.unwrap_or_else(|| "at once".to_owned())),
+        ("opens", product.opens_at.unwrap_or_else(|| "immediately".to_owned())),
         ("closes", product.closes_at.unwrap_or_else(|| "never".to_owned())),
         ("revision", product.revision.to_string()),
     ];

@@ -1,4 +1,4 @@
-//! `flashsale reconcile`: our orders against the payment provider's ledger.
+//! `flashsale reconcile`: compares orders with the payment provider's ledger.
 
 mod books;
 mod report;
@@ -18,24 +18,24 @@ use books::seconds;
 use super::{Error, Target};
 use crate::config::Config;
 
-/// How much older than an order its payment may be: a hold lasts a day at most, and then some.
+/// How much older than its order a payment can be, in seconds: the one-day hold limit plus a margin.
 const BEFORE: u64 = 2 * 86_400;
 
-/// Compares orders with the payment provider's ledger; exit status 1 if anything differs.
+/// Compares orders with the payment provider's ledger; exits with status 1 if they differ.
 ///
-/// Run it where the configuration's secrets are, with a token of the role viewer in FLASHSALE_TOKEN. The ledger is read
-/// through the provider's API, a hundred payments a call and one call after the other, at most at the rates of the
-/// configuration. The nodes do not know of it, so it adds to what they ask of the same accounts.
+/// Requires access to the configuration's secrets, and a token with the viewer role in FLASHSALE_TOKEN. The
+/// ledger is read sequentially through the provider's API, 100 payments per call, within the configured rate
+/// limits. The nodes do not account for these calls, which add to their load on the same accounts.
 ///
-/// What differs is read once more, of both books. A payment that is being carried out is no difference, nor is a refund that
-/// is on its way. Exit status 0 if the books agree, 1 if they differ or could not be read, 2 if the configuration or an
-/// option cannot be used.
+/// Each mismatch is rechecked on both sides. Payments and refunds in progress are not reported. Exits with
+/// status 0 if both sides match, 1 if they differ or cannot be read, and 2 if the configuration or an option
+/// is invalid.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The cluster's configuration, for its [payment].
+    /// The cluster's configuration file, for its [payment] section.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Only what was paid from this moment on, like 2026-11-27T18:00:00Z [default: all there is].
+    /// Check only payments from this time on, such as 2026-11-27T18:00:00Z [default: all].
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
     /// Time zone of a --since without an offset, such as Europe/Berlin.
@@ -45,7 +45,7 @@ pub(crate) struct Args {
     target: Target,
 }
 
-/// Compares, and tells.
+/// Runs `flashsale reconcile`.
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let config = Config::load(&args.config).map_err(Box::new)?;
     let config = config.payment.ok_or(Error::NoProvider { path: args.config })?;

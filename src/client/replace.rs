@@ -1,4 +1,4 @@
-//! `flashsale cluster replace`: another node in the place of one.
+//! `flashsale cluster replace`: replaces a member of the cluster.
 
 use std::time::{Duration, Instant};
 
@@ -8,27 +8,27 @@ use super::shape::{Replacement, ReplacementShard};
 use super::{Call, Error, Target};
 use crate::output;
 
-/// How long is waited between two looks.
 const LOOK_EVERY: Duration = Duration::from_millis(300);
 
-/// Puts a new node in the place of one that is lost, or that is to go; exit status 1 unless it has that place in the end.
+/// Replaces a lost or retiring node; exits with status 1 if the replacement does not complete.
 ///
-/// Start the new node first: with a configuration that names it in the place of the old one, under an id that no node of
-/// the cluster ever had, and with an empty directory. It comes in as a learner, and takes the old one's place in every
-/// shard once it has caught up; the old one never comes back under its id. Sales go on meanwhile. Nothing is lost if this
-/// command, or any one node, is interrupted: the same command again goes on from there, and says so when there is nothing
-/// left to do. A majority must be running, not counting the old node.
-/// If the new node is lost for good before it is done, start another
-/// one and replace that: with `--old` naming the node that is lost, it takes the place of both.
+/// Start the new node first, with an empty data directory, an id that the cluster has never used, and a
+/// configuration that lists it instead of the old node. It joins every shard as a learner and replaces the
+/// old node once it has caught up. The old id can never be reused. Sales continue throughout. A quorum must
+/// be running, not counting the old node.
+///
+/// It is safe to interrupt this command or any one node: run the same command again to resume. If the new
+/// node is permanently lost before the replacement completes, start another and pass the lost new node as
+/// `--old`; the third node then replaces both.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The node that goes.
+    /// The id of the node to remove.
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]
     old: u32,
-    /// The node that comes.
+    /// The id of the node to add.
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]
     new: u32,
-    /// Where the others reach the node that comes: its `peer.advertise`.
+    /// Peer address of the new node (its `peer.advertise`).
     #[arg(long, value_name = "HOST:PORT")]
     peer: String,
     /// How long to keep trying: seconds, or a duration such as 10m.
@@ -42,7 +42,7 @@ fn duration(text: &str) -> Result<Duration, humantime::DurationError> {
     text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text))
 }
 
-/// Replaces a node, step by step; what is done is told on stderr.
+/// Drives the replacement to completion, printing progress to stderr.
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let Args { old, new, peer, within, target } = args;
     let api = target.api()?;
@@ -61,7 +61,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
             if target.json {
                 output::line(&text);
             } else {
-                output::line(format!("node {new} has taken the place of node {old} in every shard"));
+                output::line(format!("node {new} has replaced node {old} in every shard"));
             }
             return Ok(());
         }
@@ -72,7 +72,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     }
 }
 
-/// How far it is, in a line: how many shards are done, and what the first of the others is at.
+/// Formats progress as one line: the number of finished shards and the stage of the first unfinished one.
 fn show(progress: &Replacement) -> String {
     let (done, all) = (progress.shards.iter().filter(|shard| is_done(shard)).count(), progress.shards.len());
     let behind = progress.waiting.clone().or_else(|| progress.shards.iter().find(|s| !is_done(s)).map(at));
@@ -88,11 +88,11 @@ fn at(shard: &ReplacementShard) -> String {
     let id = shard.id;
     match (shard.stage.as_str(), &shard.reason, shard.behind) {
         ("catching_up", _, Some(behind)) => format!("shard {id}: the new node is {behind} entries behind"),
-        ("catching_up", ..) => format!("shard {id}: the new node begins to learn"),
-        ("adding", ..) => format!("shard {id}: the new node is made known"),
-        ("handing_over", ..) => format!("shard {id}: the old node hands over what it leads"),
-        ("swapping", ..) => format!("shard {id}: the new node takes the old one's place"),
-        ("waiting", Some(reason), _) => format!("shard {id}: waits: {reason}"),
+        ("catching_up", ..) => format!("shard {id}: the new node is starting to catch up"),
+        ("adding", ..) => format!("shard {id}: adding the new node as a learner"),
+        ("handing_over", ..) => format!("shard {id}: transferring leadership from the old node"),
+        ("swapping", ..) => format!("shard {id}: replacing the old voter with the new node"),
+        ("waiting", Some(reason), _) => format!("shard {id}: waiting: {reason}"),
         (other, ..) => format!("shard {id}: {other}"),
     }
 }

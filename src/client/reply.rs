@@ -1,4 +1,4 @@
-//! What a node answered.
+//! Buffered HTTP responses.
 
 use http::{Response, Uri};
 use http_body_util::BodyExt;
@@ -8,20 +8,20 @@ use serde_json::Value;
 
 use super::Error;
 
-/// A definite answer.
+/// A complete response from a node.
 #[derive(Clone, Debug)]
 pub(crate) struct Reply {
-    /// Who gave it.
+    /// The URL of the node that responded.
     pub(super) url: String,
     pub(crate) status: u16,
-    /// Null if there was none.
+    /// The parsed body, or null if it is empty or not JSON.
     pub(super) body: Value,
-    /// As it came.
+    /// The raw body.
     pub(super) text: String,
 }
 
 impl Reply {
-    /// Reads an answer to its end.
+    /// Reads the whole response body.
     pub(super) async fn receive(node: &Uri, response: Response<Incoming>) -> Result<Reply, String> {
         let status = response.status().as_u16();
         let bytes = response.into_body().collect().await.map_err(|error| error.to_string())?.to_bytes();
@@ -30,7 +30,7 @@ impl Reply {
         Ok(Reply { url: node.to_string(), status, body, text })
     }
 
-    /// Itself if it says that what was asked of `thing` was done.
+    /// Converts a non-2xx response into an error. `resource` names the requested item in a 404 message.
     pub(super) fn accepted(self, thing: &str) -> Result<Reply, Error> {
         if (200..300).contains(&self.status) {
             return Ok(self);
@@ -38,7 +38,7 @@ impl Reply {
         let word = |name: &str| self.body.get(name).and_then(Value::as_str).map(str::to_owned);
         let detail = word("detail").or_else(|| word("title")).unwrap_or_else(|| self.text.clone());
         let detail = match self.status {
-            401 => format!("{detail}; the token is taken from FLASHSALE_TOKEN"),
+            401 => format!("{detail}; the token is read from FLASHSALE_TOKEN"),
             404 => format!("{thing}: {detail}"),
             _ => detail,
         };
@@ -49,13 +49,13 @@ impl Reply {
         })
     }
 
-    /// What it says, in types.
+    /// Deserializes the body.
     pub(crate) fn read<T: DeserializeOwned>(self) -> Result<T, Error> {
         let url = self.url;
         serde_json::from_value(self.body).map_err(|error| Error::Garbled { url, reason: error.to_string() })
     }
 
-    /// What a problem is, in a few words.
+    /// Returns the status and problem code, such as `503 unavailable`.
     pub(super) fn problem(&self) -> String {
         let code = self.body.get("code").and_then(Value::as_str).unwrap_or("no code");
         format!("{} {code}", self.status)

@@ -1,4 +1,4 @@
-//! The shapes of answers, as far as they are shown. Fields of later versions are ignored.
+//! Response bodies, limited to the fields that the CLI uses. Unknown fields are ignored.
 
 pub(crate) use catalog::product::{Product, Stock};
 use serde::Deserialize;
@@ -11,12 +11,11 @@ pub(crate) struct List<T> {
     pub(crate) next_cursor: Option<String>,
 }
 
-/// An order.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Order {
     pub(crate) id: String,
     pub(crate) reservation_id: String,
-    /// What the payment is called where it was taken.
+    /// The payment's id in the system that processed it.
     pub(crate) payment_id: Option<String>,
     pub(crate) buyer_id: String,
     pub(crate) quantity: u64,
@@ -28,7 +27,6 @@ pub(crate) struct Order {
     pub(crate) created_at: String,
 }
 
-/// A refund.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Refund {
     pub(crate) id: String,
@@ -45,7 +43,7 @@ pub(crate) struct Adjustment {
     pub(crate) reason: String,
 }
 
-/// The cluster as a node sees it.
+/// The cluster's status as seen by one node.
 #[derive(Debug, Deserialize)]
 pub(crate) struct ClusterStatus {
     pub(crate) name: String,
@@ -54,7 +52,6 @@ pub(crate) struct ClusterStatus {
     pub(crate) shards: Vec<Shard>,
 }
 
-/// A node of the cluster.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Node {
     pub(crate) id: u64,
@@ -63,7 +60,6 @@ pub(crate) struct Node {
     pub(crate) reachable: bool,
 }
 
-/// A shard.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Shard {
     pub(crate) id: u16,
@@ -73,14 +69,14 @@ pub(crate) struct Shard {
     pub(crate) replicas: Vec<Replica>,
 }
 
-/// A member of a shard's group.
+/// A member of a shard's Raft group.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Member {
     pub(crate) node: u64,
     pub(crate) role: String,
 }
 
-/// How far a replacement is.
+/// The progress of a node replacement.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Replacement {
     pub(crate) done: bool,
@@ -88,7 +84,7 @@ pub(crate) struct Replacement {
     pub(crate) waiting: Option<String>,
 }
 
-/// How far a shard is with a replacement.
+/// One shard's progress in a node replacement.
 #[derive(Debug, Deserialize)]
 pub(crate) struct ReplacementShard {
     pub(crate) id: u16,
@@ -97,7 +93,6 @@ pub(crate) struct ReplacementShard {
     pub(crate) reason: Option<String>,
 }
 
-/// A replica of a shard.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Replica {
     pub(crate) node: u64,
@@ -105,7 +100,7 @@ pub(crate) struct Replica {
     pub(crate) lag: u64,
 }
 
-/// What the self-audit found.
+/// The result of an audit.
 #[derive(Debug, Deserialize)]
 pub(crate) struct AuditReport {
     pub(crate) ok: bool,
@@ -116,7 +111,7 @@ pub(crate) struct AuditReport {
     pub(crate) payments: PaymentAudit,
 }
 
-/// A product's count on one replica.
+/// A product's counts on one replica.
 #[derive(Debug, Deserialize)]
 pub(crate) struct ProductAudit {
     pub(crate) product_id: String,
@@ -129,7 +124,7 @@ pub(crate) struct ProductAudit {
     pub(crate) payments: PaymentCounts,
 }
 
-/// The payments by the provider.
+/// Audit results for provider payments.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct PaymentAudit {
     #[serde(flatten)]
@@ -137,7 +132,7 @@ pub(crate) struct PaymentAudit {
     pub(crate) open_alarms: Vec<OpenAlarm>,
 }
 
-/// How many payments by the provider stand where.
+/// Counts of provider payments by state.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct PaymentCounts {
     pub(crate) orders: ChargedOrders,
@@ -147,7 +142,7 @@ pub(crate) struct PaymentCounts {
     pub(crate) alarms: Alarms,
 }
 
-/// Orders by the state of their capture.
+/// Order counts by capture status.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct ChargedOrders {
     pub(crate) pending: u64,
@@ -155,14 +150,14 @@ pub(crate) struct ChargedOrders {
     pub(crate) failed: u64,
 }
 
-/// Refunds that did not arrive.
+/// Counts of refunds that have not succeeded.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct OpenRefunds {
     pub(crate) pending: u64,
     pub(crate) failed: u64,
 }
 
-/// Money in one currency, in its minor units.
+/// Totals for one currency, in minor units.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Takings {
     pub(crate) currency: String,
@@ -172,7 +167,7 @@ pub(crate) struct Takings {
     pub(crate) refunding: u64,
 }
 
-/// How many alarms are open.
+/// Counts of open alarms by kind.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct Alarms {
     pub(crate) unsettled: u64,
@@ -181,7 +176,7 @@ pub(crate) struct Alarms {
     pub(crate) refund_returned: u64,
 }
 
-/// A payment that somebody has to look at.
+/// A payment that needs an operator's attention.
 #[derive(Debug, Deserialize)]
 pub(crate) struct OpenAlarm {
     pub(crate) alarm: String,

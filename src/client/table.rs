@@ -1,25 +1,24 @@
-//! Tables for people.
+//! Plain-text tables.
 
 use crate::output::escape;
 
-/// A table: headings, and rows of as many cells.
+/// A table whose first row holds the headings.
 pub(super) struct Table<const COLUMNS: usize> {
     rows: Vec<[String; COLUMNS]>,
 }
 
 impl<const COLUMNS: usize> Table<COLUMNS> {
-    /// A table without rows.
     pub(super) fn new(headings: [&str; COLUMNS]) -> Table<COLUMNS> {
         Table { rows: vec![headings.map(str::to_owned)] }
     }
 
-    /// The same with more rows. Cells are escaped here so that column widths match what is printed.
+    /// Appends rows. Cells are escaped here so that column widths match what is printed.
     pub(super) fn rows(mut self, rows: impl IntoIterator<Item = [String; COLUMNS]>) -> Table<COLUMNS> {
         self.rows.extend(rows.into_iter().map(|row| row.map(|cell| escape(&cell))));
         self
     }
 
-    /// Its text: columns as wide as their widest cell, numbers to the right.
+    /// Renders the table, fitting each column to its widest cell and right-aligning numeric columns.
     pub(super) fn render(&self) -> String {
         let width =
             |column: usize| self.rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
@@ -40,7 +39,7 @@ impl<const COLUMNS: usize> Table<COLUMNS> {
     }
 }
 
-/// A table, and below it how to get the next page if there is one.
+/// Appends the `--after` hint for the next page, if there is one.
 pub(super) fn with_cursor(table: String, cursor: Option<String>) -> String {
     match cursor {
         Some(cursor) => format!("{table}\nmore: --after {cursor}"),

@@ -1,4 +1,4 @@
-//! The clients' own books: what they were told, and how long it took.
+//! Results and latencies as observed by the clients.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,36 +8,35 @@ use hdrhistogram::Histogram;
 use super::hold::Hold;
 use super::outage::Outage;
 
-/// The longest latency that is told from longer ones, in microseconds: nobody waits longer.
+/// Upper bound of the latency histogram. Longer latencies are clamped to it.
 const LATENCY_MAX: u64 = 60_000_000;
 
-/// What the clients were told.
+/// The responses that the clients received during a run.
 #[derive(Debug)]
 pub(crate) struct Books {
     pub(super) attempts: u64,
     pub(super) grants_before_kill: u64,
     pub(super) grants_after_kill: u64,
-    /// Attempts settled in each second since the beginning.
+    /// Attempts completed in each second since the start.
     seconds: Vec<u64>,
-    /// By code.
+    /// Refusal counts by problem code.
     pub(super) refused: BTreeMap<String, u64>,
     pub(super) unknown: u64,
-    /// In microseconds.
+    /// Attempt latencies in microseconds.
     pub(super) latency: Histogram<u64>,
     pub(super) excluded: u64,
     pub(super) holds: Vec<Hold>,
-    /// Cards that were declined.
+    /// The number of declined cards.
     pub(super) declined: u64,
-    /// When the first attempt was sent.
+    /// The start of the run.
     pub(crate) began: Instant,
-    /// Attempts settled, and when, once the last newcomer had come.
+    /// The attempt count and time at the end of the arrival phase.
     pub(super) rush: Option<(u64, Instant)>,
-    /// When nothing was left to do.
+    /// The end of the run.
     pub(super) ended: Instant,
 }
 
 impl Books {
-    /// Empty books.
     pub(super) fn new() -> Books {
         Books {
             attempts: 0,
@@ -47,7 +46,7 @@ impl Books {
             refused: BTreeMap::new(),
             unknown: 0,
             latency: Histogram::new_with_bounds(1, LATENCY_MAX, 3)
-                .expect("the bounds and three digits are allowed"),
+                .expect("the histogram bounds and precision are valid"),
             excluded: 0,
             holds: Vec::new(),
             declined: 0,
@@ -57,7 +56,7 @@ impl Books {
         }
     }
 
-    /// How long an attempt took that began at `since`, unless the outage had a part in it.
+    /// Counts a completed attempt, and records its latency unless it overlapped the outage.
     pub(super) fn time(&mut self, since: Instant, done: Instant, outage: &Outage) {
         self.attempts += 1;
         self.count_second(done);
@@ -77,12 +76,11 @@ impl Books {
         self.seconds[second] += 1;
     }
 
-    /// How many attempts were settled in the best second.
+    /// Returns the highest number of attempts completed in one second.
     pub(super) fn best_second(&self) -> u64 {
         self.seconds.iter().copied().max().unwrap_or(0)
     }
 
-    /// An attempt was granted.
     pub(super) fn grant(&mut self, done: Instant, outage: &Outage) {
         match outage.began_before(done) {
             true => self.grants_after_kill += 1,
@@ -90,7 +88,6 @@ impl Books {
         }
     }
 
-    /// An attempt was refused.
     pub(super) fn refuse(&mut self, code: &str) {
         match self.refused.get_mut(code) {
             Some(count) => *count += 1,
@@ -98,12 +95,13 @@ impl Books {
         }
     }
 
-    /// The last newcomer was answered.
+    /// Marks the end of the arrival phase, in which new buyers arrive.
     pub(crate) fn end_rush(&mut self) {
         self.rush = Some((self.attempts, Instant::now()));
     }
 
-    /// Attempts and the time in which newcomers made them. Those who come back in ones and twos later do not count.
+    /// Returns the attempt count and duration of the arrival phase. Later attempts by returning buyers are
+    /// excluded.
     pub(super) fn rush(&self) -> (u64, Duration) {
         let (attempts, ended) = self.rush.unwrap_or((self.attempts, self.ended));
         (attempts, ended - self.began)

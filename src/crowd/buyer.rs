@@ -1,4 +1,4 @@
-//! Buyers, and what they do with a hold.
+//! Simulated buyers and what they do with a hold.
 
 use std::time::{Duration, Instant};
 
@@ -6,52 +6,52 @@ use super::random::Random;
 use super::sale::{Manners, Sale};
 use super::wallet::{Card, Wallet, wallet};
 
-/// A buyer who comes, for the first time or again.
+/// One visit of a buyer, which makes one reservation attempt.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Visit {
-    /// Which buyer.
+    /// The buyer's number.
     pub(super) buyer: u64,
-    /// How often they have come before.
+    /// The number of earlier visits by this buyer.
     pub(super) returns: u64,
-    /// When they were to be let in, if their time runs from there and not from the first sending.
+    /// The scheduled send time. If set, latency is measured from here instead of from the first send.
     pub(super) due: Option<Instant>,
 }
 
-/// How often a buyer who is turned away comes back at most.
+/// The maximum number of times that a buyer returns.
 const RETURNS_MAX: u64 = 8;
-/// Of those who come to pay, how many in a hundred have a card that does not do first.
+/// The percentage of `BuyerBehavior::Pay` buyers whose first card is declined.
 const DECLINED_PERCENT: u64 = 5;
 
-/// What a buyer does with a hold.
+/// A buyer's action on a granted hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// Nothing: it ends by itself.
+    /// Lets the hold expire.
     Abandons,
-    /// Thinks it over, and gives the hold back.
+    /// Cancels the hold after a delay.
     GivesBack { thinks: Duration },
-    /// Holds it until all have come, and gives it back.
+    /// Keeps the hold until all buyers have arrived, then cancels it.
     Returns,
-    /// Pays, and takes a while on the bank's page if it is shown.
+    /// Pays after `think_time`, and spends `auth_time` on the card authentication page if redirected there.
     Buys { thinks: Duration, dwells: Duration, wallet: Wallet },
 }
 
 impl Visit {
-    /// A newcomer.
+    /// Creates a buyer's first visit.
     pub(crate) fn first(buyer: u64) -> Visit {
         Visit { buyer, returns: 0, due: None }
     }
 
-    /// The visit of a buyer who has come so often before, and is to be let in at a certain time.
+    /// Creates a visit that is scheduled for `scheduled_at`.
     pub(crate) fn due(buyer: u64, returns: u64, due: Instant) -> Visit {
         Visit { buyer, returns, due: Some(due) }
     }
 
-    /// The buyer's next visit, unless they have had enough.
+    /// Returns the buyer's next visit, or `None` after `RETURNS_MAX` returns.
     pub(super) fn again(self) -> Option<Visit> {
         (self.returns < RETURNS_MAX).then_some(Visit { returns: self.returns + 1, ..self })
     }
 
-    /// What the buyer will do with a hold.
+    /// Chooses the buyer's action on a hold, deterministically from `seed`.
     pub(super) fn fate(self, manners: Manners, seed: u64) -> Fate {
         let mut random = Random::new(seed, self.buyer);
         let thinks = Duration::from_millis(random.below(60));
@@ -63,7 +63,7 @@ impl Visit {
                 let first = if chance < DECLINED_PERCENT { Card::Declined } else { Card::Good };
                 Fate::Buys { thinks, dwells, wallet: [first, Card::Good, Card::Good] }
             }
-            // Who came back for a hold pays for it.
+            // A returning buyer always pays.
             Manners::Human => match chance {
                 0..15 if self.returns == 0 => Fate::Abandons,
                 15..25 if self.returns == 0 => Fate::GivesBack { thinks },
@@ -72,12 +72,12 @@ impl Visit {
         }
     }
 
-    /// The buyer's id.
+    /// Returns the buyer's id.
     pub(super) fn id(self, sale: &Sale) -> String {
         format!("{}-{}", sale.guests, self.buyer)
     }
 
-    /// The idempotency key of this visit's attempt.
+    /// Returns the idempotency key of this visit's attempt.
     pub(super) fn key(self) -> String {
         format!("visit-{}-{}", self.buyer, self.returns)
     }

@@ -1,7 +1,7 @@
-//! A connection to a node, with one request on it at a time.
+//! A minimal HTTP/1.1 connection with one request in flight at a time.
 //!
-//! The crowd shares the machine with the nodes that it tests, so this is as lean as can be: a request is one write of
-//! bytes that were made before, an answer is one read, and only its status and a word or two are looked at.
+//! The load generator may share a machine with the nodes, so it keeps CPU use low: a request is one write of
+//! prebuilt bytes, a response is usually one read, and only the status and a few fields are parsed.
 
 use std::time::Duration;
 
@@ -12,14 +12,13 @@ use tokio::time::timeout;
 use super::errand::Errand;
 use crate::client::{Endpoint, Stream};
 
-/// How long an answer may take: a little more than a node itself waits.
+/// Timeout for connecting and for each request, slightly above the node's own request timeout.
 const ANSWER_MAX: Duration = Duration::from_secs(6);
-/// How many headers an answer has at most.
 const HEADERS_MAX: usize = 32;
-/// How much of an answer is read at once: more than any has that this client asks for.
+/// Read buffer size, larger than any expected response.
 const READ: usize = 4_096;
 
-/// A connection to a node. After an error it is good for nothing.
+/// A connection to a node. It must not be reused after an error.
 #[derive(Debug)]
 pub(super) struct Connection {
     stream: Stream,
@@ -28,19 +27,18 @@ pub(super) struct Connection {
     received: BytesMut,
 }
 
-/// What a node answered.
+/// A response's status and body.
 #[derive(Clone, Debug)]
 pub(super) struct Answer {
     pub(super) status: u16,
     pub(super) body: Bytes,
 }
 
-/// No answer came, or none that can be read: whether the request took effect is unknown.
+/// No valid response arrived, so the request may or may not have taken effect.
 #[derive(Debug)]
 pub(super) struct Lost;
 
 impl Connection {
-    /// Connects to a node.
     pub(super) async fn open(node: &Endpoint) -> Result<Connection, Lost> {
         let opened = timeout(ANSWER_MAX, node.connect()).await.map_err(|_| Lost)?;
         let stream = opened.map_err(|_| Lost)?;
@@ -48,7 +46,7 @@ impl Connection {
         Ok(Connection { stream, host, sent: Vec::new(), received: BytesMut::new() })
     }
 
-    /// Sends a request, and waits for its answer.
+    /// Sends a request and waits for its response.
     pub(super) async fn send(&mut self, errand: &Errand) -> Result<Answer, Lost> {
         timeout(ANSWER_MAX, self.exchange(errand)).await.map_err(|_| Lost)?
     }
@@ -61,7 +59,7 @@ impl Connection {
             self.received.reserve(READ);
             let read = self.stream.read_buf(&mut self.received).await.map_err(|_| Lost)?;
             if let Some((answer, length)) = Answer::parse(&self.received)? {
-                // Nothing was asked that could come behind it.
+                // Requests are not pipelined, so trailing bytes are a protocol error.
                 let alone = length == self.received.len();
                 self.received.clear();
                 return if alone { Ok(answer) } else { Err(Lost) };
@@ -74,7 +72,8 @@ impl Connection {
 }
 
 impl Answer {
-    /// The answer at the beginning of `received`, and how long it is there; nothing if it is not whole yet.
+    /// Parses the response at the start of `received` and returns it with its length, or `None` if it is
+    /// incomplete.
     fn parse(received: &[u8]) -> Result<Option<(Answer, usize)>, Lost> {
         let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
         let mut response = httparse::Response::new(&mut headers);
@@ -90,14 +89,14 @@ impl Answer {
         Ok(body.map(|body| (Answer { status, body }, end)))
     }
 
-    /// The value of a text field. Of a hundred thousand refusals, only this one word is of interest.
+    /// Returns a string field by text search, which is cheaper than parsing the JSON of every refusal.
     pub(super) fn word(&self, field: &str) -> Option<&str> {
         let text = std::str::from_utf8(&self.body).ok()?;
         let value = text.split_once(&format!("\"{field}\":\""))?.1;
         value.split('"').next()
     }
 
-    /// Whether a field is true.
+    /// Returns whether a boolean field is `true`.
     pub(super) fn is_true(&self, field: &str) -> bool {
         let text = std::str::from_utf8(&self.body).unwrap_or_default();
         text.contains(&format!("\"{field}\":true"))
@@ -124,7 +123,7 @@ mod tests {
         for length in 0..whole.len() {
             assert!(matches!(Answer::parse(&whole[..length]), Ok(None)), "{length}");
         }
-        let (answer, length) = Answer::parse(whole).expect("it can be read").expect("it is whole");
+        let (answer, length) = Answer::parse(whole).expect("valid response").expect("complete response");
         assert_eq!((answer.status, &answer.body[..], length), (409, &b"{}"[..], whole.len()));
     }
 

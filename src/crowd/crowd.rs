@@ -1,4 +1,4 @@
-//! The crowd: everything that the clients of a sale share, on a thread of its own.
+//! The load generator's thread and the state shared by its tasks.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -21,33 +21,33 @@ use super::progress::Progress;
 use super::sale::Sale;
 use crate::client::Endpoint;
 
-/// How many errands of those who hold something are run at a time, apart from the attempts.
+/// Maximum concurrent checkout requests (pay, poll, cancel), separate from the limit on attempts.
 const SEATS: usize = 48;
-/// How many of those may wait for a seat before newcomers have to.
+/// Checkout queue length above which new arrivals are paused.
 const QUEUE_MAX: usize = 200;
 
-/// What the clients of a sale share.
+/// State shared by all simulated buyers.
 pub(crate) struct Crowd {
     pub(crate) sale: Sale,
     pub(super) errands: Errands,
-    /// Where attempts are made.
+    /// Clients for reservation attempts.
     pub(crate) door: Desk,
-    /// Where is seen to what was granted.
+    /// Clients for paying, polling and cancelling holds.
     pub(super) till: Desk,
-    /// The way to the bank's pages.
+    /// Client for the provider's card authentication pages.
     pub(super) bank: reqwest::Client,
     pub(crate) progress: Arc<Progress>,
     pub(crate) outage: Arc<Outage>,
-    /// Who was told that units may come back.
+    /// Buyers who will try again if units become available.
     pub(crate) waiting: RefCell<VecDeque<Visit>>,
-    /// Attempts and holds that are not at their end.
+    /// The number of unfinished attempts and holds.
     busy: Cell<usize>,
-    /// Cancelled when all have come.
+    /// Cancelled once all buyers have arrived.
     pub(crate) closing: CancellationToken,
     pub(crate) books: RefCell<Books>,
 }
 
-/// What the crowd needs to know.
+/// The inputs of a load generator run.
 #[derive(Debug)]
 pub(crate) struct Invitation {
     pub(crate) sale: Sale,
@@ -56,8 +56,10 @@ pub(crate) struct Invitation {
     pub(crate) outage: Arc<Outage>,
 }
 
-/// Sends the crowd in, on a thread of its own, so that nothing else delays it. `let_in` decides who comes when, and returns
-/// when all is at its end. Then the crowd's books come.
+/// Starts the load generator on a dedicated thread, so that other work cannot delay it.
+///
+/// `drive` schedules the arrivals and returns when all buyers have finished. The returned future then yields
+/// the statistics.
 pub(crate) fn send_in<F>(
     invitation: Invitation,
     let_in: F,
@@ -71,18 +73,18 @@ where
     let thread = std::thread::Builder::new().name("crowd".to_owned());
     let spawned = thread.spawn(move || {
         let books = LocalSet::new().block_on(&runtime, buy(invitation, let_in));
-        // Nobody waits any more only if the command was interrupted.
+        // The receiver is gone only if the command was interrupted.
         let _ = ended.send(books);
     });
     spawned.map_err(|source| Error::Runtime { source })?;
-    let early = || Error::Thread { reason: "it ended early".to_owned() };
+    let early = || Error::Thread { reason: "exited without a result".to_owned() };
     Ok(async move { books.await.unwrap_or_else(|_| Err(early())) })
 }
 
 async fn buy(invitation: Invitation, let_in: impl AsyncFnOnce(&Rc<Crowd>)) -> Result<Books, Error> {
     let Invitation { sale, nodes, progress, outage } = invitation;
     let nodes = Rc::new(Nodes::new(nodes));
-    // The bank's page sends the buyer back to the shop, which is nowhere.
+    // The authentication page redirects to the shop's return URL, which does not exist.
     let bank = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).build();
     let bank = bank.map_err(|error| Error::Thread { reason: error.to_string() })?;
     let crowd = Rc::new(Crowd {
@@ -106,22 +108,22 @@ async fn buy(invitation: Invitation, let_in: impl AsyncFnOnce(&Rc<Crowd>)) -> Re
 }
 
 impl Crowd {
-    /// Something begins that has an end.
+    /// Counts an attempt or hold as in flight.
     pub(super) fn begin(&self) {
         self.busy.set(self.busy.get() + 1);
     }
 
-    /// Something that began has ended.
+    /// Counts an attempt or hold as finished.
     pub(super) fn end(&self) {
         self.busy.set(self.busy.get().saturating_sub(1));
     }
 
-    /// Whether nothing is under way.
+    /// Returns whether no attempt or hold is in flight.
     pub(crate) fn is_idle(&self) -> bool {
         self.busy.get() == 0
     }
 
-    /// Whether more of those who hold something wait than will be seen to while holds last.
+    /// Returns whether the checkout queue is so long that holds could expire in it.
     pub(crate) fn is_overrun(&self) -> bool {
         self.till.waiting() > QUEUE_MAX
     }

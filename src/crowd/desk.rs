@@ -1,4 +1,4 @@
-//! A desk: some connections that errands take turns on.
+//! A bounded pool of failover clients.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -8,20 +8,20 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use super::errand::Errand;
 use super::lines::{Lines, Nodes, Settled};
 
-/// Connections, as many as are needed at a time, up to a bound.
+/// A pool that creates clients on demand, up to a limit.
 #[derive(Debug)]
 pub(crate) struct Desk {
     nodes: Rc<Nodes>,
     seats: Semaphore,
-    /// How many wait for a seat.
+    /// The number of tasks waiting for a client.
     queue: Cell<usize>,
-    /// Those that are free. The last one is taken first, so that no more are opened than needed.
+    /// Idle clients, reused in LIFO order to keep the number of open connections low.
     idle: RefCell<Vec<Lines>>,
-    /// So that errands begin at all nodes in turn.
+    /// The number of clients created, used to assign their home nodes round-robin.
     opened: Cell<usize>,
 }
 
-/// A place at the desk, with connections to all nodes.
+/// A client borrowed from the pool, and returned on drop.
 pub(super) struct Seat<'d> {
     desk: &'d Desk,
     lines: Option<Lines>,
@@ -29,7 +29,7 @@ pub(super) struct Seat<'d> {
 }
 
 impl Desk {
-    /// A desk with so many seats, and without any connections yet.
+    /// Creates an empty pool of at most `size` clients.
     pub(super) fn new(nodes: Rc<Nodes>, seats: usize) -> Desk {
         Desk {
             nodes,
@@ -40,7 +40,7 @@ impl Desk {
         }
     }
 
-    /// Waits for a seat. First come, first served.
+    /// Waits for a client, in FIFO order.
     pub(super) async fn seat(&self) -> Seat<'_> {
         self.queue.set(self.queue.get() + 1);
         let permit = self.seats.acquire().await;
@@ -49,12 +49,12 @@ impl Desk {
         Seat { desk: self, lines: Some(idle.unwrap_or_else(|| self.open())), _permit: permit.ok() }
     }
 
-    /// Runs an errand until its outcome is known, however often it is turned away.
+    /// Sends a request until its outcome is known, also retrying on 429 and 503.
     pub(super) async fn settle(&self, errand: &Errand) -> Settled {
         self.seat().await.settle(errand, true).await
     }
 
-    /// How many wait for a seat.
+    /// Returns the number of tasks waiting for a client.
     pub(crate) fn waiting(&self) -> usize {
         self.queue.get()
     }
@@ -66,9 +66,9 @@ impl Desk {
 }
 
 impl Seat<'_> {
-    /// Runs an errand until its outcome is known. Who `insists` takes no turning away for one.
+    /// Sends a request until its outcome is known. With `retry_rejected`, also retries on 429 and 503.
     pub(super) async fn settle(&mut self, errand: &Errand, insists: bool) -> Settled {
-        let lines = self.lines.as_mut().expect("they are given back when the seat is");
+        let lines = self.lines.as_mut().expect("the client is present until drop");
         lines.settle(errand, insists).await
     }
 }

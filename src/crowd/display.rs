@@ -1,4 +1,4 @@
-//! The live display: how the sale goes, on stderr, where that is a terminal.
+//! The live progress bar, drawn on stderr if it is a terminal.
 
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -8,12 +8,10 @@ use indicatif::{ProgressBar, ProgressStyle};
 use super::outage::Outage;
 use super::progress::Progress;
 
-/// How often it is drawn.
 const REFRESH: Duration = Duration::from_millis(100);
 
-/// Shows how the sale goes until it is dropped. `most` attempts, or so, are to be made by newcomers.
+/// Draws the progress bar until the future is dropped. `total` is the expected number of arrivals.
 pub(crate) async fn show(most: u64, progress: &Progress, outage: &Outage) -> Infallible {
-    // It draws to stderr, and nothing at all where that is no terminal.
     let bar = ProgressBar::new(most);
     let style = ProgressStyle::with_template("{bar:32} {pos}/{len} buyers  {msg}");
     bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
@@ -43,7 +41,7 @@ fn message(progress: &Progress, outage: &Outage, rate: u64) -> String {
     )
 }
 
-/// How many a second that many in a time are.
+/// Returns `count / elapsed` as a rate per second.
 pub(super) fn per_second(count: i64, time: Duration) -> u64 {
     let micros = time.as_micros().max(1);
     u64::try_from(u128::from(count.max(0).unsigned_abs()) * 1_000_000 / micros).unwrap_or(u64::MAX)

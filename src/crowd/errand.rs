@@ -1,20 +1,19 @@
-//! What is asked of the cluster: requests, written out once, that can be sent again as they are.
+//! Prebuilt HTTP requests that can be resent unchanged.
 
 use super::buyer::Visit;
 use super::sale::Sale;
 use super::wallet::Card;
 
-/// A request of HTTP/1.1, as it goes over the line, but for the header that says to which host.
+/// A serialized HTTP/1.1 request without its `Host` header.
 #[derive(Clone, Debug)]
 pub(super) struct Errand {
-    /// The first line.
     line: String,
-    /// All that stands behind it.
+    /// The remaining headers and the body.
     rest: String,
 }
 
 impl Errand {
-    /// Writes it down for a host.
+    /// Appends the request to `buffer`, with the given `Host` header.
     pub(super) fn write(&self, host: &str, to: &mut Vec<u8>) {
         for part in [&self.line, "host: ", host, "\r\n", &self.rest] {
             to.extend_from_slice(part.as_bytes());
@@ -22,17 +21,16 @@ impl Errand {
     }
 }
 
-/// Makes errands out of parts that do not change.
+/// Builds requests from the parts that are fixed for a workload.
 pub(super) struct Errands {
     attempts: String,
-    /// What every request begins with behind its first line: whole headers.
+    /// Header lines included in every request.
     headers: String,
 }
 
 const JSON: &str = "content-type: application/json\r\n";
 
 impl Errands {
-    /// Those of a sale.
     pub(super) fn of(sale: &Sale) -> Errands {
         let token = sale.token.as_ref();
         let token = token.map(|token| format!("authorization: Bearer {}\r\n", token.expose()));
@@ -42,7 +40,7 @@ impl Errands {
         }
     }
 
-    /// `headers` are whole lines.
+    /// Builds a request. Each line of `headers` must end in CRLF.
     fn errand(&self, method: &str, path: &str, buyer: &str, headers: &str, body: &str) -> Errand {
         let (general, length) = (&self.headers, body.len());
         let line = format!("{method} {path} HTTP/1.1\r\n");
@@ -50,18 +48,18 @@ impl Errands {
         Errand { line, rest }
     }
 
-    /// A buyer's attempt.
+    /// Builds a reservation attempt for one unit.
     pub(super) fn attempt(&self, visit: Visit, buyer: &str) -> Errand {
         let headers = format!("idempotency-key: {}\r\n{JSON}", visit.key());
         self.errand("POST", &self.attempts, buyer, &headers, "{\"quantity\":1}")
     }
 
-    /// A buyer gives a reservation back.
+    /// Builds a request that cancels a reservation.
     pub(super) fn cancel(&self, buyer: &str, reservation: &str) -> Errand {
         self.errand("DELETE", &format!("/v1/reservations/{reservation}"), buyer, "", "")
     }
 
-    /// A buyer pays a reservation with a card, for the `number`-th time.
+    /// Builds the `number`-th payment request for a reservation.
     pub(super) fn pay(&self, visit: Visit, buyer: &str, reservation: &str, number: u8, card: Card) -> Errand {
         let headers = format!("idempotency-key: pay-{}-{number}\r\n{JSON}", visit.key());
         let method = card.method();
@@ -69,7 +67,7 @@ impl Errands {
         self.errand("POST", &format!("/v1/reservations/{reservation}/payment"), buyer, &headers, &body)
     }
 
-    /// A buyer looks how a reservation is.
+    /// Builds a request that reads a reservation.
     pub(super) fn look(&self, buyer: &str, reservation: &str) -> Errand {
         self.errand("GET", &format!("/v1/reservations/{reservation}"), buyer, "", "")
     }

@@ -1,11 +1,11 @@
-//! Why a crowd could not do its work.
+//! Load generator errors.
 
 use crate::client;
 
-/// Why a crowd could not do its work.
+/// An error from the load generator.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
-    #[error("the crowd's thread failed: {reason}")]
+    #[error("the load generator thread failed: {reason}")]
     Thread { reason: String },
     #[error("cannot start a runtime: {source}")]
     Runtime { source: std::io::Error },

@@ -1,4 +1,4 @@
-//! Holds that the cluster acknowledged, and what the clients know of their end.
+//! Acknowledged holds and their outcomes, as observed by the clients.
 
 /// An acknowledged hold.
 #[derive(Clone, Debug)]
@@ -8,23 +8,23 @@ pub(super) struct Hold {
     pub(super) end: End,
 }
 
-/// What a client knows of a hold's end.
+/// The outcome of a hold, as observed by its client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// Its buyer did nothing more, so it expired.
+    /// The buyer abandoned the hold, and it expired.
     Expired,
-    /// Its buyer gave it back.
+    /// The buyer cancelled the hold.
     Cancelled,
-    /// It became this order.
+    /// The hold became this order.
     Paid { order: String },
-    /// The cluster said that it was too late for the next step.
+    /// The hold expired before the buyer could pay or cancel.
     TooLate,
-    /// No definite answer came to the last step.
+    /// The last request got no definite response.
     Unknown,
 }
 
 impl End {
-    /// Whether the cluster may say that a hold with this end is in `status`, with `order`.
+    /// Returns whether the `status` and `order` reported by the cluster are consistent with this outcome.
     pub(super) fn agrees(&self, status: &str, order: Option<&str>) -> bool {
         match self {
             End::Expired | End::TooLate => status == "expired" && order.is_none(),

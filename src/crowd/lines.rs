@@ -1,4 +1,4 @@
-//! A client's connections to all nodes, on which it asks until it knows.
+//! A client that retries a request across all nodes until its outcome is known.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -8,14 +8,14 @@ use super::connection::{Answer, Connection, Lost};
 use super::errand::Errand;
 use crate::client::Endpoint;
 
-/// How long a client asks before it gives up.
+/// How long a request is retried.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// How long it waits after a node in trouble before it asks the next.
+/// Delay before retrying on the next node.
 const PAUSE: Duration = Duration::from_millis(10);
-/// How long a node that cannot be connected to is left alone.
+/// How long a node is skipped after a failed connection attempt.
 const SHUN: Duration = Duration::from_millis(100);
 
-/// The nodes, and which of them could not be connected to lately.
+/// The nodes and their connection backoff, shared by all clients.
 #[derive(Debug)]
 pub(super) struct Nodes(Vec<Place>);
 
@@ -25,7 +25,7 @@ struct Place {
     shunned_until: Cell<Option<Instant>>,
 }
 
-/// A client's connections, opened as they are needed.
+/// A client with one lazily opened connection per node.
 #[derive(Debug)]
 pub(super) struct Lines {
     nodes: Rc<Nodes>,
@@ -33,27 +33,26 @@ pub(super) struct Lines {
     home: usize,
 }
 
-/// What an errand came to.
+/// The result of a request after all retries.
 #[derive(Debug)]
 pub(super) struct Settled {
     pub(super) outcome: Result<Answer, Unsettled>,
-    /// When it was sent first.
+    /// The time of the first send.
     pub(super) sent: Instant,
-    /// When it was sent last.
+    /// The time of the last send.
     pub(super) sent_last: Instant,
 }
 
-/// An errand that came to no definite end.
+/// The state of a request whose retries timed out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Unsettled {
-    /// Nothing happened, each time it was sent.
+    /// No send took effect.
     Refused,
-    /// It may have happened.
+    /// A send may have taken effect.
     Unknown,
 }
 
 impl Nodes {
-    /// The nodes at some endpoints.
     pub(super) fn new(endpoints: Vec<Endpoint>) -> Nodes {
         let place = |endpoint| Place { endpoint, shunned_until: Cell::new(None) };
         Nodes(endpoints.into_iter().map(place).collect())
@@ -65,15 +64,15 @@ impl Nodes {
 }
 
 impl Lines {
-    /// Those of a client whose first choice is the node at `home`.
+    /// Creates a client that sends to the node at index `home` first.
     pub(super) fn new(nodes: Rc<Nodes>, home: usize) -> Lines {
         let open = nodes.0.iter().map(|_| None).collect();
         let home = home % nodes.0.len();
         Lines { nodes, open, home }
     }
 
-    /// Sends an errand until its outcome is known: to the node at home, and after trouble to the next, with the same key.
-    /// Who `insists` takes an answer for trouble that says to come again.
+    /// Sends a request to the home node, then to the others in turn with the same idempotency key, until its
+    /// outcome is known. With `retry_rejected`, also retries on 429 and 503.
     pub(super) async fn settle(&mut self, errand: &Errand, insists: bool) -> Settled {
         let sent = Instant::now();
         let (mut sent_last, mut node, mut unsettled) = (sent, self.home, Unsettled::Refused);
@@ -81,10 +80,11 @@ impl Lines {
             while self.nodes.is_shunned(node) && !self.nodes.is_shunned(self.after(node)) {
                 node = self.after(node);
             }
-            // Where nobody answers the door, nothing was sent.
+            // A failed connect means that nothing was sent.
             if let Ok(connection) = self.connection(node).await {
                 match connection.send(errand).await {
-                    // Who does not know yet what came of it has to hear that, and not that no more is taken in.
+                    // After an unknown outcome, a 429 or 503 does not reveal whether the earlier send took
+                    // effect, so keep retrying.
                     Ok(answer) if !is_trouble(answer.status, insists || unsettled == Unsettled::Unknown) => {
                         return Settled { outcome: Ok(answer), sent, sent_last };
                     }
@@ -92,7 +92,7 @@ impl Lines {
                     Ok(_) | Err(Lost) => unsettled = Unsettled::Unknown,
                 }
             }
-            // One connection is enough for who goes from node to node.
+            // Close the connection on failover, so that a client does not hold one to every node.
             self.open[node] = None;
             if sent.elapsed() > PATIENCE {
                 return Settled { outcome: Err(unsettled), sent, sent_last };
@@ -121,7 +121,7 @@ impl Lines {
     }
 }
 
-/// Answers that leave the outcome open, and for who insists those that say to ask again.
+/// Returns whether to retry: always on 504 (unknown outcome), and on 429 and 503 if `retry_rejected` is set.
 fn is_trouble(status: u16, insists: bool) -> bool {
     status == 504 || (insists && matches!(status, 429 | 503))
 }

@@ -1,13 +1,14 @@
-//! A crowd of buyers over HTTP: what `flashsale demo` and `flashsale rehearse` send at a sale, and how they reckon afterwards.
+//! HTTP load generator that simulates buyers, shared by `flashsale demo` and `flashsale rehearse`.
 //!
-//! The crowd lives on a thread of its own ([`crowd`]); whoever sends it in decides who comes when. [`visit`] makes an
-//! attempt, [`shop`] sees to what was granted, [`payment`] pays for it. [`reckoning`] holds what was acknowledged against
-//! what the cluster knows, and [`report`] is what comes of it all, as the contract has it.
+//! The [`generator`] runs on its own thread, and the caller supplies the arrival schedule. [`attempt`]
+//! requests a reservation, [`checkout`] follows a granted hold to its end, and [`payment`] pays for it.
+//! Afterwards, [`verification`] compares the acknowledged results with the cluster's state, and [`report`]
+//! formats the outcome.
 
 mod books;
 mod buyer;
 mod connection;
-#[expect(clippy::module_inception, reason = "a crowd is what this is")]
+#[expect(clippy::module_inception, reason = "holds the module's main type")]
 mod crowd;
 mod desk;
 mod display;

@@ -1,9 +1,9 @@
-//! All orders of a product, as a node lists them.
+//! Reads all orders of a product.
 
 use super::Error;
 use crate::client::{Api, Call, List, Order};
 
-/// Reads a node's list of orders to its end.
+/// Fetches every page of a product's orders.
 pub(crate) async fn all(api: &Api, product: &str) -> Result<Vec<Order>, Error> {
     let mut orders = Vec::new();
     let mut after = None;

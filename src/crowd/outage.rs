@@ -1,60 +1,60 @@
-//! The outage: when the leader was killed, and when its successor answered.
+//! Tracks the outage between killing the leader and the new leader's first response.
 
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-/// For how long after the first answer of the new leader latencies are left out.
+/// How long after the new leader's first response latencies are still excluded.
 const SETTLING: Duration = Duration::from_secs(1);
 
-/// The outage, as it comes to be known.
+/// The timestamps of an outage, each set once when it is observed.
 #[derive(Debug, Default)]
 pub(crate) struct Outage {
     killed: OnceLock<Instant>,
-    /// When the process was gone for sure: what was sent later, it cannot have answered.
+    /// When the process had exited. It cannot have served any request sent after this.
     gone: OnceLock<Instant>,
     answered: OnceLock<Instant>,
 }
 
 impl Outage {
-    /// The leader is being killed now.
+    /// Records that the leader is about to be killed.
     pub(crate) fn kill(&self) {
         let _ = self.killed.set(Instant::now());
     }
 
-    /// The leader is gone now.
+    /// Records that the leader's process has exited.
     pub(crate) fn gone(&self) {
         let _ = self.gone.set(Instant::now());
     }
 
-    /// Somebody got a definite answer to what was last sent at `sent`.
+    /// Records a definite response to a request last sent at `sent_at`.
     pub(crate) fn saw_answer(&self, sent: Instant, now: Instant) {
         if self.answered.get().is_none() && self.gone.get().is_some_and(|gone| sent > *gone) {
             let _ = self.answered.set(now);
         }
     }
 
-    /// Whether the kill was before `moment`.
+    /// Returns whether the leader was killed at or before `moment`.
     pub(crate) fn began_before(&self, moment: Instant) -> bool {
         self.killed.get().is_some_and(|killed| *killed <= moment)
     }
 
-    /// Whether there was a kill.
+    /// Returns whether the leader has been killed.
     pub(crate) fn has_begun(&self) -> bool {
         self.killed.get().is_some()
     }
 
-    /// Whether the new leader has answered.
+    /// Returns whether the new leader has responded.
     pub(crate) fn is_over(&self) -> bool {
         self.answered.get().is_some()
     }
 
-    /// Whether an attempt from `sent` to `done` fell into the outage, or the second after it.
+    /// Returns whether an attempt overlapped the outage or the `WARM_UP` period after it.
     pub(crate) fn touches(&self, sent: Instant, done: Instant) -> bool {
         let settled = self.answered.get().is_some_and(|answered| sent > *answered + SETTLING);
         self.began_before(done) && !settled
     }
 
-    /// From the kill to the first definite answer of the new leader.
+    /// Returns the time from the kill to the new leader's first definite response.
     pub(crate) fn length(&self) -> Option<Duration> {
         Some(self.answered.get()?.duration_since(*self.killed.get()?))
     }
@@ -74,7 +74,7 @@ mod tests {
         outage.gone();
         let after = Instant::now() + Duration::from_millis(1);
         outage.saw_answer(before, after);
-        assert!(!outage.is_over(), "what was sent before the kill may be the old leader's answer");
+        assert!(!outage.is_over(), "the old leader may have served a request sent before the kill");
         outage.saw_answer(after, after);
         assert!(outage.is_over());
         assert!(!outage.touches(before, before));

@@ -1,4 +1,4 @@
-//! A payment, as its buyer goes through it: a card, perhaps the bank's page, perhaps another card.
+//! A simulated buyer's payment flow, including card authentication and retries with other cards.
 
 use std::time::{Duration, Instant};
 
@@ -11,12 +11,12 @@ use super::crowd::Crowd;
 use super::hold::End;
 use super::wallet::{Card, Wallet};
 
-/// How often a buyer looks how the payment is.
+/// Interval between polls of the payment's status.
 const LOOK_EVERY: Duration = Duration::from_millis(60);
-/// How long a buyer looks at most: longer than the cluster takes to make up its mind.
+/// How long a buyer polls, which is longer than the cluster takes to resolve a payment.
 const PATIENCE: Duration = Duration::from_secs(100);
 
-/// A reservation, as far as its buyer looks at it.
+/// The reservation fields that a buyer reads.
 #[derive(Debug, Deserialize)]
 struct Seen {
     status: String,
@@ -40,26 +40,26 @@ struct Redirect {
     url: String,
 }
 
-/// What came of one card.
+/// The result of paying with one card.
 enum Tried {
-    /// Another may be tried.
+    /// The card was declined, and another may be tried.
     Declined,
-    /// It is over.
+    /// The hold has ended.
     Ended(End),
 }
 
-/// A buyer who pays.
+/// A buyer who is paying for a hold.
 pub(super) struct Payer<'c> {
     pub(super) crowd: &'c Crowd,
     pub(super) visit: Visit,
     pub(super) buyer: &'c str,
     pub(super) reservation: &'c str,
-    /// How long the buyer takes on the bank's page.
+    /// Time spent on the card authentication page.
     pub(super) dwells: Duration,
 }
 
 impl Payer<'_> {
-    /// Tries one card after the other. Nothing if none did, and the hold is still there.
+    /// Tries each card in turn. Returns `None` if all are declined and the hold is still active.
     pub(super) async fn pay(&self, wallet: Wallet) -> Option<End> {
         for (number, card) in (1..).zip(wallet) {
             self.crowd.progress.paying.add(1);
@@ -81,7 +81,7 @@ impl Payer<'_> {
         }
     }
 
-    /// Looks how the payment is until it has come to something, and does what the bank wants.
+    /// Polls the payment until it resolves, completing card authentication when required.
     async fn watch(&self, card: Card) -> Tried {
         let (began, mut asked) = (Instant::now(), None);
         while began.elapsed() < PATIENCE {
@@ -118,7 +118,7 @@ impl Payer<'_> {
         sleep(self.dwells).await;
         let form = self.crowd.bank.post(url).header("Content-Type", "application/x-www-form-urlencoded");
         if let Err(error) = form.body(card.says()).send().await {
-            tracing::warn!(%error, "the bank's page could not be answered");
+            tracing::warn!(%error, "cannot submit the card authentication form");
         }
     }
 }

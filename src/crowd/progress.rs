@@ -1,26 +1,26 @@
-//! How the sale goes, for those who watch it from another thread.
+//! Live counters of a run, readable from other threads.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
-/// How the sale goes, as its clients know it.
+/// The progress of a run, as observed by its clients.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
-    /// Attempts with a definite answer.
+    /// Completed attempts.
     pub(crate) attempts: Count,
     pub(crate) refused: Count,
     pub(crate) granted: Count,
-    /// Units in holds that have not ended, paying or not.
+    /// Units in active holds, including those being paid for.
     pub(crate) held: Count,
-    /// Units whose payment is under way.
+    /// Units with a payment in progress.
     pub(crate) paying: Count,
     pub(crate) sold: Count,
-    /// Newcomers so far.
+    /// Arrivals so far, excluding buyers from the waitlist.
     pub(crate) arrived: Count,
-    /// How many milliseconds after their time buyers were let in at worst.
+    /// The longest delay of an arrival past its scheduled time, in milliseconds.
     pub(crate) late: Count,
 }
 
-/// A number that one thread changes and others read.
+/// A counter that one thread writes and others read.
 #[derive(Debug, Default)]
 pub(crate) struct Count(AtomicI64);
 
@@ -29,7 +29,7 @@ impl Count {
         self.0.fetch_add(more, Ordering::Relaxed);
     }
 
-    /// The same, or `value` if that is more.
+    /// Sets the counter to `value` if that is greater.
     pub(crate) fn raise(&self, value: i64) {
         self.0.fetch_max(value, Ordering::Relaxed);
     }
@@ -40,7 +40,7 @@ impl Count {
 }
 
 impl Progress {
-    /// Units that nobody holds or has bought.
+    /// Returns the number of units that are neither held nor sold.
     pub(crate) fn free(&self, stock: u64) -> i64 {
         i64::try_from(stock).unwrap_or(i64::MAX) - self.held.get() - self.sold.get()
     }

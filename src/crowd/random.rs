@@ -1,18 +1,18 @@
-//! Random numbers that a seed repeats: SplitMix64.
+//! Seeded pseudorandom numbers (SplitMix64).
 
 /// A stream of random numbers.
 #[derive(Clone, Debug)]
 pub(super) struct Random(u64);
 
 impl Random {
-    /// The stream of number `stream` of a seed.
+    /// Creates the generator for stream number `stream` of `seed`.
     pub(super) fn new(seed: u64, stream: u64) -> Random {
         let mut random = Random(seed ^ stream.wrapping_mul(0xd6e8_feb8_6659_fd93));
         random.next();
         random
     }
 
-    /// A number below `bound`.
+    /// Returns a number in `0..bound`.
     pub(super) fn below(&mut self, bound: u64) -> u64 {
         self.next() % bound.max(1)
     }

@@ -1,4 +1,4 @@
-//! The reckoning: what the clients were told, held against what every node knows.
+//! Verifies the results acknowledged to the clients against the state of every node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,43 +14,43 @@ use super::orders;
 use super::sale::Sale;
 use crate::client::{self, Api, AuditReport, Call, Order, Stock};
 
-/// How long a node that came back may take to catch up.
+/// How long a restarted node may take to catch up.
 const CATCH_UP_MAX: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_millis(200);
-/// How many holds are asked for at a time.
+/// The number of holds fetched concurrently.
 const AT_A_TIME: usize = 32;
 
-/// A node that is asked.
+/// A node to verify.
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
-    /// What it is called in sentences.
+    /// The name used in messages.
     pub(crate) name: String,
     pub(crate) api: Arc<Api>,
 }
 
-/// What the reckoning found.
+/// The result of a verification.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Reckoning {
     pub(crate) ok: bool,
-    /// What does not add up, in sentences.
+    /// Descriptions of the violations found.
     pub(crate) violations: Vec<String>,
-    /// Nodes that told what they know.
+    /// The number of nodes that responded.
     pub(super) nodes: usize,
-    /// Those that did not answer, and why not.
+    /// The error for each node that did not respond.
     pub(crate) unheard: Vec<String>,
-    /// Acknowledged holds that were asked for again.
+    /// The number of acknowledged holds that were checked.
     pub(super) holds: usize,
-    /// Orders of the crowd.
+    /// The number of orders placed by this run's buyers.
     pub(super) orders: u64,
 }
 
 impl Reckoning {
-    /// How many orders the crowd has.
+    /// Returns the number of orders placed by this run's buyers.
     pub(crate) fn orders(&self) -> u64 {
         self.orders
     }
 
-    /// The same with what others found not to add up.
+    /// Adds violations found by other checks.
     pub(crate) fn with(mut self, violations: &[String]) -> Reckoning {
         self.violations.extend(violations.iter().cloned());
         self.ok = self.violations.is_empty();
@@ -58,7 +58,8 @@ impl Reckoning {
     }
 }
 
-/// Asks all nodes that answer, and waits a while for those that are behind. `sold_out` wants an order for each unit.
+/// Verifies every reachable node, giving lagging ones time to catch up. With `sold_out`, also requires one
+/// order per unit.
 pub(crate) async fn reckon(
     sale: &Sale,
     nodes: &[Node],
@@ -98,12 +99,12 @@ pub(crate) async fn reckon(
     Ok(reckoning)
 }
 
-/// A product's units now.
+/// Fetches a product's current stock.
 pub(crate) async fn stock(api: &Api, product: &str) -> Result<Stock, Error> {
     Ok(api.call(Call::get(format!("/v1/products/{product}/stock"))).await?.read()?)
 }
 
-/// Looks again for a while, as long as there are violations: a node may be behind, and says so.
+/// Repeats `check` until it finds no violations or `timeout` elapses, because a node may be lagging.
 pub(crate) async fn patiently(
     patience: Duration,
     mut look: impl AsyncFnMut() -> Result<Vec<String>, Error>,
@@ -124,13 +125,14 @@ async fn audit(api: &Api, sale: &Sale) -> Result<Vec<String>, Error> {
     match report.ok {
         true => Ok(Vec::new()),
         false if report.violations.is_empty() => {
-            Ok(vec!["the audit is not ok, and does not say why".to_owned()])
+            Ok(vec!["the audit failed without listing a violation".to_owned()])
         }
         false => Ok(report.violations),
     }
 }
 
-/// Every acknowledged hold is known, and ended as its client was told. Each is asked for at one of the nodes.
+/// Checks that every acknowledged hold exists and has the outcome that its client saw. Each hold is fetched
+/// from one node.
 async fn check_holds(nodes: &[Node], holds: &[Hold]) -> Result<Vec<String>, Error> {
     let mut violations = Vec::new();
     for (index, some) in holds.chunks(AT_A_TIME).enumerate() {
@@ -157,19 +159,19 @@ async fn check_hold(api: &Api, hold: &Hold) -> Result<Option<String>, Error> {
     let known: Reservation = match api.call(call).await {
         Ok(reply) => reply.read()?,
         Err(client::Error::Refused { status: 404, .. }) => {
-            return Ok(Some(format!("the acknowledged hold {} of {} is gone", hold.reservation, hold.buyer)));
+            return Ok(Some(format!("acknowledged hold {} of {} is missing", hold.reservation, hold.buyer)));
         }
         Err(error) => return Err(error.into()),
     };
     let agrees = hold.end.agrees(&known.status, known.order_id.as_deref());
     Ok((!agrees).then(|| {
         let Hold { reservation, buyer, end } = hold;
-        format!("the hold {reservation} of {buyer} is {}, and its client was told {end:?}", known.status)
+        format!("hold {reservation} of {buyer} is {}, but its client saw {end:?}", known.status)
     }))
 }
 
-/// As many orders as units if all are to be sold, none missing that a client was told of, no buyer with more than they may
-/// have.
+/// Checks that no acknowledged order is missing, no buyer exceeds the limit and, with `sold_out`, there is
+/// one order per unit.
 fn check_orders(sale: &Sale, orders: &[Order], holds: &[Hold], sold_out: bool) -> Vec<String> {
     let mut violations = Vec::new();
     if sold_out && orders.len() as u64 != sale.stock {
@@ -191,6 +193,6 @@ fn check_orders(sale: &Sale, orders: &[Order], holds: &[Hold], sold_out: bool) -
         _ => None,
     });
     let missing = told.filter(|order| !listed.contains(order));
-    violations.extend(missing.map(|order| format!("the acknowledged order {order} is not in the list")));
+    violations.extend(missing.map(|order| format!("acknowledged order {order} is missing from the list")));
     violations
 }

@@ -1,4 +1,4 @@
-//! The result, as the contract has it.
+//! The final report of a run. Its JSON field names are a stable interface.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,10 +13,10 @@ use super::outage::Outage;
 use super::reckoning::Reckoning;
 use super::sale::Sale;
 
-/// What a sale to a crowd came to.
+/// The results of a load generator run.
 #[derive(Debug, Serialize)]
 pub(crate) struct Report {
-    /// The units that were free when it began.
+    /// Units available at the start.
     stock: u64,
     buyers: u64,
     seed: u64,
@@ -28,51 +28,52 @@ pub(crate) struct Report {
     oversold: u64,
     captured: u64,
     refunded: u64,
-    /// Cards that were declined, and how often the provider misbehaved; nobody knows that of one that is not ours.
+    /// The number of declined cards.
     declined: u64,
     provider_faults: Option<u64>,
     leader_kills: u64,
-    /// Which node was killed, and started again.
+    /// The node that was killed and restarted.
     killed_node: Option<u64>,
     grants_before_kill: u64,
     grants_after_kill: u64,
-    /// From the kill to the first definite answer of the new leader.
+    /// Time from the kill to the new leader's first definite response.
     failover_ms: Option<u64>,
     seconds: f64,
-    /// Over the time in which newcomers came, the outage included.
+    /// Throughput over the arrival phase, including the outage.
     attempts_per_second: u64,
     attempts_in_best_second: u64,
     latency_ms: Latency,
-    /// Attempts that the latencies are of.
+    /// Attempts included in the latencies.
     measured: u64,
-    /// Attempts left out of the latencies: those between the kill and a second after the new leader's first answer.
+    /// Attempts excluded from the latencies: those between the kill and one second after the new leader's
+    /// first response.
     excluded: u64,
     audit: Reckoning,
 }
 
-/// What the clients do not know.
+/// Totals read from the cluster or the provider after a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Money {
-    /// Units that were sold.
+    /// Units sold.
     pub(crate) sold: u64,
-    /// Units that were sold or are held, and are not there.
+    /// Units sold or held in excess of the stock.
     pub(crate) oversold: u64,
-    /// Charges that were captured.
+    /// Captured charges.
     pub(crate) captured: u64,
-    /// Refunds that succeeded.
+    /// Successful refunds.
     pub(crate) refunded: u64,
 }
 
-/// What was done to the cluster meanwhile.
+/// The conditions of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Setting {
     pub(crate) buyers: u64,
-    /// How often the provider was made to misbehave.
+    /// The number of faults injected at the provider, known only if it is the built-in simulator.
     pub(crate) provider_faults: Option<u64>,
     pub(crate) killed_node: Option<u64>,
 }
 
-/// Latencies in milliseconds, from an attempt's first sending, or from when it was to be sent, to its definite answer.
+/// Latencies in milliseconds, from an attempt's scheduled time or first send to its definite response.
 #[derive(Debug, Serialize)]
 struct Latency {
     p50: f64,
@@ -91,7 +92,6 @@ impl Latency {
 }
 
 impl Report {
-    /// What books, outage and reckoning come to.
     pub(crate) fn new(
         sale: &Sale,
         setting: Setting,
@@ -130,43 +130,42 @@ impl Report {
         }
     }
 
-    /// What was promised of any sale and did not come true.
+    /// Returns the violated invariants, including overselling.
     pub(crate) fn broken_promises(&self) -> Vec<String> {
         let mut broken = self.audit.violations.clone();
         if self.oversold > 0 {
-            broken.push(format!("{} units were sold that there are not", self.oversold));
+            broken.push(format!("{} units were oversold", self.oversold));
         }
         broken
     }
 
-    /// Whether units were granted both before and after the leader was killed.
+    /// Returns whether units were granted both before and after the leader was killed.
     pub(crate) fn goes_on_after_the_kill(&self) -> bool {
         self.grants_before_kill > 0 && self.grants_after_kill > 0
     }
 
     fn write_outage(&self, f: &mut fmt::Formatter<'_>, node: u64) -> fmt::Result {
         let Report { grants_before_kill: before, grants_after_kill: after, excluded, .. } = self;
-        writeln!(f, "leader     node {node} was killed with SIGKILL, and started again")?;
-        writeln!(f, "           {before} were granted before the kill, {after} after")?;
-        let failover = self.failover_ms.map_or("nobody took over".to_owned(), |millis| {
-            format!("{millis} ms from the kill to the new leader's first answer")
+        writeln!(f, "leader     node {node} was killed with SIGKILL and restarted")?;
+        writeln!(f, "           {before} granted before the kill, {after} after")?;
+        let failover = self.failover_ms.map_or("no new leader responded".to_owned(), |millis| {
+            format!("{millis} ms from the kill to the new leader's first response")
         });
-        writeln!(f, "failover   {failover}; {excluded} attempts around it are left out of the latencies")
+        writeln!(f, "failover   {failover}; {excluded} overlapping attempts are excluded from the latencies")
     }
 }
 
-/// For people.
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Latency { p50, p90, p99, p999, max } = &self.latency_ms;
         writeln!(
             f,
-            "attempts   {} by {} buyers in {:.1} s, {} a second ({} in the best)",
+            "attempts   {} by {} buyers in {:.1} s, {} per second (peak {})",
             self.attempts, self.buyers, self.seconds, self.attempts_per_second, self.attempts_in_best_second
         )?;
         write!(f, "granted    {}", self.granted)?;
         match self.granted.saturating_sub(self.sold) {
-            // Who pays nothing gives back all that they hold, and has bought nothing.
+            // In a run without payments every hold is unpaid, so the count is omitted.
             unpaid @ 1.. if self.sold > 0 => writeln!(f, ", {unpaid} of which were not paid")?,
             _ => writeln!(f)?,
         }
@@ -180,7 +179,7 @@ impl fmt::Display for Report {
             self.sold, self.stock, self.oversold, self.captured, self.refunded, self.declined
         )?;
         if let Some(faults) = self.provider_faults {
-            writeln!(f, "provider   it misbehaved {faults} times")?;
+            writeln!(f, "provider   {faults} faults injected")?;
         }
         if let Some(node) = self.killed_node {
             self.write_outage(f, node)?;
@@ -193,12 +192,12 @@ impl fmt::Display for Report {
             )?,
         }
         let Reckoning { nodes, holds, orders, .. } = &self.audit;
-        let verdict = if self.audit.ok { "everything adds up" } else { "it does NOT add up" };
+        let verdict = if self.audit.ok { "passed" } else { "FAILED" };
         write!(f, "audit      {verdict}: {nodes} nodes, {holds} acknowledged holds, {orders} orders")
     }
 }
 
-/// Milliseconds, to a hundredth.
+/// Converts to milliseconds, rounded to two decimals.
 fn millis(duration: Duration) -> f64 {
     (duration.as_secs_f64() * 100_000.0).round() / 100.0
 }

@@ -1,45 +1,45 @@
-//! The sale that a crowd comes to.
+//! The workload of a load generator run.
 
 use std::time::Duration;
 
 use crate::config::Secret;
 
-/// The sale that a crowd comes to, and how it behaves there.
+/// The product under test and the behavior of its buyers.
 #[derive(Clone, Debug)]
 pub(crate) struct Sale {
     pub(crate) product: String,
-    /// The units that are free when the crowd comes.
+    /// Units available at the start.
     pub(crate) stock: u64,
-    /// How long a hold lasts.
+    /// The duration of a hold.
     pub(crate) hold: Duration,
-    /// How many units one buyer may have.
+    /// The limit on units per buyer.
     pub(crate) per_buyer: u64,
     pub(crate) manners: Manners,
-    /// What the ids of its buyers begin with: nobody else's do.
+    /// The prefix that identifies this run's buyer ids.
     pub(crate) guests: String,
-    /// What it acts for its buyers with, where buyers do not say themselves who they are.
+    /// The service token, for clusters that require one to act for buyers.
     pub(crate) token: Option<Secret>,
-    /// What its buyers' fates derive from.
+    /// The seed for the buyers' random choices.
     pub(crate) seed: u64,
-    /// How many attempts are under way at most, over all nodes.
+    /// Maximum attempts in flight across all nodes.
     pub(crate) at_once: usize,
 }
 
 impl Sale {
-    /// Whether a buyer is of this crowd.
+    /// Returns whether a buyer id belongs to this run.
     pub(crate) fn is_guest(&self, buyer: &str) -> bool {
         buyer.strip_prefix(&self.guests).is_some_and(|rest| rest.starts_with('-'))
     }
 }
 
-/// How buyers behave.
+/// The behavior of simulated buyers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Manners {
-    /// Like people. Some abandon their hold, some give it back, some have cards that do not do; who is turned away comes
-    /// again, and so does who hears that units may come back.
+    /// Some buyers abandon their hold, some cancel it, and some cards are declined. Buyers retry on 429 and
+    /// 503, and return if sold-out units may become available.
     Human,
-    /// They come once, and pay for what they get.
+    /// Buyers make one attempt and pay for any hold.
     Paying,
-    /// They come once, hold what they get until all have come, and give it back.
+    /// Buyers make one attempt, keep any hold until all buyers have arrived, and then cancel it.
     Trying,
 }

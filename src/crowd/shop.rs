@@ -1,4 +1,4 @@
-//! What becomes of a hold: its buyer decides.
+//! Follows a granted hold to its end: payment, cancellation or expiry.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -13,10 +13,10 @@ use super::payment::Payer;
 use super::sale::Manners;
 use super::wallet::Wallet;
 
-/// How long after its time an abandoned hold is surely over: log time may be late by a second.
+/// Extra wait after an abandoned hold's duration, because log time can lag the wall clock.
 const LATE: Duration = Duration::from_millis(200);
 
-/// Sees to a hold until its end.
+/// Performs the buyer's action on a hold and records the outcome.
 pub(super) async fn see_to(crowd: Rc<Crowd>, visit: Visit, reservation: String) {
     let buyer = visit.id(&crowd.sale);
     let held = Held { crowd: &crowd, visit, buyer: &buyer, reservation: &reservation };
@@ -42,7 +42,7 @@ pub(super) async fn see_to(crowd: Rc<Crowd>, visit: Visit, reservation: String) 
     crowd.progress.held.add(-1);
     match hold.end {
         End::Paid { .. } => crowd.progress.sold.add(1),
-        // Who wanted to pay and was too late comes back.
+        // A buyer whose hold expired during checkout tries again.
         End::TooLate if crowd.sale.manners == Manners::Human => {
             crowd.waiting.borrow_mut().extend(visit.again());
         }
@@ -52,7 +52,7 @@ pub(super) async fn see_to(crowd: Rc<Crowd>, visit: Visit, reservation: String) 
     crowd.end();
 }
 
-/// A hold in the hands of its buyer.
+/// A hold that its buyer has not yet paid or cancelled.
 struct Held<'c> {
     crowd: &'c Crowd,
     visit: Visit,
@@ -61,7 +61,7 @@ struct Held<'c> {
 }
 
 impl Held<'_> {
-    /// Whose cards are all declined gives the hold back.
+    /// Pays for the hold, or cancels it if every card is declined.
     async fn buy(&self, dwells: Duration, wallet: Wallet) -> End {
         let Held { crowd, visit, buyer, reservation } = *self;
         let payer = Payer { crowd, visit, buyer, reservation, dwells };
@@ -83,14 +83,14 @@ impl Held<'_> {
     }
 }
 
-/// The end of a hold whose next step was refused.
+/// Returns a hold's outcome after a payment or cancellation request failed.
 pub(super) fn end_of(answer: Option<Answer>) -> End {
     match answer {
         None => End::Unknown,
         Some(answer) if answer.word("code") == Some("reservation_expired") => End::TooLate,
         Some(answer) if answer.word("current_status") == Some("expired") => End::TooLate,
         Some(answer) => {
-            tracing::warn!(status = answer.status, body = ?answer.body, "a step that should do was refused");
+            tracing::warn!(status = answer.status, body = ?answer.body, "checkout request was unexpectedly refused");
             End::Unknown
         }
     }

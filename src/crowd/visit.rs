@@ -1,4 +1,4 @@
-//! A buyer's visit: an attempt, until its outcome is known.
+//! Sends a reservation attempt and records its result.
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -10,7 +10,7 @@ use super::lines::{Settled, Unsettled};
 use super::sale::Manners;
 use super::shop;
 
-/// Lets a buyer in.
+/// Spawns a task that sends the visit's reservation attempt.
 pub(crate) fn enter(crowd: &Rc<Crowd>, visit: Visit) {
     crowd.begin();
     let crowd = Rc::clone(crowd);
@@ -24,7 +24,7 @@ pub(crate) fn enter(crowd: &Rc<Crowd>, visit: Visit) {
     });
 }
 
-/// Tells a buyer who would come that there is no room left to wait in. That is none of the cluster's answers.
+/// Records an attempt that the load generator dropped because its own queue was full.
 pub(crate) fn turn_away(crowd: &Crowd) {
     crowd.progress.attempts.add(1);
     crowd.books.borrow_mut().attempts += 1;
@@ -68,7 +68,7 @@ fn refused(crowd: &Crowd, code: &str) {
     crowd.books.borrow_mut().refuse(code);
 }
 
-/// Waits for what may come back, unless very many wait already or the buyer has had enough.
+/// Adds the buyer to the waitlist, unless the list is full or the buyer has no returns left.
 fn wait(crowd: &Crowd, visit: Visit) {
     let many = usize::try_from(crowd.sale.stock).unwrap_or(usize::MAX).saturating_mul(4);
     let mut waiting = crowd.waiting.borrow_mut();

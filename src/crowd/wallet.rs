@@ -1,24 +1,24 @@
-//! What buyers pay with: the provider's test cards, and what they do when they are asked something.
+//! The provider's test cards that simulated buyers pay with.
 
 use super::random::Random;
 
-/// A card, and its buyer.
+/// A test card, and the buyer's response if it requires authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Card {
-    /// It does.
+    /// The payment succeeds.
     Good,
-    /// The bank says no.
+    /// The card is declined.
     Declined,
-    /// The bank asks the buyer first, who says it was they.
+    /// The card requires authentication, which the buyer passes.
     Approved,
-    /// The bank asks the buyer first, who gives a wrong answer.
+    /// The card requires authentication, which the buyer fails.
     Failed,
 }
 
-/// Cards in the order in which a buyer tries them: as many as there can be tries, and the last one does.
+/// Cards in the order in which a buyer tries them, one per allowed payment attempt. The last always succeeds.
 pub(super) type Wallet = [Card; 3];
 
-/// The wallet of a buyer.
+/// Returns a random wallet.
 pub(super) fn wallet(random: &mut Random) -> Wallet {
     use Card::{Approved, Declined, Failed, Good};
     match random.below(100) {
@@ -31,7 +31,7 @@ pub(super) fn wallet(random: &mut Random) -> Wallet {
 }
 
 impl Card {
-    /// What the provider calls it.
+    /// Returns the provider's payment method id.
     pub(super) fn method(self) -> &'static str {
         match self {
             Card::Good => "pm_card_visa",
@@ -40,7 +40,7 @@ impl Card {
         }
     }
 
-    /// What its buyer does on the bank's page, as the form that is sent from there.
+    /// Returns the form body that the buyer submits on the authentication page.
     pub(super) fn says(self) -> &'static str {
         if self == Card::Failed { "outcome=fail" } else { "outcome=succeed" }
     }

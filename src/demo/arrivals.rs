@@ -1,4 +1,5 @@
-//! Who comes when: newcomers first calmly, then in a rush; at last those who wait for what comes back.
+//! The demo's arrival schedule: a slow warm-up, a ramp to the peak rate, and finally buyers from the
+//! waitlist.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -8,23 +9,23 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::plan::Plan;
 use crate::crowd::{Crowd, Visit, enter};
 
-/// How often the door opens.
+/// Interval between batches of arrivals.
 const TICK: Duration = Duration::from_millis(1);
-/// How long it takes from a calm beginning to the height of the rush.
+/// Duration of the ramp from the warm-up rate to the peak rate.
 const RAMP_SECONDS: f64 = 0.6;
-/// Arrivals a second at the height of the rush. Beyond what the machine can carry, they come as they are answered.
+/// Peak arrivals per second. On a slower machine, backpressure limits the rate.
 const PEAK: f64 = 60_000.0;
-/// How long the calm lasts where nobody is killed.
+/// Duration of the warm-up if no leader is killed.
 const CALM: Duration = Duration::from_millis(500);
-/// How long it lasts at most.
+/// Maximum duration of the warm-up while waiting for the kill.
 const CALM_MAX: Duration = Duration::from_secs(10);
-/// How long those who wait wait between two looks at what is free.
+/// Interval between checks for available units, once only the waitlist is left.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// How many wait to be looked after at most. Who would come later comes when there is room.
+/// Maximum attempts waiting for a connection. Arrivals slow down while the queue is full.
 const ROOM: usize = 256;
 
-/// Lets everyone in, until all is sold, or nobody is left to sell to.
+/// Sends buyers until the stock is sold, no buyers are left or the sale times out.
 pub(super) async fn let_in(plan: Plan, crowd: &Rc<Crowd>) {
     let began = crowd.books.borrow().began;
     newcomers(&plan, crowd, began).await;
@@ -44,7 +45,7 @@ async fn newcomers(plan: &Plan, crowd: &Rc<Crowd>, began: Instant) {
         ticks.tick().await;
         let now = Instant::now();
         calm = calm && is_calm(plan, crowd, began);
-        // A shop that sells faster than it can take payments would see its holds expire: then the door stays shut.
+        // Pause arrivals while checkout is backlogged, or holds would expire before they are paid.
         let room = if crowd.is_overrun() { 0 } else { room(crowd) };
         let due = pace.due(now - last, calm).min(room);
         last = now;
@@ -58,15 +59,17 @@ async fn newcomers(plan: &Plan, crowd: &Rc<Crowd>, began: Instant) {
     }
 }
 
-/// The rush begins with the kill, so that the kill finds units free, holds live and payments under way; without one, or
-/// if the stock is nearly gone, it begins all the same.
+/// Returns whether the warm-up continues.
+///
+/// It lasts until the kill, so that the kill happens with units available, holds active and payments in
+/// progress. It also ends after a timeout, or when the stock is nearly gone.
 fn is_calm(plan: &Plan, crowd: &Crowd, began: Instant) -> bool {
     let longest = if plan.kill { CALM_MAX } else { CALM };
     let plenty = crowd.progress.free(crowd.sale.stock) * 5 > i64::from(plan.stock);
     plenty && !crowd.outage.has_begun() && began.elapsed() < longest
 }
 
-/// Those who were told that units may come back: as many at a time as there are units free, and as many again.
+/// Sends buyers from the waitlist, two for each available unit.
 async fn returners(crowd: &Rc<Crowd>, began: Instant) {
     while began.elapsed() < Plan::SALE_MAX {
         tokio::time::sleep(LOOK).await;
@@ -86,22 +89,22 @@ async fn returners(crowd: &Rc<Crowd>, began: Instant) {
     }
 }
 
-/// How many more may come now.
+/// Returns the number of free slots in the attempt queue.
 fn room(crowd: &Crowd) -> usize {
     ROOM.saturating_sub(crowd.door.waiting())
 }
 
-/// How many come in a time.
+/// Converts elapsed time into a number of arrivals.
 struct Pace {
     calm: f64,
-    /// For how long the rush has been growing.
+    /// Seconds since the ramp started.
     rushing: f64,
-    /// What of a newcomer is due already.
+    /// The fractional arrival carried over from the last tick.
     part: f64,
 }
 
 impl Pace {
-    /// Calm is two stocks in a second.
+    /// Sets the warm-up rate to twice the stock per second, clamped to 20..=10,000.
     fn new(stock: u32) -> Pace {
         Pace { calm: f64::from(stock.clamp(10, 5_000) * 2), rushing: 0.0, part: 0.0 }
     }
@@ -118,7 +121,7 @@ impl Pace {
         #[expect(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
-            reason = "a small number, not negative"
+            reason = "the value is small and non-negative"
         )]
         let whole = due as usize;
         whole

@@ -1,25 +1,26 @@
-//! Why the demonstration failed.
+//! Demo errors.
 
 use std::path::PathBuf;
 
 use crate::{client, crowd, up};
 
-/// Why the demonstration failed.
+/// An error from `flashsale demo`.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error(
-        "--buyers {buyers}: too few to sell {stock} units to, since not everyone pays; it takes at least {least}"
+        "--buyers {buyers}: too few to sell {stock} units, because not every buyer pays; use at least \
+         {least}"
     )]
     TooFewBuyers { buyers: u32, stock: u32, least: u32 },
-    #[error("the provider's faults are not to be understood: {source}")]
+    #[error("invalid provider fault script: {source}")]
     Faults { source: simulator::ScriptError },
-    #[error("cannot make a temporary directory: {source}")]
+    #[error("cannot create a temporary directory: {source}")]
     TemporaryDirectory { source: std::io::Error },
     #[error(transparent)]
     Crowd(#[from] crowd::Error),
-    #[error("it did not come true: {reasons}; the nodes' data and logs are in {kept}", kept = .kept.display())]
+    #[error("demo verification failed: {reasons}; node data and logs are in {kept}", kept = .kept.display())]
     Untrue { reasons: String, kept: PathBuf },
-    #[error("{source}; the nodes' data and logs are in {kept}", kept = .kept.display())]
+    #[error("{source}; node data and logs are in {kept}", kept = .kept.display())]
     Broken { source: Box<Error>, kept: PathBuf },
     #[error("interrupted")]
     Interrupted,
@@ -32,7 +33,7 @@ pub(crate) enum Error {
 }
 
 impl Error {
-    /// Whether the caller has to say something else.
+    /// Returns whether the error is caused by invalid usage or configuration.
     pub(crate) fn is_misuse(&self) -> bool {
         match self {
             Error::TooFewBuyers { .. } => true,

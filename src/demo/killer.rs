@@ -1,4 +1,4 @@
-//! The killer: strikes the leader of the product's shard at the worst moment, and brings the node back.
+//! Kills the leader of the product's shard in the middle of the sale, and restarts it.
 
 use std::time::{Duration, Instant};
 
@@ -10,13 +10,14 @@ use crate::client::{Api, Call, ClusterStatus};
 use crate::crowd::{Outage, Progress};
 use crate::up::Local;
 
-/// How often the killer looks.
 const LOOK: Duration = Duration::from_millis(1);
-/// How long it waits for the moment, and afterwards for the new leader.
+/// Timeout for each wait: for the kill conditions, and for the new leader.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
-/// Kills the leader while units are free, holds are live and payments under way; starts the node again when its successor
-/// has answered. Gives the node's id; nothing if the moment never came.
+/// Kills the leader while units are available, holds are active and payments are in progress, and restarts it
+/// once the new leader has responded.
+///
+/// Returns the killed node's id, or `None` if the conditions were never met.
 pub(super) async fn strike(
     plan: &Plan,
     cluster: &mut Local,
@@ -34,7 +35,7 @@ pub(super) async fn strike(
     let Some(node) = cluster.node(leader) else { return Ok(None) };
     outage.kill();
     node.kill();
-    // It fails only for a process that was waited for before.
+    // Fails only if the process was already reaped.
     let _ = node.ended().await;
     outage.gone();
     wait_until(|| outage.is_over()).await;
@@ -42,7 +43,8 @@ pub(super) async fn strike(
     Ok(Some(leader))
 }
 
-/// A third is granted, more than a fifth free, somebody holds and somebody pays.
+/// Returns whether a third of the stock is granted, over a fifth is available, and some but not all holds are
+/// being paid for.
 fn is_the_moment(plan: &Plan, progress: &Progress) -> bool {
     let stock = i64::from(plan.stock);
     let (granted, paying) = (progress.granted.get(), progress.paying.get());
@@ -63,10 +65,10 @@ async fn wait_until(condition: impl Fn() -> bool) -> bool {
     true
 }
 
-/// The node that leads the product's shard.
+/// Returns the leader of the product's shard.
 async fn leader(api: &Api) -> Result<Option<u64>, Error> {
     let status: ClusterStatus = api.call(Call::get("/v1/cluster")).await?.read()?;
-    let product = ProductId::new(Plan::PRODUCT).expect("the product's id is well formed");
+    let product = ProductId::new(Plan::PRODUCT).expect("the product id is valid");
     let shards = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
     let shard = ShardId::of_product(&product, shards);
     Ok(status.shards.into_iter().find(|known| known.id == shard.0).and_then(|known| known.leader))

@@ -1,4 +1,4 @@
-//! The provider's own books, held against the orders: who paid, who was charged, and whose money went back.
+//! Compares the provider simulator's ledger with the cluster's orders.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -10,23 +10,23 @@ use super::plan::Plan;
 use crate::client::{Api, Order};
 use crate::crowd;
 
-/// How long the money may take to be where it belongs after the sale: captures, and what is undone.
+/// How long captures and cancellations may take to finish after the sale.
 const SETTLED_WITHIN: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// What the provider's books come to.
+/// Totals and violations from the provider's ledger.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    /// Charges that were captured.
+    /// Captured charges.
     pub(super) captured: u64,
-    /// Refunds that succeeded.
+    /// Successful refunds.
     pub(super) refunded: u64,
-    /// How often the provider misbehaved.
+    /// Injected provider faults.
     pub(super) faults: u64,
     pub(super) violations: Vec<String>,
 }
 
-/// Waits until all money is settled, and compares.
+/// Compares the ledger with the orders, retrying until they match or `SETTLE_TIMEOUT` elapses.
 pub(super) async fn reckon(provider: &Running, api: &Api) -> Result<Ledger, Error> {
     let start = Instant::now();
     loop {
@@ -49,7 +49,8 @@ pub(super) async fn reckon(provider: &Running, api: &Api) -> Result<Ledger, Erro
     }
 }
 
-/// At most one net charge for each reservation, each of them an order's, and no money held for nothing.
+/// Checks that each order has exactly one net charge of the right amount, that no other reservation was
+/// charged, and that no authorization is left open.
 fn compare(orders: &[Order], intents: &[AuditedIntent]) -> Vec<String> {
     let mut violations = Vec::new();
     let mut charged: BTreeMap<&str, Vec<&AuditedIntent>> = BTreeMap::new();
@@ -60,7 +61,7 @@ fn compare(orders: &[Order], intents: &[AuditedIntent]) -> Vec<String> {
         }
         if intent.status == simulator::IntentStatus::RequiresCapture {
             violations
-                .push(format!("the card of {reservation} is held, and nothing comes of it: {}", intent.id));
+                .push(format!("reservation {reservation} has an uncaptured authorization: {}", intent.id));
         }
     }
     for order in orders {
@@ -70,19 +71,19 @@ fn compare(orders: &[Order], intents: &[AuditedIntent]) -> Vec<String> {
             let money = |amount| catalog::money::display(amount, &order.currency);
             let charges: Vec<String> = amounts.iter().map(|amount| money(amount.unsigned_abs())).collect();
             violations.push(format!(
-                "the order {} of {} was charged [{}]",
+                "order {} of {} was charged [{}]",
                 order.id,
                 money(order.amount),
                 charges.join(", ")
             ));
         }
         if order.capture != "captured" {
-            violations.push(format!("the capture of the order {} is {}", order.id, order.capture));
+            violations.push(format!("the capture of order {} is {}", order.id, order.capture));
         }
     }
     let for_nothing = charged.into_iter();
     violations.extend(for_nothing.map(|(reservation, found)| {
-        format!("the reservation {reservation} became no order and was charged {} times", found.len())
+        format!("reservation {reservation} has no order but was charged {} times", found.len())
     }));
     violations
 }

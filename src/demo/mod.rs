@@ -1,8 +1,8 @@
-//! `flashsale demo`: the main job, whole. A cluster of child processes sells its stock to a crowd over HTTP, loses its
-//! leader on the way, and has to account for everything afterwards.
+//! `flashsale demo`: an end-to-end sale on a local cluster, with a leader failure and a final verification.
 //!
-//! [`run`] is the order of events. The [`crowd`](crate::crowd) buys, let in by [`arrivals`]; [`killer`] strikes meanwhile, and
-//! [`ledger`] holds what was sold against what was charged.
+//! [`run`](mod@run) sequences the steps. [`arrivals`] schedules the buyers of the [load
+//! generator](crate::loadgen), [`leader_kill`] kills the leader during the sale, and [`ledger`] compares the
+//! orders with the provider's charges.
 
 mod arrivals;
 mod error;
@@ -13,28 +13,29 @@ mod run;
 
 pub(crate) use error::Error;
 
-/// Sells out a sale to a crowd on a cluster of its own, and kills its leader on the way.
+/// Runs a complete sale on a temporary cluster, and kills the leader partway through.
 ///
-/// It starts three nodes in a fresh temporary directory, opens a sale, and drives buyers at all nodes over HTTP. Arrivals
-/// ramp up to what the machine can carry. Some buyers abandon their hold, some give it back, the rest pay by card, at a
-/// simulator of the payment provider that misbehaves now and then; some cards are declined and others tried. Unknown
-/// outcomes are asked again with the same key. While units are free, holds are live and payments under way, the leader of
-/// the product's shard is killed with SIGKILL, and started again.
+/// Starts three nodes in a temporary directory, opens a sale, and sends simulated buyers to all nodes over
+/// HTTP. The arrival rate ramps up to what the machine can handle. Some buyers abandon their hold, some
+/// cancel it, and the rest pay by card at a payment provider simulator that injects occasional faults. Buyers
+/// with a declined card try another. Requests with an unknown outcome are retried with the same idempotency
+/// key. While units are available, holds are active and payments are in progress, the leader of the product's
+/// shard is killed with SIGKILL and restarted.
 ///
-/// Exit status 0 only if the audit is clean on all nodes, everything acknowledged is known, exactly the stock was sold,
-/// and there were grants both before and after the kill. Otherwise the nodes' logs are kept.
+/// Exits with status 0 only if the audit passes on all nodes, no acknowledged write is lost, exactly the
+/// stock was sold, and holds were granted both before and after the kill. Otherwise the nodes' logs are kept.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// How many units there are, from 10 to 1000000.
+    /// The number of units, from 10 to 1000000.
     #[arg(long, value_name = "UNITS", default_value_t = 100, value_parser = clap::value_parser!(u32).range(10..=1_000_000))]
     stock: u32,
-    /// How many buyers come, from 50 to 10000000; at least five for each unit.
+    /// The number of buyers, from 50 to 10000000; at least five per unit.
     #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(50..=10_000_000))]
     buyers: u32,
-    /// Leave the leader alone.
+    /// Do not kill the leader.
     #[arg(long)]
     no_kill_leader: bool,
-    /// Which buyers do what; the same seed, the same buyers [default: a random one, printed].
+    /// Random seed; the same seed reproduces the buyers' behavior [default: random, and printed].
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
     /// Print the result as one JSON object.
@@ -42,7 +43,7 @@ pub(crate) struct Args {
     json: bool,
 }
 
-/// Runs the demonstration.
+/// Runs `flashsale demo`.
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let plan = plan::Plan::of(args)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

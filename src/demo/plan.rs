@@ -1,4 +1,4 @@
-//! What the demonstration will do.
+//! The demo's parameters.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
@@ -9,10 +9,10 @@ use super::{Args, Error};
 use crate::crowd::{Manners, Sale};
 use crate::up::Terms;
 
-/// How many buyers come for each unit at least: not everyone who is granted a unit pays for it.
+/// Minimum buyers per unit, because not every granted hold is paid for.
 const BUYERS_PER_UNIT: u32 = 5;
 
-/// What goes wrong at the provider.
+/// The faults injected at the provider simulator.
 const FAULTS: &str = r#"
 [[fault]]
 kind = "reset_before"
@@ -41,7 +41,7 @@ kind = "webhook_duplicate"
 probability = 0.05
 "#;
 
-/// What the demonstration will do.
+/// The parameters of a demo run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Plan {
     pub(super) stock: u32,
@@ -51,32 +51,31 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// What is sold.
     pub(super) const PRODUCT: &'static str = "demo-sneaker";
-    /// What one unit costs, in minor units.
+    /// The unit price in minor units.
     pub(super) const PRICE: u64 = 12_900;
     pub(super) const CURRENCY: &'static str = "usd";
-    /// Short, so that what is abandoned comes back while the sale is on.
+    /// The hold duration, short enough that abandoned units return during the sale.
     pub(super) const HOLD: Duration = Duration::from_secs(3);
-    /// In how many seconds one account of the provider can take all payments.
+    /// The provider's rate limits are raised so that one account can process all payments in this time.
     const PAID_WITHIN_SECS: u32 = 60;
-    /// How many attempts are under way at most, over all nodes.
+    /// Maximum attempts in flight across all nodes.
     const AT_ONCE: usize = 192;
-    /// How long the whole sale may take.
+    /// Timeout for the whole sale.
     pub(super) const SALE_MAX: Duration = Duration::from_secs(120);
 
-    /// What the arguments ask for.
+    /// Validates the arguments and builds the plan.
     pub(super) fn of(args: &Args) -> Result<Plan, Error> {
         let least = args.stock.saturating_mul(BUYERS_PER_UNIT);
         if args.buyers < least {
             return Err(Error::TooFewBuyers { buyers: args.buyers, stock: args.stock, least });
         }
-        // Short enough to be typed again.
+        // Six digits, so that the seed is easy to retype.
         let seed = args.seed.unwrap_or_else(|| RandomState::new().hash_one(args.buyers) % 1_000_000);
         Ok(Plan { stock: args.stock, buyers: args.buyers, kill: !args.no_kill_leader, seed })
     }
 
-    /// The sale, as the crowd is told of it.
+    /// Returns the load generator's workload.
     pub(super) fn sale(&self) -> Sale {
         Sale {
             product: Plan::PRODUCT.to_owned(),
@@ -91,7 +90,8 @@ impl Plan {
         }
     }
 
-    /// A provider that misbehaves at a low rate, and whose accounts take what this sale needs within a minute.
+    /// Returns provider options with low fault rates, and rate limits high enough to pay for the stock within
+    /// a minute.
     pub(super) fn terms(&self) -> Result<Terms, Error> {
         let faults = Script::parse(&format!("seed = {}\n{FAULTS}", self.seed));
         let usual = Terms::default();

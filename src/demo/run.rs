@@ -1,4 +1,4 @@
-//! The order of events.
+//! The steps of a demo run.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::crowd::{self, Books, Invitation, Money, Node, Outage, Progress, Repor
 use crate::output;
 use crate::up::{DEFAULT_NODES, Directory, Local, Ports, Signals, Wishes};
 
-/// Runs the demonstration in a fresh directory, which is kept if something goes wrong.
+/// Runs the demo in a temporary directory, which is kept on failure.
 pub(super) async fn run(plan: Plan, json: bool) -> Result<(), Error> {
     let mut signals = Signals::catch()?;
     let home = tempfile::Builder::new().prefix("flashsale-demo-").tempdir();
@@ -36,7 +36,7 @@ pub(super) async fn run(plan: Plan, json: bool) -> Result<(), Error> {
     }
 }
 
-/// Sells, reckons, prints the result, and tells which promises were broken.
+/// Runs and verifies the sale, prints the report, and returns the violations.
 async fn tell_true(plan: &Plan, cluster: &mut Local, json: bool) -> Result<Vec<String>, Error> {
     cluster.ready().await?;
     open_sale(plan, cluster).await?;
@@ -71,7 +71,7 @@ async fn tell_true(plan: &Plan, cluster: &mut Local, json: bool) -> Result<Vec<S
         broken.push("no leader was killed".to_owned());
     }
     if plan.kill && !report.goes_on_after_the_kill() {
-        broken.push("there were not grants both before and after the kill".to_owned());
+        broken.push("holds were not granted both before and after the kill".to_owned());
     }
     Ok(broken)
 }
@@ -95,7 +95,7 @@ async fn open_sale(plan: &Plan, cluster: &Local) -> Result<(), Error> {
     Ok(())
 }
 
-/// The sale itself: the crowd on its own thread, the killer and the display on this one.
+/// Runs the load generator on its own thread, and the leader kill and progress bar on this one.
 async fn sell(plan: &Plan, cluster: &mut Local, outage: &Arc<Outage>) -> Result<(Books, Option<u64>), Error> {
     let progress = Arc::new(Progress::default());
     let nodes: Vec<Endpoint> = cluster.nodes.iter().map(|node| node.http.into()).collect();

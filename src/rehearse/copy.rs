@@ -13,13 +13,14 @@ const CLOSE_MARGIN: Duration = Duration::from_secs(600);
 
 /// An open product with the price, stock and limits of another.
 pub(super) struct ProductCopy {
-    /// Has no dot, so the copy is a group of its own and shares no buyer limit with the original.
+    /// The copy's id. It has no dot, so the copy is its own group and shares no buyer limit with the
+    /// original.
     pub(super) id: String,
     body: Value,
 }
 
 impl ProductCopy {
-    /// Reads the original. Writes nothing.
+    /// Reads the original product and prepares the copy without creating it.
     pub(super) async fn plan(args: &Args, api: &Api) -> Result<ProductCopy, Error> {
         let original: Value = api.call(Call::get(client::of_product(&args.product, ""))).await?.read()?;
         let payment = original["payment"].as_str().unwrap_or_default();

@@ -1,28 +1,29 @@
-//! Why a rehearsal failed.
+//! Load test errors.
 
 use std::time::Duration;
 
 use crate::{client, crowd, up};
 
-/// Why a rehearsal failed.
+/// An error from `flashsale rehearse`.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error(
-        "--pay: the payment of {product} is \"{payment}\", and the crowd can only pay at the provider; rehearse without it"
+        "--pay: {product} has payment mode \"{payment}\", but the load test can pay only through the \
+         provider; omit --pay"
     )]
     NotPayable { product: String, payment: String },
     #[error(
-        "the payment of {product} is \"none\": whoever gets a unit has bought it, and nothing could be given back; rehearse with a \
-         product that is paid, or with --copy"
+        "{product} has payment mode \"none\", so every reservation would become an order that cannot be \
+         cancelled; use a product that requires payment, or --copy"
     )]
     SoldAtOnce { product: String },
-    #[error("it does not add up: {reasons}")]
+    #[error("verification failed: {reasons}")]
     Untrue { reasons: String },
     #[error("the copy may still be open ({reason}); archive it with `flashsale product archive {id}`")]
     NotArchived { id: String, reason: String },
     #[error("interrupted")]
     Interrupted,
-    #[error("interrupted before all was given back: what is still held expires within {} s", .hold.as_secs())]
+    #[error("interrupted before all holds were cancelled; the rest expire within {} s", .hold.as_secs())]
     Abandoned { hold: Duration },
     #[error(transparent)]
     Client(#[from] client::Error),
@@ -35,7 +36,7 @@ pub(crate) enum Error {
 }
 
 impl Error {
-    /// Whether the caller has to say something else.
+    /// Returns whether the error is caused by invalid usage or configuration.
     pub(crate) fn is_misuse(&self) -> bool {
         match self {
             Error::NotPayable { .. } | Error::SoldAtOnce { .. } => true,

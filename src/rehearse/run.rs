@@ -1,4 +1,4 @@
-//! The order of events.
+//! The steps of a load test.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -14,14 +14,14 @@ use crate::crowd::{self, Books, Invitation, Manners, Money, Node, Outage, Progre
 use crate::output;
 use crate::up::Signals;
 
-/// How many attempts are under way at most; each has a connection, and a process mostly may have a thousand files open.
+/// Maximum attempts in flight. Each needs a connection, and the open file limit is often 1,024.
 const AT_ONCE: usize = 500;
-/// How long the money may take to be where it belongs.
+/// How long pending captures may take to finish after the test.
 const SETTLED_WITHIN: Duration = Duration::from_secs(60);
-/// Whoever lets buyers in later than this measures himself.
+/// Scheduling lag above which the load generator distorts the measured latencies.
 const LATE_MS: i64 = 50;
 
-/// Rehearses, prints the result, and fails if it does not add up.
+/// Runs the load test, prints the report, and fails if verification finds violations.
 pub(super) async fn run(args: &Args) -> Result<(), Error> {
     let mut signals = Signals::catch()?;
     let api = args.target.api()?;
@@ -60,7 +60,7 @@ async fn rehearse(args: &Args, product: &str, api: &Api, signals: &mut Signals) 
     let buyers = args.buyers.unwrap_or(attempts).min(attempts);
     let schedule = Schedule { rate: args.rate.into(), attempts, buyers, stop: CancellationToken::new() };
     output::note(format_args!(
-        "{} units of {}, {} attempts a second for {} s by {buyers} buyers",
+        "{} units of {}, {} attempts per second for {} s by {buyers} buyers",
         sale.stock, sale.product, args.rate, args.duration
     ));
     let books = sell(&sale, &shop, schedule, signals).await?;
@@ -70,7 +70,7 @@ async fn rehearse(args: &Args, product: &str, api: &Api, signals: &mut Signals) 
     }
 }
 
-/// Finds out whether the crowd can do what it is to do at `shop`, before it comes: else a hundred thousand hear it.
+/// Checks the product and credentials up front, so that a mistake fails once instead of on every attempt.
 async fn prepare(args: &Args, id: &str, api: &Api, shop: &Api) -> Result<Sale, Error> {
     let product: Product = api.call(Call::get(client::of_product(id, ""))).await?.read()?;
     if product.payment == "none" {
@@ -86,21 +86,21 @@ async fn prepare(args: &Args, id: &str, api: &Api, shop: &Api) -> Result<Sale, E
         ));
     }
     let sale = sale(args, &product)?;
-    // What the audit takes in the end.
+    // Check that the token has the role needed for the final audit.
     api.call(Call::get("/v1/cluster")).await?;
     let buyer = format!("{}-0", sale.guests);
     match shop.call(Call::get("/v1/payment-config").header("Buyer-Id", buyer)).await {
-        // Who is let in as a buyer may hear that there is no provider.
+        // A 404 means that the buyer was authenticated, but no provider is configured.
         Ok(_) | Err(client::Error::Refused { status: 404, .. }) => Ok(sale),
         Err(error) => Err(error.into()),
     }
 }
 
-/// Reckons, prints the result, and fails if it does not add up.
+/// Verifies the results, prints the report, and fails on a violation.
 async fn tell(args: &Args, sale: &Sale, api: &Api, books: &Books, buyers: u64) -> Result<(), Error> {
     let audit = crowd::reckon(sale, &nodes(&args.target)?, books, false).await?;
     for unheard in &audit.unheard {
-        output::note(format_args!("what it knows is not in the audit: {unheard}"));
+        output::note(format_args!("unreachable node excluded from the audit: {unheard}"));
     }
     let money = money(sale, api).await?;
     let setting = Setting { buyers, ..Setting::default() };
@@ -117,7 +117,7 @@ async fn tell(args: &Args, sale: &Sale, api: &Api, books: &Books, buyers: u64) -
 }
 
 fn sale(args: &Args, product: &Product) -> Result<Sale, Error> {
-    // Short enough to be read in a list.
+    // Nine digits keep the buyer ids readable.
     let seed = RandomState::new().hash_one(&args.product) % 1_000_000_000;
     Ok(Sale {
         product: product.id.clone(),
@@ -132,7 +132,8 @@ fn sale(args: &Args, product: &Product) -> Result<Sale, Error> {
     })
 }
 
-/// The crowd on its own thread, the display on this one. The first signal lets nobody else in, the second ends all.
+/// Runs the load generator on its own thread and the progress bar on this one. The first signal stops
+/// arrivals; the second aborts.
 async fn sell(sale: &Sale, shop: &Api, schedule: Schedule, signals: &mut Signals) -> Result<Books, Error> {
     let (progress, outage) = (Arc::new(Progress::default()), Arc::new(Outage::default()));
     let (attempts, stop) = (schedule.attempts, schedule.stop.clone());
@@ -156,8 +157,8 @@ async fn sell(sale: &Sale, shop: &Api, schedule: Schedule, signals: &mut Signals
     let late = progress.late.get();
     if late > LATE_MS {
         output::note(format_args!(
-            "this machine sent attempts up to {late} ms late, and that is in the latencies: rehearse from another one, or \
-             with a lower --rate"
+            "this machine sent attempts up to {late} ms late, which inflates the latencies; use another \
+             machine or a lower --rate"
         ));
     }
     Ok(books)
@@ -168,7 +169,7 @@ fn nodes(target: &Target) -> Result<Vec<Node>, Error> {
     Ok(nodes.map(|(name, api)| Node { name, api: Arc::new(api) }).collect())
 }
 
-/// What the crowd's orders came to, once no money is on its way any more.
+/// Waits for pending captures, then totals this run's orders.
 async fn money(sale: &Sale, api: &Api) -> Result<Money, Error> {
     let mut orders: Vec<Order> = Vec::new();
     let pending = crowd::patiently(SETTLED_WITHIN, async || {
@@ -179,7 +180,7 @@ async fn money(sale: &Sale, api: &Api) -> Result<Money, Error> {
     });
     let pending = pending.await?.len();
     if pending > 0 {
-        output::note(format_args!("the money of {pending} orders is still to be taken"));
+        output::note(format_args!("{pending} orders are still awaiting capture"));
     }
     let stock = crowd::stock(api, &sale.product).await?;
     let count = |is: fn(&&Order) -> bool| orders.iter().filter(is).count() as u64;

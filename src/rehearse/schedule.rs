@@ -1,4 +1,4 @@
-//! The schedule: buyers come at a fixed rate, however those before them fare.
+//! An open-loop arrival schedule: attempts start at a fixed rate, regardless of earlier responses.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -8,26 +8,26 @@ use tokio_util::sync::CancellationToken;
 
 use crate::crowd::{Crowd, Visit, enter, turn_away};
 
-/// How often the door opens.
+/// Interval between batches of arrivals.
 const TICK: Duration = Duration::from_millis(1);
-/// How many may wait for a free connection: about a hundred megabytes of buyers.
+/// Maximum attempts waiting for a connection, which take about 100 MB.
 const WAITING_MAX: usize = 100_000;
 
-/// Who comes when.
+/// A fixed-rate schedule of attempts.
 #[derive(Clone, Debug)]
 pub(super) struct Schedule {
-    /// Attempts a second.
+    /// Attempts per second.
     pub(super) rate: u64,
-    /// How many attempts there will be.
+    /// The total number of attempts.
     pub(super) attempts: u64,
-    /// Different buyers.
+    /// The number of distinct buyers.
     pub(super) buyers: u64,
-    /// Cancelled if nobody else shall come.
+    /// Cancelled to stop further arrivals.
     pub(super) stop: CancellationToken,
 }
 
 impl Schedule {
-    /// Lets everyone in, and waits until all is at its end.
+    /// Sends all attempts, then waits until every hold has ended.
     pub(super) async fn let_in(self, crowd: &Rc<Crowd>) {
         self.open(crowd).await;
         while crowd.progress.attempts.get() < crowd.progress.arrived.get() {
@@ -64,7 +64,7 @@ impl Schedule {
         }
     }
 
-    /// When an attempt is to be sent.
+    /// Returns the scheduled time of attempt `number`.
     fn due(&self, began: Instant, number: u64) -> Instant {
         began + Duration::from_nanos(number.saturating_mul(1_000_000_000) / self.rate)
     }
@@ -87,24 +87,25 @@ mod tests {
 
     const ANSWERS_IN: Duration = Duration::from_millis(20);
 
-    /// A node that refuses everyone, one after the other.
+    /// Starts a fake node that refuses requests one at a time.
     async fn slow_node() -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
         tokio::spawn(async move {
-            let (mut stream, _) = listener.accept().await.expect("somebody comes");
+            let (mut stream, _) = listener.accept().await.expect("the client connects");
             let mut request = [0; 4_096];
             while stream.read(&mut request).await.is_ok_and(|read| read > 0) {
                 tokio::time::sleep(ANSWERS_IN).await;
                 let body = r#"{"code":"sold_out"}"#;
                 let answer = format!("HTTP/1.1 409 Conflict\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-                stream.write_all(answer.as_bytes()).await.expect("they wait for it");
+                stream.write_all(answer.as_bytes()).await.expect("the client is connected");
             }
         });
         address
     }
 
-    /// Twice as many as the node can answer: whoever measures from the sending finds twenty milliseconds for each.
+    /// Sends twice as many attempts as the node can serve. Measuring from the actual send would show 20 ms
+    /// for each.
     #[tokio::test]
     async fn the_wait_of_those_who_could_not_be_sent_yet_counts() {
         let sale = Sale {
@@ -126,13 +127,13 @@ mod tests {
         };
         let schedule = Schedule { rate: 100, attempts: 40, buyers: 10, stop: CancellationToken::new() };
         let books = crowd::send_in(invitation, async move |crowd| schedule.let_in(crowd).await);
-        let books = books.expect("a thread").await.expect("it ends in order");
+        let books = books.expect("a thread").await.expect("the run succeeds");
         let (setting, money) = (Setting::default(), Money::default());
         let report =
             Report::new(&sale, setting, &books, &Outage::default(), money, crowd::Reckoning::default());
         let report = serde_json::to_value(&report).expect("JSON");
         assert_eq!(report["refused"]["sold_out"], 40, "{report}");
-        // The twentieth was due after 190 ms and answered after 400 at best.
+        // Attempt 20 is scheduled at 190 ms and completes at 400 ms at the earliest.
         assert!(report["latency_ms"]["p50"].as_f64() > Some(190.0), "{report}");
     }
 }

@@ -1,4 +1,4 @@
-//! The self-audit: whether the books of every replica add up, and whether the replicas agree.
+//! The cluster audit: checks each replica's counts, and that the replicas agree.
 
 mod payments;
 #[cfg(test)]
@@ -11,7 +11,7 @@ use engine::snapshot::ProductAudit as Recount;
 use gateway::port::{AuditReport, PaymentCounts, ProductAudit, ReplicaHash, ShardAudit};
 use raft::node::{Audited, Report};
 
-/// The newest log index at which all of `reports` know their state hash.
+/// Returns the highest log index for which every report has a state hash.
 pub(super) fn common_index(reports: &[Report]) -> Option<u64> {
     let mut indexes = reports
         .iter()
@@ -21,7 +21,7 @@ pub(super) fn common_index(reports: &[Report]) -> Option<u64> {
     indexes.fold(first, |common, of_one| &common & &of_one).last().copied()
 }
 
-/// What the reports of `nodes` come to.
+/// Combines the replicas' reports into one audit report.
 pub(super) fn judge(nodes: &BTreeSet<u64>, reports: &[(ShardId, Vec<Report>)]) -> AuditReport {
     let mut violations = Vec::new();
     let (mut products, mut shards, mut payments) = (Vec::new(), Vec::new(), payments::Total::default());
@@ -36,7 +36,7 @@ pub(super) fn judge(nodes: &BTreeSet<u64>, reports: &[(ShardId, Vec<Report>)]) -
             let Some(audited) = audited(report) else { continue };
             if !audited.hash_holds {
                 violations.push(format!(
-                    "shard {shard} on node {}: the state is not what its hash says",
+                    "shard {shard} on node {}: the state does not match its hash",
                     report.node
                 ));
             }
@@ -72,8 +72,9 @@ fn compare(shard: ShardId, reports: &[Report], violations: &mut Vec<String>) -> 
     }
     match index {
         None if reports.len() > 1 => {
-            violations
-                .push(format!("shard {shard}: the replicas could not be compared, one is too far behind"));
+            violations.push(format!(
+                "shard {shard}: the replicas could not be compared because one is too far behind"
+            ));
         }
         Some(index) if hashes.values().collect::<BTreeSet<_>>().len() > 1 => {
             violations.push(format!(
@@ -98,22 +99,24 @@ fn product(
         != Some(stock.total)
     {
         violations.push(format!(
-            "{at}: available {} + held {} + sold {} is not total {}",
+            "{at}: available {} + held {} + sold {} does not equal total {}",
             stock.available, stock.held, stock.sold, stock.total
         ));
     }
     if recount.counted_held != stock.held {
         violations.push(format!(
-            "{at}: reservations hold {} units, the books say {}",
+            "{at}: reservations hold {} units, but the stock counter is {}",
             recount.counted_held, stock.held
         ));
     }
     if recount.counted_sold != stock.sold {
-        violations
-            .push(format!("{at}: orders have {} units, the books say {}", recount.counted_sold, stock.sold));
+        violations.push(format!(
+            "{at}: orders have {} units, but the stock counter is {}",
+            recount.counted_sold, stock.sold
+        ));
     }
     if recount.frozen {
-        violations.push(format!("{at}: it is frozen, since an invariant was violated"));
+        violations.push(format!("{at}: frozen after an invariant violation"));
     }
     ProductAudit {
         product_id: recount.product.to_string(),

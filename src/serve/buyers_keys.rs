@@ -1,4 +1,5 @@
-//! The keys of buyers' own tokens: out of the configuration, and out of a file that is looked at now and then.
+//! Keys for verifying buyers' JWTs, from the configuration and from a key file that is reloaded when it
+//! changes.
 
 use std::time::Duration;
 
@@ -9,17 +10,18 @@ use tracing::{info, warn};
 
 use crate::config::{self, Config};
 
-/// How long a new key may stand in the file before it is known. The file is small, and not every file system tells of changes.
+/// Interval between reads of the key file. It is polled because not every file system supports change
+/// notifications.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
-/// The judge of buyers' tokens, with the keys that were there at the start.
+/// Builds the JWT verifier with the keys loaded at startup.
 pub(super) fn judge(settings: &config::Jwt) -> Jwt {
     let none = Keys::default();
     let of_file = settings.file.as_ref().map_or(&none, |(_, keys)| keys);
     Jwt::new(settings.terms.clone(), settings.secrets.and(of_file))
 }
 
-/// Has buyers judged by what the file says, if there is one, until `stop` comes.
+/// Reloads the key file, if one is configured, until `stop` is cancelled.
 pub(super) async fn watch(config: &Config, buyers: &Buyers, stop: CancellationToken) {
     if let (config::Buyers::Jwt(settings), Buyers::Jwt(jwt)) = (&config.auth.buyers, buyers) {
         look(settings, jwt, LOOK_EVERY, stop).await;
@@ -29,13 +31,13 @@ pub(super) async fn watch(config: &Config, buyers: &Buyers, stop: CancellationTo
 async fn look(settings: &config::Jwt, jwt: &Jwt, every: Duration, stop: CancellationToken) {
     let Some((mut file, _)) = settings.file.clone() else { return };
     while stop.run_until_cancelled(tokio::time::sleep(every)).await.is_some() {
-        // A file system that hangs is to hold up nobody else.
+        // Use a blocking thread, so that a hung file system does not stall the runtime.
         let looked = tokio::task::spawn_blocking(move || {
             let news = file.news();
             (file, news)
         });
         let news;
-        (file, news) = looked.await.expect("looking at a file does not panic");
+        (file, news) = looked.await.expect("reading the key file does not panic");
         if let Some(news) = news {
             take(news, &settings.secrets, jwt);
         }
@@ -46,11 +48,9 @@ fn take(news: Result<Keys, BadKeyFile>, secrets: &Keys, jwt: &Jwt) {
     match news {
         Ok(keys) => {
             jwt.replace(secrets.and(&keys));
-            info!(
-                "the file of `auth.jwt.keys` has changed, and buyers' tokens are judged by what it says now"
-            );
+            info!("reloaded the `auth.jwt.keys` file");
         }
-        Err(why) => warn!(%why, "the file of `auth.jwt.keys` has changed; the keys that it had stay"),
+        Err(why) => warn!(%why, "cannot reload the `auth.jwt.keys` file; keeping the previous keys"),
     }
 }
 
@@ -65,7 +65,7 @@ mod tests {
         r#"{"keys": [{"kty": "oct", "k": "YW5vdGhlci1zZWNyZXQtdGhhdC1pcy1sb25nLWVub3VnaA"}]}"#;
     const KEYS: &str =
         r#"{"keys": [{"kty": "oct", "k": "YS1zZWNyZXQtb2YtbW9yZS10aGFuLTMyLWNoYXJhY3RlcnM"}]}"#;
-    /// Signed with the key of `KEYS`, and good until the year 2286.
+    /// Signed with the key in `KEYS`; expires in 2286.
     const TOKEN: &str = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.eyJzdWIiOiJhbGljZSIsImV4cCI6OTk5OTk5OTk5OX0.\
          304MJ2hbA0uKTzqjpD9XG37hKMtDlVzSewxCcuRlPpc";
 
@@ -90,10 +90,10 @@ mod tests {
             stop.cancel();
         };
         let both = async { tokio::join!(looking, known) };
-        tokio::time::timeout(Duration::from_secs(20), both).await.expect("the new key is known");
+        tokio::time::timeout(Duration::from_secs(20), both).await.expect("the new key is loaded");
         write("broken");
         let (mut file, _) = settings.file.clone().expect("a file");
-        take(file.news().expect("it has changed"), &settings.secrets, &jwt);
+        take(file.news().expect("the file has changed"), &settings.secrets, &jwt);
         assert!(is_good());
     }
 }

@@ -1,4 +1,4 @@
-//! The way of traces to their collector, by OTLP.
+//! Exports traces to an OTLP collector.
 
 use std::time::Duration;
 
@@ -9,22 +9,22 @@ use opentelemetry_sdk::trace::SdkTracerProvider;
 
 use crate::config::{Config, Traces};
 
-/// How long the last spans may take to be sent when the node stops.
+/// Timeout for flushing the remaining spans at shutdown.
 const LAST_WORDS: Duration = Duration::from_secs(2);
 
-/// Sends spans in batches from a thread of its own. What a collector that is slow or gone does not take is dropped.
+/// Exports spans in batches from a dedicated thread. Spans are dropped if the collector is slow or down.
 pub(super) struct Collector(SdkTracerProvider);
 
-/// A client that passes by the environment's proxy, which is meant for the web. It blocks, and so must not be made where tasks run.
+/// Builds a blocking HTTP client that ignores proxy environment variables. It is built on another thread
+/// because it must not be created inside a runtime.
 fn direct() -> reqwest::blocking::Client {
-    let client = || {
-        reqwest::blocking::Client::builder().no_proxy().build().expect("a client without TLS takes nothing")
-    };
-    std::thread::spawn(client).join().expect("the thread ends in order")
+    let client =
+        || reqwest::blocking::Client::builder().no_proxy().build().expect("a client without TLS builds");
+    std::thread::spawn(client).join().expect("the thread does not panic")
 }
 
 impl Collector {
-    /// Begins to trace requests, if there is a collector.
+    /// Starts tracing requests, if a collector is configured.
     pub(super) fn begin(config: &Config, node: u64) -> Result<Option<Collector>, ExporterBuildError> {
         config.traces.as_ref().map(|traces| Collector::open(traces, &config.cluster.name, node)).transpose()
     }
@@ -46,12 +46,12 @@ impl Collector {
         Ok(Collector(provider))
     }
 
-    /// Sends what is left, and ends.
+    /// Flushes the remaining spans and stops the exporter.
     pub(super) async fn end(self) {
         traces::choose(0);
         let ended = tokio::task::spawn_blocking(move || self.0.shutdown_with_timeout(LAST_WORDS)).await;
         if !matches!(ended, Ok(Ok(()))) {
-            tracing::info!("the last traces did not get to their collector");
+            tracing::info!("could not flush the remaining spans to the trace collector");
         }
     }
 }

@@ -1,31 +1,31 @@
-//! Why a node cannot serve.
+//! Errors of a running or starting node.
 
 use std::io;
 use std::net::SocketAddr;
 
-/// Why a node cannot serve.
+/// An error from `flashsale serve`.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error(transparent)]
     Config(#[from] crate::config::Error),
-    #[error(
-        "{what} cannot listen on {address}: {why}; free the port, or set node.{node}.{what}.listen to another"
-    )]
+    #[error("{what} cannot listen on {address}: {why}; free the port or change node.{node}.{what}.listen")]
     Listen { what: &'static str, node: u64, address: SocketAddr, why: io::Error },
     #[error("node {node} cannot start: {why}")]
     Node { node: u64, why: raft::node::Error },
-    #[error("node {node} is not part of this cluster any more: {words}")]
+    #[error("node {node} is no longer a member of this cluster: {words}")]
     Disowned { node: u64, words: String },
-    #[error("the traces cannot be sent to their collector: {0}")]
+    #[error("cannot create the trace exporter: {0}")]
     Collector(#[source] opentelemetry_otlp::ExporterBuildError),
-    #[error("the payment provider cannot be called: {0}")]
+    #[error("cannot create the payment provider client: {0}")]
     Provider(#[source] payment::client::NoClient),
-    #[error("`limits.verifier` cannot be called: {0}; it takes this machine's root certificates")]
+    #[error("cannot create the `limits.verifier` client: {0}; install the system's root certificates")]
     Verifier(#[source] io::Error),
-    #[error("[[webhook]]: it cannot be called: {0}; https:// takes this machine's root certificates")]
+    #[error(
+        "[[webhook]]: cannot create the HTTP client: {0}; https:// requires the system's root certificates"
+    )]
     Webhooks(#[source] io::Error),
-    #[error("the runtime cannot be started: {0}")]
+    #[error("cannot start a runtime: {0}")]
     Runtime(#[source] io::Error),
-    #[error("signals cannot be awaited: {0}")]
+    #[error("cannot install signal handlers: {0}")]
     Signals(#[source] io::Error),
 }

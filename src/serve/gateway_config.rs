@@ -1,4 +1,4 @@
-//! What the gateway is told, out of the configuration.
+//! Maps the configuration file to the gateway's settings.
 
 use std::sync::Arc;
 
@@ -9,8 +9,10 @@ use tokio::runtime::Handle;
 use super::{buyers_keys, open_files};
 use crate::config::{self, Config};
 
-/// `apart`: the node has an admin listener, so operators' routes answer only there. `tls`: what clients are spoken to with, if
-/// not plainly. `workers`: who serves them beside the node's own thread.
+/// Builds the gateway's configuration.
+///
+/// With `has_admin_listener`, operator routes are served only on that listener. `workers` are the runtimes
+/// that serve connections in addition to the node's main thread.
 pub(super) fn of(
     config: &Config,
     apart: bool,
@@ -57,7 +59,7 @@ fn tokens(config: &Config) -> Tokens {
         for secret in secrets {
             tokens
                 .add(role, secret.expose())
-                .expect("the configuration's rules take only tokens of this form, each once");
+                .expect("configuration validation rejects malformed and duplicate tokens");
         }
     }
     tokens

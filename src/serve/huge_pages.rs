@@ -1,11 +1,13 @@
-//! Which pages a node's memory is made of.
+//! Transparent huge page settings.
 
-/// Small ones, from now on. A huge page costs half a thousand small ones at once, in the middle of whatever is going on: where the host
-/// has to find the memory first, 4.5 ms were measured, which a batch must not take. A shard gains little from them, for it
-/// waits for memory more than for the tables that say where it is; see `docs/performance.md`. Those that were taken ahead stay.
+/// Disables transparent huge pages for future page faults. Prefaulted huge pages are kept.
+///
+/// Faulting in a huge page costs as much as 512 small ones, and can stall a batch for 4.5 ms if the host must
+/// find the memory first. A shard gains little from huge pages, because it waits on cache misses more than on
+/// TLB misses; see `docs/performance.md`.
 pub(super) fn do_without() {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
-        tracing::warn!(%error, "transparent huge pages stay on: now and then a batch takes longer");
+        tracing::warn!(%error, "cannot disable transparent huge pages; some batches may be slower");
     }
 }

@@ -1,16 +1,18 @@
-//! How much memory this process may have before it is killed or held up.
+//! Detects how much memory the process can use before it is killed or throttled.
 
 use std::fs::read_to_string;
 use std::path::Path;
 
 use rustix::process::{Resource, getrlimit};
 
-/// The limits of a process count addresses, used or not, and the allocator asks for so many at a time.
+/// Headroom subtracted from rlimits, which count reserved address space. The allocator reserves this much at
+/// a time.
 const UNUSED_ADDRESSES: u64 = 1 << 30;
 
-/// That of the machine, or less if a container, a service or the process is given less. What others use of it is not known.
+/// Returns the lowest of physical memory, the cgroup limits and the rlimits. Usage by other processes is
+/// ignored.
 pub(super) fn bytes() -> u64 {
-    // Not from `/proc/meminfo`, which a service may be kept from seeing.
+    // Avoid `/proc/meminfo`, which a sandboxed service may not be able to read.
     let system = rustix::system::sysinfo();
     let machine = system.totalram.saturating_mul(system.mem_unit.into());
     let groups = read_to_string("/proc/self/cgroup").unwrap_or_default();
@@ -22,7 +24,7 @@ pub(super) fn bytes() -> u64 {
         .fold(machine, u64::min)
 }
 
-/// The lowest limit of the control groups that `groups` names as cgroups(7) says, and of those above them.
+/// Returns the lowest memory limit of the cgroups in `groups`, in cgroups(7) format, and of their ancestors.
 fn of_groups(groups: &str, root: &Path) -> Option<u64> {
     let of_line = |line: &str| {
         let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
@@ -33,7 +35,7 @@ fn of_groups(groups: &str, root: &Path) -> Option<u64> {
         };
         let directories = Path::new(group).ancestors().map(|group| root.join(controllers).join(group));
         let files = directories.flat_map(|directory| names.iter().map(move |name| directory.join(name)));
-        // Where there is no limit, it says "max".
+        // An unlimited cgroup contains "max", which does not parse.
         files.filter_map(|file| read_to_string(file).ok()?.trim().parse::<u64>().ok()).min()
     };
     groups.lines().filter_map(of_line).min()
@@ -47,7 +49,7 @@ mod tests {
         let root = tempfile::tempdir().expect("a directory");
         for (name, text) in files {
             let file = root.path().join(name);
-            std::fs::create_dir_all(file.parent().expect("it is in one")).expect("made");
+            std::fs::create_dir_all(file.parent().expect("the file has a parent")).expect("created");
             std::fs::write(file, text).expect("written");
         }
         of_groups(groups, root.path())

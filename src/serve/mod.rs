@@ -1,4 +1,4 @@
-//! `flashsale serve`: one node of a cluster, put together from its parts and taken apart again.
+//! `flashsale serve`: wires up one node, runs it and shuts it down.
 
 mod audit;
 mod buyers_keys;
@@ -54,10 +54,10 @@ use lists::NodeLists;
 use verifier::SiteVerify;
 use workers::Workers;
 
-/// How long to wait before it is looked again whether the lists have let go of the node.
+/// Interval between checks that the list worker has released the node.
 const HELD_FOR: Duration = Duration::from_millis(5);
 
-/// Runs node `id` of the cluster until a signal comes, then stops it in order.
+/// Runs node `id` until SIGTERM or SIGINT, then shuts it down gracefully.
 pub(crate) fn run(config: Config, id: u64) -> Result<(), Error> {
     panics::end_the_process_where_half_a_node_would_run_on();
     open_files::allow_the_most();
@@ -67,7 +67,7 @@ pub(crate) fn run(config: Config, id: u64) -> Result<(), Error> {
     let ended = runtime.block_on(serve(&config, id, workers.handles()));
     drop((runtime, workers));
     if matches!(ended, Ok(()) | Err(Error::Disowned { .. })) {
-        info!(node = id, "has stopped");
+        info!(node = id, "node has stopped");
     }
     ended
 }
@@ -77,7 +77,8 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let mut stop = pin!(signals::stop().map_err(Error::Signals)?);
     let certificates = Certificates::open(config, id).map_err(config::Error::from)?;
     let listeners = Listeners::bind(settings).await?;
-    // Behind the sockets, lest a node that is started twice take the memory of the one that runs; before the state, which goes into it.
+    // Prefault after binding, so that a node started twice fails before it takes memory from the running one,
+    // and before loading the state, which uses that memory.
     tokio::select! {
         () = prefault::take(config.storage.prefault_bytes) => {}
         () = &mut stop => return Ok(()),
@@ -104,7 +105,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let told = gateway_config::of(config, apart, tls, workers, verifier);
     let gateway = build_gateway(registry, config, told, &node, lists, &draining, cashier.as_ref());
     let peer = settings.peer.as_ref().map(|peer| tracing::field::display(peer.listen));
-    info!(node = id, http = %settings.http.listen, peer, "serves");
+    info!(node = id, http = %settings.http.listen, peer, "serving requests");
 
     let ending = CancellationToken::new();
     let public = gateway::serve(listeners.http, gateway.app(), ending.clone().cancelled_owned());
@@ -123,7 +124,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
             () = stop => None,
             words = node.disowned() => Some(words),
         };
-        info!(node = id, "stops: hands its shards over, and finishes what is under way");
+        info!(node = id, "shutting down: transferring leadership and draining requests");
         draining.store(true, Ordering::Release);
         node.hand_over().await;
         ending.cancel();
@@ -144,7 +145,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
 }
 
 async fn finish(node: Arc<Node>, lists: JoinHandle<()>) {
-    // Nothing that was served holds the node any more; the lists do while they ask it something.
+    // The gateway has released the node, but the list worker holds a reference during each query.
     let mut node = node;
     let node = loop {
         match Arc::try_unwrap(node) {
@@ -154,10 +155,10 @@ async fn finish(node: Arc<Node>, lists: JoinHandle<()>) {
         tokio::time::sleep(HELD_FOR).await;
     };
     node.stop().await;
-    lists.await.expect("the lists catch their panics");
+    lists.await.expect("the list worker catches its panics");
 }
 
-/// What is counted behind the gateway.
+/// Builds the metrics registry for the node, the payment saga and the certificates.
 fn registry(node: &Arc<Node>, cashier: Option<&Cashier>, certificates: Option<&Certificates>) -> Registry {
     let mut registry = Registry::default();
     metrics::register(&mut registry, node);
@@ -199,7 +200,7 @@ fn build_gateway(
     Gateway::new(told, house, Arc::new(Mutex::new(registry)))
 }
 
-/// The sockets of a node, bound before anything else is touched: a port in use is told at once.
+/// A node's sockets. They are bound before storage is opened, so that a port conflict fails fast.
 struct Listeners {
     http: TcpListener,
     peer: Option<TcpListener>,

@@ -1,4 +1,4 @@
-//! What the node is told, out of the configuration.
+//! Maps the configuration file to the Raft node's settings.
 
 use raft::node::{Config as NodeConfig, Timing};
 

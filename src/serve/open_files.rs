@@ -1,34 +1,34 @@
-//! How many files a node may have open: each client that is connected is one.
+//! The open file limit, which bounds the number of client connections.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// What a node needs besides its clients: its log and snapshots, two for each file; the other nodes, the payment provider.
+/// File descriptors reserved for the log and snapshots (two per file), peers and the payment provider.
 const OWN: u64 = 1_024;
 
-/// Has the system let this process open as many files as its limits can be raised to. At first it is often 1,024, which a few
-/// clients that only connect use up: then nobody else gets in.
+/// Raises the soft limit on open files to the hard limit. The usual default of 1,024 is easily exhausted by
+/// idle connections.
 pub(super) fn allow_the_most() {
     let most = getrlimit(Resource::Nofile).maximum;
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: most, maximum: most }) {
-        tracing::warn!(%error, "the limit on open files stays as it is");
+        tracing::warn!(%error, "cannot raise the open file limit");
     }
 }
 
-/// How many of `wanted` clients may be connected, so that the node can open its own files all the same.
+/// Caps `requested` client connections so that the node can still open its own files.
 pub(super) fn room_for(wanted: usize) -> usize {
     let Some(most) = getrlimit(Resource::Nofile).current else { return wanted };
     let room = room(wanted, most);
     if room < wanted {
         tracing::warn!(
-            "only {room} clients can be connected, and not {wanted} as `limits.connections` says: this process may have {most} \
-             files open; raise that (`ulimit -Hn`, or `LimitNOFILE=` of the service)"
+            "only {room} clients can connect, not the {wanted} set by `limits.connections`, because the \
+             open file limit is {most}; raise it with `ulimit -Hn` or the service's `LimitNOFILE=`"
         );
     }
     room
 }
 
 fn room(wanted: usize, most: u64) -> usize {
-    // A node with next to no room still answers somebody.
+    // Under a very low limit, still accept some clients.
     let room = most.saturating_sub(OWN).max(most / 2).max(1);
     wanted.min(usize::try_from(room).unwrap_or(usize::MAX))
 }

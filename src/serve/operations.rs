@@ -1,4 +1,4 @@
-//! What operators look at, gathered from all replicas.
+//! The gateway's operator backend: cluster status, audit, node replacement, snapshots and readiness.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,22 +16,22 @@ use tokio::sync::Semaphore;
 
 use super::{audit, replacement, snapshots};
 
-/// How often an audit looks again when replicas share no log index: one of them is behind, and catching up.
+/// Maximum polls for the replicas to share a log index, while a lagging one catches up.
 const LOOKS: u32 = 20;
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// How often at most everything is recounted for one audit.
+/// Maximum full recounts per audit.
 const RECOUNTS: u32 = 3;
 
-/// What operators look at, by way of this node.
+/// The [`Operations`] implementation backed by this node.
 pub(super) struct NodeOperations {
     pub(super) node: Arc<Node>,
-    /// Where each node's HTTP side is to be reached, of those that the configuration names.
+    /// The advertised HTTP address of each configured node.
     pub(super) http: BTreeMap<u64, String>,
-    /// Audits by way of this node: one at a time, since each recounts the whole state of every replica.
+    /// Limits this node to one audit at a time, because each recounts the whole state of every replica.
     pub(super) auditing: Semaphore,
-    /// Whether this node is about to stop.
+    /// Whether this node is shutting down.
     pub(super) draining: Arc<AtomicBool>,
-    /// Whether it was ever ready.
+    /// Whether this node has ever been ready.
     pub(super) has_begun: AtomicBool,
 }
 
@@ -40,8 +40,8 @@ impl NodeOperations {
         (0..self.node.config().shards).map(ShardId)
     }
 
-    /// Reports that can be compared, or as good as they get. A recount is long, so it is waited with quick looks until
-    /// the replicas are near each other.
+    /// Collects audit reports that share a log index, or the last ones after `RECOUNTS_MAX` tries. A recount
+    /// is slow, so cheap polls first wait for the replicas to converge.
     async fn audited(&self, shard: ShardId, product: Option<&ProductId>) -> Vec<Report> {
         for _ in 1..LOOKS {
             let reports = self.node.reports(shard, false, None).await;
@@ -116,27 +116,28 @@ impl Operations for NodeOperations {
 
     fn ready(&self) -> Result<(), String> {
         if self.draining.load(Ordering::Acquire) {
-            return Err("this node is about to stop".into());
+            return Err("this node is shutting down".into());
         }
         if let Some(why) = self.node.shortage() {
-            return Err(format!("there is no room for this node's log, make some: {why}"));
+            return Err(format!("no disk space for this node's log; free some: {why}"));
         }
         if self.node.leaders().all(|(_, leader)| leader.is_none()) {
-            return Err("this node knows no leader of any shard yet".into());
+            return Err("this node does not know the leader of any shard yet".into());
         }
         if !self.node.is_member() {
             return Err(
-                "this node is not a member of the cluster yet: `flashsale cluster replace` makes it one"
+                "this node is not a member of the cluster yet; add it with `flashsale cluster replace`"
                     .into(),
             );
         }
         if !self.node.reaches_a_majority() {
-            return Err("this node reaches no majority of the cluster's nodes".into());
+            return Err("this node cannot reach a quorum".into());
         }
-        // Leaders are young now, and would take nothing that counts as older than they are. Later that is no reason to turn
-        // everybody away: a machine that has too much to do is never quick.
+        // After a process pause, requests are backdated, and newly elected leaders reject those older than
+        // their term. This check applies only at startup: an overloaded machine pauses often, and must not
+        // stay unready.
         if !self.has_begun.load(Ordering::Acquire) && self.node.has_lapsed() {
-            return Err("this node stood still while it started, and is ready a second later".into());
+            return Err("this node paused during startup and will be ready in a second".into());
         }
         self.has_begun.store(true, Ordering::Release);
         Ok(())
@@ -147,10 +148,10 @@ fn is_comparable(reports: &[Report]) -> bool {
     reports.len() < 2 || audit::common_index(reports).is_some()
 }
 
-/// How a shard with these `members` is, as far as `reports` tell.
+/// Builds a shard's status from its members and their reports.
 fn shard_status(shard: ShardId, members: &Members, reports: &[Report]) -> ShardStatus {
     let furthest = reports.iter().map(|report| report.last_log_index).max().unwrap_or(0);
-    // Whoever has the highest term knows best who leads.
+    // The replica with the highest term has the most recent view of the leader.
     let newest = reports.iter().max_by_key(|report| (report.term, report.leader));
     let leader = newest.and_then(|report| report.leader);
     let is_reached = |leader: &u64| reports.iter().any(|report| report.node == *leader);

@@ -1,9 +1,10 @@
-//! What a panic does to a node.
+//! The node's panic policy.
 
-/// A panic in a request is that request's: the gateway answers it. What else is a task of a runtime looks after itself: a
-/// node's vital ones, the shards' actors among them, end the process, the lists are made anew, a connection is made again.
-/// A panic anywhere else (in the log's writer, say) would leave half a node running, which still counts for its peers: the process
-/// ends.
+/// Installs a hook that aborts the process on any panic outside a tokio task.
+///
+/// Tasks handle their own panics: the gateway returns an error response, critical tasks such as the shard
+/// actors exit the process, lists are rebuilt and connections are reopened. A panic elsewhere, such as in the
+/// log writer, would leave a partly working node that its peers still count towards a quorum.
 pub(super) fn end_the_process_where_half_a_node_would_run_on() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

@@ -1,9 +1,9 @@
-//! Another node in the place of one, by way of this node.
+//! Maps node replacement between the gateway's types and the Raft node's.
 
 use gateway::port::{NotReplaced, Replacement, ReplacementShard, ReplacementStage, ReplacementStatus};
 use raft::node::{Irreplaceable, Node, Replacement as NodeReplacement, Stage};
 
-/// Takes a replacement further; why it is not to be, if it is not.
+/// Advances a replacement and returns its progress.
 pub(super) async fn take_further(
     node: &Node,
     replacement: Replacement,

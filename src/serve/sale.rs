@@ -1,4 +1,4 @@
-//! The gateway's sale, tied to the node.
+//! The gateway's sale backend.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use raft::shard::request::Ask;
 
 use super::lists::NodeLists;
 
-/// Commands and questions, by way of this node.
+/// Routes the gateway's commands and queries through this node.
 pub(super) struct NodeSale {
     pub(super) node: Arc<Node>,
     pub(super) lists: NodeLists,
@@ -81,7 +81,7 @@ impl Sale for NodeSale {
     async fn events(&self, shard: ShardId, place: Place, most: usize) -> Result<Events, NoEvents> {
         let read = self.node.look(shard, move |engine| Events::of(engine, place, most)).await;
         if place == Place::Newest {
-            // Whoever begins now reads on the lists what was before.
+            // A consumer that starts here reads earlier state from the lists, so they must include it.
             self.lists.outdate();
         }
         read.unwrap_or(Err(NoEvents::Unavailable))

@@ -1,11 +1,11 @@
-//! The signals that ask a node to stop.
+//! A node's shutdown signals.
 
 use std::future::Future;
 use std::io;
 
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Comes when the process is asked to stop, by SIGTERM or SIGINT. Listens from the moment that it is called.
+/// Installs the handlers immediately, and returns a future that completes on SIGTERM or SIGINT.
 pub(super) fn stop() -> io::Result<impl Future<Output = ()>> {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     Ok(async move {

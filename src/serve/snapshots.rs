@@ -1,4 +1,4 @@
-//! Snapshots of shards on their way out, for backups.
+//! Streams shard snapshots for backups.
 
 use std::io;
 use std::time::Instant;
@@ -10,15 +10,14 @@ use gateway::port::{NoSnapshot, ShardSnapshot};
 use raft::node::{NoSnapshot as Missing, Node};
 use raft::snapshot::SnapshotFile;
 
-/// How much is read at once.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// A snapshot of a shard with all that was acknowledged by now.
+/// Returns a snapshot of a shard that includes every write acknowledged so far.
 pub(super) async fn take(node: &Node, shard: u16, deadline: Instant) -> Result<ShardSnapshot, NoSnapshot> {
     let file = node.snapshot(ShardId(shard), deadline.into()).await.map_err(|why| match why {
         Missing::NoShard => NoSnapshot::NoShard,
         why => {
-            tracing::warn!(shard, %why, "no snapshot can be given");
+            tracing::warn!(shard, %why, "cannot provide a snapshot");
             NoSnapshot::Unavailable
         }
     })?;

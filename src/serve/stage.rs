@@ -1,4 +1,4 @@
-//! Nodes for the tests of what is tied to them.
+//! Starts in-process nodes for unit tests.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,7 +9,7 @@ use raft::node::{Config, Node, Timing};
 use raft::shard::gate::Open;
 use tokio::net::TcpListener;
 
-/// Starts one of `members`, with one shard.
+/// Starts node `id` of a single-shard cluster.
 pub(super) async fn start(
     number: u64,
     listener: TcpListener,

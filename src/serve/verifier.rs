@@ -1,4 +1,4 @@
-//! Asks Turnstile, hCaptcha or the like whether a token is good: a `siteverify` call.
+//! Verifies CAPTCHA tokens through a `siteverify` API, such as Turnstile's or hCaptcha's.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,11 +14,11 @@ use uuid::Uuid;
 use crate::config::{self, Secret};
 use crate::https::{self, Client};
 
-/// How long an answer is waited for: a buyer waits with it.
+/// Timeout for a verification, kept short because a buyer's request is waiting.
 const PATIENCE: Duration = Duration::from_secs(2);
 const ANSWER_BYTES_MAX: usize = 16 << 10;
 
-/// Somebody outside, asked over the network.
+/// A client for a `siteverify` endpoint.
 #[derive(Debug)]
 pub(super) struct SiteVerify {
     url: Uri,
@@ -27,14 +27,14 @@ pub(super) struct SiteVerify {
     client: Client,
 }
 
-/// What of the answer counts.
+/// The relevant part of a `siteverify` response.
 #[derive(Deserialize)]
 struct Answer {
     success: bool,
 }
 
 impl SiteVerify {
-    /// Who is configured.
+    /// Creates a client for the configured endpoint.
     pub(super) fn open(config: &config::Verifier) -> std::io::Result<Arc<dyn Verifier>> {
         Ok(Arc::new(SiteVerify {
             url: config.url.clone(),
@@ -44,7 +44,8 @@ impl SiteVerify {
         }))
     }
 
-    /// Turnstile says again what it said of a token if it is asked with the same `idempotency_key`. Others do not know that field.
+    /// Builds the request. Turnstile repeats its result for a token if the `idempotency_key` is the same;
+    /// other services do not support that field.
     fn question(&self, token: &str, attempt: Uuid) -> Result<Request<Full<Bytes>>, http::Error> {
         let mut form = form_urlencoded::Serializer::new(String::new());
         form.append_pair("secret", self.secret.expose()).append_pair("response", token);
@@ -75,11 +76,11 @@ impl Verifier for SiteVerify {
             match tokio::time::timeout(PATIENCE, self.ask(token, attempt)).await {
                 Ok(Ok(good)) => Some(good),
                 Ok(Err(error)) => {
-                    tracing::warn!(%error, url = %self.url, "who tells people from programs could not be asked");
+                    tracing::warn!(%error, url = %self.url, "CAPTCHA verification request failed");
                     None
                 }
                 Err(_) => {
-                    tracing::warn!(url = %self.url, "who tells people from programs does not answer");
+                    tracing::warn!(url = %self.url, "CAPTCHA verification timed out");
                     None
                 }
             }
@@ -100,11 +101,11 @@ mod tests {
 
     type Fields = HashMap<String, String>;
 
-    /// Answers as Turnstile does, which takes each token once and remembers for whom that was.
+    /// Responds like Turnstile, which accepts each token for only one idempotency key.
     fn judge(taken: &Mutex<Fields>, mut form: Fields) -> Value {
         let [secret, token, key] = ["secret", "response", "idempotency_key"].map(|name| form.remove(name));
         let (Some(secret), Some(token), Some(key)) = (secret, token, key) else { return json!("incomplete") };
-        let mut taken = taken.lock().expect("unbroken");
+        let mut taken = taken.lock().expect("lock is not poisoned");
         let known = taken.entry(token.clone()).or_insert_with(|| key.clone());
         json!({ "success": secret == "s3cret" && token.starts_with("good") && *known == key, "error-codes": [] })
     }
@@ -124,14 +125,14 @@ mod tests {
             site_key: "our-shop".to_owned(),
             secret: Secret::new("s3cret").expect("a secret"),
         });
-        let verifier = verifier.expect("nothing of the system is needed");
+        let verifier = verifier.expect("plain HTTP needs no root certificates");
         let [one, other] = [1, 2].map(Uuid::from_u128);
         assert_eq!(verifier.verify("good & well", one).await, Some(true));
-        assert_eq!(verifier.verify("good & well", one).await, Some(true), "again");
-        assert_eq!(verifier.verify("good & well", other).await, Some(false), "of somebody else");
+        assert_eq!(verifier.verify("good & well", one).await, Some(true), "retry");
+        assert_eq!(verifier.verify("good & well", other).await, Some(false), "different attempt");
         assert_eq!(verifier.verify("bad", one).await, Some(false));
         server.abort();
         drop(server.await);
-        assert_eq!(verifier.verify("good & well", one).await, None, "nobody is there");
+        assert_eq!(verifier.verify("good & well", one).await, None, "server is down");
     }
 }

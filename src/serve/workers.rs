@@ -1,4 +1,4 @@
-//! The threads that serve connections beside the node's own (ADR 19).
+//! Threads that serve HTTP connections in addition to the node's main thread (ADR 19).
 
 use std::io;
 use std::thread::{Builder, JoinHandle};
@@ -6,7 +6,7 @@ use std::thread::{Builder, JoinHandle};
 use tokio::runtime::{self, Handle};
 use tokio_util::sync::CancellationToken;
 
-/// Threads, each with a runtime of its own. They end with this.
+/// Worker threads, each with its own runtime. Dropping this stops and joins them.
 pub(super) struct Workers {
     stop: CancellationToken,
     threads: Vec<JoinHandle<()>>,
@@ -14,7 +14,7 @@ pub(super) struct Workers {
 }
 
 impl Workers {
-    /// Starts so many, or none.
+    /// Starts `count` threads, which may be zero.
     pub(super) fn start(count: usize) -> io::Result<Workers> {
         let mut workers =
             Workers { stop: CancellationToken::new(), threads: Vec::new(), handles: Vec::new() };
@@ -28,7 +28,7 @@ impl Workers {
         Ok(workers)
     }
 
-    /// What to give them work by.
+    /// Returns the workers' runtime handles.
     pub(super) fn handles(&self) -> Vec<Handle> {
         self.handles.clone()
     }
@@ -38,7 +38,7 @@ impl Drop for Workers {
     fn drop(&mut self) {
         self.stop.cancel();
         for thread in self.threads.drain(..) {
-            // A panic on one of them has ended the process already.
+            // A panic on a worker thread has already aborted the process.
             let _ended = thread.join();
         }
     }

@@ -1,4 +1,4 @@
-//! The certificates of a local cluster.
+//! TLS certificates for a local cluster.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,14 +7,14 @@ use super::{Directory, Error};
 use crate::certs::{self, Change, Order};
 use crate::config::Outline;
 
-/// How long a node's certificate is good: each start makes new ones.
+/// Validity of a node certificate. Each start issues new ones.
 const LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 
-/// Makes certificates for the nodes of the configuration that is in `directory`, by the CA that is there, or a new one. Gives the
-/// file by which clients believe them. Blocks for a moment.
+/// Issues certificates for the configured nodes, creating the CA if needed, and returns the CA certificate's
+/// path. Blocks briefly.
 pub(super) fn make(directory: &Directory) -> Result<PathBuf, Error> {
     let outline = Outline::load(&directory.config()).map_err(certs::Error::from)?;
-    let tls = outline.tls.clone().expect("the configuration was written with certificates");
+    let tls = outline.tls.clone().expect("the generated configuration has a [tls] section");
     let order = Order {
         cluster: &outline.cluster,
         nodes: outline.nodes.iter().collect(),

@@ -1,4 +1,4 @@
-//! The directory of a local cluster: its configuration, its tokens, its nodes' data and logs.
+//! The directory of a local cluster: configuration, tokens, node data and logs.
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io::Write;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use super::{DEFAULT_NODES, Error, webhook};
 use crate::config::{SIZES, Secret};
 
-/// Everything that is ever written at the top of the directory; only this is ever removed from it.
+/// `DATA`, `LOGS` and `FILES` list every top-level entry that `up` writes. Nothing else is ever deleted.
 const DATA: [&str; 9] =
     ["node-1", "node-2", "node-3", "node-4", "node-5", "node-6", "node-7", "provider", CERTIFICATES];
 const LOGS: [&str; 7] =
@@ -25,10 +25,10 @@ const FILES: [&str; 9] = [
     LOCK,
 ];
 const LOCK: &str = "up.lock";
-/// Where the certificates are, if there are any.
+/// The subdirectory for TLS certificates.
 pub(super) const CERTIFICATES: &str = "tls";
 
-/// The directory of a local cluster, locked for as long as this exists.
+/// A local cluster's directory, locked until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct Directory {
     path: PathBuf,
@@ -36,7 +36,7 @@ pub(crate) struct Directory {
 }
 
 impl Directory {
-    /// Opens the directory, makes it if there is none, and empties it if it shall be fresh.
+    /// Opens and locks the directory, creating it if needed. With `fresh`, deletes the previous cluster.
     pub(crate) fn open(path: &Path, fresh: bool) -> Result<Directory, Error> {
         let failed = |source| Error::File { path: path.to_owned(), source };
         if path.is_file() {
@@ -53,7 +53,7 @@ impl Directory {
         Ok(directory)
     }
 
-    /// The number of nodes to run. Existing data fixes it.
+    /// Returns the number of nodes to run. Existing data determines it.
     pub(super) fn nodes(&self, requested: Option<u64>) -> Result<u64, Error> {
         let highest = (1..=LOGS.len() as u64).rfind(|node| self.file(&format!("node-{node}")).exists());
         let stored = highest.and_then(|highest| SIZES.into_iter().find(|&size| size >= highest));
@@ -65,22 +65,22 @@ impl Directory {
         }
     }
 
-    /// Where a file in it is.
+    /// Returns the path of a file in the directory.
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
-    /// Where a node logs to.
+    /// Returns the path of a node's log file.
     pub(crate) fn log(&self, node: u64) -> PathBuf {
         self.file(&format!("node-{node}.log"))
     }
 
-    /// Where the configuration is.
+    /// Returns the path of the configuration file.
     pub(crate) fn config(&self) -> PathBuf {
         self.file("cluster.toml")
     }
 
-    /// Writes a file that nobody else may read.
+    /// Writes a file that only its owner can read.
     pub(crate) fn write(&self, name: &str, text: &str) -> Result<(), Error> {
         let path = self.file(name);
         let written = OpenOptions::new()
@@ -93,7 +93,7 @@ impl Directory {
         written.map_err(|source| Error::File { path, source })
     }
 
-    /// The token in a file: the one given, else the one that is there, else a new one.
+    /// Stores and returns the token in file `name`: `given` if set, otherwise the stored token or a new one.
     pub(crate) fn token(&self, name: &str, given: Option<String>) -> Result<Secret, Error> {
         let path = self.file(name);
         let found = match given {
@@ -130,7 +130,7 @@ impl Directory {
     }
 }
 
-/// Refuses a directory in which something is that `up` never writes.
+/// Rejects a directory that `up` did not create.
 fn check_ours(path: &Path) -> Result<(), Error> {
     let failed = |source| Error::File { path: path.to_owned(), source };
     let names: Vec<String> = std::fs::read_dir(path)
@@ -141,7 +141,7 @@ fn check_ours(path: &Path) -> Result<(), Error> {
     let ours = |name: &&String| [&DATA[..], &LOGS, &FILES].concat().contains(&name.as_str());
     match names.iter().find(|name| !ours(name)) {
         Some(entry) => Err(Error::NotOurs { path: path.to_owned(), entry: entry.clone() }),
-        // A directory with our names, but not our lock, is somebody else's cluster.
+        // Known file names without the lock file indicate a cluster that `up` does not manage.
         None if !names.is_empty() && !names.iter().any(|name| name == LOCK) => {
             Err(Error::NotOurs { path: path.to_owned(), entry: names[0].clone() })
         }
@@ -160,7 +160,7 @@ fn lock(path: &Path) -> Result<File, Error> {
     }
 }
 
-/// 244 random bits.
+/// Generates a token with 244 random bits.
 fn random_token() -> Result<Secret, crate::config::SecretError> {
     let half = || uuid::Uuid::new_v4().simple().to_string();
     Secret::new(&format!("{}{}", half(), half()))
@@ -174,8 +174,8 @@ mod tests {
     fn only_a_directory_of_ours_is_taken() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("cluster");
-        drop(Directory::open(&path, false).expect("a new directory is taken"));
-        drop(Directory::open(&path, true).expect("and again"));
+        drop(Directory::open(&path, false).expect("a new directory opens"));
+        drop(Directory::open(&path, true).expect("the directory reopens"));
         std::fs::write(path.join("thesis.txt"), "years of work").expect("written");
         assert!(matches!(Directory::open(&path, true), Err(Error::NotOurs { .. })));
         assert!(path.join("thesis.txt").exists());
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn a_directory_has_one_user() {
         let dir = tempfile::tempdir().expect("a directory");
-        let first = Directory::open(dir.path(), false).expect("taken");
+        let first = Directory::open(dir.path(), false).expect("opened");
         assert!(matches!(Directory::open(dir.path(), false), Err(Error::InUse { .. })));
         drop(first);
         assert!(Directory::open(dir.path(), false).is_ok());
@@ -193,7 +193,7 @@ mod tests {
     #[test]
     fn a_token_stays_until_another_is_given() {
         let dir = tempfile::tempdir().expect("a directory");
-        let directory = Directory::open(dir.path(), false).expect("taken");
+        let directory = Directory::open(dir.path(), false).expect("opened");
         let first = directory.token("admin.token", None).expect("a token");
         assert_eq!(first.expose().len(), 64);
         assert_eq!(directory.token("admin.token", None).expect("a token"), first);

@@ -1,19 +1,19 @@
-//! Why a local cluster does not run.
+//! Local cluster errors.
 
 use std::path::PathBuf;
 
 use crate::{client, config};
 
-/// Why a local cluster does not run.
+/// An error while starting or running a local cluster.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error(
-        "--data {path}: it has `{entry}` in it, which `flashsale up` did not write; it takes an empty directory or one \
-         of an earlier `up`",
+        "--data {path}: contains `{entry}`, which `flashsale up` did not create; use an empty directory or \
+         one from an earlier `up`",
         path = .path.display()
     )]
     NotOurs { path: PathBuf, entry: String },
-    #[error("--data {path}: it is a file, and it takes a directory", path = .path.display())]
+    #[error("--data {path}: expected a directory, found a file", path = .path.display())]
     NoDirectory { path: PathBuf },
     #[error(
         "--nodes {requested}: {path} holds a {stored}-node cluster; omit --nodes to run it, choose another --data, or \
@@ -23,42 +23,43 @@ pub(crate) enum Error {
     Resized { path: PathBuf, stored: u64, requested: u64 },
     #[error(transparent)]
     Config(#[from] Box<config::Error>),
-    #[error("--data {path}: another `flashsale up` runs in it; stop that one, or take another directory", path = .path.display())]
+    #[error("--data {path}: in use by another `flashsale up`; stop it or choose another directory", path = .path.display())]
     InUse { path: PathBuf },
     #[error("{path}: {source}", path = .path.display())]
     File { path: PathBuf, source: std::io::Error },
-    #[error("FLASHSALE_ADMIN_TOKEN: {source}; it takes 1 to 256 visible ASCII characters")]
+    #[error("FLASHSALE_ADMIN_TOKEN: {source}; expected 1 to 256 visible ASCII characters")]
     Token { source: config::SecretError },
-    #[error("--http-port {port}: it takes a port up to 63535, for the ports above it are taken too")]
+    #[error("--http-port {port}: must be at most 63535, because higher ports are also used")]
     PortRange { port: u16 },
     #[error(
-        "port {port}: {source}; --http-port needs one free port per node in a row, as many 1000 above, and one 2000 above"
+        "port {port}: {source}; --http-port needs one consecutive free port per node, the same number 1000 \
+         higher, and one 2000 higher"
     )]
     PortInUse { port: u16, source: std::io::Error },
     #[error("no free ports were found on 127.0.0.1")]
     NoPorts,
-    #[error("the payment provider's simulator does not start: {source}")]
+    #[error("cannot start the payment provider simulator: {source}")]
     Provider { source: simulator::Error },
     #[error("cannot start node {node}: {source}")]
     Spawn { node: u64, source: std::io::Error },
-    #[error("node {node} ended ({status}) before it was ready: {said}")]
+    #[error("node {node} exited ({status}) before it was ready: {said}")]
     Died { node: u64, status: String, said: String },
     #[error("the cluster was not ready after {seconds} s: {reason}")]
     NotReady { seconds: u64, reason: String },
     #[error(transparent)]
     Certs(#[from] crate::certs::Error),
-    #[error("no node is left")]
+    #[error("all nodes have exited")]
     NobodyLeft,
     #[error(transparent)]
     Client(#[from] client::Error),
-    #[error("cannot listen to signals: {source}")]
+    #[error("cannot install signal handlers: {source}")]
     Signals { source: std::io::Error },
     #[error("cannot start a runtime: {source}")]
     Runtime { source: std::io::Error },
 }
 
 impl Error {
-    /// Whether the caller has to say something else.
+    /// Returns whether the error is caused by invalid usage or configuration.
     pub(crate) fn is_misuse(&self) -> bool {
         match self {
             Error::NotOurs { .. }

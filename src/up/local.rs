@@ -1,4 +1,4 @@
-//! A local cluster: its directory and its nodes.
+//! Starts, restarts and stops the processes of a local cluster.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,30 +14,30 @@ use crate::config::{Config, Secret, env_var};
 /// How long a node may take to stop before it is killed.
 const STOP_MAX: Duration = Duration::from_secs(20);
 
-/// What a local cluster can have, and has not by itself.
+/// Optional features of a local cluster.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Wishes {
-    /// Limits for clients on this machine.
+    /// Whether the default limits apply to local clients.
     pub(crate) limits: bool,
-    /// Certificates: all connections are encrypted.
+    /// Whether all connections use TLS.
     pub(crate) tls: bool,
-    /// Somebody who is told what happens.
+    /// The URL that receives webhook events.
     pub(crate) webhook: Option<Uri>,
 }
 
-/// A cluster of child processes. Dropped, they are killed.
+/// A cluster of child processes, which are killed on drop.
 pub(crate) struct Local {
     pub(crate) directory: Directory,
     pub(crate) ports: Ports,
     pub(crate) nodes: Vec<Node>,
     pub(crate) admin: Secret,
     pub(crate) provider: Provider,
-    /// The certificate of the CA that vouches for the nodes, if they speak TLS.
+    /// The path of the CA certificate, if TLS is enabled.
     pub(crate) ca: Option<PathBuf>,
 }
 
 impl Local {
-    /// Writes what the nodes need to know, and starts the payment provider and them.
+    /// Writes the configuration and secrets, then starts the provider simulator and the nodes.
     pub(crate) async fn start(
         directory: Directory,
         ports: Ports,
@@ -53,7 +53,7 @@ impl Local {
         let provider = Provider::start(&directory, ports, &terms, ca.clone()).await?;
         let admin = directory.token("admin.token", env_var("FLASHSALE_ADMIN_TOKEN"))?;
         directory.token("service.token", None)?;
-        // Each node would say the same of what the environment overrides, in its own log.
+        // Report invalid environment overrides once here, instead of in every node's log.
         Config::load(&directory.config()).map_err(Box::new)?;
         scheduling::interrupt_nobody();
         let nodes = (1..=ports.nodes).map(|id| Node::start(&directory, id, ports.http(id), tls));
@@ -61,7 +61,7 @@ impl Local {
         Ok(Local { directory, ports, nodes, admin, provider, ca })
     }
 
-    /// Starts a node again that has ended.
+    /// Restarts a node that has exited.
     pub(crate) fn restart(&mut self, id: u64) -> Result<(), Error> {
         let node = Node::start(&self.directory, id, self.ports.http(id), self.ca.is_some())?;
         match self.nodes.iter_mut().find(|old| old.id == id) {
@@ -71,23 +71,22 @@ impl Local {
         Ok(())
     }
 
-    /// The node with an id, if it is there.
     pub(crate) fn node(&mut self, id: u64) -> Option<&mut Node> {
         self.nodes.iter_mut().find(|node| node.id == id)
     }
 
-    /// The admin API at all nodes.
+    /// Returns an admin client for all nodes.
     pub(crate) fn api(&self) -> Result<Api, Error> {
         let urls: Vec<String> = self.nodes.iter().map(Node::url).collect();
         Ok(Api::new(&urls, Some(self.admin.clone()), self.ca.as_deref())?)
     }
 
-    /// The admin API at one node.
+    /// Returns an admin client for one node.
     pub(crate) fn api_at(&self, node: &Node) -> Result<Api, Error> {
         Ok(Api::new(&[node.url()], Some(self.admin.clone()), self.ca.as_deref())?)
     }
 
-    /// Waits until a node ends, and says which and how.
+    /// Waits until any node exits, and returns its id and exit status.
     pub(crate) async fn next_end(&mut self) -> (u64, String) {
         let ends = self.nodes.iter_mut().map(|node| {
             Box::pin(async move {
@@ -106,8 +105,8 @@ impl Local {
         .await
     }
 
-    /// Stops all nodes, then the provider: asks first, waits, and kills those that do not listen. Gives the ids of the
-    /// latter.
+    /// Stops the nodes with SIGTERM, then the provider. Kills nodes that exceed `STOP_TIMEOUT`, and returns
+    /// their ids.
     pub(crate) async fn stop(mut self) -> Vec<u64> {
         self.nodes.iter().for_each(Node::ask_to_stop);
         let mut killed = Vec::new();
@@ -115,7 +114,7 @@ impl Local {
             if timeout(STOP_MAX, node.ended()).await.is_err() {
                 node.kill();
                 killed.push(node.id);
-                // Nothing survives SIGKILL, so this wait ends.
+                // SIGKILL cannot be ignored, so this needs no timeout.
                 let _ = node.ended().await;
             }
         }

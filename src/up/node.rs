@@ -1,4 +1,4 @@
-//! A node as a child process.
+//! A node running as a child process.
 
 use std::fs::OpenOptions;
 use std::net::SocketAddr;
@@ -10,21 +10,20 @@ use tokio::process::{Child, ChildStdin, Command};
 
 use super::{Directory, Error};
 
-/// A node as a child process.
+/// A handle to a node's process, which is killed on drop.
 #[derive(Debug)]
 pub(crate) struct Node {
     pub(crate) id: u64,
     pub(crate) http: SocketAddr,
     pub(crate) log: PathBuf,
-    /// Whether it speaks HTTPS.
     is_encrypted: bool,
     child: Child,
-    /// Dropping it tells the node to stop.
+    /// The node's stdin. The node stops when it is closed.
     _leash: Option<ChildStdin>,
 }
 
 impl Node {
-    /// Starts node `id` of the cluster in `directory`, which says whether connections are encrypted, as `is_encrypted` does.
+    /// Starts node `id` of the cluster in `directory`. `uses_tls` must match the configuration there.
     pub(crate) fn start(
         directory: &Directory,
         id: u64,
@@ -43,7 +42,8 @@ impl Node {
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(stderr)
-            // Of its own, so that Ctrl-C reaches the parent alone, which then stops the nodes in order.
+            // A separate process group, so that Ctrl-C reaches only the parent, which then stops the nodes
+            // gracefully.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()
@@ -52,42 +52,41 @@ impl Node {
         Ok(Node { id, http, log, is_encrypted, child, _leash: leash })
     }
 
-    /// Its process id, while it runs.
+    /// Returns the process id, or `None` once the process has been reaped.
     pub(crate) fn pid(&self) -> Option<u32> {
         self.child.id()
     }
 
-    /// Its URL.
     pub(crate) fn url(&self) -> String {
         let scheme = if self.is_encrypted { "https" } else { "http" };
         format!("{scheme}://{}", self.http)
     }
 
-    /// Asks it to stop, as an operator would.
+    /// Sends SIGTERM.
     pub(crate) fn ask_to_stop(&self) {
         self.signal(Signal::TERM);
     }
 
-    /// Kills it in the middle of whatever it does.
+    /// Sends SIGKILL.
     pub(crate) fn kill(&self) {
         self.signal(Signal::KILL);
     }
 
-    /// Waits until it has ended.
+    /// Waits until the process exits.
     pub(crate) async fn ended(&mut self) -> std::io::Result<ExitStatus> {
         self.child.wait().await
     }
 
-    /// What it complained of last, or where its log is.
+    /// Returns the error at the end of the node's log, or the log's path if there is none.
     pub(crate) fn last_words(&self) -> String {
         let text = std::fs::read_to_string(&self.log).unwrap_or_default();
         let complaint = text.lines().rev().take(10).find_map(|line| line.strip_prefix("flashsale: "));
-        complaint.map_or_else(|| format!("its log is {}", self.log.display()), str::to_owned)
+        complaint.map_or_else(|| format!("see {}", self.log.display()), str::to_owned)
     }
 
     fn signal(&self, signal: Signal) {
         let pid = self.child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
-        // A process that is gone already needs no signal.
+        // The process may have exited already.
         let _ = pid.map(|pid| kill_process(pid, signal));
     }
 }

@@ -1,16 +1,16 @@
-//! The ports of a local cluster.
+//! Port allocation for a local cluster.
 
 use std::hash::{BuildHasher, RandomState};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 use super::Error;
 
-/// How far above the HTTP ports those between nodes are.
+/// Offset of the peer ports from the HTTP ports.
 const PEERS_ABOVE: u16 = 1_000;
-/// How far above them the payment provider's is.
+/// Offset of the provider simulator's port from the first HTTP port.
 const PROVIDER_ABOVE: u16 = 2_000;
 
-/// Which ports the nodes listen on, all on loopback.
+/// The loopback ports of a local cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ports {
     http: u16,
@@ -19,10 +19,11 @@ pub(crate) struct Ports {
 }
 
 impl Ports {
-    /// The highest first port: those above it are taken too.
+    /// The highest first HTTP port that leaves space for the offsets.
     pub(crate) const HTTP_MAX: u16 = u16::MAX - PROVIDER_ABOVE;
 
-    /// One port per node from `http` on, as many above, and one for the payment provider, if they are free; any such for 0.
+    /// Returns the ports starting at `http`, after checking that all are free. Picks free ports if `http` is
+    /// 0.
     pub(crate) fn from(http: u16, nodes: u64) -> Result<Ports, Error> {
         if http == 0 {
             return Ports::any(nodes);
@@ -35,8 +36,8 @@ impl Ports {
         Ok(ports)
     }
 
-    /// Free ports. They lie below those that the system gives to outgoing connections, lest one of those be in the way
-    /// when a killed node comes back to its port.
+    /// Picks free ports below the ephemeral range, so that an outgoing connection cannot take a killed node's
+    /// port before it restarts.
     pub(crate) fn any(nodes: u64) -> Result<Ports, Error> {
         let tries = (0_u16..100).map(|_| {
             let random = RandomState::new().hash_one(0) % 20_000;
@@ -46,17 +47,17 @@ impl Ports {
         free.ok_or(Error::NoPorts)
     }
 
-    /// Where node `node`, from 1, answers HTTP.
+    /// Returns a node's HTTP address. Ids start at 1.
     pub(crate) fn http(self, node: u64) -> SocketAddr {
         self.address(self.http, node)
     }
 
-    /// Where node `node`, from 1, talks to the others.
+    /// Returns a node's peer address. Ids start at 1.
     pub(crate) fn peer(self, node: u64) -> SocketAddr {
         self.address(self.http + PEERS_ABOVE, node)
     }
 
-    /// Where the payment provider is.
+    /// Returns the provider simulator's address.
     pub(crate) fn provider(self) -> SocketAddr {
         self.address(self.http + PROVIDER_ABOVE, 1)
     }
@@ -84,7 +85,7 @@ mod tests {
     fn a_port_in_use_is_named() {
         let ports = Ports::any(7).expect("free ports");
         let _taken = TcpListener::bind(ports.peer(7)).expect("bound");
-        let refused = Ports::from(ports.http(1).port(), 7).expect_err("one is taken");
+        let refused = Ports::from(ports.http(1).port(), 7).expect_err("a port is in use");
         assert!(refused.to_string().contains(&ports.peer(7).port().to_string()), "{refused}");
     }
 

@@ -1,4 +1,4 @@
-//! The payment provider of a local cluster: a simulator in this process, and what the nodes must know of it.
+//! The in-process payment provider simulator of a local cluster, and its configuration section.
 
 use std::fmt::Write;
 use std::path::PathBuf;
@@ -7,35 +7,35 @@ use simulator::{Account, Options, Rates, Running, Script, Simulator};
 
 use super::{Directory, Error, Ports};
 
-/// How many accounts the nodes pay at.
+/// The number of provider accounts.
 pub(super) const ACCOUNTS: u16 = 4;
 
-/// On which terms the provider serves.
+/// The simulator's faults and rate limits.
 #[derive(Clone, Debug)]
 pub(crate) struct Terms {
-    /// What goes wrong.
+    /// The faults to inject.
     pub(crate) faults: Script,
-    /// How many requests a second an account takes.
+    /// Requests per second per account.
     pub(crate) per_second: u32,
-    /// How many of them at one endpoint.
+    /// Requests per second per account and endpoint.
     pub(crate) per_endpoint: u32,
 }
 
 impl Default for Terms {
-    /// Nothing goes wrong, at the real provider's rates.
+    /// Returns no faults and the real provider's rate limits.
     fn default() -> Terms {
         Terms { faults: Script::default(), per_second: 100, per_endpoint: 25 }
     }
 }
 
-/// The provider, and what its events are signed with. Dropped, it ends.
+/// A running provider simulator, which stops on drop.
 pub(crate) struct Provider {
     running: Running,
 }
 
 impl Provider {
-    /// Starts the provider, whose ledger is in the directory, and has it tell the nodes of its events: by HTTPS if there is a `ca`
-    /// to believe them by.
+    /// Starts the simulator with its ledger in `directory`, and subscribes the nodes to its webhooks, over
+    /// HTTPS if `ca` is set.
     pub(crate) async fn start(
         directory: &Directory,
         ports: Ports,
@@ -55,13 +55,13 @@ impl Provider {
         for (number, account) in (1..).zip(running.accounts()) {
             let node = u64::from(number - 1) % ports.nodes + 1;
             let url = format!("{scheme}://{}/v1/webhooks/stripe", ports.http(node));
-            let secret = running.subscribe(account, url).expect("the account is its own");
+            let secret = running.subscribe(account, url).expect("the account belongs to this simulator");
             directory.write(&secret_file(number), &format!("{secret}\n"))?;
         }
         Ok(Provider { running })
     }
 
-    /// The section of the configuration that tells nodes of it.
+    /// Returns the `[payment]` section of the nodes' configuration.
     pub(super) fn section(ports: Ports, terms: &Terms) -> String {
         let mut text = format!("\n[payment]\nbase_url = \"http://{}\"\n", ports.provider());
         for number in 1..=ACCOUNTS {
@@ -74,31 +74,30 @@ impl Provider {
                  requests_per_second = {}\nrequests_per_second_per_endpoint = {}\n",
                 terms.per_second, terms.per_endpoint
             )
-            .expect("a string takes all that is written to it");
+            .expect("writing to a string cannot fail");
         }
         text
     }
 
-    /// The provider itself.
     pub(crate) fn simulator(&self) -> &Running {
         &self.running
     }
 
-    /// Ends it. What it answered is in its ledger.
+    /// Stops the simulator. Every acknowledged request is already in its ledger.
     pub(super) async fn stop(self) {
         self.running.shutdown().await;
     }
 }
 
-/// Where the secret that an account's events are signed with is kept.
+/// Returns the name of the file that holds an account's webhook signing secret.
 pub(super) fn secret_file(account: u16) -> String {
     format!("webhook-{account}.secret")
 }
 
 #[cfg(test)]
 mod tests {
-    /// The simulator shares no code with the client, so nothing else keeps the two at one version. Where they are not, events
-    /// are told in another version than the objects that are read after them.
+    /// The simulator shares no code with the client, so only this test keeps their API versions equal.
+    /// Otherwise events and fetched objects would use different versions.
     #[test]
     fn the_client_s_version_of_the_api_is_that_of_the_simulator_s_accounts() {
         assert_eq!(payment::client::API_VERSION, simulator::API_VERSION);

@@ -1,16 +1,16 @@
-//! When a local cluster is ready: every node answers, and every shard has a leader.
+//! Waits for a local cluster to be ready: every node responds and every shard has a leader.
 
 use std::time::{Duration, Instant};
 
 use super::{Error, Local};
 use crate::client::{Api, Call, ClusterStatus};
 
-/// How long a cluster may take to be ready. Damage to be repaired and long logs to be read are part of it.
+/// Startup timeout, which allows for crash recovery and replaying long logs.
 const READY_MAX: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(20);
 
 impl Local {
-    /// Waits until all is ready, or a node has ended.
+    /// Waits until the cluster is ready. Fails if a node exits first.
     pub(crate) async fn ready(&mut self) -> Result<(), Error> {
         let apis = self.nodes.iter().map(|node| self.api_at(node)).collect::<Result<Vec<_>, _>>()?;
         tokio::select! {
@@ -34,7 +34,7 @@ async fn all_ready(apis: &[Api]) -> Result<(), Error> {
     }
 }
 
-/// What is still missing; nothing if all is ready.
+/// Returns the reason why the cluster is not ready, or `None` if it is.
 async fn missing(apis: &[Api]) -> Option<String> {
     for api in apis {
         if let Err(error) = api.call(Call::get("/readyz")).await {

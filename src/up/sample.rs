@@ -1,14 +1,13 @@
-//! The product to try things out with.
+//! The sample product of a local cluster.
 
 use serde_json::json;
 
 use super::{Error, Local};
 use crate::client::{self, Call};
 
-/// Its id.
 pub(super) const ID: &str = "sample";
 
-/// Makes the sample product, unless an earlier `up` made it.
+/// Creates the sample product unless it exists.
 pub(super) async fn make(cluster: &Local) -> Result<(), Error> {
     let api = cluster.api()?;
     let path = format!("/v1/products/{ID}");
@@ -23,7 +22,7 @@ pub(super) async fn make(cluster: &Local) -> Result<(), Error> {
     Ok(())
 }
 
-/// A reservation to paste.
+/// Returns a curl command that reserves the sample product.
 pub(super) fn curl(cluster: &Local) -> String {
     let url = cluster.nodes.first().map(super::node::Node::url).unwrap_or_default();
     let ca = cluster.ca.as_ref().map(|ca| format!("--cacert {} ", ca.display())).unwrap_or_default();

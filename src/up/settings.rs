@@ -1,9 +1,10 @@
-//! The configuration of a local cluster, as the file that its nodes are given.
+//! Generates a local cluster's `cluster.toml`.
 
 use super::directory::CERTIFICATES;
 use super::{Ports, Provider, Terms, Wishes, webhook};
 
-/// The clients of this machine share one address and may be very many; and whoever plays a crowd asks again at once.
+/// Settings that lift the limits. Local clients share one address and may be numerous, and load generators
+/// retry immediately.
 const UNLIMITED: &str = "connections = 1000000
 streams = 1000000
 unlimited = [\"127.0.0.0/8\", \"::1\"]
@@ -11,7 +12,7 @@ per_buyer = \"off\"
 suspicious = \"off\"
 ";
 
-/// The text of `cluster.toml`.
+/// Returns the contents of `cluster.toml`.
 pub(super) fn text(ports: Ports, terms: &Terms, wishes: &Wishes) -> String {
     let limits = if wishes.limits { "" } else { UNLIMITED };
     let processors = std::thread::available_parallelism().map_or(1, usize::from);

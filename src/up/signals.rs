@@ -1,10 +1,10 @@
-//! The signals that end a command.
+//! Signals that interrupt a command.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::Error;
 
-/// Ctrl-C and SIGTERM, caught from now on.
+/// Listeners for SIGINT (Ctrl-C) and SIGTERM.
 #[derive(Debug)]
 pub(crate) struct Signals {
     interrupt: Signal,
@@ -12,13 +12,13 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// Begins to catch them.
+    /// Installs the signal handlers.
     pub(crate) fn catch() -> Result<Signals, Error> {
         let catch = |kind| signal(kind).map_err(|source| Error::Signals { source });
         Ok(Signals { interrupt: catch(SignalKind::interrupt())?, terminate: catch(SignalKind::terminate())? })
     }
 
-    /// Waits for one.
+    /// Waits for the next signal.
     pub(crate) async fn caught(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}

@@ -1,4 +1,4 @@
-//! The life of `flashsale up`: start, tell, watch, stop.
+//! The lifecycle of `flashsale up`: starts the cluster, monitors it and stops it.
 
 use serde_json::json;
 
@@ -7,7 +7,7 @@ use super::{Args, Directory, Error, Local, Ports, Terms, Wishes, sample};
 use crate::config::NO_FAILOVER;
 use crate::output;
 
-/// Runs a local cluster until a signal ends it.
+/// Runs a local cluster until SIGINT or SIGTERM.
 pub(super) async fn run(args: &Args) -> Result<(), Error> {
     let mut signals = Signals::catch()?;
     let directory = Directory::open(&args.data, args.fresh)?;
@@ -38,7 +38,7 @@ async fn begin(cluster: &mut Local) -> Result<(), Error> {
     sample::make(cluster).await
 }
 
-/// Says what there is, and last that it is ready.
+/// Prints the nodes, token and sample product, followed by the `ready` line.
 fn tell(cluster: &Local, json: bool) {
     let token = cluster.directory.file("admin.token");
     if json {
@@ -59,7 +59,7 @@ fn tell(cluster: &Local, json: bool) {
     }
     output::line(format_args!("admin token in {0}: export FLASHSALE_TOKEN=$(cat {0})", token.display()));
     if let Some(ca) = &cluster.ca {
-        output::line(format_args!("the nodes are believed by {}", ca.display()));
+        output::line(format_args!("CA certificate in {}", ca.display()));
     }
     output::line(format_args!(
         "product `{}`, 100 units; reserve one:\n  {}",
@@ -69,7 +69,7 @@ fn tell(cluster: &Local, json: bool) {
     output::line("ready");
 }
 
-/// Waits for a signal, and tells of nodes that end by themselves.
+/// Reports nodes that exit, until a signal arrives or no node is left.
 async fn watch(cluster: &mut Local, signals: &mut Signals) -> Result<(), Error> {
     loop {
         let (node, status) = tokio::select! {
@@ -81,7 +81,7 @@ async fn watch(cluster: &mut Local, signals: &mut Signals) -> Result<(), Error> 
         let said = cluster.node(node).map(|node| node.last_words()).unwrap_or_default();
         cluster.nodes.retain(|other| other.id != node);
         output::note(format_args!(
-            "node {node} ended ({status}), {}: {said}\nto start it again, and then to stop it yourself:\n  \
+            "node {node} exited ({status}), {}: {said}\nto restart it (you must then stop it yourself):\n  \
              {} serve --config {} --node {node}",
             what_goes_on(cluster.nodes.len() as u64, cluster.ports.nodes),
             program.display(),
@@ -93,24 +93,24 @@ async fn watch(cluster: &mut Local, signals: &mut Signals) -> Result<(), Error> 
     }
 }
 
-/// What `left` nodes of a cluster of `size` can do.
+/// Describes the cluster's availability with `running` of `size` nodes.
 fn what_goes_on(left: u64, size: u64) -> &'static str {
     match left {
-        0 => "and none is left",
-        _ if left * 2 > size => "the others go on",
-        _ => "and no majority is left: requests are refused until more nodes run",
+        0 => "and none is left running",
+        _ if left * 2 > size => "the others keep serving",
+        _ => "and there is no quorum, so requests are refused until more nodes run",
     }
 }
 
-/// Stops in order. A second signal ends it at once: nodes that are dropped are killed, and what was acknowledged is on
-/// disk whatever becomes of them.
+/// Stops the cluster gracefully. A second signal kills the nodes by dropping them, which is safe because
+/// acknowledged writes are on disk.
 async fn stop(cluster: Local, signals: &mut Signals) {
-    output::note("stopping; Ctrl-C again kills what still runs");
+    output::note("stopping; press Ctrl-C again to kill the remaining nodes");
     tokio::select! {
         killed = cluster.stop() => for node in killed {
-            output::note(format_args!("node {node} did not stop when asked to, and was killed"));
+            output::note(format_args!("node {node} did not stop in time and was killed"));
         },
-        () = signals.caught() => output::note("killed what still ran"),
+        () = signals.caught() => output::note("killed the remaining nodes"),
     }
 }
 
@@ -120,8 +120,8 @@ mod tests {
 
     #[test]
     fn only_a_majority_goes_on() {
-        assert!(what_goes_on(2, 3).contains("go on"));
-        assert!(what_goes_on(2, 5).contains("no majority"));
+        assert!(what_goes_on(2, 3).contains("keep serving"));
+        assert!(what_goes_on(2, 5).contains("no quorum"));
         assert!(what_goes_on(0, 1).contains("none"));
     }
 }

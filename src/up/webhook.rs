@@ -1,4 +1,4 @@
-//! Whom the nodes of a local cluster tell what happens.
+//! Webhook settings of a local cluster.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -7,10 +7,10 @@ use uuid::Uuid;
 
 use super::{Directory, Error};
 
-/// Where the key is that deliveries are signed with.
+/// The name of the file that holds the signing key.
 pub(super) const KEY: &str = "webhook.key";
 
-/// Sees to it that there is a key: the one that is there, or a new one.
+/// Generates the signing key unless it exists.
 pub(super) fn key(directory: &Directory) -> Result<(), Error> {
     if directory.file(KEY).exists() {
         return Ok(());
@@ -19,7 +19,7 @@ pub(super) fn key(directory: &Directory) -> Result<(), Error> {
     directory.write(KEY, &format!("whsec_{}\n", STANDARD.encode(bytes)))
 }
 
-/// The section of the configuration.
+/// Returns the `[[webhook]]` section of the configuration.
 pub(super) fn section(url: &Uri) -> String {
     let url = toml::Value::from(url.to_string());
     format!("\n[[webhook]]\nname = \"local\"\nurl = {url}\nsecrets = [\"file:{KEY}\"]\n")

@@ -1,9 +1,10 @@
-//! What `flashsale audit` shows of payments by the provider, and which of them somebody has to look at.
+//! The payments section of the `flashsale audit` output.
 
 use super::super::shape::{Alarms, AuditReport, OpenAlarm, PaymentAudit, PaymentCounts, Takings};
 use super::super::table::Table;
 
-/// Every product that was paid so, all of them together, and the open alarms; nothing if nobody pays so.
+/// Formats per-product counts, currency totals and open alarms. Returns `None` if no product has provider
+/// payments.
 pub(super) fn show(report: &AuditReport) -> Option<String> {
     let paid = || report.products.iter().filter(|product| is_any(&product.payments));
     paid().next()?;
@@ -35,7 +36,7 @@ pub(super) fn show(report: &AuditReport) -> Option<String> {
         "refunds failed",
         "alarms",
     ];
-    let mut lines = vec![String::new(), "payments by the provider".to_owned()];
+    let mut lines = vec![String::new(), "provider payments".to_owned()];
     lines.push(Table::new(headings).rows(rows).render());
     lines.extend(report.payments.counts.takings.iter().map(takings));
     lines.extend(alarms(&report.payments));
@@ -43,14 +44,12 @@ pub(super) fn show(report: &AuditReport) -> Option<String> {
     Some(lines.join("\n"))
 }
 
-/// That alarms are open, if any are.
+/// Returns a line with the number of open alarms, if there are any.
 pub(super) fn verdict(payments: &PaymentAudit) -> Option<String> {
     match count(&payments.counts.alarms) {
         0 => None,
-        1 => Some("1 payment alarm is open: it is no violation, and somebody has to look at it".to_owned()),
-        many => Some(format!(
-            "{many} payment alarms are open: they are no violations, and somebody has to look at them"
-        )),
+        1 => Some("1 payment alarm is open: not a violation, but it needs attention".to_owned()),
+        many => Some(format!("{many} payment alarms are open: not violations, but they need attention")),
     }
 }
 
@@ -68,10 +67,10 @@ fn takings(takings: &Takings) -> String {
     let Takings { currency, pending, captured, refunded, refunding } = takings;
     let [pending, captured, refunded, refunding] =
         [pending, captured, refunded, refunding].map(|amount| catalog::money::display(*amount, currency));
-    format!("{pending} to capture, {captured} captured, {refunded} refunded, {refunding} on its way back")
+    format!("{pending} to capture, {captured} captured, {refunded} refunded, {refunding} being refunded")
 }
 
-/// The alarms that are named, and how many are not.
+/// Formats the listed alarms and the number of unlisted ones.
 fn alarms(payments: &PaymentAudit) -> Option<String> {
     let open = &payments.open_alarms;
     let rows = open.iter().map(|alarm| {
@@ -133,12 +132,12 @@ mod tests {
     fn payments_are_counted_and_products_without_any_left_out() {
         let shown = show(&report(0)).expect("there are payments");
         let lines: Vec<&str> = shown.lines().collect();
-        assert_eq!(lines[1], "payments by the provider");
+        assert_eq!(lines[1], "provider payments");
         let row: Vec<&str> = lines[3].split_whitespace().collect();
         assert_eq!(row, ["shoe", "1", "4", "1", "2", "3", "5", "6", "0"]);
         assert_eq!(
             lines[4],
-            "0.10 USD to capture, 0.20 USD captured, 0.07 USD refunded, 0.03 USD on its way back"
+            "0.10 USD to capture, 0.20 USD captured, 0.07 USD refunded, 0.03 USD being refunded"
         );
         assert_eq!(lines.len(), 5, "{shown}");
         assert_eq!(verdict(&report(0).payments), None);

@@ -1,4 +1,4 @@
-//! Our books, as the cluster shows them: its orders, and a reservation as it stands now.
+//! The cluster's side of a reconciliation: orders, reservations and refunds, read through the API.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -8,11 +8,11 @@ use serde::Deserialize;
 
 use crate::client::{Api, Call, Error, List, Order, Refund};
 
-/// How long after its time is up a payment may take to be undone before it is one that nobody brings to an end: the saga
-/// tries at least every minute.
+/// How long after its deadline an open payment counts as in progress rather than stuck. The saga retries at
+/// least once a minute.
 const UNDONE_WITHIN: Duration = Duration::from_secs(15 * 60);
 
-/// A reservation, as far as it tells of its payment.
+/// The payment-related fields of a reservation.
 #[derive(Debug, Deserialize)]
 struct Reservation {
     order_id: Option<String>,
@@ -28,7 +28,7 @@ struct Payment {
 }
 
 impl Payment {
-    /// Whether it is being carried out or undone.
+    /// Returns whether the payment is still being processed or cancelled.
     fn is_under_way(&self, now: SystemTime) -> bool {
         let is_open = !matches!(self.status.as_str(), "authorized" | "declined");
         let pay_by = humantime::parse_rfc3339(&self.pay_by).unwrap_or(UNIX_EPOCH);
@@ -65,7 +65,7 @@ impl Books for Api {
     }
 }
 
-/// What is at a path; nothing if there is nothing.
+/// Fetches a resource, or returns `None` on a 404.
 async fn look<T: serde::de::DeserializeOwned>(api: &Api, path: String) -> Result<Option<T>, Error> {
     match api.call(Call::get(path)).await {
         Ok(reply) => reply.read().map(Some),
@@ -74,8 +74,10 @@ async fn look<T: serde::de::DeserializeOwned>(api: &Api, path: String) -> Result
     }
 }
 
-/// All orders that were paid by the provider and made from `from` on, newest first as they are listed. Those that were made
-/// before `since` may have been begun to be paid before `from`.
+/// Lists the provider-paid orders created at or after `from`, newest first.
+///
+/// An order created before `since` may have a payment older than `from`, so its payment is not required to be
+/// in the ledger period.
 pub(super) async fn sales(api: &Api, from: u64, since: u64) -> Result<Vec<Sale>, Error> {
     let (mut sales, mut after) = (Vec::new(), None);
     loop {
@@ -94,7 +96,7 @@ pub(super) async fn sales(api: &Api, from: u64, since: u64) -> Result<Vec<Sale>,
     }
 }
 
-/// An order as a sale; nothing if its money was taken elsewhere.
+/// Converts an order to a sale. Returns `None` if it was not paid through the provider.
 fn sale(order: &Order, since: u64) -> Option<Sale> {
     let taken = match order.capture.as_str() {
         "pending" => Taken::Pending,
@@ -113,7 +115,6 @@ fn sale(order: &Order, since: u64) -> Option<Sale> {
     })
 }
 
-/// Seconds since 1970.
 pub(super) fn seconds(at: SystemTime) -> u64 {
     at.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }

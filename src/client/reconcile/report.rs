@@ -1,4 +1,4 @@
-//! What a reconciliation came to, in sentences and in JSON.
+//! Formats the result of a reconciliation as text or JSON.
 
 use std::collections::HashMap;
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::output::escape;
 
-/// For people. `currencies` is keyed by payment id.
+/// Formats the result as text. `currencies` is keyed by payment id.
 pub(super) fn show(found: &Reconciliation, currencies: &HashMap<String, String>) -> String {
     let mut lines: Vec<String> =
         found.differences.iter().map(|difference| escape(&sentence(difference, currencies))).collect();
@@ -16,8 +16,8 @@ pub(super) fn show(found: &Reconciliation, currencies: &HashMap<String, String>)
         lines.push(format!("and {} more", found.unlisted));
     }
     let Reconciliation { orders, intents, foreign, .. } = found;
-    let verdict = if found.is_clean() { "the books agree" } else { "the books differ" };
-    lines.push(format!("{verdict}: {orders} orders, {intents} payments, {foreign} payments of others"));
+    let verdict = if found.is_clean() { "no differences" } else { "differences found" };
+    lines.push(format!("{verdict}: {orders} orders, {intents} payments, {foreign} unrelated payments"));
     lines.join("\n")
 }
 
@@ -35,37 +35,38 @@ fn sentence(difference: &Difference, currencies: &HashMap<String, String>) -> St
     };
     match difference {
         Difference::MissingCharge { order, intent, status } => {
-            let status = status.as_deref().unwrap_or("not there");
-            format!("order {order}: its payment {intent} is {status}, and should have been taken")
+            let status = status.as_deref().unwrap_or("missing");
+            format!("order {order}: payment {intent} is {status}, but should have been captured")
         }
         Difference::ExtraCharge { account, intent, reservation, kept } => {
             let kept = money(*kept, intent);
             format!(
-                "account {account}: the payment {intent} of {kept} for the reservation {reservation} is no order's"
+                "account {account}: payment {intent} of {kept} for reservation {reservation} has no order"
             )
         }
         Difference::HeldCharge { account, intent, reservation, order, held } => {
             let held = money(*held, intent);
             let order = match order {
-                Some(order) => format!("the cancelled order {order}"),
+                Some(order) => format!("cancelled order {order}"),
                 None => "no order".to_owned(),
             };
             format!(
-                "account {account}: the payment {intent} for the reservation {reservation} holds {held} on a card for {order}"
+                "account {account}: payment {intent} for reservation {reservation} holds {held} on a card \
+                 for {order}"
             )
         }
         Difference::WrongAmount { order, intent, expected, taken } => {
             let (expected, taken) = (display_text(expected), display_text(taken));
-            format!("order {order}: its payment {intent} took {taken} instead of {expected}")
+            format!("order {order}: payment {intent} captured {taken} instead of {expected}")
         }
         Difference::WrongRefund { order, intent, expected, refunded } => {
             let (expected, refunded) = (money(*expected, intent), money(*refunded, intent));
-            format!("order {order}: of its payment {intent} went back {refunded} instead of {expected}")
+            format!("order {order}: payment {intent} refunded {refunded} instead of {expected}")
         }
     }
 }
 
-/// For programs.
+/// Formats the result as JSON.
 pub(super) fn object(found: &Reconciliation) -> Value {
     let differences: Vec<Value> = found.differences.iter().map(member).collect();
     json!({
@@ -122,9 +123,9 @@ mod tests {
         let text = show(&found, &HashMap::from([("pi_2".to_owned(), "usd".to_owned())]));
         assert_eq!(display_text("499 usd"), "4.99 USD");
         assert!(
-            text.contains("pi_1 is not there")
-                && text.contains("pi_2 for the reservation r holds 5.00 USD on a card for no order")
-                && text.ends_with("the books differ: 1 orders, 0 payments, 0 payments of others"),
+            text.contains("pi_1 is missing")
+                && text.contains("pi_2 for reservation r holds 5.00 USD on a card for no order")
+                && text.ends_with("differences found: 1 orders, 0 payments, 0 unrelated payments"),
             "{text}"
         );
         let object = object(&found);

@@ -1,11 +1,11 @@
-//! What the audit tells of payments by the provider: the counts of all shards, the open alarms, and where orders and
-//! charges do not agree.
+//! The payments part of the audit: totals over all shards, open alarms, and mismatches between orders and
+//! charges.
 
 use engine::snapshot::{Fault, First, Mismatch, OpenAlarms, Payments};
 use gateway::port::PaymentAudit;
 use raft::node::{Audited, Report};
 
-/// The payments of several shards.
+/// Payment counts and alarms summed over shards.
 #[derive(Default)]
 pub(super) struct Total {
     counts: Payments,
@@ -13,7 +13,7 @@ pub(super) struct Total {
 }
 
 impl Total {
-    /// Adds those of a shard, as that replica has them that is furthest: the others only know less.
+    /// Adds a shard's payments, using the replica with the highest applied index.
     pub(super) fn add(&mut self, reports: &[Report]) {
         let furthest =
             reports.iter().filter_map(|report| report.audited.as_ref()).max_by_key(|audited| audited.index);
@@ -23,18 +23,17 @@ impl Total {
         }
     }
 
-    /// What is told of them.
     pub(super) fn told(self) -> PaymentAudit {
         PaymentAudit::new(&self.counts, self.alarms)
     }
 }
 
-/// Where orders and charges do not agree on one replica, in sentences; of many the first, and how many more there are.
+/// Describes one replica's mismatches between orders and charges: the first ones, then a count of the rest.
 pub(super) fn violations(node: u64, audited: &Audited) -> impl Iterator<Item = String> {
     let First { count, first } = &audited.payments.mismatches;
     let at = format!("on node {node} at log index {}", audited.index);
     let more = count.saturating_sub(first.len() as u64);
-    let more = (more > 0).then(|| format!("{more} more places {at} where orders and charges do not agree"));
+    let more = (more > 0).then(|| format!("{more} more mismatches between orders and charges {at}"));
     first.iter().map(move |mismatch| sentence(mismatch, &at)).chain(more)
 }
 
@@ -45,14 +44,12 @@ fn sentence(Mismatch { reservation, order, fault }: &Mismatch, at: &str) -> Stri
 
 fn says(fault: Fault) -> &'static str {
     match fault {
-        Fault::NoOrder => "its money is held or was taken for good, and no order has it for its charge",
-        Fault::OtherCapture => "the order's charge does not say of the capture what its payment says",
-        Fault::TakenForNothing => {
-            "the money was taken and the order is cancelled, and not all of it goes back"
-        }
-        Fault::NothingTaken => "the money could not be taken, and the order stands",
-        Fault::RefundedTooMuch => "more went back or is on its way than was paid",
-        Fault::RefundedTooEarly => "money went back that was not taken",
-        Fault::OtherRefunds => "what went back or is on its way is not what its refunds add up to",
+        Fault::NoOrder => "funds are authorized or captured, but no order references the charge",
+        Fault::OtherCapture => "the order's capture status differs from its payment's",
+        Fault::TakenForNothing => "the order is cancelled, but its captured amount is not fully refunded",
+        Fault::NothingTaken => "the capture failed, but the order is not cancelled",
+        Fault::RefundedTooMuch => "completed and pending refunds exceed the amount paid",
+        Fault::RefundedTooEarly => "an uncaptured amount was refunded",
+        Fault::OtherRefunds => "the refunded and pending amounts do not match the sum of the refunds",
     }
 }

@@ -1,4 +1,4 @@
-//! What reports of replicas come to.
+//! Tests for combining replica reports.
 
 use engine::snapshot::{Fault, Mismatch, OpenAlarm, Payments};
 use engine::{OrderId, PaymentAudit, ReservationId, Stock};
@@ -76,10 +76,10 @@ fn alarm(number: u64) -> OpenAlarm {
     }
 }
 
-/// A replica at `index` that knows of these unsettled payments.
+/// Returns the report of a replica at `index` with the given unsettled payments.
 fn unsettled(node: u64, index: u64, numbers: impl Iterator<Item = u64>) -> Report {
     let mut report = report(node, 5);
-    let audited = report.audited.as_mut().expect("it was audited");
+    let audited = report.audited.as_mut().expect("the report has audit data");
     audited.index = index;
     numbers.for_each(|number| audited.payments.alarms.unsettled.add(alarm(number)));
     let alarms = audited.payments.alarms.counts();
@@ -117,7 +117,7 @@ fn alarms_of_all_shards_are_counted_and_the_first_hundred_told() {
 #[test]
 fn orders_that_do_not_agree_with_their_charges_are_violations_of_their_replica() {
     let mut reports: Vec<Report> = (1..=3).map(|node| report(node, 5)).collect();
-    let audited = reports[1].audited.as_mut().expect("it was audited");
+    let audited = reports[1].audited.as_mut().expect("the report has audit data");
     let (reservation, order) = (ReservationId::new(ShardId(0), 0, 1), OrderId::new(ShardId(0), 0, 2));
     let mismatch = Mismatch { reservation, order: Some(order), fault: Fault::RefundedTooMuch };
     (0..102).for_each(|_| audited.payments.mismatches.add(mismatch.clone()));
@@ -125,12 +125,12 @@ fn orders_that_do_not_agree_with_their_charges_are_violations_of_their_replica()
     assert!(!report.ok);
     assert_eq!(report.violations.len(), 101);
     let first = format!(
-        "reservation {reservation} with order {order} on node 2 at log index 7: \
-         more went back or is on its way than was paid"
+        "reservation {reservation} with order {order} on node 2 at log index 7: completed and pending \
+         refunds exceed the amount paid"
     );
     assert_eq!(report.violations[0], first);
     assert_eq!(
         report.violations[100],
-        "2 more places on node 2 at log index 7 where orders and charges do not agree"
+        "2 more mismatches between orders and charges on node 2 at log index 7"
     );
 }

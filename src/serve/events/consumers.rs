@@ -1,4 +1,4 @@
-//! The consumers of a shard's events, as the configuration wants them: whoever leads the shard sees to it.
+//! Keeps a shard's event consumers in sync with the configuration. Runs on the shard's leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -11,16 +11,16 @@ use raft::shard::request::Ask;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-/// How long a change may take to be recorded. Then it is looked again what there is.
+/// Timeout for committing a change. After a timeout, the consumers are read again.
 const RECORDED_WITHIN: Duration = Duration::from_secs(5);
-/// How often it is looked.
 const LOOK_EVERY: Duration = Duration::from_secs(60);
-/// The same after something could not be recorded.
+/// Delay after a failed sync.
 const PAUSE: Duration = Duration::from_secs(1);
-/// For how long a consumer keeps its place that is in no configuration: nodes differ in theirs while they are restarted in turn.
+/// How long an unconfigured consumer keeps its cursor. Nodes have different configurations during a rolling
+/// restart.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(3_600);
 
-/// The consumers that are in this node's configuration, and since when others are known that are not.
+/// The configured consumers, and the time at which each unconfigured one was first seen.
 pub(super) struct Consumers {
     wanted: Arc<BTreeSet<ConsumerName>>,
     unwanted: BTreeMap<ConsumerName, Instant>,
@@ -31,7 +31,7 @@ impl Consumers {
         Consumers { wanted, unwanted: BTreeMap::new() }
     }
 
-    /// Has the events of a shard kept for all who are wanted, whenever this node leads it.
+    /// Syncs the shard's consumers periodically while this node is its leader.
     pub(super) async fn keep(mut self, node: Weak<Node>, shard: ShardId) {
         let Some(mut standing) = node.upgrade().and_then(|node| node.standing(shard)) else { return };
         while standing.wait_for(Option::is_some).await.is_ok() {
@@ -42,12 +42,12 @@ impl Consumers {
         }
     }
 
-    /// Whether all is as it should be.
+    /// Proposes the necessary changes, and returns whether all of them were committed.
     async fn put_right(&mut self, node: &Node, shard: ShardId) -> bool {
         let names = |engine: &engine::Shard| engine.consumers().map(|(name, _)| name.clone()).collect();
         let Some(there) = node.look(shard, names).await else { return false };
         for change in self.changes(&there, Instant::now()) {
-            info!(%shard, ?change, "changes who is told of the shard's events");
+            info!(%shard, ?change, "updating the shard's event consumers");
             if !record(node, shard, change).await {
                 return false;
             }
@@ -55,7 +55,8 @@ impl Consumers {
         true
     }
 
-    /// What makes of those who are `there` those who are wanted. Others go after a while, or at once where there is no room.
+    /// Returns the commands that turn `current` into the configured set. Unconfigured consumers are removed
+    /// after `REMOVAL_GRACE`, or immediately if their slots are needed.
     fn changes(&mut self, there: &BTreeSet<ConsumerName>, now: Instant) -> Vec<Command> {
         self.unwanted.retain(|name, _| there.contains(name));
         for name in there.difference(&self.wanted) {
@@ -72,13 +73,13 @@ impl Consumers {
     }
 }
 
-/// Proposes a change of the consumers, and tells whether it was certainly made.
+/// Proposes a consumer command, and returns whether it definitely took effect.
 pub(super) async fn record(node: &Node, shard: ShardId, change: Command) -> bool {
     let deadline = Instant::now() + RECORDED_WITHIN;
     match node.ask(shard, Ask::Command(change, None), deadline).await {
         Ok(Settled::Done { .. }) => true,
         Ok(Settled::Refused(refusal)) => {
-            warn!(%shard, ?refusal, "who is told of the shard's events cannot be changed");
+            warn!(%shard, ?refusal, "cannot update the shard's event consumers");
             false
         }
         Err(Unsettled::Overloaded | Unsettled::Unavailable | Unsettled::OutcomeUnknown) => false,
@@ -97,7 +98,7 @@ mod tests {
         let said = |change| match change {
             Command::Subscribe(name) => format!("+{name}"),
             Command::Unsubscribe(name) => format!("-{name}"),
-            other => panic!("no change of consumers: {other:?}"),
+            other => panic!("not a consumer command: {other:?}"),
         };
         consumers.changes(there, now).into_iter().map(said).collect()
     }

@@ -1,4 +1,4 @@
-//! What happened, on its way out of the node: kept for whoever reads it, and delivered to whoever wants it.
+//! Event retention for `GET /v1/events`, and webhook delivery.
 
 mod consumers;
 mod outbox;
@@ -19,15 +19,15 @@ use crate::https::{self, Client};
 use consumers::Consumers;
 use outbox::NodeOutbox;
 
-/// The consumer for whom events are kept that nobody has acknowledged: whoever asks for `/v1/events`.
+/// The consumer that retains events for readers of `/v1/events`, which never acknowledge them.
 const READERS: &str = "readers";
 
-/// What calls the webhooks of a configuration.
+/// Builds the HTTP client for the configured webhooks.
 pub(super) fn client(config: &Config) -> Result<Client, Error> {
     https::client(config.webhooks.iter().map(|webhook| &webhook.endpoint.url)).map_err(Error::Webhooks)
 }
 
-/// The events on their way out. Owns its tasks, which end with [`Feed::end`].
+/// The node's event retention and delivery tasks. Stop them with [`EventFeed::shutdown`].
 pub(super) struct Feed {
     couriers: Couriers,
     end: CancellationToken,
@@ -35,7 +35,7 @@ pub(super) struct Feed {
 }
 
 impl Feed {
-    /// Begins to keep events, and to deliver them by `client` from `runtime`.
+    /// Starts the tasks. Webhooks are delivered with `client` on `runtime`.
     pub(super) fn begin(
         config: &Config,
         node: &Arc<Node>,
@@ -62,7 +62,7 @@ impl Feed {
         Feed { couriers, end, tasks }
     }
 
-    /// Ends all of it, and waits for that.
+    /// Stops all tasks and waits for them.
     pub(super) async fn end(self) {
         self.end.cancel();
         self.tasks.close();
@@ -70,8 +70,8 @@ impl Feed {
     }
 }
 
-/// What a webhook is called in the shards' states.
+/// Returns a webhook's consumer name in the replicated state.
 fn consumer(webhook: &Webhook) -> ConsumerName {
     let name = format!("webhook-{}", webhook.endpoint.name);
-    name.parse().expect("the configuration takes only names of which this is one")
+    name.parse().expect("configuration validation accepts only valid webhook names")
 }

@@ -1,4 +1,4 @@
-//! The events of the shards that this node leads, as a webhook is told of them.
+//! Reads events for webhook delivery from the shards that this node leads.
 
 use std::future::pending;
 use std::sync::Weak;
@@ -12,22 +12,22 @@ use webhooks::{Lot, Outbox};
 
 use super::consumers::record;
 
-/// How many events are delivered together at most: some sixty kilobytes.
+/// Maximum events per delivery, about 60 KB.
 const LOT_MAX: usize = 100;
-/// How long until it is looked again whether a webhook is known to a shard, or there is a node.
+/// Delay before rereading a cursor or events that are not available yet.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// A webhook's view of the node.
+/// One webhook's [`Outbox`], backed by this node.
 pub(super) struct NodeOutbox {
     pub(super) node: Weak<Node>,
     pub(super) consumer: ConsumerName,
-    /// What it is told of.
+    /// The event types that the webhook subscribes to.
     pub(super) events: Vec<EventType>,
 }
 
-/// Events that follow each other.
+/// A run of consecutive events.
 struct Read {
-    /// How many were lost before them.
+    /// The number of events lost to retention before the first one.
     missed: u64,
     events: Vec<Event>,
 }
@@ -50,7 +50,7 @@ impl Outbox for NodeOutbox {
     async fn end(&self, shard: ShardId) {
         let standing = self.node.upgrade().and_then(|node| node.standing(shard));
         if let Some(mut standing) = standing {
-            // An error says that the node ends, and with it the leadership.
+            // An error means that the node is stopping, which also ends the leader term.
             drop(standing.wait_for(Option::is_none).await);
         }
     }
@@ -59,7 +59,7 @@ impl Outbox for NodeOutbox {
         loop {
             let newest = self.node.upgrade().and_then(|node| node.newest_event(shard));
             let Some(mut newest) = newest else { return pending().await };
-            // A replica that starts again has its events a moment later.
+            // A restarted replica may not have reapplied its events yet.
             if newest.wait_for(|newest| *newest > last).await.is_err() {
                 return pending().await;
             }
@@ -79,7 +79,7 @@ impl Outbox for NodeOutbox {
 }
 
 impl NodeOutbox {
-    /// How far the webhook is, once the shard knows it.
+    /// Returns the webhook's cursor, or `None` if the shard has no such consumer yet.
     async fn cursor(&self, shard: ShardId) -> Option<u64> {
         let (node, consumer) = (self.node.upgrade()?, self.consumer.clone());
         node.look(shard, move |engine| engine.cursor(&consumer)).await?
@@ -95,8 +95,8 @@ impl NodeOutbox {
         node.look(shard, look).await
     }
 
-    /// What becomes of these events; nothing if there are none. The webhook is told of those that concern it, and always if some are
-    /// lost to it.
+    /// Builds a batch, or returns `None` if there are no events. The batch has a body only if it includes a
+    /// subscribed event or reports missed ones.
     fn lot(&self, shard: ShardId, Read { missed, events }: &Read) -> Option<Lot> {
         let last = events.last()?;
         let concerns = |event: &&Event| self.events.contains(&EventType::from(&event.fact));

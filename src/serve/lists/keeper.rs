@@ -1,4 +1,4 @@
-//! The thread that keeps a node's lists while somebody reads them.
+//! The thread that builds, caches and pages a node's lists.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,18 +14,18 @@ use raft::node::Node;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-/// How old the state may be that a page shows.
+/// Maximum age of the state that a page shows.
 const FRESH_FOR: Duration = Duration::from_millis(500);
-/// How long nobody has to ask before the lists are dropped: as long as they are there, so is what the state was by then.
+/// Idle time after which the lists are dropped, because they keep an old snapshot of the state in memory.
 const KEPT_FOR: Duration = Duration::from_secs(60);
 
-/// What somebody waits for.
+/// A request to the list worker.
 pub(super) enum Ask {
     Reservations(Wanted<ReservationStatus, ReservationId, ReservationView>),
     Orders(Wanted<OrderStatus, OrderId, OrderView>),
 }
 
-/// A page, and who waits for it.
+/// The parameters and reply channel of a page request.
 pub(super) struct Wanted<S, I, T> {
     pub(super) filter: Filter<S>,
     pub(super) after: Option<I>,
@@ -37,7 +37,7 @@ pub(super) struct Keeper {
     node: Weak<Node>,
     runtime: Handle,
     is_outdated: Arc<AtomicBool>,
-    /// All shards', or none.
+    /// Lists for every shard, or empty if none are cached.
     shards: Vec<ShardLists>,
     renewed_at: Instant,
 }
@@ -47,11 +47,11 @@ impl Keeper {
         Keeper { node, runtime, is_outdated, shards: Vec::new(), renewed_at: Instant::now() }
     }
 
-    /// Answers until nobody is left who could ask.
+    /// Serves requests until all senders are dropped.
     pub(super) fn run(mut self, asks: &Receiver<Ask>) {
         loop {
             match asks.recv_timeout(KEPT_FOR) {
-                // A panic is that question's. The lists may be half renewed, and are made anew.
+                // A panic fails only this request. The lists may be partly refreshed, so discard them.
                 Ok(ask) => match catch_unwind(AssertUnwindSafe(|| self.answer(ask))) {
                     Ok(_answered) => {}
                     Err(_panic) => self.shards = Vec::new(),
@@ -62,7 +62,8 @@ impl Keeper {
         }
     }
 
-    /// Nothing while the node ends: then nobody is told anything.
+    /// Serves one request. Returns `None`, dropping the reply channel, if the node is stopping or the client
+    /// has gone.
     fn answer(&mut self, ask: Ask) -> Option<()> {
         match ask {
             Ask::Reservations(Wanted { filter, after, limit, reply }) => {
@@ -78,7 +79,7 @@ impl Keeper {
         }
     }
 
-    /// Makes the lists what this node knows, if they are not. Whoever has gone away meanwhile costs nothing more.
+    /// Refreshes the lists if they are stale. Returns `None` without doing so if the client has gone.
     fn renew_for<T>(&mut self, reply: &oneshot::Sender<T>) -> Option<()> {
         if reply.is_closed() {
             return None;
@@ -95,7 +96,8 @@ impl Keeper {
         let mut known = std::mem::take(&mut self.shards).into_iter();
         let mut shards = Vec::new();
         for capture in captures? {
-            // Millions of records take seconds. Nothing holds the node meanwhile, and once it has ended nobody wants them.
+            // Millions of records take seconds. The node can stop in the meantime, and then the work is
+            // abandoned.
             if self.node.strong_count() == 0 {
                 return None;
             }
@@ -111,7 +113,8 @@ impl Keeper {
         Some(())
     }
 
-    /// Where a page goes on. A shard that there is none of knows an id as little as any other.
+    /// Resolves the `after` id to a cursor. An id with a nonexistent shard is treated like any other unknown
+    /// id.
     fn place<I: Copy + Send + 'static>(
         &self,
         after: Option<I>,

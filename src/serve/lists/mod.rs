@@ -1,4 +1,4 @@
-//! The gateway's lists, read off the states of this node's shards (ADR 22).
+//! The gateway's reservation and order lists, built from this node's shard states (ADR 22).
 
 mod keeper;
 
@@ -16,10 +16,10 @@ use tokio::task::{JoinHandle, spawn_blocking};
 
 use keeper::{Ask, Keeper, Wanted};
 
-/// How many pages may be waited for. A page takes some tens of microseconds, and behind a cursor the shard is asked first.
+/// Maximum queued page requests. A page takes tens of microseconds, plus a shard lookup if it has a cursor.
 const WAITING_MAX: usize = 1_024;
 
-/// Lists of all reservations and orders, by way of the thread that keeps them.
+/// A handle to the list worker thread.
 #[derive(Clone)]
 pub(super) struct NodeLists {
     asks: SyncSender<Ask>,
@@ -27,7 +27,7 @@ pub(super) struct NodeLists {
 }
 
 impl NodeLists {
-    /// Begins the thread, which ends once the last of these is dropped.
+    /// Starts the worker thread, which exits when the last handle is dropped.
     pub(super) fn begin(node: &Arc<Node>) -> (NodeLists, JoinHandle<()>) {
         let (asks, asked) = sync_channel(WAITING_MAX);
         let is_outdated = Arc::new(AtomicBool::new(false));
@@ -35,7 +35,7 @@ impl NodeLists {
         (NodeLists { asks, is_outdated }, spawn_blocking(move || keeper.run(&asked)))
     }
 
-    /// From now on lists have what this node knows by now.
+    /// Makes the next page request reflect everything that this node has applied so far.
     pub(super) fn outdate(&self) {
         self.is_outdated.store(true, Ordering::Release);
     }
@@ -50,8 +50,8 @@ impl NodeLists {
         let (reply, page) = oneshot::channel();
         let unavailable = |reason: &str| ListsUnavailable { reason: reason.to_owned() };
         let wanted = Wanted { filter, after, limit, reply };
-        self.asks.try_send(ask(wanted)).map_err(|_| unavailable("too many wait for them"))?;
-        page.await.map_err(|_| unavailable("they could not be made"))
+        self.asks.try_send(ask(wanted)).map_err(|_| unavailable("too many list requests are queued"))?;
+        page.await.map_err(|_| unavailable("the lists could not be built"))
     }
 }
 
@@ -97,8 +97,8 @@ mod tests {
 
     fn put() -> Command {
         let description = Description {
-            name: "Shoe".parse().expect("well formed"),
-            price: Money { amount: 100, currency: "usd".parse().expect("well formed") },
+            name: "Shoe".parse().expect("valid name"),
+            price: Money { amount: 100, currency: "usd".parse().expect("valid currency") },
             stock: 10,
             max_per_buyer: 10,
             max_per_buyer_in_group: None,
@@ -108,7 +108,7 @@ mod tests {
             payment: PaymentMode::External,
             lanes: 1,
         };
-        let product = "shoe".parse().expect("well formed");
+        let product = "shoe".parse().expect("valid product id");
         Command::PutProduct(Box::new(PutProduct { product, description, if_revision: None }))
     }
 
@@ -116,8 +116,8 @@ mod tests {
         Command::Reserve(Reserve {
             reservation,
             order: OrderId::default(),
-            product: "shoe".parse().expect("well formed"),
-            buyer: "ann".parse().expect("well formed"),
+            product: "shoe".parse().expect("valid product id"),
+            buyer: "ann".parse().expect("valid buyer id"),
             quantity: 1,
             metadata: Default::default(),
             reference: None,
@@ -126,7 +126,7 @@ mod tests {
     }
 
     async fn listed(lists: &NodeLists, after: Option<ReservationId>) -> Vec<ReservationId> {
-        let page = lists.reservations(Filter::default(), after, 10).await.expect("the node is there");
+        let page = lists.reservations(Filter::default(), after, 10).await.expect("the node is running");
         page.items.iter().map(|reservation| reservation.id).collect()
     }
 
@@ -143,7 +143,7 @@ mod tests {
         let [first, second] = [1, 2].map(|random| ReservationId::new(ShardId(0), 1, random));
         command(&node, reserve(first)).await;
         lists.outdate();
-        assert_eq!(listed(&lists, None).await, [first], "nothing is missing that was there before");
+        assert_eq!(listed(&lists, None).await, [first], "invalidation exposes earlier writes");
         assert_eq!(listed(&lists, Some(first)).await, []);
 
         command(&node, reserve(second)).await;
@@ -155,23 +155,23 @@ mod tests {
             }
             assert!(
                 known == [first] && Instant::now() < deadline,
-                "lists are half a second old at most: {known:?}"
+                "lists are at most 500 ms stale: {known:?}"
             );
         };
         assert!(both.contains(&second));
         assert_eq!(listed(&lists, Some(both[0])).await, both[1..]);
 
         let node = loop {
-            // The lists hold the node for as long as they ask it something.
+            // The worker holds a reference to the node during each query.
             match Arc::strong_count(&node) {
-                1 => break Arc::into_inner(node).expect("nobody else has it"),
+                1 => break Arc::into_inner(node).expect("no other references"),
                 _ => tokio::task::yield_now().await,
             }
         };
         node.stop().await;
         lists.outdate();
-        assert!(lists.orders(Filter::default(), None, 10).await.is_err(), "there is nobody to ask");
+        assert!(lists.orders(Filter::default(), None, 10).await.is_err(), "the node has stopped");
         drop(lists);
-        keeper.await.expect("it ends once nobody can ask");
+        keeper.await.expect("the worker exits when its handles are dropped");
     }
 }

@@ -1,4 +1,4 @@
-//! How this node stands in the groups of its shards, and with its peers.
+//! Raft and peer connection metrics.
 
 use std::collections::BTreeSet;
 
@@ -7,39 +7,38 @@ use raft::node::Node;
 use super::shards::of;
 use super::sheet::{Sheet, Written};
 
-/// Writes who leads, and who is behind.
+/// Writes leadership, lag, consistency check and peer metrics.
 pub(super) fn write(sheet: &mut Sheet<'_, '_>, node: &Node) -> Written {
     let leads = node.groups().map(|(shard, standing)| (of(shard), u64::from(standing.leads)));
-    let help = "1 where this node leads the shard, and a majority of its members agrees";
+    let help = "1 if this node is the shard's leader, confirmed by a quorum";
     sheet.gauges("flashsale_raft_is_leader", help, leads)?;
     let terms = node.groups().map(|(shard, standing)| (of(shard), standing.term));
-    sheet.gauges("flashsale_raft_term", "The term that this node is in; grows with every election", terms)?;
+    sheet.gauges("flashsale_raft_term", "Current Raft term, which increases with every election", terms)?;
     let applied = node.shard_stats().map(|(shard, stats)| (of(shard), stats.applied_index()));
-    sheet.gauges("flashsale_raft_applied_index", "Newest log index in the state", applied)?;
+    sheet.gauges("flashsale_raft_applied_index", "Last applied log index", applied)?;
     let lags = node.lags().map(|(shard, lag)| (of(shard), lag));
-    let help = "Entries of this node's log that are not in the state yet";
+    let help = "Entries in this node's log that are not yet applied";
     sheet.gauges("flashsale_raft_apply_lag_entries", help, lags)?;
     let lags = node
         .replication_lags()
         .map(|(shard, other, lag)| ([("shard", shard.to_string()), ("node", other.to_string())], lag));
-    let help =
-        "Entries of the log of a shard led here that another node does not have yet, as far as is known";
+    let help = "Log entries that a follower is not yet known to have, reported by the leader";
     sheet.gauges("flashsale_raft_replication_lag_entries", help, lags)?;
     let rules = node.shard_stats().map(|(shard, stats)| (of(shard), u64::from(stats.rules())));
-    sheet.gauges("flashsale_rules", "Version of the rules in force", rules)?;
+    sheet.gauges("flashsale_rules", "Active rules (state machine) version", rules)?;
     let compared = node.shard_stats().map(|(shard, stats)| (of(shard), stats.compared_index()));
-    let help = "Log index at which the state was last compared with that of other nodes";
+    let help = "Log index of the last state hash comparison with other replicas";
     sheet.gauges("flashsale_raft_compared_index", help, compared)?;
     let differing = node.shard_stats().map(|(shard, stats)| (of(shard), stats.differing()));
-    let help = "Other nodes whose state was another there";
+    let help = "Replicas whose state hash differed in the last comparison";
     sheet.gauges("flashsale_raft_differing_replicas", help, differing)?;
     let connected: BTreeSet<u64> = node.peers().connected().into_iter().collect();
     let peers = peers(node);
     let peers = peers.iter().map(|peer| ([("node", peer.to_string())], u64::from(connected.contains(peer))));
-    sheet.gauges("flashsale_peer_connected", "1 where this node is connected to another member", peers)
+    sheet.gauges("flashsale_peer_connected", "1 if this node is connected to the peer", peers)
 }
 
-/// The other members of the shards' groups.
+/// Returns the other members of all shards.
 fn peers(node: &Node) -> BTreeSet<u64> {
     let own = node.config().node;
     let members = node.shard_stats().flat_map(|(shard, _)| node.members(shard).nodes().collect::<Vec<_>>());

@@ -1,5 +1,5 @@
-//! The metrics of what lies behind the gateway: read off the node's state and counters whenever somebody asks. Their table
-//! is `docs/metrics.md`, and a test holds the two together.
+//! Node metrics, read from the node's state and counters on each scrape. A test keeps them in sync with
+//! `docs/metrics.md`.
 
 mod groups;
 mod machine;
@@ -20,15 +20,15 @@ use tokio::runtime::{Handle, RuntimeMetrics};
 
 use sheet::{Sheet, Written};
 
-/// Registers the node's metrics, on the node's own thread.
+/// Registers the node's metrics. Must be called on the node's main thread.
 pub(super) fn register(registry: &mut Registry, node: &Arc<Node>) {
     let config = node.config();
     let who = Info::new([("cluster", config.cluster.clone()), ("node", config.node.to_string())]);
-    registry.register("flashsale_node", "Which node of which cluster this is", who);
+    registry.register("flashsale_node", "Cluster name and node id", who);
     registry.register_collector(Box::new(NodeMetrics(Arc::downgrade(node), Handle::current().metrics())));
 }
 
-/// Reads the counters of a node, for as long as there is one.
+/// A collector that reports nothing once the node is dropped.
 #[derive(Debug)]
 struct NodeMetrics(Weak<Node>, RuntimeMetrics);
 
@@ -61,7 +61,8 @@ mod tests {
         let mut registry = Registry::default();
         register(&mut registry, node);
         let mut text = String::new();
-        prometheus_client::encoding::text::encode(&mut text, &registry).expect("text takes everything");
+        prometheus_client::encoding::text::encode(&mut text, &registry)
+            .expect("encoding to a string succeeds");
         text
     }
 
@@ -70,7 +71,7 @@ mod tests {
         line.unwrap_or_else(|| panic!("no {name} in\n{text}")).trim().parse().expect("a number")
     }
 
-    /// Two nodes of three: the third has left, and is behind.
+    /// Stops the third of three nodes, so that it lags.
     #[tokio::test(flavor = "local")]
     async fn stages_and_lags_move_when_something_is_done() {
         let data = tempfile::tempdir().expect("a directory");
@@ -84,21 +85,22 @@ mod tests {
         for (number, listener) in (1..).zip(listeners) {
             nodes.push(start(number, listener, &members, data.path()).await);
         }
-        // There is no such product; who answers so has logged it, and the round trip is what counts.
-        let pause = Command::PauseProduct("nothing".parse().expect("well formed"));
+        // The product does not exist, but the command still goes through the log, which is all that this test
+        // needs.
+        let pause = Command::PauseProduct("nothing".parse().expect("valid product id"));
         let deadline = Instant::now() + Duration::from_secs(60);
         let third = nodes.pop().expect("three were started");
         let asked = third.ask(ShardId(0), Ask::Command(pause.clone(), None), deadline).await;
-        assert!(asked.is_ok(), "a cluster begins when all are there: {asked:?}");
-        Arc::into_inner(third).expect("nobody else has it").stop().await;
+        assert!(asked.is_ok(), "the cluster bootstraps once all nodes are up: {asked:?}");
+        Arc::into_inner(third).expect("no other references").stop().await;
         for node in &nodes {
             let asked = node.ask(ShardId(0), Ask::Command(pause.clone(), None), deadline).await;
             assert!(asked.is_ok(), "{asked:?}");
         }
         let texts: Vec<String> = nodes.iter().map(exposed).collect();
         let leads = |text: &&String| value(text, "flashsale_raft_is_leader{shard=\"0\"}") == 1.0;
-        let leader = texts.iter().find(leads).expect("somebody leads");
-        let other = texts.iter().find(|text| !leads(text)).expect("and somebody does not");
+        let leader = texts.iter().find(leads).expect("one node is the leader");
+        let other = texts.iter().find(|text| !leads(text)).expect("one node is a follower");
         for stage in ["queue", "commit"] {
             let count = format!("flashsale_stage_duration_seconds_count{{shard=\"0\",stage=\"{stage}\"}}");
             let all = format!(
@@ -109,10 +111,13 @@ mod tests {
         }
         assert!(value(other, "flashsale_stage_duration_seconds_count{shard=\"0\",stage=\"forward\"}") >= 1.0);
         assert!(value(leader, "flashsale_raft_replication_lag_entries{shard=\"0\",node=\"3\"}") > 0.0);
-        assert!(!other.contains("flashsale_raft_replication_lag_entries{"), "only who leads knows");
+        assert!(
+            !other.contains("flashsale_raft_replication_lag_entries{"),
+            "only the leader reports replication lag"
+        );
         assert!(leader.contains("flashsale_log_sync_duration_seconds_bucket{le=\"+Inf\"}"));
         for node in nodes {
-            Arc::into_inner(node).expect("nobody else has it").stop().await;
+            Arc::into_inner(node).expect("no other references").stop().await;
         }
     }
 }

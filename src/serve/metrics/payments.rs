@@ -1,4 +1,4 @@
-//! The payment provider, as the saga of this node sees it.
+//! Metrics of this node's payment saga and provider calls.
 
 use std::sync::{Arc, Weak};
 
@@ -30,27 +30,27 @@ fn write(sheet: &mut Sheet<'_, '_>, saga: &Saga) -> Written {
         .calls
         .iter()
         .map(|((endpoint, result), &count)| ([("endpoint", endpoint.name()), ("result", *result)], count));
-    let help = "Calls to the payment provider, by endpoint and by what came of them";
+    let help = "Calls to the payment provider, by endpoint and result";
     sheet.counters("flashsale_payment_calls", help, calls)?;
     let times = now.latencies.into_iter().map(|(endpoint, times)| ([("endpoint", endpoint.name())], times));
-    let help = "Time that the payment provider took to answer";
+    let help = "Latency of calls to the payment provider";
     sheet.histograms("flashsale_payment_call_duration_seconds", help, times)?;
     let waiting =
         now.waiting.iter().map(|(account, &count)| ([("account", account.to_string())], count as u64));
-    let help = "Calls that wait for their turn, since the provider takes so many a second";
+    let help = "Calls queued by the payment provider's rate limit";
     sheet.gauges("flashsale_payment_waiting_calls", help, waiting)?;
-    let help = "What is to be done for payments of the shards that this node leads";
+    let help = "Pending payment tasks of the shards that this node leads";
     sheet.gauge("flashsale_payment_tasks", help, now.tasks as u64)?;
     let age = |leg| now.ages.get(&leg).map_or(0.0, std::time::Duration::as_secs_f64);
     let ages = Leg::ALL.into_iter().map(|leg| ([("leg", leg.name())], age(leg)));
-    let help = "How long the oldest of those tasks has been under way; 0 if there is none";
+    let help = "Age of the oldest pending payment task, or 0 if there is none";
     sheet.gauges("flashsale_payment_oldest_task_age_seconds", help, ages)?;
-    let help = "Refunds that arrived, and are rechecked in case the bank returns them";
+    let help = "Succeeded refunds that are rechecked in case the bank returns them";
     sheet.gauge("flashsale_payment_rechecks", help, now.rechecks as u64)?;
     let reports = [("recorded", now.reports), ("unrecorded", now.unrecorded)];
     let reports = reports.map(|(result, count)| ([("result", result)], count));
-    let help = "What was found out at the payment provider, by whether it came into the log";
+    let help = "Results from the payment provider, by whether they were recorded in the log";
     sheet.counters("flashsale_payment_reports", help, reports)?;
-    let help = "Payments that needed to be looked at, each time";
+    let help = "Times that a payment needed an operator's attention";
     sheet.counter("flashsale_payment_troubles", help, now.alarms)
 }

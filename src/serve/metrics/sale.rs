@@ -1,4 +1,4 @@
-//! How sales go: read off the state of the shards that this node leads, so each product is told by one node.
+//! Sales metrics. They cover only the shards that this node leads, so that one node reports each product.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -11,9 +11,9 @@ use raft::node::Node;
 
 use super::sheet::{Sheet, Written};
 
-/// How many products a node tells of one by one.
+/// Maximum products with their own label per node.
 const NAMED_MAX: usize = 100;
-/// How many products are taken off the board at once: whoever writes on it waits meanwhile.
+/// Products read from the cache per lock acquisition, which blocks writers.
 const PAGE: usize = 1_000;
 
 const RESERVATIONS: [(&str, ReservationStatus); 5] = [
@@ -30,7 +30,7 @@ const ORDERS: [(&str, OrderStatus); 4] = [
     ("cancelled", OrderStatus::Cancelled),
 ];
 
-/// A product, or what the others come to.
+/// The values for one product, or the sum of the unlabeled products.
 #[derive(Debug, Default)]
 struct Row {
     name: String,
@@ -38,10 +38,10 @@ struct Row {
     tally: Tally,
 }
 
-/// Writes stock, reservations, orders and money.
+/// Writes stock, reservation, order and revenue metrics.
 pub(super) fn write(sheet: &mut Sheet<'_, '_>, node: &Node) -> Written {
     let led = node.groups().filter(|(_, standing)| standing.leads).map(|(shard, _)| shard).collect();
-    // No product can be called so, and no other node calls its rest so: sums over products stay right.
+    // This label is not a valid product id and is unique per node, so sums over products stay correct.
     let rest = format!("other (node {})", node.config().node);
     let rows = rows(node.board(), &led, node.config().shards, rest);
     let label = |row: &Row, name, value: &str| [("product", row.name.clone()), (name, value.to_owned())];
@@ -50,11 +50,11 @@ pub(super) fn write(sheet: &mut Sheet<'_, '_>, node: &Node) -> Written {
         [("available", available), ("held", held), ("sold", sold)]
             .map(|(state, units)| (label(row, "state", state), units))
     });
-    sheet.gauges("flashsale_stock_units", "Units of a product: free, in holds, in orders", units)?;
+    sheet.gauges("flashsale_stock_units", "Units of a product by state: available, held or sold", units)?;
     let reservations = rows.iter().flat_map(|row| {
         RESERVATIONS.map(|(name, status)| (label(row, "status", name), row.tally.reservations(status)))
     });
-    let help = "Reservations by status; those that are over count for a day";
+    let help = "Reservations by status; finished ones are counted for one day";
     sheet.gauges("flashsale_reservations", help, reservations)?;
     let orders = rows
         .iter()
@@ -66,13 +66,13 @@ pub(super) fn write(sheet: &mut Sheet<'_, '_>, node: &Node) -> Written {
             revenues.map(move |of| (label(row, "currency", &of.currency.to_string()), amount(of)))
         })
     };
-    let help = "Prices of all orders that were not cancelled, in minor units of the currency";
+    let help = "Total amount of all uncancelled orders, in minor currency units";
     sheet.gauges("flashsale_revenue_minor_units", help, money(|revenue| revenue.ordered))?;
-    let help = "What went back of the revenue, in minor units of the currency";
+    let help = "Refunded part of the revenue, in minor currency units";
     sheet.gauges("flashsale_refunds_minor_units", help, money(|revenue| revenue.refunded))
 }
 
-/// The products of the shards that are led here.
+/// Returns the rows for the products of the shards in `led`.
 fn rows(board: &Board, led: &BTreeSet<ShardId>, shards: u16, rest: String) -> Vec<Row> {
     let (named, others) = name(products(board, led, shards));
     let tally = |view: &ProductView| board.tally(&view.id).unwrap_or_default();
@@ -103,8 +103,10 @@ fn products(board: &Board, led: &BTreeSet<ShardId>, shards: u16) -> Vec<Arc<Prod
     }
 }
 
-/// Those that are told of one by one, in the order of their ids, and the others. First come those that are on sale, and among
-/// them those of which the most has changed: a product keeps its name for as long as its sale matters.
+/// Splits products into the labeled ones, sorted by id, and the rest.
+///
+/// Products on sale rank first, then those with the most stock changes, so that a product keeps its label
+/// while its sale is active.
 fn name(mut products: Vec<Arc<ProductView>>) -> (Vec<Arc<ProductView>>, Vec<Arc<ProductView>>) {
     let rank = |view: &Arc<ProductView>| {
         let is_on_sale = !matches!(

@@ -1,4 +1,4 @@
-//! What the shards of this node count.
+//! Per-shard request processing metrics.
 
 use engine::ShardId;
 use engine::view::Alarms;
@@ -8,7 +8,7 @@ use raft::shard::stats::ShardStats;
 
 use super::sheet::{Sheet, Written};
 
-/// A stage of the way of a request, and how long it took.
+/// A request stage's label and the accessor for its latency histogram.
 type Stage = (&'static str, fn(&ShardStats) -> &Histogram);
 
 const STAGES: [Stage; 6] = [
@@ -20,30 +20,26 @@ const STAGES: [Stage; 6] = [
     ("confirm", |stats| &stats.confirm_us),
 ];
 
-/// Writes where requests spend their time, and what waits.
+/// Writes stage latencies, backlog, batch sizes, clock spread, frozen products and payment alarms.
 pub(super) fn write(sheet: &mut Sheet<'_, '_>, node: &Node) -> Written {
     let stages = STAGES.iter().flat_map(|(stage, histogram)| {
         let labels = |shard: ShardId| [("shard", shard.to_string()), ("stage", (*stage).to_owned())];
         node.shard_stats().map(move |(shard, stats)| (labels(shard), histogram(stats).read()))
     });
-    let help = "Time in the stages of a request's way";
+    let help = "Time spent in each stage of request processing";
     sheet.histograms("flashsale_stage_duration_seconds", help, stages)?;
     let waiting = node.shard_stats().map(|(shard, stats)| (of(shard), stats.backlog_now()));
-    let help = "Attempts that wait for a proposal, or for what is in flight";
+    let help = "Attempts waiting to be proposed or for in-flight proposals to finish";
     sheet.gauges("flashsale_waiting_attempts", help, waiting)?;
     let batches = node.shard_stats().map(|(shard, stats)| (of(shard), stats.batch_commands.read()));
-    sheet.histograms(
-        "flashsale_batch_commands",
-        "Commands in a log entry that was proposed here",
-        batches,
-    )?;
+    sheet.histograms("flashsale_batch_commands", "Commands per log entry proposed by this node", batches)?;
     let spread = |stats: &ShardStats| seconds(stats.clock_spread_now().0);
     let spreads = node.shard_stats().map(|(shard, stats)| (of(shard), spread(stats)));
-    let help = "How far the nodes' wall clocks lie apart, as the shard's leader sees it";
+    let help = "Spread between the nodes' wall clocks, as measured by the shard's leader";
     sheet.gauges("flashsale_clock_spread_seconds", help, spreads)?;
     let frozen = node.board().frozen();
     let frozen = node.shard_stats().map(|(shard, _)| (of(shard), frozen.get(&shard).copied().unwrap_or(0)));
-    let help = "Products that are frozen, since an invariant was violated";
+    let help = "Products frozen after an invariant violation";
     sheet.gauges("flashsale_frozen_products", help, frozen)?;
     let alarms = node.shard_stats().flat_map(|(shard, stats)| {
         let Alarms { unsettled, compensating, capture_failed, refund_returned } = stats.alarms_now();
@@ -55,7 +51,7 @@ pub(super) fn write(sheet: &mut Sheet<'_, '_>, node: &Node) -> Written {
         ];
         kinds.map(|(kind, count)| ([("shard", shard.to_string()), ("kind", kind.to_owned())], count))
     });
-    let help = "Payments whose money is not where it should be, by what is the matter";
+    let help = "Open payment alarms, by kind";
     sheet.gauges("flashsale_payment_alarms", help, alarms)
 }
 
@@ -63,7 +59,7 @@ pub(super) fn of(shard: ShardId) -> [(&'static str, String); 1] {
     [("shard", shard.to_string())]
 }
 
-#[expect(clippy::cast_precision_loss, reason = "nobody looks at the last digits of years")]
+#[expect(clippy::cast_precision_loss, reason = "f64 is precise enough for a metric")]
 fn seconds(millis: u64) -> f64 {
     millis as f64 / 1e3
 }

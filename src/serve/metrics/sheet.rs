@@ -1,4 +1,4 @@
-//! A sheet that metrics are written on, one after the other, each with all its series.
+//! Encodes metric families one at a time, each with all of its series.
 
 use std::fmt;
 
@@ -9,20 +9,21 @@ use prometheus_client::encoding::{
 };
 use prometheus_client::metrics::MetricType;
 
-/// What is written, or why it cannot be.
 pub(super) type Written = fmt::Result;
 
-/// A sheet. Each metric has its name with the unit, without what its type adds (`_total` for counters), and its help
-/// without a full stop, like those that are registered one by one.
+/// A writer of metric families.
+///
+/// As with `Registry::register`, names omit the type suffix (`_total` for counters) and help texts omit the
+/// final period. Names must include the unit.
 pub(super) struct Sheet<'s, 'e>(pub(super) &'s mut DescriptorEncoder<'e>);
 
 impl Sheet<'_, '_> {
-    /// A gauge without labels.
+    /// Writes a gauge without labels.
     pub(super) fn gauge(&mut self, name: &str, help: &str, value: impl EncodeGaugeValue) -> Written {
         self.head(name, help, MetricType::Gauge)?.encode_gauge(&value)
     }
 
-    /// A gauge with labels.
+    /// Writes a gauge with one series per label set.
     pub(super) fn gauges<L: EncodeLabelSet, V: EncodeGaugeValue>(
         &mut self,
         name: &str,
@@ -33,12 +34,12 @@ impl Sheet<'_, '_> {
         series.into_iter().try_for_each(|(labels, value)| metric.encode_family(&labels)?.encode_gauge(&value))
     }
 
-    /// A counter without labels.
+    /// Writes a counter without labels.
     pub(super) fn counter(&mut self, name: &str, help: &str, value: impl EncodeCounterValue) -> Written {
         self.head(name, help, MetricType::Counter)?.encode_counter::<NoLabelSet, _, u64>(&value, None)
     }
 
-    /// A counter with labels.
+    /// Writes a counter with one series per label set.
     pub(super) fn counters<L: EncodeLabelSet>(
         &mut self,
         name: &str,
@@ -51,12 +52,12 @@ impl Sheet<'_, '_> {
         })
     }
 
-    /// A histogram without labels.
+    /// Writes a histogram without labels.
     pub(super) fn histogram(&mut self, name: &str, help: &str, reading: &Reading) -> Written {
         reading.encode(self.head(name, help, MetricType::Histogram)?)
     }
 
-    /// A histogram with labels.
+    /// Writes a histogram with one series per label set.
     pub(super) fn histograms<L: EncodeLabelSet>(
         &mut self,
         name: &str,

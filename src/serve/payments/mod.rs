@@ -1,4 +1,4 @@
-//! The payment provider, as the gateway knows it.
+//! Connects the gateway to the payment provider.
 
 mod port;
 
@@ -9,7 +9,7 @@ use raft::node::Node;
 
 pub(super) use port::NodePayments;
 
-/// What the gateway asks: of a node without a provider nobody pays by one.
+/// Builds the gateway's payments backend. Without a payment worker, provider payments are disabled.
 pub(super) fn port(node: &Arc<Node>, cashier: Option<&Cashier>) -> NodePayments {
     NodePayments { node: Arc::clone(node), till: cashier.map(|cashier| cashier.till().clone()) }
 }

@@ -1,4 +1,4 @@
-//! The gateway's payments, tied to the node.
+//! The gateway's payments backend.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,18 +13,18 @@ use raft::node::Node;
 use raft::shard::request::Ask;
 use tracing::{debug, warn};
 
-/// Payments, by way of this node.
+/// The [`Payments`] implementation backed by this node.
 pub(in crate::serve) struct NodePayments {
     pub(super) node: Arc<Node>,
     pub(super) till: Option<Till>,
 }
 
 impl NodePayments {
-    /// Makes it durable that the provider told of a reservation.
+    /// Commits a provider event to the log of its reservation's shard.
     async fn note(&self, notice: Notice, deadline: Instant) -> Result<Heard, Unaccepted> {
         let Some(reservation) = notice.reservation.filter(|id| id.shard().0 < self.node.config().shards)
         else {
-            debug!(event = %notice.event, "an event of the provider names no reservation of ours");
+            debug!(event = %notice.event, "provider event does not reference a reservation of this cluster");
             return Ok(Heard::Unknown);
         };
         let (intent, refund, kind) = (notice.intent, notice.wanted_refund, notice.kind);
@@ -33,11 +33,11 @@ impl NodePayments {
         match noted {
             Ok(Settled::Done { .. }) => Ok(Heard::Noted),
             Ok(Settled::Refused(refusal)) if kind == Kind::Refund => {
-                warn!(%reservation, ?refusal, "a refund changed whose payment is not kept any more: reconcile");
+                warn!(%reservation, ?refusal, "a refund changed, but its payment is no longer stored; run `flashsale reconcile`");
                 Ok(Heard::Unknown)
             }
             Ok(Settled::Refused(refusal)) => {
-                debug!(%reservation, ?refusal, "an event of the provider is about nothing that is still here");
+                debug!(%reservation, ?refusal, "provider event references a reservation that is no longer stored");
                 Ok(Heard::Unknown)
             }
             Err(_) => Err(Unaccepted::Unavailable),
@@ -64,14 +64,14 @@ impl Payments for NodePayments {
     async fn receive(&self, signature: &str, body: Bytes, deadline: Instant) -> Result<Heard, Unaccepted> {
         let Some(till) = &self.till else { return Err(Unaccepted::NotConfigured) };
         let notice = till.verifier().read(signature, &body, seconds()).map_err(|rejected| {
-            // Anybody can send such: they are counted, and do not fill the log.
-            debug!("an event was refused: {rejected}");
+            // Any client can send invalid events, so log them only at debug level. A metric counts them.
+            debug!("rejected a provider event: {rejected}");
             Unaccepted::Invalid { reason: rejected.to_string() }
         })?;
         match notice.kind {
             Kind::Intent | Kind::Refund => self.note(notice, deadline).await,
             Kind::Dispute => {
-                warn!(event = %notice.event, intent = ?notice.intent, "a payment is disputed: look at it at the provider");
+                warn!(event = %notice.event, intent = ?notice.intent, "a payment is disputed; review it at the provider");
                 Ok(Heard::Ignored)
             }
             Kind::Other => Ok(Heard::Ignored),
@@ -79,7 +79,6 @@ impl Payments for NodePayments {
     }
 }
 
-/// Seconds since 1970, by this node's clock.
 fn seconds() -> u64 {
     wall_clock::now().as_secs()
 }
