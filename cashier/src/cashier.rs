@@ -1,4 +1,4 @@
-//! The cashier: carries tasks from a node's desk to the saga, until the end.
+//! Worker that feeds a node's payment tasks to the saga.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use uuid::Uuid;
 use super::journal::NodeJournal;
 use super::till::Till;
 
-/// The saga at work for a node. Owns its tasks, which end with [`Cashier::dismiss`].
+/// Runs the payment saga for one node. Its background tasks stop on [`PaymentWorker::shutdown`].
 pub struct Cashier {
     till: Till,
     saga: Arc<Saga>,
@@ -24,7 +24,8 @@ pub struct Cashier {
 }
 
 impl Cashier {
-    /// Begins to carry out what the shards that `node` leads want done. Wants a runtime.
+    /// Starts executing the payment tasks of the shards that `node` leads. Must be called within a tokio
+    /// runtime.
     pub fn employ(till: Till, node: &Arc<Node>) -> Cashier {
         let clock = {
             let node = Arc::downgrade(node);
@@ -38,35 +39,37 @@ impl Cashier {
         Cashier { till, saga, end, carrying }
     }
 
-    /// The provider that it works with.
+    /// Returns the provider handle.
     pub fn till(&self) -> &Till {
         &self.till
     }
 
-    /// The saga.
+    /// Returns the saga executor.
     pub fn saga(&self) -> &Arc<Saga> {
         &self.saga
     }
 
-    /// Ends all work. What is not done is found by whoever leads next.
+    /// Stops all work. The next leader picks up any unfinished tasks.
     pub async fn dismiss(self) {
         self.end.cancel();
         if self.carrying.await.is_err() {
-            tracing::warn!("what carries tasks to the saga did not end in order");
+            tracing::warn!("payment task dispatcher did not stop cleanly");
         }
         self.saga.shutdown().await;
         self.till.provider().shutdown().await;
     }
 }
 
-/// Carries what is laid on the desk to the saga, until the end. A saga that is over before ends this process: a node that went
-/// on leading without one would take no payment, and nobody else would.
+/// Passes task updates to the saga until `shutdown` is cancelled.
+///
+/// Exits the process if the saga stops first. Otherwise this node would keep leading its shards while no node
+/// processes their payments.
 async fn carry(desk: Arc<Desk>, saga: Arc<Saga>, end: CancellationToken) {
     loop {
         let news = tokio::select! {
             biased;
             () = end.cancelled() => return,
-            () = saga.over() => process::fail("the payment saga has broken: this process ends with it"),
+            () = saga.over() => process::fail("payment saga stopped unexpectedly: exiting"),
             news = desk.take() => news,
         };
         for (shard, News { afresh, leads, sagas }) in news {

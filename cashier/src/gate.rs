@@ -1,4 +1,4 @@
-//! The gate before payments, by what waits for the provider on this node.
+//! Payment admission based on this node's queue of provider calls.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use payment::pace::Admission;
 use raft::shard::gate::Gate;
 use tokio::time::Instant;
 
-/// Lets in what the accounts can serve in time.
+/// Admits a payment if its provider account can serve it in time.
 pub(crate) struct Queue(pub(crate) Admission);
 
 impl Gate for Queue {

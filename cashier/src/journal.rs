@@ -1,4 +1,4 @@
-//! The log that the saga reports to: the node's shards, wherever they are led by now.
+//! Writes saga reports to the shard logs, through each shard's current leader.
 
 use std::sync::Weak;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use raft::node::Node;
 use raft::shard::request::Ask;
 use tokio::time::Instant;
 
-/// How long a report may take to be recorded. Then it is made again, if its task still stands.
+/// Timeout for committing a report. After it, the saga retries if the task is still pending.
 const RECORDED_WITHIN: Duration = Duration::from_secs(5);
 
-/// Reports by way of this node, for as long as there is one.
+/// Journal that submits reports through this node, as long as the node exists.
 pub(super) struct NodeJournal(pub(super) Weak<Node>);
 
 impl Journal for NodeJournal {

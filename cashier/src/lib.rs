@@ -1,7 +1,7 @@
-//! The payment saga at work for a node: what is to be done goes from the node's desk to the saga, what came of it into the
-//! log of its shard, and payments are let in as far as the provider can serve them in time.
+//! Connects a node to the payment saga: passes tasks to the saga, writes its reports to the shard logs and
+//! admits payments according to provider capacity.
 //!
-//! The only place that knows both `raft` and `payment`.
+//! This crate exists so that `raft` and `payment` do not depend on each other.
 
 mod cashier;
 mod gate;

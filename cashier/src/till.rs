@@ -1,4 +1,4 @@
-//! The till: the provider, before there is a node that it works for.
+//! Handle to the payment provider, created before the node starts.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use raft::shard::gate::SharedGate;
 
 use super::gate::Queue;
 
-/// The provider, as a node works with it. Clones are the same one.
+/// The provider client with its webhook verifier and retry policy. Clones share the client.
 #[derive(Clone)]
 pub struct Till {
     provider: Arc<Provider>,
@@ -20,15 +20,15 @@ pub struct Till {
 }
 
 impl Till {
-    /// The provider as configured. Wants a runtime.
+    /// Creates a handle from `config`. Must be called within a tokio runtime.
     ///
     /// # Errors
-    /// [`NoClient`] if the provider is to be known by its certificate, and this machine has no roots.
+    /// Returns [`NoClient`] if the provider requires TLS and no trusted root certificates are found.
     pub fn open(config: &Config) -> Result<Till, NoClient> {
         Ok(Till::of(Provider::new(config)?, config))
     }
 
-    /// The provider as configured, to which requests go by `transport`. Wants a runtime.
+    /// Creates a handle that sends requests over `transport`. Must be called within a tokio runtime.
     pub fn over(transport: Arc<dyn Transport>, config: &Config) -> Till {
         Till::of(Provider::over(transport, config), config)
     }
@@ -38,17 +38,17 @@ impl Till {
         Till { provider: Arc::new(provider), verifier, rhythm: Rhythm::of(config) }
     }
 
-    /// What a node asks before a payment begins.
+    /// Returns the admission control that shard leaders consult before starting a payment.
     pub fn gate(&self) -> SharedGate {
         Arc::new(Queue(self.provider.admission()))
     }
 
-    /// The provider.
+    /// Returns the provider client.
     pub fn provider(&self) -> &Arc<Provider> {
         &self.provider
     }
 
-    /// What tells the provider's events from others.
+    /// Returns the verifier for the provider's webhook signatures.
     pub fn verifier(&self) -> &Verifier {
         &self.verifier
     }

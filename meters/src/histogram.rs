@@ -1,4 +1,4 @@
-//! A histogram.
+//! The atomic histogram type.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,8 +11,8 @@ use prometheus_client::metrics::{MetricType, TypedMetric};
 use crate::reading::Reading;
 use crate::scale::Scale;
 
-/// A histogram with fixed buckets. Clones are handles on the same one. Cost of counting: two relaxed additions, however many
-/// values at once.
+/// A histogram with fixed buckets. Clones share the same counters. Each recording call costs two relaxed
+/// atomic additions.
 #[derive(Clone)]
 pub struct Histogram(Arc<Inner>);
 
@@ -23,18 +23,18 @@ struct Inner {
 }
 
 impl Histogram {
-    /// An empty one.
+    /// Creates an empty histogram.
     pub fn new(scale: Scale) -> Histogram {
         let counts = (0..scale.buckets()).map(|_| AtomicU64::new(0)).collect();
         Histogram(Arc::new(Inner { scale, counts, sum: AtomicU64::new(0) }))
     }
 
-    /// Counts one value.
+    /// Records one value.
     pub fn record(&self, value: u64) {
         self.record_many(value, 1);
     }
 
-    /// Counts `times` values that are alike.
+    /// Records `value` `times` times.
     pub fn record_many(&self, value: u64, times: usize) {
         let Inner { scale, counts, sum } = &*self.0;
         let times = times as u64;
@@ -42,27 +42,28 @@ impl Histogram {
         sum.fetch_add(value.saturating_mul(times), Ordering::Relaxed);
     }
 
-    /// Counts a duration, on a scale for times.
+    /// Records a duration in microseconds.
     pub fn record_time(&self, time: Duration) {
         self.record(micros(time));
     }
 
-    /// Counts `times` durations that are alike.
+    /// Records `duration` `times` times.
     pub fn record_times(&self, time: Duration, times: usize) {
         self.record_many(micros(time), times);
     }
 
-    /// How many values there were.
+    /// Returns the number of recorded values.
     pub fn count(&self) -> u64 {
         self.read().count()
     }
 
-    /// The sum of all values, in what was counted: times in microseconds.
+    /// Returns the sum of all values, in microseconds for durations.
     pub fn sum(&self) -> u64 {
         self.0.sum.load(Ordering::Relaxed)
     }
 
-    /// How it stands. While others count, a value may be in one part of it and not yet in the other.
+    /// Returns the current counts. A concurrently recorded value may be included in only one of the buckets
+    /// and the sum.
     pub fn read(&self) -> Reading {
         let Inner { scale, counts, sum } = &*self.0;
         let counts = counts.iter().map(|count| count.load(Ordering::Relaxed)).collect();

@@ -1,5 +1,5 @@
-//! Histograms for metrics: atomics only, so that whoever counts never waits, neither for others who count nor for whoever
-//! reads. Those of `prometheus-client` are behind a lock, which every request of a route would take.
+//! Lock-free histograms for metrics. Those of `prometheus-client` use a lock, which all requests of a route
+//! would contend on.
 
 mod histogram;
 mod reading;

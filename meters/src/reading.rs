@@ -1,4 +1,4 @@
-//! How a histogram stood at one moment.
+//! Point-in-time copy of a histogram.
 
 use std::fmt;
 
@@ -7,22 +7,22 @@ use prometheus_client::metrics::MetricType;
 
 use crate::scale::Scale;
 
-/// A histogram at one moment.
+/// A point-in-time copy of a histogram.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Reading {
     pub(crate) scale: Scale,
-    /// How many values each bucket has, without those of the buckets below.
+    /// Count per bucket, not cumulative.
     pub(crate) counts: Vec<u64>,
     pub(crate) sum: u64,
 }
 
 impl Reading {
-    /// How many values there were.
+    /// Returns the number of recorded values.
     pub fn count(&self) -> u64 {
         self.counts.iter().sum()
     }
 
-    /// The sum of all values, in what was counted: times in microseconds.
+    /// Returns the sum of all values, in microseconds for durations.
     pub fn sum(&self) -> u64 {
         self.sum
     }
@@ -53,7 +53,7 @@ mod tests {
         let mut registry = Registry::default();
         registry.register("wait_seconds", "Waits", histogram);
         let mut text = String::new();
-        encode(&mut text, &registry).expect("text takes everything");
+        encode(&mut text, &registry).expect("writing to a String cannot fail");
         for line in [
             "# TYPE wait_seconds histogram",
             "wait_seconds_sum 0.00895",

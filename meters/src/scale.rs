@@ -1,50 +1,50 @@
-//! Into which buckets values fall, and in what unit they are told.
+//! Bucket bounds and units of a histogram.
 
-/// The buckets of a histogram. Its values are whole numbers, times microseconds; what is told of them is in the unit that
-/// Prometheus wants, times in seconds.
+/// Bucket layout of a histogram. Values are integers. Durations are recorded in microseconds and exported in
+/// seconds.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Scale {
     bounds: &'static [u64],
-    /// How many of what is counted make one of what is told.
+    /// Recorded units per exported unit.
     per_unit: f64,
 }
 
 impl Scale {
-    /// For the stages of a request, and all of it: from a tenth of a millisecond, which is next to nothing, to ten seconds,
-    /// which nobody waits. Two or three buckets for each power of ten; 50 and 100 ms are bounds, since they are promised.
+    /// Scale for request latencies from 0.1 ms to 10 s, with three buckets per decade. The latency targets of
+    /// 50 ms and 100 ms are bucket bounds.
     pub const TIMES: Scale = Scale::micros(&[
         100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
         2_500_000, 5_000_000, 10_000_000,
     ]);
 
-    /// A scale for times, with the upper bounds of its buckets in microseconds, going up. What is beyond the last falls
-    /// into one more.
+    /// Creates a scale for durations from ascending upper bounds in microseconds. Larger values go in an
+    /// overflow bucket.
     pub const fn micros(bounds: &'static [u64]) -> Scale {
         Scale { bounds, per_unit: 1e6 }
     }
 
-    /// The same for what has no unit.
+    /// Like [`Scale::micros`], for unitless values.
     pub const fn counts(bounds: &'static [u64]) -> Scale {
         Scale { bounds, per_unit: 1.0 }
     }
 
-    /// How many buckets there are, the last one included.
+    /// Returns the number of buckets, including the overflow bucket.
     pub(crate) fn buckets(&self) -> usize {
         self.bounds.len() + 1
     }
 
-    /// The first bucket that reaches `value`.
+    /// Returns the first bucket whose upper bound is at least `value`.
     pub(crate) fn bucket(&self, value: u64) -> usize {
         self.bounds.partition_point(|&bound| bound < value)
     }
 
-    /// The upper bounds of all buckets, as they are told.
+    /// Returns the upper bounds of all buckets in the exported unit.
     pub(crate) fn bounds(&self) -> impl Iterator<Item = f64> {
         self.bounds.iter().map(|&bound| self.tell(bound)).chain([f64::INFINITY])
     }
 
-    /// A number of what is counted, as it is told. Beyond 2^53 it loses its last digits, which nobody plots.
-    #[expect(clippy::cast_precision_loss, reason = "said above")]
+    /// Converts a recorded value to the exported unit.
+    #[expect(clippy::cast_precision_loss, reason = "precision beyond 2^53 is irrelevant for metrics")]
     pub(crate) fn tell(&self, counted: u64) -> f64 {
         counted as f64 / self.per_unit
     }

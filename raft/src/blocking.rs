@@ -1,8 +1,8 @@
-//! Work that blocks, on threads of its own.
+//! Runs blocking work on tokio's blocking thread pool.
 
-/// The work panicked, or the process is about to end.
+/// Error returned when a blocking task panics or the runtime is shutting down.
 #[derive(Debug, thiserror::Error)]
-#[error("work on a blocking thread was not done to its end: {0}")]
+#[error("blocking task did not complete: {0}")]
 pub struct NotDone(#[from] tokio::task::JoinError);
 
 impl From<NotDone> for std::io::Error {
@@ -11,10 +11,10 @@ impl From<NotDone> for std::io::Error {
     }
 }
 
-/// Does `work` on a blocking thread.
+/// Runs `work` on a blocking thread.
 ///
 /// # Errors
-/// If it panicked.
+/// Fails if `work` panics or the runtime is shutting down.
 pub(crate) async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, NotDone> {
     #[cfg(feature = "simulation")]
     if let Some(labour) = crate::simulation::labour() {

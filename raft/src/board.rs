@@ -1,4 +1,4 @@
-//! The board: every product as this node last saw it, for reads that need no leader.
+//! Node-local, possibly stale cache of products, for reads that do not need the leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -9,7 +9,8 @@ use engine::{ProductFilter, ProductId, ProductStatus, ShardId, Sku, Tally};
 
 use crate::changes::Changes;
 
-/// Products by id. Reading one costs a look-up under a read lock; writers hold it only to put `Arc`s in place.
+/// Cache of product views by id. A read is one lookup under a read lock; writers hold the lock only to swap
+/// `Arc`s.
 #[derive(Debug, Default)]
 pub struct Board {
     products: RwLock<BTreeMap<ProductId, (ShardId, Arc<ProductView>)>>,
@@ -20,13 +21,13 @@ pub struct Board {
 }
 
 impl Board {
-    /// A product, if this node knows it.
+    /// Returns the product, if it is cached.
     pub fn product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
         let products = self.products.read().unwrap_or_else(PoisonError::into_inner);
         products.get(product).map(|(_, view)| Arc::clone(view))
     }
 
-    /// Products in the order of their ids, from behind `after`, at most `limit`.
+    /// Returns up to `limit` products with ids greater than `after`, in id order.
     pub fn products(&self, after: Option<&ProductId>, limit: usize) -> Vec<Arc<ProductView>> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let products = self.products.read().unwrap_or_else(PoisonError::into_inner);
@@ -37,7 +38,7 @@ impl Board {
             .collect()
     }
 
-    /// Like [`Board::products`], for the products that match `filter`.
+    /// Like [`ProductCache::products`], but returns only products that match `filter`.
     pub fn search(
         &self,
         filter: &ProductFilter,
@@ -77,7 +78,7 @@ impl Board {
         by_sku.extend(new.map(key));
     }
 
-    /// How many products are frozen, in each shard that has some. Cost: O(products).
+    /// Counts frozen products per shard, omitting shards with none. Runs in O(products).
     pub fn frozen(&self) -> BTreeMap<ShardId, u64> {
         let mut frozen = BTreeMap::new();
         let products = self.products.read().unwrap_or_else(PoisonError::into_inner);
@@ -87,24 +88,24 @@ impl Board {
         frozen
     }
 
-    /// What changes, here and of the reservations behind it.
+    /// Returns the change tracker for products and reservations.
     pub fn changes(&self) -> &Changes {
         &self.changes
     }
 
-    /// How the sale of a product has gone, if this node knows of a reservation or an order.
+    /// Returns the product's sales statistics, or `None` if this node has seen no reservation or order for
+    /// it.
     pub fn tally(&self, product: &ProductId) -> Option<Tally> {
         self.tallies.read().unwrap_or_else(PoisonError::into_inner).get(product).cloned()
     }
 
-    /// Shows how the sales of products have gone until now.
     pub(crate) fn count(&self, tallies: Vec<(ProductId, Tally)>) {
         if !tallies.is_empty() {
             self.tallies.write().unwrap_or_else(PoisonError::into_inner).extend(tallies);
         }
     }
 
-    /// Shows products as they are since, and gives those that are frozen, and were not.
+    /// Inserts or updates `views` and returns the ids of newly frozen products.
     pub(crate) fn show(&self, shard: ShardId, views: Vec<ProductView>) -> Vec<ProductId> {
         if views.is_empty() {
             return Vec::new();
@@ -126,7 +127,7 @@ impl Board {
         frozen
     }
 
-    /// Shows a shard's products in the place of all that were shown before.
+    /// Replaces all cached products of `shard` and clears their sales statistics.
     pub(crate) fn replace(&self, shard: ShardId, views: impl Iterator<Item = ProductView>) {
         let fresh: Vec<_> = views.map(|view| (view.id.clone(), (shard, Arc::new(view)))).collect();
         let mut products = self.products.write().unwrap_or_else(PoisonError::into_inner);
@@ -156,8 +157,8 @@ mod tests {
 
     fn product(id: &str, status: ProductStatus) -> ProductView {
         let description = Description {
-            name: "Thing".parse().expect("a name"),
-            price: Money { amount: 100, currency: "usd".parse().expect("a currency") },
+            name: "Thing".parse().expect("valid name"),
+            price: Money { amount: 100, currency: "usd".parse().expect("valid currency") },
             stock: 0,
             max_per_buyer: 1,
             max_per_buyer_in_group: None,
@@ -167,7 +168,7 @@ mod tests {
             payment: PaymentMode::None,
             lanes: 1,
         };
-        let id = id.parse().expect("an id");
+        let id = id.parse().expect("valid id");
         ProductView {
             id,
             description,

@@ -1,28 +1,28 @@
-//! The calls that nodes make to each other beside Raft's own.
+//! Identifiers of the peer RPCs that are not part of the Raft protocol.
 
 use crate::peer::CallKind;
 
-/// Requests for a shard's leader, many in one call, and what those of them that are traced are part of.
+/// Forwards a batch of requests, with their trace contexts, to a shard's leader.
 pub const FORWARD: CallKind = CallKind(1);
-/// In which leadership the node can answer for a shard, what log time it is there, and by which secret keys are hashed.
+/// Fetches a leader's term, current log time and key-hashing secret.
 pub const STANDING: CallKind = CallKind(2);
-/// What the node says of the time.
+/// Fetches the node's wall clock and its estimate of log time.
 pub const ESTIMATE: CallKind = CallKind(3);
-/// How the node's replica of a shard stands.
+/// Fetches the status report of the node's replica of a shard.
 pub const REPORT: CallKind = CallKind(4);
-/// More products of a recount that a report began.
+/// Fetches the next page of the product audit that a report started.
 pub const REPORT_PAGE: CallKind = CallKind(5);
-/// The state hashes of the node's replica of a shard, at log indexes that the caller has.
+/// Fetches the replica's state hashes at the given log indexes.
 pub const HASHES: CallKind = CallKind(6);
-/// Whether the node can be handed a shard: its disk has room, and it is not about to stop.
+/// Checks whether the node can accept a leadership transfer: it has disk space and is not shutting down.
 pub const ROOM: CallKind = CallKind(7);
-/// The newest version of the engine's rules that the node knows: it is asked for no shard.
+/// Fetches the newest rules version that the node supports. Not specific to a shard.
 pub const RULES: CallKind = CallKind(8);
-/// Up to where the caller acknowledged a shard's log to the node, as its leader.
+/// Fetches from a shard's leader the highest log index that the caller has acknowledged to it.
 pub const ACKNOWLEDGED: CallKind = CallKind(9);
-/// What the node is, and which groups it belongs to: it is asked for no shard.
+/// Fetches the node's status and group memberships. Not specific to a shard.
 pub const ABOUT: CallKind = CallKind(16);
-/// The next step of a replacement, from a shard's leader.
+/// Requests the next step of a node replacement from a shard's leader.
 pub const SWAP: CallKind = CallKind(17);
-/// Which node comes in the place of which, and which are not part of the cluster any more: it is told for no shard.
+/// Sends the node replacement history, including retired ids. Not specific to a shard.
 pub const TURNOVER: CallKind = CallKind(18);

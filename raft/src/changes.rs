@@ -1,45 +1,48 @@
-//! What changed on this node since somebody last asked: for whoever shows it to people as it changes.
+//! Tracks product and reservation changes on this node, to drive live update streams.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use engine::{Event, Fact, ReservationId};
 use tokio::sync::Notify;
 
-/// How many reservations are named. If more change, whoever asks is told that anything may have changed. So what nobody fetches
-/// takes a megabyte at most.
+/// Maximum number of reservation ids to buffer (1 MB). On overflow, the consumer learns only that anything
+/// may have changed.
 const NAMED_MAX: usize = 65_536;
-/// After how many changes beyond that nobody seems to ask any more: those who do, do so ten times a second.
+/// Number of changes in the `Invalidated` state after which the consumer is assumed to be gone. An active
+/// consumer polls ten times a second.
 const UNASKED_MAX: usize = 10_000;
 
-/// What changed, noted from the first question on. One asks: two would take each other's answers away.
+/// Accumulator of changes, active from the first call to [`ChangeTracker::next`].
+///
+/// Supports a single consumer, because each call removes the changes that it returns.
 #[derive(Debug, Default)]
 pub struct Changes {
     noted: Mutex<Noted>,
     news: Notify,
 }
 
-/// What is known since the last question.
 #[derive(Debug, Default)]
 enum Noted {
-    /// Nobody asks, or not any more.
+    /// No active consumer, so changes are not recorded.
     #[default]
     Nothing,
-    /// Anything may have changed, and so often something did since.
+    /// Anything may have changed. Holds the number of changes since entering this state.
     Anything(usize),
     These(Changed),
 }
 
-/// What changed since the question before.
+/// Changes since the previous call to [`ChangeTracker::next`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changed {
-    /// Whether some product on the board did.
+    /// Whether any cached product changed.
     pub products: bool,
-    /// The reservations that did, some of them more than once.
+    /// Reservations that changed. May contain duplicates.
     pub reservations: Vec<ReservationId>,
 }
 
 impl Changes {
-    /// Waits until something has changed since the question before. Nothing: that is not known, so anything may have.
+    /// Waits for changes since the previous call. Returns `None` if they were not recorded, in which case
+    /// anything may have changed.
     pub async fn next(&self) -> Option<Changed> {
         loop {
             if let Some(changed) = self.take() {
@@ -49,7 +52,7 @@ impl Changes {
         }
     }
 
-    /// What there is to tell, if there is.
+    /// Takes the next result of [`ChangeTracker::next`], if one is ready.
     fn take(&self) -> Option<Option<Changed>> {
         let mut noted = self.noted();
         match &mut *noted {
@@ -62,18 +65,18 @@ impl Changes {
         }
     }
 
-    /// Whether anybody asks what changes. If nobody did, and somebody begins to meanwhile, tell them that
-    /// [anything](Changes::anything) may have.
+    /// Returns whether changes are being recorded. A caller that skips collecting events because this is
+    /// false must call [`ChangeTracker::invalidate`] afterwards, since a consumer may have started in
+    /// between.
     pub(crate) fn is_asked(&self) -> bool {
         !matches!(*self.noted(), Noted::Nothing)
     }
 
-    /// A product on the board changed.
     pub(crate) fn product(&self) {
         self.note(|changed| changed.products = true);
     }
 
-    /// These facts came about.
+    /// Records the reservations that `events` refer to.
     pub(crate) fn facts(&self, events: &[Event]) {
         let reservations = events.iter().filter_map(|event| match &event.fact {
             Fact::Reservation(view) => Some(view.id),
@@ -82,7 +85,7 @@ impl Changes {
         self.note(|changed| changed.reservations.extend(reservations));
     }
 
-    /// Anything may have changed.
+    /// Notifies the consumer that anything may have changed.
     pub(crate) fn anything(&self) {
         let mut noted = self.noted();
         if let Noted::These(_) = *noted {
@@ -130,10 +133,10 @@ mod tests {
         let event = |number| {
             let view = ReservationView {
                 id: reservation(number),
-                product: "x".parse().expect("an id"),
-                buyer: "b".parse().expect("an id"),
+                product: "x".parse().expect("valid id"),
+                buyer: "b".parse().expect("valid id"),
                 quantity: 1,
-                price: Money { amount: 1, currency: "usd".parse().expect("a currency") },
+                price: Money { amount: 1, currency: "usd".parse().expect("valid currency") },
                 metadata: Default::default(),
                 reference: None,
                 status: ReservationStatus::Held,
@@ -152,7 +155,7 @@ mod tests {
     fn what_changes_is_told_once_to_whoever_has_asked_before() {
         let changes = Changes::default();
         changes.product();
-        assert_eq!(changes.next().now_or_never(), Some(None), "before the first question nothing was noted");
+        assert_eq!(changes.next().now_or_never(), Some(None), "nothing is recorded before the first poll");
         assert_eq!(changes.next().now_or_never(), None);
         changes.facts(&events(1..3));
         changes.product();
@@ -178,7 +181,7 @@ mod tests {
         changes.facts(&events(0..NAMED_MAX as u64 + 1));
         assert_eq!(changes.next().now_or_never(), Some(None));
         changes.facts(&events(0..1));
-        assert!(matches!(changes.next().now_or_never(), Some(Some(_))), "it is noted again from here on");
+        assert!(matches!(changes.next().now_or_never(), Some(Some(_))), "recording resumes");
     }
 
     #[test]
@@ -187,7 +190,7 @@ mod tests {
         assert!(!changes.is_asked());
         assert_eq!(changes.next().now_or_never(), Some(None));
         changes.anything();
-        assert!(changes.is_asked(), "they may ask again in a moment");
+        assert!(changes.is_asked(), "the consumer may still poll");
         (0..=UNASKED_MAX).for_each(|_| changes.product());
         assert!(!changes.is_asked());
         assert_eq!(changes.next().now_or_never(), Some(None));

@@ -1,4 +1,4 @@
-//! The directory that holds what a node must not forget, and proof of whose it is.
+//! A node's data directory: locking, ownership checks and marker files.
 
 use std::fmt;
 use std::io;
@@ -15,15 +15,17 @@ use crate::types::NodeId;
 
 const IDENTITY: &str = "identity";
 const LOCK: &str = "lock";
-/// Says that the log was begun: a node that acknowledged something and finds no log must not begin another.
+/// Marks that the log was created. A node that has lost its log must not start a new one, because it may have
+/// acknowledged entries.
 const BEGUN: &str = "log-begun";
-/// Says that this node's state was found to be wrong, and how: what is in the directory is for an inquiry.
+/// Marks that this node's state diverged, and holds the reason. The directory should be kept for
+/// investigation.
 const DIVERGED: &str = "diverged";
-/// How much is read of it.
+/// Maximum number of bytes read from the divergence marker.
 const SAID_BYTES_MAX: u64 = 4 << 10;
 const MAGIC: [u8; 8] = *b"FLASHDIR";
 
-/// A node's data directory, locked for this process while this is held.
+/// A node's data directory, locked by this process until dropped.
 pub struct DataDir {
     path: PathBuf,
     identity: Identity,
@@ -31,22 +33,24 @@ pub struct DataDir {
     _lock: Box<dyn Lock>,
 }
 
-/// Whose data it is, as it stands sealed in the identity file.
+/// Contents of the identity file.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 struct Identity {
     owner: Owner,
     instance: u128,
 }
 
-/// Whose data a directory holds. The number of shards is part of it: it is fixed when a cluster is made, since a product's
-/// shard is a hash modulo the count.
+/// The cluster and node that a data directory belongs to.
+///
+/// Includes the shard count, which is fixed at bootstrap because a product's shard is a hash modulo that
+/// count.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Owner {
-    /// The cluster's name.
+    /// Cluster name.
     pub cluster: String,
-    /// The node.
+    /// Node id.
     pub node: NodeId,
-    /// How many shards the cluster has.
+    /// Number of shards in the cluster.
     pub shards: u16,
 }
 
@@ -56,77 +60,78 @@ impl fmt::Display for Owner {
     }
 }
 
-/// Why a data directory cannot be used. Every message names the directory and says what to do.
+/// Error opening or updating a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Another process has it.
-    #[error("{path} is in use by another process: stop that one first, or give this node another directory", path = .path.display())]
+    /// Another process holds the lock.
+    #[error("{path} is in use by another process: stop that process, or give this node another directory", path = .path.display())]
     InUse {
         /// The directory.
         path: PathBuf,
     },
-    /// It belongs to another cluster or node.
-    #[error("{path} holds the data of {found}, not of {wanted}: give each node its own directory, and never change the number of shards", path = .path.display())]
+    /// The directory belongs to another cluster or node.
+    #[error("{path} belongs to {found}, not {wanted}: give each node its own directory, and never change the \
+         number of shards", path = .path.display())]
     Foreign {
         /// The directory.
         path: PathBuf,
-        /// Whose it is.
+        /// The owner recorded in the directory.
         found: Owner,
-        /// Who was to use it.
+        /// The owner that tried to open it.
         wanted: Owner,
     },
-    /// There is data, but nothing says whose.
+    /// The directory has data but no identity file.
     #[error(
-        "{path} holds {what} but no identity, since its file {IDENTITY:?} is missing: {remedy}",
+        "{path} contains {what} but its identity file {IDENTITY:?} is missing: {remedy}",
         path = .path.display(),
         remedy = remedy::MISSING
     )]
     Unidentified {
         /// The directory.
         path: PathBuf,
-        /// What is in it.
+        /// The kind of data found.
         what: &'static str,
     },
-    /// The node ended itself, since its state was not the one that the others have.
+    /// An earlier run exited because its state diverged from the other replicas.
     #[error(
-        "{said}; so the node does not start: keep {dir} for the inquiry, and replace the node by a new one; if you \
-         know that its data is right, remove {path}",
+        "{said}; refusing to start: keep {dir} for investigation and replace this node with a new one; if \
+         you are sure that its data is correct, remove {path}",
         dir = .path.parent().unwrap_or(Path::new("")).display(),
         path = .path.display()
     )]
     Diverged {
-        /// The file that says so.
+        /// The marker file.
         path: PathBuf,
-        /// What was found.
+        /// The reason recorded in the marker.
         said: String,
     },
-    /// The log was begun, and is not there.
+    /// The log was created earlier but its segments are missing.
     #[error(
-        "{path} has no segments, although this node had begun its log: what it acknowledged would be forgotten; \
-         {remedy}",
+        "{path} has no segments, but this node had created a log, so starting could lose acknowledged \
+         entries; {remedy}",
         path = .path.display(),
         remedy = remedy::MISSING
     )]
     LogGone {
-        /// Where the log was.
+        /// The log directory.
         path: PathBuf,
     },
-    /// The identity file is not what was written.
-    #[error("{path} is damaged: {what}; {remedy}", path = .path.display(), remedy = remedy::DAMAGED)]
+    /// The identity file or log marker is corrupt.
+    #[error("{path} is corrupt: {what}; {remedy}", path = .path.display(), remedy = remedy::DAMAGED)]
     Damaged {
-        /// The identity file.
+        /// The corrupt file.
         path: PathBuf,
-        /// What is wrong.
+        /// Description of the corruption.
         what: String,
     },
-    /// The operating system refused something.
+    /// An I/O operation failed.
     #[error("cannot {what} {path}: {source}", path = .path.display())]
     Io {
-        /// What was tried.
+        /// The failed operation.
         what: &'static str,
-        /// On which file or directory.
+        /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
 }
@@ -148,11 +153,11 @@ impl Error {
 }
 
 impl DataDir {
-    /// Opens the directory at `path` for `owner`, creating it if it is not there.
+    /// Opens and locks the directory at `path` for `owner`, creating it if needed.
     ///
     /// # Errors
-    /// If another process has it, it belongs to another cluster or node, it holds data that nothing says the owner of, or
-    /// its log is gone, or the node ended itself because its state was wrong; what the disk says.
+    /// Fails if the directory is locked, has a different owner, has data but no identity, has lost its log or
+    /// is marked as diverged, and on I/O errors.
     pub fn open(disk: &Arc<dyn Disk>, path: &Path, owner: &Owner) -> Result<DataDir, Error> {
         disk.create_dir(path).map_err(Error::io("create", path))?;
         let lock_file = path.join(LOCK);
@@ -179,10 +184,10 @@ impl DataDir {
         Ok(DataDir { path: path.to_owned(), identity, disk: Arc::clone(disk), _lock: lock })
     }
 
-    /// Notes durably that there is a log with a segment now. Before that nothing may be acknowledged.
+    /// Durably records that the log has a segment. Must be called before any entry is acknowledged.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Fails if the marker is corrupt or cannot be read or written.
     pub fn log_begun(&self, disk: &dyn Disk) -> Result<(), Error> {
         let mark = begun(&self.path);
         match mark.read::<u128>(disk)? {
@@ -191,33 +196,34 @@ impl DataDir {
         }
     }
 
-    /// Tells this directory from any other that the node may have had; random, made with the directory.
+    /// Returns the random id generated when this directory was created. It distinguishes the directory from
+    /// any other that the node has had.
     pub fn instance(&self) -> Uuid {
         Uuid::from_u128(self.identity.instance)
     }
 
-    /// The directory itself.
+    /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Where the write-ahead log is.
+    /// Returns the path of the write-ahead log directory.
     pub fn log(&self) -> PathBuf {
         log_in(&self.path)
     }
 
-    /// Where the snapshots are.
+    /// Returns the path of the snapshot directory.
     pub fn snapshots(&self) -> PathBuf {
         snapshots_in(&self.path)
     }
 
-    /// What takes down that this node's state is wrong.
+    /// Returns a handle for marking this node's state as diverged.
     pub fn conviction(&self) -> Conviction {
         Conviction { disk: Arc::clone(&self.disk), dir: self.path.clone() }
     }
 }
 
-/// Takes down in a node's directory that its state was found to be wrong: it does not start on it again.
+/// Writer of the marker file that stops a diverged node from restarting.
 #[derive(Clone)]
 pub struct Conviction {
     disk: Arc<dyn Disk>,
@@ -225,34 +231,37 @@ pub struct Conviction {
 }
 
 impl Conviction {
-    /// The node's directory.
+    /// Returns the data directory's path.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// Takes it down. It is not synced, for the process is to end without delay: what was written outlives it, and after
-    /// a power cut the same is found again.
+    /// Writes the marker without syncing, because the process must exit immediately. The write survives the
+    /// exit, and after a power loss the divergence is detected again.
     pub fn note(&self, said: &str) {
         let path = self.dir.join(DIVERGED);
         let written = self.disk.create(&path).and_then(|file| file.write_at(0, said.as_bytes()));
         if let Err(error) = written {
-            tracing::error!("{} cannot be written: {error}; this node may start again", path.display());
+            tracing::error!(
+                "cannot write {}: {error}; this node will not be prevented from restarting",
+                path.display()
+            );
         }
     }
 }
 
-/// What an earlier process took down of its state.
+/// Returns the reason stored in the divergence marker, if there is one.
 fn diverged(disk: &dyn Disk, dir: &Path) -> Result<Option<String>, Error> {
     let path = dir.join(DIVERGED);
     let file = match disk.open(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.map_err(Error::io("open", &path))?,
     };
-    let bytes = file.len().map_err(Error::io("measure", &path))?.min(SAID_BYTES_MAX);
-    let mut said = vec![0; usize::try_from(bytes).expect("it is short")];
+    let bytes = file.len().map_err(Error::io("get the size of", &path))?.min(SAID_BYTES_MAX);
+    let mut said = vec![0; usize::try_from(bytes).expect("length is capped")];
     file.read_at(0, &mut said).map_err(Error::io("read", &path))?;
     let said = String::from_utf8_lossy(&said).into_owned();
-    Ok(Some(if said.is_empty() { "this node's state was found to be wrong".to_owned() } else { said }))
+    Ok(Some(if said.is_empty() { "this node's state was marked as diverged".to_owned() } else { said }))
 }
 
 fn log_in(path: &Path) -> PathBuf {
@@ -287,7 +296,7 @@ fn create_identity(disk: &dyn Disk, dir: &Path, owner: &Owner) -> Result<Identit
     Ok(identity)
 }
 
-/// A log or snapshots without an identity are not a new node's.
+/// Fails if `dir` contains a log or snapshots, which a new node's directory cannot have.
 fn check_empty(disk: &dyn Disk, dir: &Path) -> Result<(), Error> {
     for (what, inside) in [("a log", log_in(dir)), ("snapshots", snapshots_in(dir))] {
         match disk.list(&inside) {

@@ -1,8 +1,8 @@
-//! The desk: what is to be done outside for the shards that this node leads, for whoever does it.
+//! Coalescing queue of payment tasks for the shards that this node leads.
 //!
-//! Tasks are derived from the state, so nothing here is kept: whoever begins to lead a shard lays out all of its tasks,
-//! then what changes about them, and clears them away when the leadership ends. What is taken late is taken once, as it
-//! is by then.
+//! Tasks are derived from replicated state, so the queue is not durable. A new leader publishes all of a
+//! shard's tasks, then incremental updates, and clears them when its term ends. A slow consumer sees only the
+//! latest tasks of each reservation.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,18 +11,18 @@ use engine::saga::{SagaTasks, Task};
 use engine::{ReservationId, ShardId};
 use tokio::sync::Notify;
 
-/// What is new of a shard's tasks since it was last looked.
+/// Changes to one shard's tasks since the last [`PaymentTaskQueue::take`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct News {
-    /// Whether what was known of the shard before is void: this node began to lead it since, or ceased to.
+    /// Whether the shard's earlier tasks must be discarded, because this node gained or lost leadership.
     pub afresh: bool,
     /// Whether this node leads the shard.
     pub leads: bool,
-    /// All that is to be done for each of these reservations. At most one entry for each open saga of the shard.
+    /// The complete task list of each changed reservation. At most one entry per open saga.
     pub sagas: BTreeMap<ReservationId, Vec<Task>>,
 }
 
-/// The desk of a node.
+/// A node's pending payment task updates, by shard.
 #[derive(Debug, Default)]
 pub struct Desk {
     news: Mutex<BTreeMap<ShardId, News>>,
@@ -30,8 +30,7 @@ pub struct Desk {
 }
 
 impl Desk {
-    /// Waits until there is news of some shard, and takes it all. For one taker at a time; nothing is lost if the wait
-    /// is given up.
+    /// Waits for updates and takes them all. Cancel safe. Supports one consumer at a time.
     pub async fn take(&self) -> BTreeMap<ShardId, News> {
         loop {
             let laid = self.laid.notified();
@@ -43,14 +42,14 @@ impl Desk {
         }
     }
 
-    /// This node leads a shard from now on, and this is all that is to be done for it.
+    /// Replaces all tasks of `shard`. Called when this node becomes its leader.
     pub(crate) fn lay_out(&self, shard: ShardId, all: impl Iterator<Item = SagaTasks>) {
         let sagas = all.map(|saga| (saga.reservation, saga.tasks)).collect();
         self.news().insert(shard, News { afresh: true, leads: true, sagas });
         self.laid.notify_one();
     }
 
-    /// Something changed about what is to be done.
+    /// Replaces the tasks of the reservations in `changed`.
     pub(crate) fn lay(&self, shard: ShardId, changed: Vec<SagaTasks>) {
         if changed.is_empty() {
             return;
@@ -62,7 +61,7 @@ impl Desk {
         self.laid.notify_one();
     }
 
-    /// This node does not lead a shard any more: nothing is to be done for it from here.
+    /// Drops all tasks of `shard`. Called when this node stops leading it.
     pub(crate) fn clear(&self, shard: ShardId) {
         self.news().insert(shard, News { afresh: true, ..News::default() });
         self.laid.notify_one();
@@ -92,11 +91,11 @@ mod tests {
         let desk = Desk::default();
         desk.lay_out(SHARD, [saga(1)].into_iter());
         desk.lay(SHARD, vec![saga(2), saga(1)]);
-        let news = desk.take().await.remove(&SHARD).expect("news of the shard");
+        let news = desk.take().await.remove(&SHARD).expect("updates for the shard");
         assert!(news.afresh && news.leads);
         assert_eq!(reservations(&news), [saga(1).reservation, saga(2).reservation]);
         desk.lay(SHARD, vec![saga(3)]);
-        let news = desk.take().await.remove(&SHARD).expect("news of the shard");
+        let news = desk.take().await.remove(&SHARD).expect("updates for the shard");
         assert!(!news.afresh && news.leads);
         assert_eq!(reservations(&news), [saga(3).reservation]);
     }
@@ -118,6 +117,6 @@ mod tests {
         });
         tokio::task::yield_now().await;
         desk.lay(SHARD, vec![saga(1)]);
-        assert_eq!(taker.await.expect("it ends"), 1);
+        assert_eq!(taker.await.expect("consumer completes"), 1);
     }
 }

@@ -1,16 +1,17 @@
-//! What a log entry carries: the number under which its proposer knows it, and the batch.
+//! Encoding of log entry payloads: a nonce followed by a batch.
 
 use bytes::Bytes;
 use engine::{Batch, Command, codec};
 
 const NONCE_BYTES: usize = 8;
-/// No command takes more bytes of an entry, its key and deadline included, for each that its [`weight`] counts.
+/// Upper bound on a command's encoded size per unit of [`weight`], including its key and deadline.
 pub(crate) const COMMAND_BYTES_MAX: usize = 512;
 
 /// Upper bound on the bytes of a proposal's key and deadline plus the header of its entry.
 const OVERHEAD_BYTES: usize = 72;
 
-/// The size of a command in units of [`COMMAND_BYTES_MAX`]. Batches are cut by weight so that an entry fits into the log.
+/// Returns the size of a command in units of [`COMMAND_BYTES_MAX`]. Batches are split by weight so that each
+/// entry fits in the log.
 pub(crate) fn weight(command: &Command) -> usize {
     match command {
         // The plain reservation always fits into one unit, so the hot path skips the count.
@@ -19,27 +20,28 @@ pub(crate) fn weight(command: &Command) -> usize {
     }
 }
 
-/// A batch, with the number under which its proposer knows it.
+/// A batch with the nonce that lets its proposer recognize it once committed.
 #[derive(Clone, Debug)]
 pub struct Numbered {
-    /// Chosen by the proposer, unique among all nodes and times.
+    /// Identifier chosen by the proposer, unique across nodes and restarts.
     pub nonce: u64,
     /// The batch.
     pub batch: Batch,
 }
 
-/// Why an entry's bytes are not a batch. The log and the wire check sums, so this means another version wrote it.
+/// Error decoding an entry. The log and the transport verify checksums, so this means that another version
+/// wrote the entry.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// There are not even the bytes of the number.
-    #[error("an entry of {0} bytes is too short to be one")]
+    /// The entry is shorter than the nonce.
+    #[error("log entry is too short ({0} bytes)")]
     Short(usize),
-    /// The batch does not decode.
-    #[error("the batch of an entry does not decode: {0}")]
+    /// The batch cannot be decoded.
+    #[error("cannot decode the batch in a log entry: {0}")]
     Batch(#[from] codec::Error),
 }
 
-/// Encodes an entry. It is encoded once, by its proposer; log, wire and followers share the bytes.
+/// Encodes an entry. The proposer does this once; the log, transport and followers share the bytes.
 pub fn encode(nonce: u64, batch: &Batch) -> Bytes {
     let mut bytes = Vec::with_capacity(NONCE_BYTES + 1 + 16 + batch.proposals.len() * 128);
     bytes.extend_from_slice(&nonce.to_le_bytes());
@@ -51,7 +53,7 @@ pub fn encode(nonce: u64, batch: &Batch) -> Bytes {
 /// Decodes an entry.
 ///
 /// # Errors
-/// Any bytes give a batch or an [`Error`].
+/// Returns an [`Error`] for malformed input. Never panics.
 pub fn decode(bytes: &[u8]) -> Result<Numbered, Error> {
     let (nonce, batch) = bytes.split_first_chunk::<NONCE_BYTES>().ok_or(Error::Short(bytes.len()))?;
     Ok(Numbered { nonce: u64::from_le_bytes(*nonce), batch: codec::decode(batch)? })
@@ -69,11 +71,11 @@ mod tests {
 
     use super::*;
 
-    /// Those that are counted as more than one, at their longest.
+    /// Returns maximum-size commands with long text fields or metadata.
     fn longest_with_texts() -> [Command; 8] {
         let text = |length| "x".repeat(length);
         let id = RefundId([255; 16]);
-        let [_, Command::Reserve(reserve), ..] = longest() else { panic!("the second reserves") };
+        let [_, Command::Reserve(reserve), ..] = longest() else { panic!("the second command is a reserve") };
         let means = Means {
             account: text(64).parse().expect("the longest account"),
             method: text(255).parse().expect("the longest card"),
@@ -107,7 +109,7 @@ mod tests {
         let text = |length| "x".repeat(length);
         let product = || text(64).parse().expect("the longest id");
         let buyer = || text(255).parse().expect("the longest id");
-        let money = Money { amount: u64::MAX, currency: "usd".parse().expect("a currency") };
+        let money = Money { amount: u64::MAX, currency: "usd".parse().expect("valid currency") };
         let description = Description {
             name: text(200).parse().expect("the longest name"),
             price: money,
@@ -172,7 +174,7 @@ mod tests {
     fn an_entry_decodes_and_a_cut_one_does_not() {
         let batch = Batch { now: LogTime(7), rules: 1, proposals: longest().map(Proposal::of).to_vec() };
         let bytes = encode(42, &batch);
-        let numbered = decode(&bytes).expect("it was just encoded");
+        let numbered = decode(&bytes).expect("valid entry");
         assert_eq!((numbered.nonce, numbered.batch), (42, batch));
         for length in 0..bytes.len() {
             assert!(decode(&bytes[..length]).is_err(), "{length} bytes");

@@ -1,5 +1,6 @@
-//! What is done with any bytes from a peer or a disk, for the fuzzer (`raft/fuzz`) and for the tests below: an error or a
-//! value, never a panic, never memory beyond the input's order of size.
+//! Fuzz targets for peer and disk input, used by `raft/fuzz` and the tests below.
+//!
+//! Decoders must never panic, and must use memory proportional to the input size.
 
 use std::sync::Arc;
 
@@ -14,20 +15,19 @@ use crate::route::{Forward, ForwardReply};
 use crate::turnover::Notice;
 use crate::{entry, log};
 
-/// Takes frames off bytes that a peer sent, and decodes each as everything that a frame can be. Gives how many messages
-/// there were.
+/// Splits `bytes` into peer frames and tries every decoder on each. Returns the number of successful decodes.
 pub fn stream(bytes: &[u8]) -> usize {
     let bytes_max = Options::new("fuzzed", 1).frame_bytes_max;
     let mut reader = FrameReader::new(bytes, bytes_max, Arc::new(Counters::default()));
     let mut messages = 0;
-    // Bytes in memory are there at once.
+    // Reading from a slice is always ready.
     while let Some(Ok(Some(frame))) = reader.next().now_or_never() {
         messages += message(&frame.body);
     }
     messages
 }
 
-/// As how many kinds of messages a body can be read.
+/// Returns the number of message types that `body` decodes as.
 fn message(body: &Bytes) -> usize {
     let called = body.get(1..).unwrap_or_default();
     let read = [
@@ -58,7 +58,7 @@ fn message(body: &Bytes) -> usize {
     read.into_iter().filter(|read| *read).count()
 }
 
-/// Whether bytes are an entry of the log, or a record on the disk that the log is on, its header apart.
+/// Returns whether `bytes` decode as a log entry or as the body of a log record.
 pub fn logged(bytes: &[u8]) -> bool {
     let is_entry = entry::decode(bytes).is_ok();
     log::is_record_body(&Bytes::copy_from_slice(bytes)) || is_entry
@@ -66,7 +66,7 @@ pub fn logged(bytes: &[u8]) -> bool {
 
 #[cfg(test)]
 #[path = "../tests/peer/support/random.rs"]
-#[allow(dead_code, unreachable_pub, reason = "the tests of hostile peers use the rest of it")]
+#[allow(dead_code, unreachable_pub, reason = "the peer tests use the remaining items")]
 mod random;
 
 #[cfg(test)]
@@ -79,13 +79,13 @@ mod tests {
     use super::*;
     use crate::samples;
 
-    /// How many bytes a decoder may have in use at once for each byte that it was given: see `codec::decode`.
+    /// Peak memory allowed per input byte; see `codec::decode`.
     const BYTES_FOR_EACH: usize = 128;
-    /// What it may have for any input at all: above all what a connection reads at a time.
+    /// Peak memory allowed regardless of input size, mostly for a connection's read buffer.
     const BYTES_FOR_NONE: usize = 256 << 10;
     const CASES: u64 = 30_000;
 
-    /// A sample with some bytes changed, cut off, repeated or made up, or none of all that.
+    /// Returns a random sample with zero to three random mutations.
     fn damaged(random: &mut Random, samples: &[Vec<u8>]) -> Vec<u8> {
         let mut bytes = samples[random.below(samples.len())].clone();
         for _ in 0..random.below(4) {
@@ -94,7 +94,7 @@ mod tests {
                 0 => bytes.truncate(at),
                 1 => bytes.extend_from_within(at..),
                 2 => bytes.insert(at, random.next().to_le_bytes()[0]),
-                // The lengths stand early.
+                // Length fields are near the start.
                 3 if !bytes.is_empty() => bytes[at.min(40)] = random.next().to_le_bytes()[0],
                 _ if !bytes.is_empty() => bytes[at] ^= 1 << random.below(8),
                 _ => {}
@@ -103,9 +103,9 @@ mod tests {
         bytes
     }
 
-    /// Damages samples, reads the results within the bound on memory, and expects some to be something and some not.
+    /// Decodes mutated samples, checking the memory bound and that some but not all of them are rejected.
     fn run(samples: &[Vec<u8>], is_something: impl Fn(&[u8]) -> bool) {
-        samples.iter().for_each(|sample| assert!(is_something(sample), "a sample is something"));
+        samples.iter().for_each(|sample| assert!(is_something(sample), "unmodified sample must decode"));
         let mut nothing = 0;
         for seed in 0..CASES {
             let bytes = damaged(&mut Random(seed), samples);
@@ -114,12 +114,12 @@ mod tests {
             let most = (BYTES_FOR_NONE + BYTES_FOR_EACH * bytes.len()) as u64;
             assert!(
                 used <= most,
-                "seed {seed}: {} bytes made a decoder use {used}: {bytes:02x?}",
+                "seed {seed}: decoding {} bytes allocated {used}: {bytes:02x?}",
                 bytes.len()
             );
             nothing += u64::from(!is);
         }
-        assert!((CASES / 100..CASES).contains(&nothing), "{nothing} of {CASES} were nothing");
+        assert!((CASES / 100..CASES).contains(&nothing), "{nothing} of {CASES} inputs were rejected");
     }
 
     #[test]

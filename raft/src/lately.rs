@@ -1,26 +1,27 @@
-//! The least that was measured lately: what even the luckiest met with. Atomics only, as in [`meters`].
+//! Lock-free minimum of the samples in the current and previous 500 ms windows.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// How long a span is, in microseconds. What was measured counts for one to two of them.
+/// Window length. A sample counts for between one and two windows.
 const SPAN_US: u64 = 500_000;
 
-/// The least of the span that it is and of the one before it: each a span's number above and the value below.
+/// Minimums of two consecutive windows. Each slot packs the window number (high 32 bits) and the value (low
+/// 32 bits).
 #[derive(Debug, Default)]
 pub(crate) struct Lately([AtomicU64; 2]);
 
 impl Lately {
-    /// Takes a value in, which was measured at `now`, in microseconds of any clock that only goes forward.
+    /// Records a sample taken at `now`, in microseconds of any monotonic clock.
     pub(crate) fn record(&self, now: u64, value: u64) {
         let span = now / SPAN_US;
         let measured = packed(span, value);
-        // What stands there is of this span, or of an earlier one and then counts no more.
+        // A value from an earlier window is always overwritten.
         let least = |kept: u64| (of_span(kept, span).is_none() || measured < kept).then_some(measured);
-        // That nothing is to be changed is as good.
+        // `Err` only means that the stored value is already the minimum.
         let _kept = self.place(span).fetch_update(Ordering::Relaxed, Ordering::Relaxed, least);
     }
 
-    /// The least that was measured lately; nothing if there was nothing.
+    /// Returns the minimum, or `None` if neither window has a sample.
     pub(crate) fn least(&self, now: u64) -> Option<u64> {
         let span = now / SPAN_US;
         let of = |span| of_span(self.place(span).load(Ordering::Relaxed), span);
@@ -32,12 +33,12 @@ impl Lately {
     }
 }
 
-/// Spans are numbered from 1, so that nothing of this form is 0.
+/// Stores `window + 1`, so that a zeroed slot matches no window.
 fn packed(span: u64, value: u64) -> u64 {
     (span + 1) << 32 | value.min(u64::from(u32::MAX))
 }
 
-/// The value in `kept`, if it is of this span.
+/// Returns the value in `stored` if it belongs to `window`.
 fn of_span(kept: u64, span: u64) -> Option<u64> {
     (kept >> 32 == (span + 1) & u64::from(u32::MAX)).then_some(kept & u64::from(u32::MAX))
 }

@@ -1,32 +1,32 @@
-//! Work that has time, and leaves disk and processors to what somebody waits for.
+//! Throttles background work so that it does not compete with requests for disk and CPU.
 //!
-//! A snapshot would else be written as fast as the disk takes it, and all syncs of the log wait behind one of its pieces.
+//! Otherwise a snapshot would saturate the disk, and every log sync would queue behind one of its writes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// So many bytes are written at once: whole blocks. A sync of the log goes to the disk twice, and may find such a piece
-/// before it each time (ADR 32).
+/// Size of one background write, in whole blocks. A log sync goes to the disk twice and may queue behind one
+/// such write each time (ADR 32).
 pub(crate) const PIECE_BYTES: u32 = 64 << 10;
-/// For how long there is work between two rests, at least.
+/// Minimum amount of work between two pauses.
 const STINT: Duration = Duration::from_micros(100);
-/// How many times as long as the work the rest after it is.
+/// Ratio of a pause to the work before it.
 const RESTS: u32 = 3;
-/// How long a rest is at most: where everything is slow, the work has to get done all the same.
+/// Cap on a pause, so that the work still finishes on a slow machine.
 const REST_MAX: Duration = Duration::from_millis(5);
 
-/// Whether somebody waits for some work after all. Clones are about the same work.
+/// Switch that disables throttling while a caller is waiting for the work. Clones share state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Haste(Arc<AtomicUsize>);
 
-/// Somebody who waits, for as long as this is there.
+/// Guard that keeps throttling disabled until dropped.
 #[must_use]
 pub(crate) struct Waiting(Haste);
 
 impl Haste {
-    /// From now on somebody waits: there are no more rests.
+    /// Disables throttling until the returned guard is dropped.
     pub(crate) fn wait(&self) -> Waiting {
         self.0.fetch_add(1, Relaxed);
         Waiting(self.clone())
@@ -39,23 +39,23 @@ impl Drop for Waiting {
     }
 }
 
-/// Rests from some work on a thread of its own.
+/// Duty-cycle throttle for work on a blocking thread.
 #[derive(Debug)]
 pub(crate) struct Leisure {
     haste: Haste,
-    /// When the last rest ended.
+    /// End of the last pause.
     since: Instant,
 }
 
 impl Leisure {
-    /// For work that begins now.
     pub(crate) fn new(haste: &Haste) -> Leisure {
         Leisure { haste: haste.clone(), since: Instant::now() }
     }
 
-    /// To be called between two pieces of work. Blocks for some milliseconds, if the last rest was a while ago and nobody waits.
+    /// Sleeps in proportion to the work done since the last pause, unless bypassed. Call this between units
+    /// of work.
     pub(crate) fn rest(&mut self) {
-        // There the time is not this machine's.
+        // The simulation runs on virtual time.
         #[cfg(feature = "simulation")]
         if crate::simulation::labour().is_some() {
             return;
@@ -66,7 +66,7 @@ impl Leisure {
         }
     }
 
-    /// Whether nobody waits for the work.
+    /// Returns whether throttling is in effect, that is, not bypassed.
     pub(crate) fn has_time(&self) -> bool {
         self.haste.0.load(Relaxed) == 0
     }

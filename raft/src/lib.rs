@@ -1,15 +1,14 @@
-//! openraft made flashsale's own: log store, peer transport, shards and the shard actor.
+//! Replication layer built on openraft: log store, peer transport and shard actors.
 //!
-//! - [`disk`], [`log`], [`snapshot`], [`data_dir`]: what a node keeps.
-//! - [`peer`]: how nodes talk.
-//! - [`shard`]: the actor that owns a shard's state; its decisions are a synchronous core. openraft's state machine
-//!   hands it what is committed.
-//! - [`route`]: the way of a request to its shard's leader.
-//! - [`node`]: all of it put together.
-//! - [`members`]: who belongs to a shard's group.
-//! - [`changes`]: what changed on this node, for whoever looks.
-//! - `fuzzing`: what is done with any bytes, for the fuzzer alone.
-//! - `simulation`: what stands in for the machine, for the simulation alone.
+//! - [`disk`], [`log`], [`snapshot`], [`data_dir`]: durable storage.
+//! - [`peer`]: transport between nodes.
+//! - [`shard`]: the actor that owns a shard's state and applies committed entries.
+//! - [`route`]: routing of requests to the shard's leader.
+//! - [`node`]: assembles these parts into a running node.
+//! - [`members`]: membership of a shard's Raft group.
+//! - [`changes`]: change notifications for local watchers.
+//! - `fuzzing`: fuzz targets for the decoders (fuzzer only).
+//! - `simulation`: hooks that replace the clock, threads and process exit (simulation only).
 
 mod blocking;
 pub mod board;
@@ -35,7 +34,7 @@ mod remedy;
 pub mod restore;
 pub mod route;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+#[allow(clippy::unwrap_used, reason = "tests may panic")]
 mod samples;
 pub mod shard;
 #[cfg(feature = "simulation")]

@@ -1,4 +1,4 @@
-//! Who belongs to a shard's group: as its log says, and until that says anything, as the configuration does.
+//! Membership of a shard's Raft group, taken from its log or, until the log has one, from the configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,24 +7,24 @@ use tokio::sync::watch;
 
 use crate::types::{NodeId, StoredMembership};
 
-/// Who belongs to a shard's group.
+/// Members of a shard's Raft group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Members {
-    /// The index of the entry that says so; nothing if the configuration does.
+    /// Index of the membership entry, or `None` if the members come from the configuration.
     pub entry: Option<u64>,
-    /// Who votes. Two sets while one takes the other's place: then a majority is one of each.
+    /// Voter sets. There are two during joint consensus, when a quorum needs a majority of each.
     pub voters: Vec<BTreeSet<NodeId>>,
-    /// The peer address of every node, of those that do not vote too.
+    /// Peer address of every member, including learners.
     pub addresses: BTreeMap<NodeId, String>,
 }
 
 impl Members {
-    /// Those of a configuration: all of them vote.
+    /// Creates a membership in which all configured nodes are voters.
     pub fn configured(addresses: BTreeMap<NodeId, String>) -> Members {
         Members { entry: None, voters: vec![addresses.keys().copied().collect()], addresses }
     }
 
-    /// Those that the log names, if it names any yet.
+    /// Converts the log's membership. Returns `None` if the log has none yet.
     pub(crate) fn logged(stored: &StoredMembership) -> Option<Members> {
         let entry = stored.log_id().as_ref()?.index;
         let membership = stored.membership();
@@ -35,18 +35,18 @@ impl Members {
         })
     }
 
-    /// Every node.
+    /// Returns all members, including learners.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
         self.addresses.keys().copied()
     }
 
-    /// Every node that votes, in any set.
+    /// Returns the union of the voter sets.
     pub fn all_voters(&self) -> BTreeSet<NodeId> {
         self.voters.iter().flatten().copied().collect()
     }
 
-    /// Who votes but for `leader`, in the order in which they would follow it in leading `shard`. Each shard has a line of its own, so
-    /// that the shards of one leader go to different nodes.
+    /// Returns the voters other than `leader`, in failover order. The order is rotated per shard, so that a
+    /// failed leader's shards move to different nodes.
     pub(crate) fn heirs(&self, leader: NodeId, shard: u16) -> Vec<NodeId> {
         let mut heirs: Vec<NodeId> = self.all_voters().into_iter().filter(|&node| node != leader).collect();
         let first = usize::from(shard) % heirs.len().max(1);
@@ -54,64 +54,64 @@ impl Members {
         heirs
     }
 
-    /// Whether the node votes, in any set.
+    /// Returns whether `node` is in any voter set.
     pub fn is_voter(&self, node: NodeId) -> bool {
         self.voters.iter().any(|set| set.contains(&node))
     }
 
-    /// Whether the node belongs to the group, with or without a vote.
+    /// Returns whether `node` is a voter or a learner.
     pub fn contains(&self, node: NodeId) -> bool {
         self.addresses.contains_key(&node)
     }
 
-    /// Whether one set of voters is taking the place of another.
+    /// Returns whether the group is in joint consensus.
     pub fn is_changing(&self) -> bool {
         self.voters.len() > 1
     }
 
-    /// Those who vote once nothing is changing any more.
+    /// Returns the voters that remain after any ongoing change completes.
     pub fn goal(&self) -> BTreeSet<NodeId> {
         self.voters.last().cloned().unwrap_or_default()
     }
 
-    /// Whether `nodes` are a majority: of each set of voters.
+    /// Returns whether `nodes` include a majority of each voter set.
     pub fn is_majority(&self, nodes: &BTreeSet<NodeId>) -> bool {
         are_majority(&self.voters, nodes)
     }
 
-    /// Those of the newer entry.
+    /// Returns whichever membership comes from the later log entry.
     pub fn newer(self, other: Members) -> Members {
         if other.entry > self.entry { other } else { self }
     }
 }
 
-/// Whether `nodes` are a majority of each set of `voters`.
+/// Returns whether `nodes` include a majority of each set in `voters`.
 pub(crate) fn are_majority(voters: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
     let reached = |set: &BTreeSet<NodeId>| set.intersection(nodes).count() * 2 > set.len();
     !voters.is_empty() && voters.iter().all(reached)
 }
 
-/// A shard's members as they are known on this node, for all who need to know. Clones share them.
+/// Shared handle to a shard's current membership on this node.
 #[derive(Clone, Debug, Default)]
 pub struct Roster(watch::Sender<Members>);
 
 impl Roster {
-    /// Begins with `members`.
+    /// Creates a handle with the initial `members`.
     pub fn new(members: Members) -> Roster {
         Roster(watch::Sender::new(members))
     }
 
-    /// The members by now.
+    /// Returns the current members.
     pub fn get(&self) -> Members {
         self.0.borrow().clone()
     }
 
-    /// The [heirs](Members::heirs) by now.
+    /// Returns the current [failover order](Members::failover_order).
     pub(crate) fn heirs(&self, leader: NodeId, shard: u16) -> Vec<NodeId> {
         self.0.borrow().heirs(leader, shard)
     }
 
-    /// Takes what the log says. Whether that is news.
+    /// Stores `members` and returns whether they changed.
     pub(crate) fn set(&self, members: Members) -> bool {
         self.0.send_if_modified(|known| {
             let is_news = *known != members;
@@ -135,11 +135,11 @@ mod tests {
     fn a_majority_is_one_of_every_set_of_voters() {
         let settled = members(&[&[1, 2, 3]]);
         assert!(settled.is_majority(&[1, 3].into()));
-        assert!(!settled.is_majority(&[1, 4, 5].into()), "those who do not vote do not count");
+        assert!(!settled.is_majority(&[1, 4, 5].into()), "non-voters do not count");
         let changing = members(&[&[1, 2, 3], &[1, 3, 4]]);
         assert!(changing.is_majority(&[1, 3].into()));
         assert!(!changing.is_majority(&[1, 2].into()) && !changing.is_majority(&[1, 4].into()));
-        assert!(!Members::default().is_majority(&[1].into()), "nobody is no majority of nobody");
+        assert!(!Members::default().is_majority(&[1].into()), "an empty group has no quorum");
     }
 
     #[test]
@@ -157,7 +157,7 @@ mod tests {
         assert_eq!(configured.clone().newer(logged.clone()), logged);
         assert_eq!(logged.clone().newer(configured), logged);
         let roster = Roster::new(logged.clone());
-        assert!(!roster.set(logged), "nothing new");
+        assert!(!roster.set(logged), "unchanged");
         assert!(roster.set(members(&[&[1, 3, 5]])));
     }
 }

@@ -1,13 +1,12 @@
-//! The bug that this process is to have: for tests over real processes.
+//! Enables an injected bug from the environment, for tests that run real processes.
 
 use engine::planted::{self, Bug};
 
-/// The environment variable that names it.
 const VARIABLE: &str = "FLASHSALE_PLANTED";
 
-/// Plants it, if there is to be one.
+/// Enables the bug named by the environment variable, if it is set.
 pub(crate) fn by_the_environment() {
     if let Ok(name) = std::env::var(VARIABLE) {
-        planted::plant(Bug::named(&name).unwrap_or_else(|| panic!("{VARIABLE} names no bug: {name}")));
+        planted::plant(Bug::named(&name).unwrap_or_else(|| panic!("unknown bug in {VARIABLE}: {name}")));
     }
 }

@@ -1,13 +1,13 @@
-//! The end of this process, where a node must not go on: what it acknowledged is on disk, and nothing follows.
+//! Terminates the process when a node cannot safely continue. Everything that it acknowledged is already on
+//! disk.
 
 use std::panic::AssertUnwindSafe;
 
 use futures_util::FutureExt;
 
-/// The exit code of a process that failed, for whatever reason.
 const FAILED: i32 = 1;
 
-/// Says why, and ends this process at once, with exit code 1: nothing more is acknowledged, and nothing is put in order.
+/// Logs `reason` and exits immediately with code 1, without cleanup or further acknowledgements.
 pub fn fail(why: &str) -> ! {
     tracing::error!("{why}");
     #[cfg(feature = "simulation")]
@@ -17,18 +17,18 @@ pub fn fail(why: &str) -> ! {
     std::process::exit(FAILED)
 }
 
-/// Ends this process, at once. Why was told by then.
+/// Aborts the process. The caller must already have logged the reason.
 pub(crate) fn end() -> ! {
     #[cfg(feature = "simulation")]
     if let Some(host) = crate::simulation::host() {
         host.end();
-        std::panic::resume_unwind(Box::new("the simulated process has ended"));
+        std::panic::resume_unwind(Box::new("simulated process aborted"));
     }
     std::process::abort();
 }
 
-/// Runs `task`, and ends this process if it panics: without it half a node would run on, which still counts for its peers.
-/// What panicked has been reported by then.
+/// Runs `task` and aborts the process if it panics, because peers would still count a partly running node as
+/// healthy. The panic hook has already reported the panic.
 pub(crate) async fn vital(task: impl Future<Output = ()>) {
     if AssertUnwindSafe(task).catch_unwind().await.is_err() {
         end();

@@ -1,14 +1,14 @@
-//! What to do with a node whose files are not what it wrote, as the last words of an error.
+//! Operator advice that is appended to storage and membership errors.
 //!
-//! Never "restore them": a copy from yesterday forgot votes and entries that were acknowledged since, and nobody would
-//! notice.
+//! It never suggests restoring files from a backup: an older copy silently loses votes and entries that were
+//! acknowledged since.
 
-/// When something that was there is not.
-pub(crate) const MISSING: &str = "bring back these very files if they are only elsewhere, never an older copy; or replace \
-                                  this node by a new one: the others go on without it (on a single node, use `flashsale restore`)";
-/// When something is not what was written.
-pub(crate) const DAMAGED: &str = "put no older copy in its place, and replace this node by a new one: the others go on \
-                                  without it (on a single node, use `flashsale restore`)";
-/// When the configured number of nodes differs from the cluster's.
+/// Advice for missing files.
+pub(crate) const MISSING: &str = "if the files were only moved, put them back (never an older copy); otherwise replace this node with a \
+     new one; the other nodes continue without it (on a single node, use `flashsale restore`)";
+/// Advice for corrupt files.
+pub(crate) const DAMAGED: &str = "do not restore an older copy; replace this node with a new one; the other nodes continue without it \
+     (on a single node, use `flashsale restore`)";
+/// Advice for a configured node count that differs from the cluster's.
 pub(crate) const RESIZE: &str =
     "to change the number of nodes, run `flashsale backup`, then `flashsale restore` into a new cluster";

@@ -1,7 +1,6 @@
-//! Restoring: the data directory of a new cluster's node, made of snapshots of another cluster.
+//! Builds the data directory of a node in a new cluster from another cluster's snapshots.
 //!
-//! The state is the snapshot's, and so is its place in the log; who belongs to the group is new, and so are the terms:
-//! what led before means nothing here.
+//! The state and its log index are preserved. The membership is replaced and terms restart from zero.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,64 +16,64 @@ use crate::shard::machine;
 use crate::snapshot::{self, SnapshotFile, SnapshotStore};
 use crate::types::{LeaderId, LogId, NodeId, SnapshotMeta, StoredMembership};
 
-/// How much is copied at once.
+/// Size of the copy buffer.
 const COPY_BYTES: usize = 1 << 20;
 
-/// Why a data directory was not made. Nothing is left behind that a node would start with.
+/// Error restoring a data directory. A failed restore leaves nothing that a node would start from.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// There is something there already.
-    #[error("{path} is there already: restore makes a new node's directory; move it away, or name another one", path = .path.display())]
+    /// The target directory is not empty.
+    #[error("{path} already exists: restore creates a new data directory; move it away, or choose another path", path = .path.display())]
     NotEmpty {
         /// The directory.
         path: PathBuf,
     },
-    /// A snapshot is damaged, or the disk says something.
+    /// A snapshot is corrupt, or cannot be read or written.
     #[error(transparent)]
     Snapshot(#[from] snapshot::Error),
-    /// The directory cannot be begun.
+    /// The data directory cannot be created.
     #[error(transparent)]
     DataDir(#[from] crate::data_dir::Error),
-    /// A snapshot's content is not a shard's state.
+    /// A snapshot does not contain valid shard state.
     #[error("{path}: {source}", path = .path.display())]
     State {
-        /// The snapshot.
+        /// The snapshot file.
         path: PathBuf,
-        /// What is wrong.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The operating system refused something.
+    /// An I/O operation failed.
     #[error("cannot {what} {path}: {source}", path = .path.display())]
     Io {
-        /// What was tried.
+        /// The failed operation.
         what: &'static str,
-        /// On which file or directory.
+        /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// A snapshot that is whole.
+/// Summary of a snapshot file that passed verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Checked {
-    /// The index of the log that it covers.
+    /// Last log index that the snapshot covers.
     pub log_index: u64,
-    /// How long the file is.
+    /// File size.
     pub bytes: u64,
     /// CRC-32C of the file.
     pub crc32c: u32,
 }
 
-/// CRC-32C of bytes.
+/// Computes the CRC-32C of `bytes`.
 pub fn crc32c(bytes: &[u8]) -> u32 {
     crc32c::crc32c(bytes)
 }
 
-/// Opens the snapshot of `shard` at `path`, and checks all of it. Blocks.
+/// Reads and verifies the whole snapshot of `shard` at `path`. Blocks the thread.
 ///
 /// # Errors
-/// If it is damaged, naming the file and the place, or does not hold that shard's state.
+/// Fails if the file is corrupt or does not contain that shard's state.
 pub fn check(path: &Path, shard: ShardId) -> Result<Checked, Error> {
     let file = SnapshotFile::open(&RealDisk, path, shard)?;
     machine::load(shard, &file, RULES).map_err(|source| Error::State { path: path.to_owned(), source })?;
@@ -90,11 +89,11 @@ pub fn check(path: &Path, shard: ShardId) -> Result<Checked, Error> {
     Ok(Checked { log_index: file.meta().last_log_id.map_or(0, |last| last.index), bytes: offset, crc32c })
 }
 
-/// Makes the directory at `data` for `owner`, whose group are `members`, of the snapshots of all its shards, in order. It is
-/// there whole, or not at all. Blocks.
+/// Atomically creates the data directory `data` for `owner`, with `members` as voters. `snapshots` must have
+/// one file per shard, in shard order. Blocks the thread.
 ///
 /// # Errors
-/// [`Error`] names what stands in the way.
+/// Fails if `data` is not empty or a snapshot is invalid, and on I/O errors.
 pub fn restore(
     data: &Path,
     owner: &Owner,
@@ -109,7 +108,7 @@ pub fn restore(
         return Err(Error::NotEmpty { path: data.to_owned() });
     }
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
-    // A bare name has an empty parent, which is no directory to be opened.
+    // The parent of a bare name is the empty path, which cannot be opened.
     let parent = data.parent().filter(|parent| !parent.as_os_str().is_empty());
     let parent = parent.unwrap_or(Path::new(".")).to_owned();
     let mut aside = data.as_os_str().to_owned();
@@ -155,7 +154,7 @@ fn copy(
     Ok(())
 }
 
-/// Of a snapshot that a new cluster begins with: before any term, by nobody.
+/// Returns the metadata of a new cluster's initial snapshot, which has term 0 and no leader.
 fn meta(index: u64, members: &BTreeMap<NodeId, String>) -> SnapshotMeta {
     let last = LogId::new(LeaderId { term: 0, node_id: 0 }, index);
     let nodes: BTreeMap<NodeId, BasicNode> =

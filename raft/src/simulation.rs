@@ -1,8 +1,8 @@
-//! What stands in for the machine when a whole cluster runs in one thread under virtual time. Never part of the product.
+//! Hooks for running a whole cluster on one thread under virtual time. Not part of release builds.
 //!
-//! Disk and network are handed to a node ([`crate::node::Ground`]); what code takes without being handed it is here: what
-//! time it is, threads for work that blocks, and the end of the process. Beside that, a simulation is told what replicas
-//! do, so that it can check it.
+//! Disk and network are injected through [`crate::node::Ground`]. These hooks replace the ambient
+//! dependencies: the clock, blocking threads and process exit. They also report replica activity to the
+//! simulation's checkers.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -17,30 +17,30 @@ use crate::shard::reply::ReplyTo;
 use crate::shard::request::Request;
 use crate::types::LogId;
 
-/// The machine that the code of one node runs on.
+/// The simulated machine that a node runs on.
 pub trait Host {
-    /// What time it is there.
+    /// Reads the machine's clocks.
     fn now(&self) -> Moment;
 
-    /// How long the next piece of work on a blocking thread takes.
+    /// Returns the duration of the next blocking task.
     fn labour(&self) -> Duration;
 
-    /// How long the next write to the log, with its sync, takes from when it was asked for.
+    /// Returns the latency of the next log write, from request to completed sync.
     fn sync(&self) -> Duration;
 
-    /// The node's process ends here: nothing that it still does counts.
+    /// Terminates the node's process. Anything that it does afterwards has no effect.
     fn end(&self);
 
-    /// A replica takes in requests, in this order.
+    /// Called when a replica receives `requests`, in order.
     fn arrived(&self, shard: ShardId, requests: &[(Request, ReplyTo)]);
 
-    /// A replica has applied an entry, and its state hashes to `hash` then.
+    /// Called after a replica applies `entry`, with the resulting state hash.
     fn applied(&self, shard: ShardId, entry: &Committed, hash: u64);
 
-    /// A replica begins with its own snapshot of everything up to `applied`.
+    /// Called when a replica starts from its own snapshot, which ends at `applied`.
     fn restored(&self, shard: ShardId, applied: LogId, hash: u64);
 
-    /// A replica has installed a snapshot of everything up to `applied`.
+    /// Called after a replica installs a snapshot that ends at `applied`.
     fn installed(&self, shard: ShardId, applied: LogId, hash: u64);
 }
 
@@ -48,13 +48,13 @@ thread_local! {
     static HOST: RefCell<Option<Rc<dyn Host>>> = const { RefCell::new(None) };
 }
 
-/// Code of this thread runs on `host` until what this gives is dropped.
+/// Makes `host` the current thread's host until the returned guard is dropped.
 #[must_use]
 pub fn enter(host: Rc<dyn Host>) -> Entered {
     Entered { before: HOST.replace(Some(host)) }
 }
 
-/// See [`enter`].
+/// Guard returned by [`enter`].
 pub struct Entered {
     before: Option<Rc<dyn Host>>,
 }
@@ -65,52 +65,47 @@ impl Drop for Entered {
     }
 }
 
-/// What this thread's code runs on, if it is simulated.
+/// Returns the current thread's host, or `None` outside a simulation.
 pub(crate) fn host() -> Option<Rc<dyn Host>> {
     HOST.with_borrow(Clone::clone)
 }
 
-/// How long the next piece of work on a blocking thread takes, if this thread is simulated.
 pub(crate) fn labour() -> Option<Duration> {
     host().map(|host| host.labour())
 }
 
-/// How long the next write to the log takes, if this thread is simulated.
 pub(crate) fn sync() -> Option<Duration> {
     host().map(|host| host.sync())
 }
 
-/// A replica takes in requests.
 pub(crate) fn arrived(shard: ShardId, requests: &[(Request, ReplyTo)]) {
     if let Some(host) = host() {
         host.arrived(shard, requests);
     }
 }
 
-/// A replica begins with a snapshot.
 pub(crate) fn restored(shard: ShardId, applied: LogId, hash: u64) {
     if let Some(host) = host() {
         host.restored(shard, applied, hash);
     }
 }
 
-/// A replica has installed a snapshot.
 pub(crate) fn installed(shard: ShardId, applied: LogId, hash: u64) {
     if let Some(host) = host() {
         host.installed(shard, applied, hash);
     }
 }
 
-/// Entries on their way into the state.
+/// Copy of the entries being applied, kept to report them to the host afterwards.
 pub(crate) struct Entries(Vec<Committed>);
 
 impl Entries {
-    /// Nothing is kept unless this thread is simulated.
+    /// Copies `entries`, or returns `None` outside a simulation.
     pub(crate) fn of(entries: &[Committed]) -> Option<Entries> {
         host().map(|_| Entries(entries.to_vec()))
     }
 
-    /// They are applied, and the state hashed to these at each of the newest indexes.
+    /// Reports each applied entry to the host with its state hash.
     pub(crate) fn applied(self, shard: ShardId, hashes: &Hashes) {
         let Some(host) = host() else { return };
         for entry in &self.0 {

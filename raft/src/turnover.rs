@@ -1,8 +1,8 @@
-//! Turnover: which node came, or is coming, in the place of which, and which are gone for good.
+//! Grow-only history of node replacements and retired node ids.
 //!
-//! Every node keeps what it knows of this, durably, and what two of them know is put together by a union: nothing is ever
-//! taken back. A node's *place* is its own and that of all who came, one after the other, in its stead. In each shard's
-//! group one node of a place votes, so who is to go from a shard follows from the place and from the shard's members.
+//! Every node stores its copy durably, and copies are merged by set union. A node and its successive
+//! replacements form a *lineage*. One node of each lineage votes in each shard, so the lineage and the
+//! shard's members determine which node to remove.
 
 use std::collections::BTreeSet;
 
@@ -10,93 +10,93 @@ use bincode::{Decode, Encode};
 
 use crate::types::NodeId;
 
-/// Which node came, or is coming, in the place of which, and which are gone for good.
+/// Started or completed node replacements, and retired node ids.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Turnover {
-    /// Who goes, and who comes in its place.
+    /// Replacements as `(old, new)`.
     pairs: BTreeSet<(NodeId, NodeId)>,
-    /// Those whose place another one has in every shard: nobody is known by their ids ever again.
+    /// Nodes that have been replaced in every shard. Their ids are never accepted again.
     retired: BTreeSet<NodeId>,
 }
 
-/// What a node is told of the turnover.
+/// Request to merge replacement history into a node's copy.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Notice {
-    /// To be noted down.
+    /// The history to merge and persist.
     pub(crate) news: Turnover,
-    /// The one that is to go and the one that is to come in its place by these news, if a replacement begins with them.
+    /// The `(old, new)` replacement that this update starts, if any.
     pub(crate) begins: Option<(NodeId, NodeId)>,
 }
 
-/// A replacement does not go together with what has begun or is over, as it says.
+/// Conflict between a requested replacement and an ongoing or completed one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Untimely {
-    #[error(
-        "node {new} was replaced before, and its id is not used again: what comes needs an id that no node had"
-    )]
+    #[error("node {new} was already replaced, and its id cannot be reused: give the new node an unused id")]
     Retired { new: NodeId },
-    #[error("node {new} is being replaced itself, by node {by}: go on with `--old {new} --new {by}`")]
+    #[error("node {new} is itself being replaced by node {by}: continue with `--old {new} --new {by}`")]
     Going { new: NodeId, by: NodeId },
     #[error(
-        "node {new} comes in the place of node {of}: what comes in the place of node {old} needs an id that no node had"
+        "node {new} is already the replacement for node {of}: the replacement for node {old} needs an \
+         unused id"
     )]
     Taken { new: NodeId, of: NodeId, old: NodeId },
     #[error(
-        "node {by} is taking the place of node {old}, and is not through: run that again, `--old {old} --new {by}`, until it \
-         is done; or if node {by} is lost for good, put node {new} in the place of both: `--old {by} --new {new}`"
+        "node {by} is still replacing node {old}: rerun with `--old {old} --new {by}` until it completes; \
+         or, if node {by} is permanently lost, replace both with node {new}: `--old {by} --new {new}`"
     )]
     Taking { old: NodeId, by: NodeId, new: NodeId },
-    #[error("node {old} was replaced by node {by} before: if that is to go, `--old {by} --new {new}`")]
+    #[error(
+        "node {old} was already replaced by node {by}: to replace that node, use `--old {by} --new {new}`"
+    )]
     Over { old: NodeId, by: NodeId, new: NodeId },
 }
 
 impl Turnover {
-    /// That `new` comes in the place of `old`.
+    /// Creates a history in which `new` replaces `old`.
     pub(crate) fn of_pair(old: NodeId, new: NodeId) -> Turnover {
         Turnover { pairs: [(old, new)].into(), retired: BTreeSet::new() }
     }
 
-    /// That `nodes` are gone for good.
+    /// Creates a history in which `nodes` are retired.
     pub(crate) fn of_retired(nodes: BTreeSet<NodeId>) -> Turnover {
         Turnover { pairs: BTreeSet::new(), retired: nodes }
     }
 
-    /// What is known by both.
+    /// Returns the union of both histories.
     pub(crate) fn and(mut self, other: &Turnover) -> Turnover {
         self.pairs.extend(&other.pairs);
         self.retired.extend(&other.retired);
         self
     }
 
-    /// Whether all of `other` is known.
+    /// Returns whether this history includes all of `other`.
     pub(crate) fn covers(&self, other: &Turnover) -> bool {
         self.pairs.is_superset(&other.pairs) && self.retired.is_superset(&other.retired)
     }
 
-    /// How much it is, in nodes and pairs of them.
+    /// Returns the number of replacements plus the number of retired nodes.
     pub(crate) fn len(&self) -> usize {
         self.pairs.len() + self.retired.len()
     }
 
-    /// Those that are gone for good.
     pub(crate) fn retired(&self) -> &BTreeSet<NodeId> {
         &self.retired
     }
 
-    /// Whether `new` came, or is coming, in the place of `old`, be it by way of others.
+    /// Returns whether `old` and `new` are distinct nodes of the same lineage.
     pub(crate) fn knows(&self, old: NodeId, new: NodeId) -> bool {
         old != new && self.place(old).contains(&new)
     }
 
-    /// Whether the node came, or is coming, in another one's place.
+    /// Returns whether `node` has replaced, or is replacing, another node.
     pub(crate) fn has_come(&self, node: NodeId) -> bool {
         self.pairs.iter().any(|&(_, new)| new == node)
     }
 
-    /// Those who go when `new` takes the place of `old`: `old`, and all who had, or were to have, that place before.
+    /// Returns the nodes to remove when `new` replaces `old`: every other node in their lineage.
     ///
     /// # Errors
-    /// What `new`, or another one that comes in that place, is in the middle of.
+    /// Fails if the request conflicts with an ongoing or completed replacement.
     pub(crate) fn going(&self, old: NodeId, new: NodeId) -> Result<BTreeSet<NodeId>, Untimely> {
         if self.retired.contains(&new) {
             return Err(Untimely::Retired { new });
@@ -104,7 +104,8 @@ impl Turnover {
         if let Some(by) = self.successor(new) {
             return Err(Untimely::Going { new, by });
         }
-        // By where it comes, and not by what is known of it: of one that comes for two nobody could tell whose place it has.
+        // Ignore the pairs that introduce `new`. If it is recorded as replacing two unrelated nodes, they
+        // would merge both lineages and hide the conflict.
         let without = self.pairs.iter().copied().filter(|(_, came)| *came != new).collect();
         let place = Turnover { pairs: without, retired: BTreeSet::new() }.place(old);
         if let Some(&(of, _)) = self.pairs.iter().find(|(of, came)| *came == new && !place.contains(of)) {
@@ -112,7 +113,7 @@ impl Turnover {
         }
         let mut place = self.clone().and(&Turnover::of_pair(old, new)).place(old);
         place.remove(&new);
-        // Another one that nobody was to follow has the place, or is about to.
+        // Another node without a successor is the current or pending end of the lineage.
         let rival = place.iter().copied().find(|&node| node != old && self.successor(node).is_none());
         match rival {
             Some(by) if self.retired.contains(&old) => Err(Untimely::Over { old, by, new }),
@@ -125,7 +126,7 @@ impl Turnover {
         self.pairs.iter().find(|(old, _)| *old == node).map(|&(_, new)| new)
     }
 
-    /// The nodes of the place that a node has, or had.
+    /// Returns all nodes connected to `node` by replacements, including `node`.
     fn place(&self, node: NodeId) -> BTreeSet<NodeId> {
         let mut place = BTreeSet::from([node]);
         loop {
@@ -149,17 +150,17 @@ mod tests {
 
     #[test]
     fn who_goes_are_all_who_had_or_were_to_have_the_place() {
-        assert_eq!(Turnover::default().going(3, 4), Ok([3].into()), "the first of its place");
+        assert_eq!(Turnover::default().going(3, 4), Ok([3].into()), "first replacement");
         let begun = turnover(&[(3, 4)], &[]);
-        assert_eq!(begun.going(3, 4), Ok([3].into()), "the same again");
-        assert_eq!(begun.going(4, 5), Ok([3, 4].into()), "the newcomer is lost");
+        assert_eq!(begun.going(3, 4), Ok([3].into()), "repeated request");
+        assert_eq!(begun.going(4, 5), Ok([3, 4].into()), "the new node was lost");
         let both = begun.and(&Turnover::of_pair(4, 5));
         for old in [3, 4] {
-            assert_eq!(both.going(old, 5), Ok([3, 4].into()), "by either name");
+            assert_eq!(both.going(old, 5), Ok([3, 4].into()), "either id is accepted as old");
         }
         let over = turnover(&[(3, 4)], &[3]);
-        assert_eq!(over.going(3, 4), Ok([3].into()), "told once more");
-        assert_eq!(over.going(4, 5), Ok([3, 4].into()), "and then a member like any other");
+        assert_eq!(over.going(3, 4), Ok([3].into()), "repeated after completion");
+        assert_eq!(over.going(4, 5), Ok([3, 4].into()), "a replacement can itself be replaced");
     }
 
     #[test]
@@ -197,7 +198,8 @@ mod tests {
         assert_eq!(over.going(3, 5), Err(Untimely::Over { old: 3, by: 4, new: 5 }));
     }
 
-    /// Two that began at the same moment, by way of different nodes, can each be noted where the other is not.
+    /// Two replacements started concurrently through different nodes can each be recorded before the other is
+    /// seen.
     #[test]
     fn of_two_that_began_at_once_one_is_put_in_the_place_of_the_other() {
         let torn = turnover(&[(3, 4)], &[]).and(&turnover(&[(3, 5)], &[]));

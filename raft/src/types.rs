@@ -1,4 +1,4 @@
-//! The types that openraft is instantiated with.
+//! Type configuration for openraft.
 
 use std::fmt;
 use std::sync::{Arc, Weak};
@@ -7,11 +7,12 @@ use bytes::Bytes;
 
 use crate::entry::{self, Numbered};
 
-/// Identifies a node for as long as its data lives: a wiped node comes back under a new id.
+/// Node id, tied to the node's data: a wiped node must rejoin under a new id.
 pub type NodeId = u64;
 
 openraft::declare_raft_types!(
-    /// One Raft group of flashsale: a shard. Leader ids are `(term, node)`, so a log id names who proposed an entry.
+    /// Types of a shard's Raft group. Leader ids are `(term, node)`, so a log id identifies the entry's
+    /// proposer.
     pub Types:
         D = Payload,
         R = (),
@@ -28,30 +29,30 @@ pub type LeaderId = openraft::alias::LeaderIdOf<Types>;
 pub type Vote = openraft::alias::VoteOf<Types>;
 /// A log entry.
 pub type Entry = openraft::alias::EntryOf<Types>;
-/// A membership as it stands in the log.
+/// A membership with the id of the entry that set it.
 pub type StoredMembership = openraft::alias::StoredMembershipOf<Types>;
-/// What is known of a snapshot beside its bytes.
+/// Snapshot metadata.
 pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<Types>;
 
-/// What an entry carries: one encoded batch. It is encoded once, by the leader; log, wire and followers share the bytes.
+/// Payload of a log entry: one batch, encoded once by the leader and shared by the log and the transport.
 #[derive(Clone)]
 pub struct Payload {
-    /// The batch, encoded.
+    /// The encoded batch.
     pub bytes: Bytes,
-    /// The batch itself, for as long as the proposal is in flight that this node made of it.
+    /// The decoded batch, available on the proposer while the batch is in flight.
     batch: Weak<Numbered>,
 }
 
 impl Payload {
-    /// Encodes a batch that is proposed here.
+    /// Encodes a batch that this node proposes.
     pub fn of(batch: &Arc<Numbered>) -> Payload {
         Payload { bytes: entry::encode(batch.nonce, &batch.batch), batch: Arc::downgrade(batch) }
     }
 
-    /// The batch. Cost: nothing on the leader that proposed it.
+    /// Returns the batch, decoding it unless this node still has it in flight.
     ///
     /// # Errors
-    /// The bytes are none.
+    /// Fails if the bytes are not a valid batch.
     pub fn batch(&self) -> Result<Arc<Numbered>, entry::Error> {
         match self.batch.upgrade() {
             Some(batch) => Ok(batch),
@@ -94,13 +95,13 @@ mod tests {
 
     #[test]
     fn a_batch_is_decoded_only_once_nobody_has_it_any_more() {
-        let pause = Command::Subscribe("shop".parse().expect("well formed"));
+        let pause = Command::Subscribe("shop".parse().expect("valid name"));
         let batch = Batch { now: LogTime(7), rules: 1, proposals: vec![Proposal::of(pause)] };
         let proposed = Arc::new(Numbered { nonce: 3, batch });
         let payload = Payload::of(&proposed);
-        assert!(Arc::ptr_eq(&payload.batch().expect("it is there"), &proposed));
+        assert!(Arc::ptr_eq(&payload.batch().expect("batch is in flight"), &proposed));
         let before = Arc::unwrap_or_clone(proposed);
-        let decoded = payload.batch().expect("it was encoded here");
+        let decoded = payload.batch().expect("valid encoding");
         assert_eq!((decoded.nonce, &decoded.batch), (before.nonce, &before.batch));
         assert_eq!(payload, Payload::from(payload.bytes.clone()));
     }

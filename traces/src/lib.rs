@@ -1,7 +1,8 @@
-//! Traces: what is done for a request, on whichever node, as spans for whoever collects them. A crate of its own so that
-//! gateway, raft and payment add to one trace without knowing each other or a collector.
+//! Sampled distributed tracing. A separate crate, so that `gateway`, `raft` and `payment` can add to one
+//! trace without depending on each other or on an exporter.
 //!
-//! Until [`choose`] is called nothing is traced, and to ask for a span costs a look at one number.
+//! Tracing is off until [`set_sample_interval`] is called. While it is off, requesting a span costs one
+//! atomic load.
 
 mod parent;
 mod span;
@@ -12,11 +13,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub use parent::Carried;
 pub use span::{Span, during};
 
-/// One in how many requests is traced; 0 for none.
+/// One in this many requests is traced. 0 disables tracing.
 static ONE_IN: AtomicU64 = AtomicU64::new(0);
 
-/// Has one in `one_in` requests traced from now on, beside those whose caller wants it and is believed; none for 0. Spans go to
-/// the provider that `opentelemetry` knows.
+/// Traces one in `interval` requests, plus those that a trusted caller marks as sampled. 0 disables tracing.
+/// Spans go to the global `opentelemetry` tracer provider.
 pub fn choose(one_in: u64) {
     ONE_IN.store(one_in, Ordering::Relaxed);
 }
@@ -25,7 +26,7 @@ fn is_on() -> bool {
     ONE_IN.load(Ordering::Relaxed) != 0
 }
 
-/// Whether it is the turn of one more request.
+/// Counts a request on this thread and returns whether it is sampled.
 fn is_next() -> bool {
     thread_local! {
         static PASSED: Cell<u64> = const { Cell::new(0) };
@@ -35,7 +36,8 @@ fn is_next() -> bool {
     one_in != 0 && passed.is_multiple_of(one_in)
 }
 
-/// Whether a thing is traced on every node that has to do with it: its random bits say so, wherever it is asked.
+/// Returns whether an id with these random bits is sampled. Nodes with the same interval reach the same
+/// decision.
 fn is_chosen(random: u64) -> bool {
     let one_in = ONE_IN.load(Ordering::Relaxed);
     one_in != 0 && random.is_multiple_of(one_in)

@@ -1,14 +1,14 @@
-//! What a span is part of, as it travels: in a header between services, in a few bytes between nodes.
+//! Trace context propagation: the `traceparent` header between services, and 24 bytes between nodes.
 
 use opentelemetry::Context;
 use opentelemetry::trace::{SpanContext, SpanId, TraceContextExt, TraceFlags, TraceId, TraceState};
 
-/// The trace and the span that work on another node is part of.
+/// The trace id (16 bytes) and span id (8 bytes) of a parent span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Carried(pub [u8; 24]);
 
 impl Carried {
-    /// Of the span that the caller's task is in; nothing if that is not traced.
+    /// Returns the ids of the current span, or `None` if it is not sampled.
     pub fn current() -> Option<Carried> {
         if !crate::is_on() {
             return None;
@@ -27,8 +27,8 @@ impl Carried {
         Carried(bytes)
     }
 
-    /// The trace and the span that a header `traceparent` names (W3C Trace Context, 3.2); whether its sender traces them
-    /// stands beside. Nothing if it is malformed.
+    /// Parses a `traceparent` header (W3C Trace Context, section 3.2) and also returns its sampled flag.
+    /// Returns `None` if it is malformed.
     pub(crate) fn read(traceparent: &str) -> Option<(Carried, bool)> {
         let (version, rest) = traceparent.split_once('-')?;
         let (ids, flags) = rest.split_at_checked(50)?;
@@ -46,12 +46,12 @@ impl Carried {
         parent.is_valid().then(|| (Carried::of(&parent), is_traced))
     }
 
-    /// The trace's id, as collectors show it.
+    /// Returns the trace id in hexadecimal.
     pub fn trace(&self) -> String {
         self.parent().trace_id().to_string()
     }
 
-    /// The same as a header.
+    /// Formats a `traceparent` header value.
     pub fn traceparent(&self) -> String {
         let parent = self.parent();
         format!("00-{}-{}-01", parent.trace_id(), parent.span_id())
@@ -72,9 +72,9 @@ mod tests {
     #[test]
     fn a_header_is_read_and_written() {
         let header = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
-        let (carried, is_traced) = Carried::read(header).expect("it is that of the specification");
+        let (carried, is_traced) = Carried::read(header).expect("example from the specification");
         assert!(is_traced && carried.traceparent() == header);
-        let (_, is_traced) = Carried::read(&header.replace("-01", "-00")).expect("a header");
+        let (_, is_traced) = Carried::read(&header.replace("-01", "-00")).expect("valid header");
         assert!(!is_traced);
         assert!(Carried::read(&format!("cc{}-what-the-future-will-be-like", &header[2..])).is_some());
     }

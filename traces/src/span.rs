@@ -1,4 +1,4 @@
-//! One piece of work.
+//! Trace spans.
 
 use std::borrow::Cow;
 
@@ -7,13 +7,13 @@ use opentelemetry::{Context, KeyValue, global};
 
 use crate::parent::Carried;
 
-/// A piece of work that is traced, from when this is made to when the last of its clones is dropped.
+/// A trace span. It ends when its last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct Span(Context);
 
 impl Span {
-    /// A request that came in with this header `traceparent`, if it is traced. A caller who is `believed` decides that; of all
-    /// others a share is traced, since a crowd could have everything traced.
+    /// Starts a span for an incoming request if it is sampled. The sampled flag in `traceparent` is honored
+    /// only if the caller `is_trusted`, so that other clients cannot force every request to be traced.
     pub fn of_request<'a>(traceparent: impl FnOnce() -> Option<&'a str>, believed: bool) -> Option<Span> {
         if !crate::is_on() {
             return None;
@@ -29,13 +29,13 @@ impl Span {
         })
     }
 
-    /// Work for a request that came in by another node.
+    /// Starts a span for a request forwarded by another node.
     pub fn from_afar(parent: Carried, name: &'static str) -> Option<Span> {
         crate::is_on().then(|| Span::within(&parent, name, SpanKind::Server))
     }
 
-    /// Work that is not done for a request but because the state says so, on whichever node leads. It is part of a trace that
-    /// has the id of the thing it is done for, whose last eight bytes are random.
+    /// Starts a span for background work on the entity `id`, if that id is sampled. The id is also the trace
+    /// id, so work on successive leaders joins one trace. Its last eight bytes must be random.
     pub fn of_thing(id: [u8; 16], name: &'static str) -> Option<Span> {
         let [.., a, b, c, d, e, f, g, h] = id;
         let random = [a, b, c, d, e, f, g, h];
@@ -56,29 +56,29 @@ impl Span {
         Span(parent.with_span(span))
     }
 
-    /// Names the work, once it is known what it is.
+    /// Renames the span.
     pub fn rename(&self, name: impl Into<Cow<'static, str>>) {
         self.0.span().update_name(name);
     }
 
-    /// Notes something down.
+    /// Sets an attribute.
     pub fn note(&self, name: &'static str, value: impl Into<opentelemetry::Value>) {
         self.0.span().set_attribute(KeyValue::new(name, value));
     }
 
-    /// Notes down that it failed.
+    /// Marks the span as failed.
     pub fn fail(&self) {
         self.0.span().set_status(Status::error(""));
     }
 
-    /// The span that the caller's task is in; nothing if that is not traced.
+    /// Returns the current span, or `None` if the task is not traced.
     pub fn current() -> Option<Span> {
         let current = || Context::map_current(|context| context.has_active_span().then(|| context.clone()));
         if crate::is_on() { current().map(Span) } else { None }
     }
 }
 
-/// Does work as part of a span, if there is one.
+/// Runs `work` inside `span`, if there is one.
 pub async fn during<F: Future>(span: Option<Span>, work: F) -> F::Output {
     match span {
         None => work.await,

@@ -1,12 +1,12 @@
-//! The wall clock: whatever somebody set it to. A crate of its own so that what a node is made of reads it in one place,
-//! and a test can set it for a whole node.
+//! The wall clock. A separate crate, so that a node reads it in one place and tests can offset it for the
+//! whole node.
 
 #[cfg(feature = "offset")]
 mod offset;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// The time since the Unix epoch; nothing before it. Cost: one system call through the vDSO.
+/// Returns the time since the Unix epoch, or zero if the clock is set before it. Costs one vDSO call.
 pub fn now() -> Duration {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     #[cfg(feature = "offset")]

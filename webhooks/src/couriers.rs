@@ -1,4 +1,4 @@
-//! The couriers: who goes to which shop, and who awaits them at the end.
+//! Starts and stops the delivery tasks.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::outbox::Outbox;
 use crate::post::Client;
 use crate::round::{self, Shop};
 
-/// Whoever delivers events. Owns its tasks, which end with [`Couriers::dismiss`].
+/// Owner of the delivery tasks, which run until [`Dispatcher::shutdown`].
 pub struct Couriers {
     client: Client,
     patience: Patience,
@@ -24,13 +24,13 @@ pub struct Couriers {
 }
 
 impl Couriers {
-    /// Nobody yet. They will work on `runtime`.
+    /// Creates a dispatcher without endpoints. Its tasks will run on `runtime`.
     pub fn new(client: Client, patience: Patience, metrics: Metrics, runtime: Handle) -> Couriers {
         let (end, tasks) = (CancellationToken::new(), TaskTracker::new());
         Couriers { client, patience, metrics, runtime, end, tasks }
     }
 
-    /// One more shop, that is told of the events of so many shards: of each by a courier of its own.
+    /// Starts delivering to `endpoint`, with one task per shard.
     pub fn employ(&self, endpoint: Endpoint, outbox: impl Outbox, shards: u16) {
         self.metrics.begin(&endpoint.name, shards);
         let (client, patience, metrics) = (self.client.clone(), self.patience, self.metrics.clone());
@@ -47,7 +47,7 @@ impl Couriers {
         }
     }
 
-    /// Ends all work, wherever it is. What was not acknowledged is delivered by whoever leads next.
+    /// Cancels all deliveries. The next leader delivers any unacknowledged events.
     pub async fn dismiss(self) {
         self.end.cancel();
         self.tasks.close();

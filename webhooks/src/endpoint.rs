@@ -1,4 +1,4 @@
-//! Where a shop takes events.
+//! Webhook endpoints and the delivery policy.
 
 use std::time::Duration;
 
@@ -6,34 +6,35 @@ use http::Uri;
 
 use crate::signing_key::SigningKey;
 
-/// Where a shop takes events.
+/// A webhook endpoint.
 #[derive(Clone, Debug)]
 pub struct Endpoint {
-    /// What the configuration calls it.
+    /// Name in the configuration.
     pub name: String,
-    /// Where events are posted.
+    /// URL that events are posted to.
     pub url: Uri,
-    /// What they are signed with, each of them: several while one takes over from another.
+    /// Signing keys. Each delivery is signed with all of them, which allows key rotation.
     pub keys: Vec<SigningKey>,
 }
 
 impl Endpoint {
-    /// Where it is, as it may be shown: the path of its URL may be a secret.
+    /// Returns the host and port for logging. The URL's path may be secret.
     pub(crate) fn address(&self) -> &str {
-        self.url.authority().map_or("nowhere", |authority| authority.as_str())
+        self.url.authority().map_or("unknown", |authority| authority.as_str())
     }
 }
 
-/// How long is waited for what.
+/// Timeout and retry settings for deliveries.
 #[derive(Clone, Copy, Debug)]
 pub struct Patience {
-    /// For an answer. Then the delivery counts as not taken, though it may have been.
+    /// Response timeout. After it, the delivery counts as failed, although the endpoint may have processed
+    /// it.
     pub answer: Duration,
-    /// Before the second try; each time twice as long.
+    /// Delay before the first retry. It doubles with each failure.
     pub first_pause: Duration,
-    /// Between tries at most.
+    /// Maximum delay between retries.
     pub longest_pause: Duration,
-    /// How often at most it is noted down what was taken: each time takes an entry of the shard's log.
+    /// Minimum interval between cursor updates, each of which costs a log entry.
     pub acknowledged_every: Duration,
 }
 
@@ -49,7 +50,7 @@ impl Default for Patience {
 }
 
 impl Patience {
-    /// How long to wait after so many tries that failed, the first included.
+    /// Returns the retry delay after `failures` consecutive failures.
     pub(crate) fn pause(&self, failed: u32) -> Duration {
         let factor = 1_u32.checked_shl(failed.saturating_sub(1)).unwrap_or(u32::MAX);
         self.first_pause.saturating_mul(factor).min(self.longest_pause)

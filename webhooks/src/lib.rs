@@ -1,8 +1,8 @@
-//! Webhooks: events on their way to shops, signed as the Standard Webhooks specification has it, in order for each shard, and again
-//! until they are taken.
+//! Webhook delivery: in order per shard, at least once, and signed according to the Standard Webhooks
+//! specification.
 //!
-//! What is told, and how far each shop is, comes from behind the port [`Outbox`]. Whoever leads a shard delivers its events; when
-//! another does, it goes on from what was acknowledged, so a shop may be told twice and is never left out.
+//! Events and each endpoint's cursor come from an [`Outbox`]. A shard's leader delivers its events. A new
+//! leader resumes from the acknowledged cursor, so a failover can repeat events but never skips them.
 
 mod couriers;
 mod endpoint;

@@ -1,4 +1,4 @@
-//! What became of deliveries, counted.
+//! Webhook delivery metrics.
 
 use engine::ShardId;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -24,7 +24,7 @@ struct Round {
     shard: u16,
 }
 
-/// Counters, by what the configuration calls each webhook.
+/// Delivery metrics, labeled by the webhook's configured name.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     deliveries: Family<Tried, Counter>,
@@ -33,28 +33,28 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Registers the counters.
+    /// Creates the metrics and adds them to `registry`.
     pub fn register(registry: &mut Registry) -> Metrics {
         let metrics = Metrics::default();
         registry.register(
             "flashsale_event_deliveries",
-            "Tries to deliver events by a webhook",
+            "Webhook delivery attempts",
             metrics.deliveries.clone(),
         );
         registry.register(
             "flashsale_events_missed",
-            "Events that were lost to a webhook, since it fell too far behind",
+            "Events dropped because a webhook fell too far behind",
             metrics.missed.clone(),
         );
         registry.register(
             "flashsale_event_delivery_failures",
-            "How often in a row a delivery was tried that is not taken yet; 0 if none waits for another try",
+            "Consecutive failed attempts of the pending webhook delivery; 0 if none is waiting for a retry",
             metrics.failed.clone(),
         );
         metrics
     }
 
-    /// Begins to count for a webhook: whoever counts increases misses the first of a series that was not there before.
+    /// Initializes a webhook's series to zero, because rate queries miss the first increment of a new series.
     pub(crate) fn begin(&self, webhook: &str, shards: u16) {
         for outcome in ["taken", "refused", "unreachable"] {
             self.counter(webhook, outcome);
@@ -71,7 +71,7 @@ impl Metrics {
         self.missed.get_or_create_owned(&Whose { webhook: webhook.to_owned() }).inc_by(events);
     }
 
-    /// So many tries to deliver the events that are next failed in a row.
+    /// Sets the number of consecutive failures of the pending delivery.
     pub(crate) fn failed(&self, webhook: &str, shard: ShardId, tries: u32) {
         let round = Round { webhook: webhook.to_owned(), shard: shard.0 };
         self.failed.get_or_create_owned(&round).set(tries.into());

@@ -1,34 +1,34 @@
-//! The port behind which the events are.
+//! Interface to the source of events.
 
 use std::future::Future;
 
 use bytes::Bytes;
 use engine::ShardId;
 
-/// Events that are delivered together.
+/// Events that are delivered in one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lot {
-    /// What the delivery is called: the same for the same events alone.
+    /// Delivery id. Two batches have the same id only if they have the same events.
     pub id: String,
-    /// The sequence of the last event.
+    /// Sequence number of the last event.
     pub last: u64,
-    /// What the shop is sent; nothing if none of the events concerns it.
+    /// Request body, or `None` if the endpoint subscribes to none of the events.
     pub body: Option<Bytes>,
-    /// How many events before these are lost to the shop: it fell too far behind.
+    /// Number of preceding events that were dropped because the endpoint fell too far behind.
     pub missed: u64,
 }
 
-/// The events of all shards, as one shop is told of them.
+/// One endpoint's view of the events of all shards.
 pub trait Outbox: Send + Sync + 'static {
-    /// Waits until this node is to deliver the events of a shard, and tells behind which of them to begin.
+    /// Waits until this node leads `shard`, and returns the endpoint's acknowledged cursor.
     fn begin(&self, shard: ShardId) -> impl Future<Output = u64> + Send;
 
-    /// Waits until another is to.
+    /// Waits until this node no longer leads `shard`.
     fn end(&self, shard: ShardId) -> impl Future<Output = ()> + Send;
 
-    /// Waits until there are events behind `last`, and gives the first of them. It may be given up, and misses nothing.
+    /// Waits for events after `last` and returns the first batch of them. Must be cancel safe.
     fn next(&self, shard: ShardId, last: u64) -> impl Future<Output = Lot> + Send;
 
-    /// Notes down that the shop has taken in all up to `last`, and tells whether that is certain.
+    /// Records that all events up to `last` were delivered. Returns whether the record was definitely stored.
     fn acknowledge(&self, shard: ShardId, last: u64) -> impl Future<Output = bool> + Send;
 }

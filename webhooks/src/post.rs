@@ -1,4 +1,4 @@
-//! One delivery: a signed request, and what the shop says.
+//! Sends one signed webhook request.
 
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
@@ -9,22 +9,22 @@ use hyper_util::client::legacy::{Client as Pool, connect::HttpConnector};
 
 use crate::endpoint::Endpoint;
 
-/// What connects to shops, and keeps connections.
+/// Pooled HTTP client for deliveries.
 pub type Client = Pool<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
-/// Why a delivery was not taken, as far as is known.
+/// Reason why a delivery attempt failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Untaken {
-    #[error("it answers {0}; it takes any 2xx")]
+    #[error("endpoint returned {0}; expected a 2xx status")]
     Refused(StatusCode),
-    #[error("it cannot be reached, or breaks off: {0}")]
+    #[error("endpoint is unreachable or closed the connection: {0}")]
     Unreachable(#[from] hyper_util::client::legacy::Error),
-    #[error("it does not answer in time")]
+    #[error("endpoint did not respond in time")]
     Silent,
 }
 
 impl Untaken {
-    /// The word that it is counted under.
+    /// Returns the value of the `outcome` metric label.
     pub(crate) fn outcome(&self) -> &'static str {
         match self {
             Untaken::Refused(_) => "refused",
@@ -33,9 +33,9 @@ impl Untaken {
     }
 }
 
-/// Delivers `body` under the name `id`. The answer's own body is not looked at.
+/// Posts `body` with the delivery id `id`. The response body is ignored.
 pub(crate) async fn post(client: &Client, endpoint: &Endpoint, id: &str, body: Bytes) -> Result<(), Untaken> {
-    // Each try is signed anew: shops refuse what was signed long ago.
+    // Sign each attempt again, because receivers reject old timestamps.
     let timestamp = wall_clock::now().as_secs();
     let signatures: Vec<String> = endpoint.keys.iter().map(|key| key.sign(id, timestamp, &body)).collect();
     let request = Request::post(endpoint.url.clone())
@@ -44,7 +44,7 @@ pub(crate) async fn post(client: &Client, endpoint: &Endpoint, id: &str, body: B
         .header("webhook-timestamp", timestamp)
         .header("webhook-signature", signatures.join(" "))
         .body(Full::from(body))
-        .expect("a URL that was read, and headers of visible characters, make a request");
+        .expect("URL and headers are valid");
     let status = client.request(request).await?.status();
     if status.is_success() { Ok(()) } else { Err(Untaken::Refused(status)) }
 }

@@ -1,4 +1,4 @@
-//! A courier's round: the events of one shard, to one shop.
+//! Delivery loop for one shard and one endpoint.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::metrics::Metrics;
 use crate::outbox::{Lot, Outbox};
 use crate::post::{Client, Untaken, post};
 
-/// What all rounds to one shop share.
+/// State shared by all delivery loops of one endpoint.
 pub(crate) struct Shop<O> {
     pub(crate) endpoint: Endpoint,
     pub(crate) client: Client,
@@ -22,7 +22,7 @@ pub(crate) struct Shop<O> {
     pub(crate) metrics: Metrics,
 }
 
-/// Delivers the events of a shard whenever it is this node's turn to.
+/// Delivers the events of `shard` whenever this node leads it.
 pub(crate) async fn go<O: Outbox>(shop: Arc<Shop<O>>, shard: ShardId) -> Infallible {
     loop {
         let begin = shop.outbox.begin(shard).await;
@@ -32,13 +32,13 @@ pub(crate) async fn go<O: Outbox>(shop: Arc<Shop<O>>, shard: ShardId) -> Infalli
             never = shop.deliver(shard, &taken) => match never {},
             never = shop.acknowledge(shard, begin, taken.subscribe()) => match never {},
         }
-        // Whether it takes them is another's to find out.
+        // The new leader reports failures from now on.
         shop.metrics.failed(&shop.endpoint.name, shard, 0);
     }
 }
 
 impl<O: Outbox> Shop<O> {
-    /// Delivers all events behind what was taken, one lot after the other.
+    /// Delivers batches in order, starting after the `delivered` cursor.
     async fn deliver(&self, shard: ShardId, taken: &watch::Sender<u64>) -> Infallible {
         loop {
             let last = *taken.borrow();
@@ -48,7 +48,7 @@ impl<O: Outbox> Shop<O> {
         }
     }
 
-    /// Notes down how far the shop is, now and then.
+    /// Persists the `delivered` cursor, at most once per acknowledge interval.
     async fn acknowledge(
         &self,
         shard: ShardId,
@@ -57,7 +57,7 @@ impl<O: Outbox> Shop<O> {
     ) -> Infallible {
         loop {
             let newest = taken.wait_for(|taken| *taken != acknowledged).await;
-            let newest = *newest.expect("who delivers goes on for as long as this");
+            let newest = *newest.expect("the sender outlives this future");
             if self.outbox.acknowledge(shard, newest).await {
                 acknowledged = newest;
             }
@@ -65,11 +65,11 @@ impl<O: Outbox> Shop<O> {
         }
     }
 
-    /// Tries until the shop takes a lot.
+    /// Retries `batch` until the endpoint accepts it.
     async fn hand_over(&self, shard: ShardId, lot: &Lot) {
         let webhook = &*self.endpoint.name;
         if lot.missed > 0 {
-            warn!(webhook, %shard, missed = lot.missed, "a webhook fell too far behind: events are lost to it");
+            warn!(webhook, %shard, missed = lot.missed, "webhook fell too far behind: events were dropped");
             self.metrics.missed(webhook, lot.missed);
         }
         let Some(body) = &lot.body else { return };
@@ -84,7 +84,7 @@ impl<O: Outbox> Shop<O> {
             let why = why.to_string();
             if why != reason {
                 let at = self.endpoint.address();
-                warn!(webhook, %shard, at, why, "a webhook does not take events: they wait");
+                warn!(webhook, %shard, at, why, "webhook delivery failed, retrying");
                 reason = why;
             }
             sleep(self.patience.pause(failed)).await;
@@ -92,7 +92,7 @@ impl<O: Outbox> Shop<O> {
         self.metrics.tried(webhook, "taken");
         if failed > 0 {
             self.metrics.failed(webhook, shard, 0);
-            info!(webhook, %shard, failed, "a webhook takes events again");
+            info!(webhook, %shard, failed, "webhook delivery recovered");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What deliveries are signed with, as the Standard Webhooks specification has it.
+//! Signing keys and signatures according to the Standard Webhooks specification.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,22 +8,21 @@ use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
-/// How a key begins in a configuration.
 const PREFIX: &str = "whsec_";
-/// How many bytes a key has.
 const BYTES: std::ops::RangeInclusive<usize> = 24..=64;
 
-/// A key that a shop has as well. `Debug` never shows it.
+/// A secret shared with the endpoint. `Debug` redacts it.
 #[derive(Clone)]
 pub struct SigningKey(Hmac<Sha256>);
 
-/// A text is no key.
+/// Error parsing a signing key.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a key is `whsec_` and 24 to 64 bytes in base64")]
+#[error("expected `whsec_` followed by 24 to 64 bytes in base64")]
 pub struct NoSigningKey;
 
 impl SigningKey {
-    /// The signature of a delivery, as it stands in the header. `timestamp` is in seconds since the Unix epoch.
+    /// Returns the signature in the format of the `webhook-signature` header. `timestamp` is in seconds since
+    /// the Unix epoch.
     pub(crate) fn sign(&self, id: &str, timestamp: u64, body: &[u8]) -> String {
         let mac = self.0.clone().chain_update(format!("{id}.{timestamp}.")).chain_update(body);
         format!("v1,{}", STANDARD.encode(mac.finalize().into_bytes()))
@@ -50,10 +49,10 @@ impl fmt::Debug for SigningKey {
 mod tests {
     use super::*;
 
-    /// What the specification's own libraries are tested with.
+    /// Uses the test vector of the specification's reference libraries.
     #[test]
     fn a_signature_is_what_the_libraries_expect() {
-        let key: SigningKey = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw".parse().expect("a key");
+        let key: SigningKey = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw".parse().expect("valid key");
         let signature = key.sign("msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, br#"{"test": 2432232314}"#);
         assert_eq!(signature, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
         assert_eq!(format!("{key:?}"), "(secret)");

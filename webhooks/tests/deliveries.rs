@@ -1,4 +1,4 @@
-//! Deliveries to a shop that listens, refuses and falls silent, from an outbox in the test's hands.
+//! Tests delivery from a fake outbox to an endpoint that accepts, rejects or hangs.
 
 use std::collections::VecDeque;
 use std::future::{Future, IntoFuture, pending};
@@ -20,17 +20,14 @@ use tokio::time::timeout;
 use webhooks::{Client, Couriers, Endpoint, Lot, Metrics, Outbox, Patience};
 
 const KEY: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
-/// Nothing here takes as long.
 const SOON: Duration = Duration::from_secs(60);
 
-/// One shard, which has so many events and is led or not.
+/// Outbox of a single shard, controlled by the test.
 #[derive(Clone)]
 struct Shard {
     newest: watch::Sender<u64>,
     is_led: watch::Sender<bool>,
-    /// How often somebody was about to begin.
     begun: watch::Sender<u32>,
-    /// How often something was to be acknowledged.
     asked: watch::Sender<u32>,
     acknowledged: watch::Sender<u64>,
 }
@@ -51,8 +48,8 @@ impl Shard {
         let mut acknowledged = self.acknowledged.subscribe();
         timeout(SOON, acknowledged.wait_for(|sequence| *sequence == last))
             .await
-            .expect("soon")
-            .expect("there");
+            .expect("acknowledged before the timeout")
+            .expect("sender is alive");
     }
 }
 
@@ -60,7 +57,7 @@ async fn until<T: PartialEq>(watched: &watch::Sender<T>, value: T) {
     drop(watched.subscribe().wait_for(|now| *now == value).await);
 }
 
-/// Each event is a lot of its own. Every third does not concern the shop.
+/// Each event is its own batch. The endpoint does not subscribe to every third event.
 impl Outbox for Shard {
     async fn begin(&self, _: ShardId) -> u64 {
         self.begun.send_modify(|times| *times += 1);
@@ -79,7 +76,7 @@ impl Outbox for Shard {
         Lot { id: format!("id-{event}"), last: event, body, missed: 0 }
     }
 
-    /// Every other time nobody knows whether it was noted down.
+    /// Every other call fails.
     async fn acknowledge(&self, _: ShardId, last: u64) -> bool {
         let mut is_certain = false;
         self.asked.send_modify(|times| {
@@ -93,7 +90,7 @@ impl Outbox for Shard {
     }
 }
 
-/// How a shop takes a delivery.
+/// The endpoint's response to one delivery.
 #[derive(Clone, Copy)]
 enum Mood {
     Takes,
@@ -110,8 +107,8 @@ struct Shop {
 }
 
 async fn take(State(shop): State<Shop>, headers: HeaderMap, body: String) -> StatusCode {
-    shop.told.send((headers, body)).expect("the test goes on");
-    let mood = shop.moods.lock().expect("unbroken").pop_front().unwrap_or(Mood::Takes);
+    shop.told.send((headers, body)).expect("receiver is alive");
+    let mood = shop.moods.lock().expect("not poisoned").pop_front().unwrap_or(Mood::Takes);
     match mood {
         Mood::Takes => StatusCode::NO_CONTENT,
         Mood::Refuses => StatusCode::BAD_GATEWAY,
@@ -127,7 +124,7 @@ struct Story {
 impl Story {
     async fn begin(shard: &Shard, moods: &[Mood]) -> Story {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let url = format!("http://{}/hook", listener.local_addr().expect("an address"));
+        let url = format!("http://{}/hook", listener.local_addr().expect("bound address"));
         let (told, heard) = mpsc::unbounded_channel();
         let shop = Shop { told, moods: Arc::new(Mutex::new(moods.iter().copied().collect())) };
         let app = Router::new().route("/hook", post(take)).with_state(shop);
@@ -139,20 +136,28 @@ impl Story {
             acknowledged_every: Duration::from_millis(1),
         };
         let couriers = Couriers::new(client(), patience, Metrics::default(), Handle::current());
-        let keys = vec![KEY.parse().expect("a key"); 2];
-        let endpoint = Endpoint { name: "shop".to_owned(), url: url.parse().expect("a URL"), keys };
+        let keys = vec![KEY.parse().expect("valid key"); 2];
+        let endpoint = Endpoint { name: "shop".to_owned(), url: url.parse().expect("valid URL"), keys };
         couriers.employ(endpoint, shard.clone(), 1);
         Story { couriers, told: heard }
     }
 
-    /// The next delivery, well signed: its name and its body.
+    /// Returns the id and body of the next delivery, after checking the format of its signature headers.
     async fn next(&mut self) -> (String, String) {
-        let (headers, body) = timeout(SOON, self.told.recv()).await.expect("soon").expect("a shop");
-        let text =
-            |name| headers.get(name).and_then(|value| value.to_str().ok()).expect("a header").to_owned();
+        let (headers, body) = timeout(SOON, self.told.recv())
+            .await
+            .expect("delivery before the timeout")
+            .expect("endpoint is running");
+        let text = |name| {
+            headers.get(name).and_then(|value| value.to_str().ok()).expect("header is present").to_owned()
+        };
         assert!(text("webhook-timestamp").parse::<u64>().is_ok());
         let signatures = text("webhook-signature");
-        assert_eq!(signatures.split(' ').filter(|one| one.starts_with("v1,")).count(), 2, "one of each key");
+        assert_eq!(
+            signatures.split(' ').filter(|one| one.starts_with("v1,")).count(),
+            2,
+            "one signature per key"
+        );
         (text("webhook-id"), body)
     }
 
@@ -166,8 +171,10 @@ impl Story {
 fn client() -> Client {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let tls = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let tls =
-        tls.expect("ring has them").with_root_certificates(RootCertStore::empty()).with_no_client_auth();
+    let tls = tls
+        .expect("ring supports the defaults")
+        .with_root_certificates(RootCertStore::empty())
+        .with_no_client_auth();
     let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1();
     let mut http = HttpConnector::new();
     http.enforce_http(false);
@@ -185,7 +192,7 @@ async fn a_shop_is_told_of_what_concerns_it_in_order_until_it_takes_it() {
     story.tells(&[4, 5]).await;
     shard.has_acknowledged(5).await;
     story.couriers.dismiss().await;
-    assert!(story.told.is_empty(), "what was taken is not told again");
+    assert!(story.told.is_empty(), "accepted events are not redelivered");
 }
 
 #[tokio::test]
@@ -196,7 +203,7 @@ async fn who_leads_delivers_and_begins_at_what_was_acknowledged() {
     shard.has_acknowledged(1).await;
     shard.is_led.send_replace(false);
     until(&shard.begun, 2).await;
-    // Another node leads, and delivers two more.
+    // Another node takes over and delivers two more events.
     shard.newest.send_replace(4);
     shard.acknowledged.send_replace(3);
     shard.is_led.send_replace(true);

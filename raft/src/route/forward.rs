@@ -1,4 +1,4 @@
-//! Forwarding: requests for a leader elsewhere travel in batches, one call for all that gathered meanwhile.
+//! Forwards requests to a remote leader, batching all queued requests into one RPC.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,82 +20,79 @@ use crate::shard::stats::ShardStats;
 use crate::types::NodeId;
 use crate::{call, entry};
 
-/// How many requests may wait to be forwarded, for each shard.
+/// Capacity of each shard's forwarding queue.
 const WAITING_MAX: usize = 20_000;
-/// How many requests go in one call.
 const REQUESTS_PER_CALL: usize = 512;
 /// Size limit of a call and of its reply, below the peer transport's 8 MiB frames.
 const CALL_BYTES_MAX: usize = 7 << 20;
 /// Upper bound on the largest view: a product whose text fields and metadata are all at their limits.
 const VIEW_BYTES_MAX: usize = 128 << 10;
-/// About how many bytes an attempt takes, or the reply to one. Room is made at once, lest a call be moved while it grows.
+/// Typical encoded size of an attempt or its reply, used to preallocate buffers.
 const BYTES_EACH: usize = 128;
-/// How many calls may be unanswered: one alone would make a refusal wait for a neighbour's fsync.
+/// Maximum number of concurrent calls. With only one, a refusal would wait for an unrelated request's fsync.
 const CALLS_MAX: usize = 8;
-/// How long a call is waited for beyond the last deadline in it: the leader answers by then.
+/// Time allowed for the leader's response after the latest deadline in a call.
 const GRACE: Duration = Duration::from_millis(200);
 
-/// Requests for a leader elsewhere, all for one leadership.
+/// A batch of forwarded requests, all addressed to the same leader term.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Forward {
     /// The requests.
     pub requests: Vec<Request>,
-    /// What those of them that are traced are part of.
+    /// Trace contexts of the sampled requests.
     pub traces: Vec<[u8; 24]>,
-    /// Whether the sender's vote stood for that leadership after they were asked: then they bring its part of a confirmation round
-    /// with them ([`crate::shard::round`]).
+    /// Whether the sender's vote was still for that leader term after the requests arrived. If so, it counts
+    /// toward the leadership check ([`crate::shard::leadership_check`]).
     pub vouched: bool,
 }
 
-/// What comes back for a call.
+/// Response to a [`ForwardRequest`].
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ForwardReply {
-    /// In which leadership this node can be asked, if it leads.
+    /// The responder's leader info, if it leads the shard.
     pub told: Option<Told>,
-    /// A reply to each request, in their order.
+    /// One reply per request, in request order.
     pub replies: Vec<Reply>,
 }
 
 impl Forward {
-    /// As the body of a call.
+    /// Encodes the request body.
     pub fn encoded(&self) -> Bytes {
         codec::encode_with_room(self, (self.requests.len() + 1) * BYTES_EACH).into()
     }
 }
 
 impl ForwardReply {
-    /// As the body of an answer.
+    /// Encodes the response body.
     pub fn encoded(&self) -> Bytes {
         codec::encode_with_room(self, (self.replies.len() + 1) * BYTES_EACH).into()
     }
 }
 
-/// What became of a forwarded request.
+/// Outcome of forwarding one request.
 #[derive(Debug)]
 pub enum Forwarded {
     /// The leader replied.
     Replied(Reply),
-    /// It never got there.
+    /// The request did not reach the leader.
     NotSent,
-    /// It may have got there, and no reply will come.
+    /// The request may have reached the leader, but no reply will arrive.
     Unknown,
 }
 
-/// A request on its way out.
 #[derive(Debug)]
 struct Outgoing {
     request: Request,
-    /// What it is part of, if it is traced.
     trace: Option<Carried>,
     wait_until: Instant,
     reply: oneshot::Sender<Forwarded>,
 }
 
-/// Takes requests for one shard's leader, wherever it is.
+/// Handle for forwarding requests to one shard's remote leader.
 #[derive(Clone, Debug)]
 pub struct Forwarder(mpsc::Sender<Outgoing>);
 
-/// The task behind a [`Forwarder`].
+/// Background task that serves a [`Forwarder`].
 pub struct Forwarding {
     shard: ShardId,
     peers: Peers,
@@ -107,8 +104,10 @@ pub struct Forwarding {
 }
 
 impl Forwarder {
-    /// A forwarder, and the task that it needs to be run. `leader` tells which node leads the shard, as far as is known:
-    /// when that changes, whatever was sent to the old one is unknown. `rounds` are the shard's on this node.
+    /// Creates a forwarder and its task, which the caller must run.
+    ///
+    /// `leader` tracks the shard's known leader. When it changes, calls to the previous leader end with an
+    /// unknown outcome.
     pub fn new(
         shard: ShardId,
         peers: Peers,
@@ -121,7 +120,7 @@ impl Forwarder {
         (Forwarder(sender), Forwarding { shard, peers, standings, rounds, leader, waiting, stats })
     }
 
-    /// Sends a request to the leader it is addressed to; nothing if too many wait already.
+    /// Queues `request` for the leader that it is addressed to. Returns `None` if the queue is full.
     pub fn send(&self, request: Request, wait_until: Instant) -> Option<oneshot::Receiver<Forwarded>> {
         let (reply, receiver) = oneshot::channel();
         let trace = Carried::current();
@@ -131,13 +130,13 @@ impl Forwarder {
 }
 
 impl Forwarding {
-    /// Forwards until every [`Forwarder`] is gone.
+    /// Forwards requests until every [`Forwarder`] is dropped.
     pub async fn run(mut self) {
         let permits = Arc::new(Semaphore::new(CALLS_MAX));
         let mut calls = JoinSet::new();
         let mut gathered = Vec::new();
         loop {
-            // The permit comes first: what arrives while none is free travels together.
+            // Acquire the permit first, so that requests arriving in the meantime are batched.
             let permit = Arc::clone(&permits).acquire_owned().await.expect("the semaphore is never closed");
             while calls.try_join_next().is_some() {}
             if self.waiting.recv_many(&mut gathered, REQUESTS_PER_CALL).await == 0 {
@@ -161,7 +160,7 @@ impl Forwarding {
     }
 }
 
-/// Requests are addressed to one leadership, and in one call to one node.
+/// Groups requests by leader term, since a call is addressed to only one.
 fn by_leadership(gathered: Vec<Outgoing>) -> Vec<Vec<Outgoing>> {
     if gathered.windows(2).all(|pair| pair[0].request.leadership == pair[1].request.leadership) {
         return vec![gathered];
@@ -190,7 +189,7 @@ fn by_size(mut batch: Vec<Outgoing>) -> impl Iterator<Item = Vec<Outgoing>> {
     })
 }
 
-/// Upper bound on the encoded size of a request, and of its reply.
+/// Returns an upper bound on the encoded size of `request` or of its reply.
 fn bytes_max(request: &Request) -> usize {
     match &request.ask {
         // The reply repeats the text of the request.
@@ -240,7 +239,7 @@ impl Call {
                 Err(true) => Forwarded::Unknown,
                 Err(false) => Forwarded::NotSent,
             };
-            // A caller that went away does not need its answer any more.
+            // The caller may have stopped waiting.
             drop(waiter.send(forwarded));
         }
     }
@@ -254,11 +253,11 @@ impl Call {
     }
 }
 
-/// Waits until another node than `node` is known to lead.
+/// Waits until a node other than `node` is known to be the leader.
 async fn deposed(leader: &mut watch::Receiver<Option<NodeId>>, node: NodeId) {
     let other = leader.wait_for(|leader| leader.is_some_and(|leader| leader != node)).await.is_ok();
     if !other {
-        // Nobody tells any more who leads: the call's own deadline ends it.
+        // The channel is closed, so leave it to the call's deadline.
         std::future::pending::<()>().await;
     }
 }
@@ -273,7 +272,7 @@ mod tests {
     #[test]
     fn requests_with_large_replies_are_split_in_order() {
         let outgoing = |number| {
-            let ask = Ask::Query(Query::Product("shoe".parse().expect("an id")));
+            let ask = Ask::Query(Query::Product("shoe".parse().expect("valid id")));
             let leadership = Leadership { term: 1, node: 1 };
             let request = Request { ask, leadership, sent_at: LogTime(number), not_after: LogTime::NEVER };
             Outgoing { request, trace: None, wait_until: Instant::now(), reply: oneshot::channel().0 }

@@ -1,9 +1,9 @@
-//! Lapses: times in which this process did not run, while requests came and lay unread.
+//! Detects process pauses and backdates the requests that are read after one.
 //!
-//! A send counts as sent when its caller asked, since a definite answer settles every earlier send of its key. What lay in the
-//! system's buffers while the process was stopped, or its machine, is read only when it goes on, and nobody knows when it
-//! came. Meanwhile its caller may have asked elsewhere under the same key, and been refused. So what is read shortly after a
-//! lapse counts as asked when that began.
+//! A definite reply fences all earlier sends of the same idempotency key, so a request must never appear
+//! newer than it is. While the process or its machine is paused, requests sit in kernel buffers with unknown
+//! arrival times, and the client may retry elsewhere and be refused. Requests read shortly after a pause are
+//! therefore dated to its start.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,39 +15,38 @@ use tokio_util::sync::CancellationToken;
 
 use crate::shard::clock::Moment;
 
-/// How often it is noted down that the process runs.
 const LOOK_EVERY: Duration = Duration::from_millis(LOOK_EVERY_MS);
 const LOOK_EVERY_MS: u64 = 25;
-/// How long the process may seem not to run, in milliseconds, before that is a lapse: no caller gives up sooner.
+/// Shortest gap between ticks that counts as a pause. Clients are assumed not to give up sooner.
 const LAPSE_MIN: u64 = 100;
-/// For how long the process must have run after a lapse, in milliseconds, until all is read that came before its end.
+/// Running time after a pause within which all buffered requests are assumed to have been read.
 const READ_WITHIN: u64 = 1_000;
 
-/// When this process did not run, of late. All in milliseconds of [`Moment::boot`].
+/// Tracker of recent process pauses. All times are [`ClockReading::boot_ms`] values.
 #[derive(Debug)]
 pub struct Lapses {
     looked_at: AtomicU64,
-    /// When the first lapse began after which not all is read yet; 0 if there is none.
+    /// Start of the oldest pause whose buffered requests may still be unread, or 0 if there is none.
     began: AtomicU64,
     open: Mutex<Open>,
 }
 
-/// The lapses after which not all is read yet.
+/// Pauses whose buffered requests may still be unread.
 #[derive(Debug, Default)]
 struct Open {
-    /// For how long the process has run.
+    /// Total running time, excluding pauses.
     ran: u64,
-    /// When each began, and for how long the process had run by then.
+    /// Start of each pause and the value of `run_ms` at that point.
     lapses: VecDeque<(u64, u64)>,
 }
 
 impl Lapses {
-    /// Begins with a process that runs.
+    /// Creates a detector for a process that is running at `at`.
     pub fn new(at: Moment) -> Lapses {
         Lapses { looked_at: AtomicU64::new(at.boot), began: AtomicU64::new(0), open: Mutex::default() }
     }
 
-    /// Notes down that the process runs, until `stop`.
+    /// Ticks periodically until `stop` is cancelled.
     pub async fn watch(&self, stop: CancellationToken) {
         let mut looks = tokio::time::interval(LOOK_EVERY);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -68,26 +67,27 @@ impl Lapses {
             *ran += passed;
         } else {
             lapses.push_back((looked_at, *ran));
-            // It did run to get here. A process that is never quick would else be in its first lapse for good.
+            // Count some running time. Otherwise a process whose every tick is late would never leave its
+            // first pause.
             *ran += LOOK_EVERY_MS;
         }
-        // Each look adds to the time that it ran, so that there are never more lapses than looks in that time.
+        // Every tick adds running time, so the queue is bounded by the number of ticks in `DRAIN_MS`.
         while lapses.pop_front_if(|(_, before)| *ran - *before > READ_WITHIN).is_some() {}
         self.began.store(lapses.front().map_or(0, |(began, _)| *began), Ordering::Relaxed);
-        // Whoever sees this look sees the lapse that it found.
+        // Release ordering: a reader that sees this tick also sees the pause that it detected.
         self.looked_at.store(at.boot, Ordering::Release);
     }
 
-    /// Whether what is read at `at` may have been asked before a lapse.
+    /// Returns whether a request read at `at` may have been buffered during a pause.
     pub fn is_open(&self, at: Moment) -> bool {
         self.asked_at(at) != at
     }
 
-    /// The earliest moment at which what is read at `at` may have been asked. Cost: two loads.
+    /// Returns the earliest time at which a request read at `at` may have arrived. Costs two atomic loads.
     pub fn asked_at(&self, at: Moment) -> Moment {
         let looked_at = self.looked_at.load(Ordering::Acquire);
         let began = match self.began.load(Ordering::Relaxed) {
-            // It has just gone on, and this is read before anything was noted down.
+            // The process has just resumed, and no tick has recorded the pause yet.
             0 if at.boot.saturating_sub(looked_at) >= LAPSE_MIN => looked_at,
             0 => return at,
             began => began,
@@ -108,7 +108,7 @@ mod tests {
         lapses.asked_at(at(boot)).boot
     }
 
-    /// Lets it run from one moment to another.
+    /// Simulates running without a pause from `from` to `to`.
     fn runs(lapses: &Lapses, from: u64, to: u64) {
         (from..=to).step_by(50).for_each(|boot| lapses.look(at(boot)));
     }
@@ -119,23 +119,23 @@ mod tests {
         lapses.look(at(10_050));
         assert!(!lapses.is_open(at(10_060)) && lapses.is_open(at(15_000)));
         assert_eq!(asked_at(&lapses, 10_060), 10_060);
-        assert_eq!(asked_at(&lapses, 15_000), 10_050, "before anybody looked");
+        assert_eq!(asked_at(&lapses, 15_000), 10_050, "before the next tick");
         lapses.look(at(15_000));
         assert_eq!(asked_at(&lapses, 15_002), 10_050);
         runs(&lapses, 15_050, 15_950);
         assert_eq!(asked_at(&lapses, 15_960), 10_050);
         lapses.look(at(16_000));
-        assert_eq!(asked_at(&lapses, 16_010), 16_010, "all has been read by then");
+        assert_eq!(asked_at(&lapses, 16_010), 16_010, "buffers are drained by then");
     }
 
     #[test]
     fn what_waited_for_two_lapses_in_a_row_is_from_the_first() {
         let lapses = Lapses::new(at(10_000));
         [15_000, 15_050, 17_000].into_iter().for_each(|boot| lapses.look(at(boot)));
-        assert_eq!(asked_at(&lapses, 17_050), 10_000, "it ran for a moment only between them");
+        assert_eq!(asked_at(&lapses, 17_050), 10_000, "the process barely ran between the pauses");
         runs(&lapses, 17_050, 18_100);
         lapses.look(at(20_000));
-        assert_eq!(asked_at(&lapses, 20_001), 18_100, "all of that was read between these two");
+        assert_eq!(asked_at(&lapses, 20_001), 18_100, "buffers were drained between the pauses");
     }
 
     #[test]
@@ -147,9 +147,9 @@ mod tests {
             boot += 700;
             lapses.look(at(boot));
             let asked = asked_at(&lapses, boot);
-            assert!(boot - asked <= 200 + 3 * 700, "at {boot}, what is read counts as asked at {asked}");
+            assert!(boot - asked <= 200 + 3 * 700, "request read at {boot} was backdated to {asked}");
         }
-        assert!(lapses.open.lock().expect("unbroken").lapses.len() <= 4);
+        assert!(lapses.open.lock().expect("not poisoned").lapses.len() <= 4);
     }
 
     #[test]
@@ -158,8 +158,8 @@ mod tests {
         for boot in (10_120..100_000).step_by(120) {
             lapses.look(at(boot));
             let asked = asked_at(&lapses, boot);
-            assert!(boot - asked <= 42 * 120, "at {boot}, what is read counts as asked at {asked}");
+            assert!(boot - asked <= 42 * 120, "request read at {boot} was backdated to {asked}");
         }
-        assert!(lapses.open.lock().expect("unbroken").lapses.len() <= 42);
+        assert!(lapses.open.lock().expect("not poisoned").lapses.len() <= 42);
     }
 }

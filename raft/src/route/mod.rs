@@ -1,4 +1,4 @@
-//! The way of a request to its shard's leader, from whichever node it entered.
+//! Routes requests from any node to the leader of their shard.
 
 mod forward;
 mod lapse;

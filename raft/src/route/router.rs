@@ -1,4 +1,4 @@
-//! The router: gets an ask to its shard's leader, and asks again while nothing definite is known.
+//! Sends operations to their shard's leader and retries until the result is definite.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,75 +18,76 @@ use crate::shard::settled::SEND_LIFETIME;
 use crate::shard::stats::ShardStats;
 use crate::types::NodeId;
 
-/// How long to wait before asking again, at first and at most.
+/// Initial and maximum retry backoff.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(20);
-/// How long an answer is waited for beyond the deadline: whoever was asked tells when the time is up.
+/// Extra time to wait after the deadline, so that the leader's own timeout reply can arrive.
 const GRACE: Duration = Duration::from_millis(200);
-/// How long a request waits for the rules version that it needs. A new or restored shard activates the newest rules just
-/// after it elects a leader.
+/// Maximum wait for the rules version that a request needs. A new or restored shard activates the newest
+/// version just after it elects a leader.
 const ACTIVATION_WAIT_MS: u64 = 1_000;
 
-/// The way to one shard.
+/// Handles needed to reach one shard.
 #[derive(Clone)]
 pub struct Route {
-    /// The inbox of the shard's actor on this node.
+    /// Inbox of the shard's local actor.
     pub inbox: Arc<Inbox>,
-    /// Which node leads, as far as is known here.
+    /// The leader as known to this node.
     pub leader: watch::Receiver<Option<NodeId>>,
-    /// In which leadership it can be asked.
+    /// Cached term, clock and secret of the leader.
     pub standings: Arc<Standings>,
-    /// The way to a leader elsewhere.
+    /// Forwarder for a remote leader.
     pub forwarder: Forwarder,
-    /// What the shard's replica on this node shows of itself.
+    /// Statistics of the local replica.
     pub stats: Arc<ShardStats>,
 }
 
-/// The ways to all shards.
+/// Request router for all shards.
 #[derive(Clone)]
 pub struct Router {
     routes: Arc<[Route]>,
     lapses: Arc<Lapses>,
 }
 
-/// What one send came to.
+/// Outcome of a single send.
 enum Sent {
     Settled(Settled),
-    /// Nothing happened, and it may be tried again.
+    /// This send was not executed and can be retried.
     Nothing,
-    /// Nothing happened, nor did anything come of an earlier send.
+    /// Neither this send nor any earlier one was executed.
     NothingAtAll,
     Overloaded,
     Unknown,
 }
 
 impl Router {
-    /// A router over the ways to the shards, in their order. `lapses` must be watched by somebody.
+    /// Creates a router from `routes`, indexed by shard. The caller must run `pause_detector`.
     pub fn new(routes: Vec<Route>, lapses: Arc<Lapses>) -> Router {
         Router { routes: routes.into(), lapses }
     }
 
-    /// Whether asks count as old, since this process did not run for a moment lately. Whoever began to lead after that moment cannot
-    /// take them.
+    /// Returns whether requests are being backdated after a process pause. A leader whose term started after
+    /// the pause began rejects such requests.
     pub fn has_lapsed(&self) -> bool {
         self.lapses.is_open(Moment::now())
     }
 
-    /// Gets `ask` to the leader of `shard`, and asks again until the answer is definite or `deadline` has come: after an
-    /// unknown outcome only if asking twice is the same as asking once.
+    /// Sends `request` to the leader of `shard`, retrying until the result is definite or `deadline` passes.
+    /// After an unknown outcome, only idempotent operations are retried.
     ///
     /// # Errors
-    /// [`Unsettled`] tells whether something may have happened.
+    /// [`Unsettled`] indicates whether the operation may have taken effect.
     pub async fn ask(&self, shard: ShardId, ask: Ask, deadline: Instant) -> Result<Settled, Unsettled> {
         let settled = timeout_at(deadline + GRACE, self.ask_without_timer(shard, ask, deadline)).await;
         settled.unwrap_or(Err(Unsettled::OutcomeUnknown))
     }
 
-    /// The same for who keeps the deadline by a timer of their own, as the gateway does for all attempts: the answer may come as late
-    /// as that of others that the ask was forwarded with.
+    /// Like [`Router::request`], for callers that enforce the deadline with their own timer, as the gateway
+    /// does for attempts. The result may arrive as late as that of the slowest request in the same forwarded
+    /// batch.
     ///
     /// # Errors
-    /// As those of [`Router::ask`].
+    /// See [`Router::request`].
     pub fn ask_without_timer(
         &self,
         shard: ShardId,
@@ -96,7 +97,7 @@ impl Router {
         let mut at = Moment::now();
         let asked_at = self.lapses.asked_at(at);
         let route = self.routes.get(usize::from(shard.0));
-        // An `async fn` would have room for `ask` twice. Every attempt carries this along.
+        // Not an `async fn`: its future would hold two copies of `op`, and every attempt allocates one.
         async move {
             let route = route.ok_or(Unsettled::Unavailable)?;
             // An older leader could not decode this request, nor any other in the same call.
@@ -127,7 +128,7 @@ impl Router {
 }
 
 impl Route {
-    /// Sends it once, at the second of these moments. Whoever is handed the request answers, or drops it.
+    /// Sends `op` once, at time `at`. The receiver always either replies or drops the request.
     async fn send(&self, ask: &Ask, (asked_at, mut at): (Moment, Moment), deadline: Instant) -> Sent {
         if let Some(known) = self.standings.local(at) {
             let Some(reply) = self.hand_over(request(ask, known, (asked_at, at), deadline)) else {
@@ -140,7 +141,7 @@ impl Route {
         let known = match self.standings.known(leader, at) {
             Some(known) => known,
             None => {
-                // On the heap: every attempt would have room for what hardly any comes to.
+                // Boxed so that this rare path does not enlarge every attempt's future.
                 let asked = Box::pin(timeout_at(deadline, self.standings.remote(leader))).await;
                 let Ok(Some(known)) = asked else { return Sent::Nothing };
                 at = Moment::now();
@@ -161,20 +162,20 @@ impl Route {
         }
     }
 
-    /// Hands a request to the actor on this node, unless too many wait for it.
+    /// Queues `request` for the local actor. Returns `None` if its inbox is full.
     fn hand_over(&self, request: Request) -> Option<oneshot::Receiver<Reply>> {
         let (reply, receiver) = ReplyTo::caller();
-        // One that was never handed over goes nowhere.
         self.inbox.request(request, reply).ok().map(|()| receiver)
     }
 }
 
-/// Each send has a life of its own, which ends with the caller's patience, and within [`SEND_LIFETIME`]. But it counts as
-/// sent when the caller asked: since then another send of its key may have been answered.
+/// Builds the request for one send. It expires at `deadline` or after [`SEND_LIFETIME`], whichever is first.
+/// `sent_at` is the original arrival time even on a retry, because another send of the same key may have been
+/// answered since.
 fn request(ask: &Ask, known: Known, (asked_at, at): (Moment, Moment), deadline: Instant) -> Request {
     let now = known.now(at);
     let since = at.boot.saturating_sub(asked_at.boot);
-    // The leader's clock may be slewed by a thousandth, so it is counted slower by twice that.
+    // The leader's clock may be slewed by 0.1%, so backdate by an extra 0.2%.
     let sent_at = LogTime(now.0.saturating_sub(since + since / 500));
     let patience = deadline.saturating_duration_since(Instant::now()).as_millis();
     let patience = Span(u64::try_from(patience).unwrap_or(u64::MAX)).min(SEND_LIFETIME);
@@ -187,8 +188,8 @@ fn sent(reply: Reply) -> Sent {
         Reply::Done { answer, replayed } => Sent::Settled(Settled::Done { answer, replayed }),
         Reply::Refused(refusal) => Sent::Settled(Settled::Refused(refusal)),
         Reply::NotDone(Obstacle::Overloaded) => Sent::Overloaded,
-        // What this node knew of the leader's clock may have been old, and so the ask seemed to be; with the reply comes what
-        // time it is.
+        // A stale estimate of the leader's clock can make a request look expired. The response refreshes the
+        // estimate, so retry.
         Reply::NotDone(Obstacle::NotLeader | Obstacle::TooLate) => Sent::Nothing,
         Reply::NotDone(Obstacle::Settled) => Sent::NothingAtAll,
         Reply::Unknown => Sent::Unknown,
@@ -209,11 +210,11 @@ mod tests {
         let leadership = Leadership { term: 2, node: 1 };
         let told = Told { leadership, now: LogTime(1_000_000), secret: Secret([7; 16]) };
         let known = Known::told_at(told, at(50_000));
-        let ask = Ask::Query(Query::Product("shoe".parse().expect("an id")));
+        let ask = Ask::Query(Query::Product("shoe".parse().expect("valid id")));
         let deadline = Instant::now() + Duration::from_secs(5);
         let sent = |asked_at| request(&ask, known, (at(asked_at), at(50_000)), deadline);
         assert_eq!(sent(50_000).sent_at, LogTime(1_000_000));
         assert_eq!(sent(49_000).sent_at, LogTime(1_000_000 - 1_002));
-        assert!(sent(49_000).not_after >= LogTime(1_004_000), "the caller waits as long as it waits");
+        assert!(sent(49_000).not_after >= LogTime(1_004_000), "backdating does not shorten the deadline");
     }
 }

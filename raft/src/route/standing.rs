@@ -1,4 +1,4 @@
-//! In which leadership a shard can be asked now, and what log time it is there.
+//! Cache of a shard leader's term, log time and secret, which are needed to address requests to it.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -15,69 +15,68 @@ use crate::shard::request::Leadership;
 use crate::shard::standing::{Secret, Standing, Told};
 use crate::types::NodeId;
 
-/// How long another node may take to say in which leadership it can answer.
 const ASK_WITHIN: Duration = Duration::from_millis(250);
 
-/// After somebody was asked in vain, for how long nobody else asks.
+/// Time after a failed fetch during which the same node is not queried again.
 const IN_VAIN_FOR: Duration = Duration::from_millis(10);
 
-/// For how long what was told of log time is good, in milliseconds: since it is counted slowly, it is a tenth of a second behind by
-/// then, and what was asked after a key was refused would seem to be from before.
+/// Lifetime of a cached entry. The time estimate runs slow and lags by 100 ms at this age, so a request made
+/// after a refusal of its key could appear to precede it.
 const GOOD_FOR: u64 = 50_000;
 
-/// A leadership, and log time there: never later than it truly is.
+/// Leader info with a lower bound on the leader's log time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Known {
-    /// The leadership.
+    /// The leader and its term.
     pub leadership: Leadership,
-    /// What keys have to be hashed with.
+    /// Secret for hashing idempotency keys.
     pub secret: Secret,
-    /// Log time there, when it was last told.
+    /// Log time that the leader last reported.
     told: LogTime,
-    /// When that was, by this machine's clock.
+    /// Local [`ClockReading::boot_ms`] when that report was received.
     told_at: u64,
 }
 
 impl Known {
-    /// What was told at a moment.
     pub(super) fn told_at(told: Told, at: Moment) -> Known {
         let Told { leadership, now, secret } = told;
         Known { leadership, secret, told: now, told_at: at.boot }
     }
 
-    /// Log time there, at `at`. A leader's clock is slewed by up to a thousandth, so this one is counted slower by twice
-    /// that: what is sent must never seem to be sent later than it was.
+    /// Returns a lower bound on the leader's log time at `at`. The leader's clock may be slewed by 0.1%, so
+    /// this estimate runs 0.2% slow: a request must never appear newer than it is.
     pub fn now(&self, at: Moment) -> LogTime {
         let elapsed = at.boot.saturating_sub(self.told_at);
         self.told.after(Span(elapsed - elapsed / 500))
     }
 }
 
-/// What this node knows of one shard's leadership.
+/// This node's view of one shard's leader.
 #[derive(Debug)]
 pub struct Standings {
     shard: ShardId,
     local: watch::Receiver<Option<Standing>>,
     remote: Mutex<Option<Known>>,
-    /// Who was asked last in vain, and when. Held while somebody is asked: the others share what comes of it.
+    /// Target and time of the last failed fetch. Locked during a fetch, so that concurrent callers share its
+    /// result.
     asking: tokio::sync::Mutex<Option<(NodeId, Instant)>>,
     peers: Peers,
 }
 
 impl Standings {
-    /// Nothing is known but what the shard's own actor says in `local`.
+    /// Creates an empty cache. `local` is published by the shard's actor on this node.
     pub fn new(shard: ShardId, local: watch::Receiver<Option<Standing>>, peers: Peers) -> Standings {
         Standings { shard, local, remote: Mutex::default(), asking: tokio::sync::Mutex::default(), peers }
     }
 
-    /// The leadership of this very node, if it leads and can answer.
+    /// Returns this node's leader info if it leads the shard and is ready to serve.
     pub fn local(&self, at: Moment) -> Option<Known> {
         let standing = self.local.borrow();
         let standing = standing.as_ref()?;
         Some(Known::told_at(standing.tell(at), at))
     }
 
-    /// The leadership of `leader`, asked of it unless somebody else has just done so.
+    /// Returns the info of `leader`, fetching it unless it is cached or a fetch has just failed.
     pub async fn remote(&self, leader: NodeId) -> Option<Known> {
         let mut in_vain = self.asking.lock().await;
         if let Some(known) = self.known(leader, Moment::now()) {
@@ -99,20 +98,20 @@ impl Standings {
         self.known(leader, Moment::now())
     }
 
-    /// The leadership of `leader`, if it told of it lately.
+    /// Returns the cached info of `leader`, unless it has expired.
     pub fn known(&self, leader: NodeId, at: Moment) -> Option<Known> {
         let remote = *self.remote.lock().unwrap_or_else(PoisonError::into_inner);
         let is_good = |known: &Known| at.boot.saturating_sub(known.told_at) < GOOD_FOR;
         remote.filter(|known| known.leadership.node == leader && is_good(known))
     }
 
-    /// A leader told this just now: since it was underway for a while, it is later there by now.
+    /// Caches info just received from a leader. Transit delay makes its log time a lower bound.
     pub fn told(&self, told: Told) {
         let known = Known::told_at(told, Moment::now());
         *self.remote.lock().unwrap_or_else(PoisonError::into_inner) = Some(known);
     }
 
-    /// A node said that it does not lead in `leadership` any more.
+    /// Removes the cached entry if it is for `leader_term`.
     pub fn forget(&self, leadership: Leadership) {
         let mut remote = self.remote.lock().unwrap_or_else(PoisonError::into_inner);
         if remote.is_some_and(|known| known.leadership == leadership) {

@@ -1,4 +1,5 @@
-//! The shell of a shard's core: an actix actor that empties the inboxes, lets the core decide, and does what it wants.
+//! The actix actor that drives a shard's core: it drains the inbox, runs the core and performs the resulting
+//! actions.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -27,64 +28,64 @@ use super::stats::ShardStats;
 use crate::board::Board;
 use crate::desk::Desk;
 
-/// How often the core is told that time went by: where something depends on it, and where nothing does.
+/// Tick intervals while time-dependent work is pending, and while idle.
 const TICK: Duration = Duration::from_millis(10);
 const IDLE_TICK: Duration = Duration::from_millis(100);
-/// After a round that failed, how long until its end is told: so that a failing one is not repeated in a tight loop.
+/// Delay before reporting a failed leadership check, to avoid a tight retry loop.
 const ROUND_PAUSE: Duration = Duration::from_millis(10);
-/// For how many actions there stays room: for the replies to a full batch, and what goes with them.
+/// Capacity retained in the action buffer: enough for the replies to a full batch and related actions.
 const ACTIONS_KEPT: usize = 2 * COMMANDS_PER_BATCH;
 
-/// What a shard's actor is tied to.
+/// Handles that a shard's actor depends on.
 pub struct Surroundings {
-    /// The shard.
+    /// The shard's id.
     pub shard: ShardId,
-    /// Its inboxes.
+    /// The actor's inbox.
     pub inbox: Arc<Inbox>,
-    /// Its Raft group, from the moment that it runs.
+    /// The shard's Raft handle, set once the group is running.
     pub raft: Arc<OnceLock<Raft>>,
-    /// Whom to ask what time it is.
+    /// Client for reading the clocks of other nodes.
     pub estimates: Estimates,
-    /// Whom to ask whether this node still leads.
+    /// Quorum check that this node is still the leader.
     pub rounds: Arc<Rounds>,
-    /// Where products are shown.
+    /// Cache that receives updated products.
     pub board: Arc<Board>,
-    /// Where is laid out what is to be done outside, while this node leads.
+    /// Queue that receives payment tasks while this node leads.
     pub desk: Arc<Desk>,
-    /// Where it is told in which leadership this node can answer.
+    /// Channel that publishes the leader info while this node is ready to serve as leader.
     pub standing: watch::Sender<Option<Standing>>,
-    /// What is counted.
+    /// The shard's metrics.
     pub stats: Arc<ShardStats>,
-    /// When a snapshot is taken.
+    /// Policy for when to take a snapshot.
     pub pace: Pace,
 }
 
-/// The actor.
+/// The actor that owns one shard replica.
 pub struct ShardActor {
     core: Core<ReplyTo>,
     around: Surroundings,
     actions: Vec<Action<ReplyTo>>,
     proposer: Proposer,
-    /// Its frequent ticks, while something depends on them.
+    /// The `TICK` timer, which runs only while time-dependent work is pending.
     ticks: Option<SpawnHandle>,
-    /// It goes on with requests that wait once others had their turn.
+    /// Whether a run is already scheduled for the remaining requests.
     goes_on: bool,
 }
 
-/// Something is in the inboxes.
+/// Signal that the inbox is not empty.
 struct Wake;
 
 impl actix::Message for Wake {
     type Result = ();
 }
 
-/// Whoever waits may have gone away; then there is nobody to tell.
+/// Signals completion, ignoring a dropped receiver.
 fn tell(done: oneshot::Sender<()>) {
     let _gone = done.send(());
 }
 
 impl ShardActor {
-    /// The shell of `core`.
+    /// Creates an actor around `core`.
     pub fn new(core: Core<ReplyTo>, around: Surroundings) -> ShardActor {
         let proposer = Proposer::new(Arc::clone(&around.raft), Arc::clone(&around.inbox));
         ShardActor { core, around, actions: Vec::new(), proposer, ticks: None, goes_on: false }
@@ -97,7 +98,8 @@ impl ShardActor {
             self.on_work(ctx, at, work);
         }
         if self.admit(REQUESTS_AT_ONCE) && !self.goes_on {
-            // Not by way of the mailbox: actix empties that before it lets anybody else on this thread do anything.
+            // Yield instead of sending a message: actix drains the mailbox before it runs other tasks on this
+            // thread.
             self.goes_on = true;
             ctx.spawn(wrap_future(tokio::task::yield_now()).map(|(), actor: &mut ShardActor, ctx| {
                 actor.goes_on = false;
@@ -107,13 +109,13 @@ impl ShardActor {
         self.finish(ctx, Moment::now());
     }
 
-    /// Lets the core look at the oldest requests, about `most` of them. Whether others wait.
+    /// Passes roughly the oldest `limit` requests to the core. Returns whether more are queued.
     fn admit(&mut self, most: usize) -> bool {
         let (lots, is_rest) = self.around.inbox.take_requests(most);
         for Arrivals { since: arrived, confirmed, requests } in lots {
             #[cfg(feature = "simulation")]
             crate::simulation::arrived(self.around.shard, &requests);
-            // What was applied just now may have taken its time.
+            // Read the clock again, because the preceding work may have been slow.
             let message = Message::Requests { arrived, confirmed, requests };
             self.core.on_message(Moment::now(), message, &mut self.actions);
         }
@@ -154,18 +156,19 @@ impl ShardActor {
         }
     }
 
-    /// Has a snapshot taken when it is time for one.
+    /// Counts applied log bytes and triggers a snapshot when one is due.
     fn count_log(&mut self, ctx: &mut Context<ShardActor>, bytes: u64) {
         if !self.around.pace.log(bytes) {
             return;
         }
-        // There is none yet while what the log had at the start is applied; then the next entry has it taken.
+        // The handle is unset during log replay at startup. In that case the next entry triggers the
+        // snapshot.
         if let Some(raft) = self.around.raft.get().cloned() {
             self.around.pace.begin_anew();
             let snapshot = async move { raft.trigger().snapshot().await };
             ctx.spawn(wrap_future(snapshot).map(|result, _: &mut ShardActor, _| {
                 if let Err(error) = result {
-                    debug!(%error, "no snapshot: the shard is ending");
+                    debug!(%error, "snapshot skipped: the shard is shutting down");
                 }
             }));
         }
@@ -173,11 +176,12 @@ impl ShardActor {
 
     fn finish(&mut self, ctx: &mut Context<ShardActor>, at: Moment) {
         self.core.flush(at, &mut self.actions);
-        // First, lest those who are told of the end of a leadership hear that it goes on, or look for what they did in vain.
+        // Publish state before replying. Otherwise a caller could get `NotLeader` and still see this node as
+        // leader, or fail to read its own write.
         self.show();
         let mut actions = std::mem::take(&mut self.actions);
         actions.drain(..).for_each(|action| self.act(ctx, action));
-        // The room is kept for the next turn, but not that of a burst.
+        // Reuse the buffer, but release the excess from a burst.
         actions.shrink_to(ACTIONS_KEPT);
         self.actions = actions;
         self.keep_time(ctx, at);
@@ -188,7 +192,8 @@ impl ShardActor {
         self.around.stats.clock_spread(self.core.clock_spread());
     }
 
-    /// Ticks often while something depends on it, and only then: all replicas of all shards would keep an idle machine busy.
+    /// Starts the fast timer if the core needs it. Running it on every replica would keep an idle machine
+    /// busy.
     fn keep_time(&mut self, ctx: &mut Context<ShardActor>, at: Moment) {
         if self.ticks.is_none() && self.core.needs_time(at) {
             self.ticks = Some(ctx.run_interval(TICK, ShardActor::tick));
@@ -198,7 +203,7 @@ impl ShardActor {
     fn tick(&mut self, ctx: &mut Context<ShardActor>) {
         self.core.on_message(Moment::now(), Message::Tick, &mut self.actions);
         self.run(ctx);
-        // Not earlier: one request after the other would begin and end them each time.
+        // Stop the timer only on a tick, so that sequential requests do not each restart it.
         if let Some(ticks) = self.ticks.take_if(|_| !self.core.needs_time(Moment::now())) {
             ctx.cancel_future(ticks);
         }
@@ -222,7 +227,7 @@ impl ShardActor {
         }
     }
 
-    /// Shows what changed: products on the board, and in which leadership this node can answer.
+    /// Publishes changed products, sales statistics, payment tasks and leader info.
     fn show(&mut self) {
         let touched = self.core.engine_mut().touched();
         self.around.board.show(self.around.shard, touched).iter().for_each(tell_of_frozen);
@@ -239,7 +244,7 @@ impl ShardActor {
         });
     }
 
-    /// Lays out what is to be done outside, in the leadership in which this node can answer.
+    /// Updates the payment task queue. `leader_term` is `None` unless this node is a ready leader.
     fn lay_out(&self, leadership: Option<Leadership>, changed: Vec<SagaTasks>) {
         let (shard, desk) = (self.around.shard, &self.around.desk);
         let before = self.around.standing.borrow().as_ref().map(|standing| standing.leadership);
@@ -274,7 +279,7 @@ impl ShardActor {
         let asked = async move { estimates.gather(at, own).await };
         ctx.spawn(wrap_future(asked).map(|estimates, actor: &mut ShardActor, ctx| {
             if estimates.is_none() {
-                warn!(shard = %actor.around.shard, "no quorum tells its time");
+                warn!(shard = %actor.around.shard, "cannot read the clocks of a quorum of nodes");
             }
             actor.tell(ctx, Message::Estimates(estimates.unwrap_or_default()));
         }));
@@ -307,12 +312,12 @@ impl Actor for ShardActor {
             crate::simulation::restored(self.around.shard, applied, self.core.engine().hash());
         }
         let address = ctx.address();
-        // At most one wake-up is in the mailbox at a time, so it is never full; a closed one needs no wake-up.
+        // The mailbox holds at most one wakeup, so it is never full. A closed mailbox needs no wakeup.
         self.around.inbox.on_wake(move || drop(address.try_send(Wake)));
         if let Some(proposing) = self.proposer.take_task() {
             ctx.spawn(wrap_future(proposing.run()));
         }
-        // The inboxes are looked into as well: a push may have come before there was anyone to wake.
+        // Each tick also drains the inbox, in case a push happened before the waker was set.
         ctx.run_interval(IDLE_TICK, ShardActor::tick);
     }
 }
@@ -325,11 +330,11 @@ impl Handler<Wake> for ShardActor {
     }
 }
 
-/// A product that becomes frozen is worth a page to somebody, once on each node.
+/// Logs a newly frozen product. This happens once per node and should page an operator.
 fn tell_of_frozen(product: &ProductId) {
     error!(
         %product,
-        "a product is frozen, since its books do not add up: nothing of it is sold any more; `flashsale audit` \
-         shows what is wrong, and archiving it is all that can be done with it"
+        "product frozen because its accounting is inconsistent: it is no longer sold and can only be \
+         archived; run `flashsale audit` for details"
     );
 }

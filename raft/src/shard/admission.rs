@@ -1,4 +1,4 @@
-//! Admission: what the leader does with a request, in the order of arrival.
+//! Admission of requests on the leader, in arrival order.
 
 use engine::command::{Cancel, Checkout, Confirm, Release};
 use engine::{AHEAD, Command, Fingerprint, LogTime, Proposal, Query, Refusal, Shard};
@@ -13,12 +13,14 @@ use super::request::{Ask, Obstacle, Reply, Request};
 use super::stats::Stage;
 use super::twins::{Joined, Waiter};
 
-/// How many commands may be collected for proposals to come.
+/// Maximum number of commands waiting to be proposed.
 const COLLECTED_MAX: usize = 100_000;
 
 impl<R> Lead<R> {
-    /// Admits requests, the first of which came at `arrived`. If they are `confirmed`, this node led since they were asked, and no round
-    /// is needed to refuse them: all that others were told by then is in the state, and more can only have been added.
+    /// Admits `requests`, the first of which arrived at `arrived_at`.
+    ///
+    /// `is_confirmed` means that this node was confirmed as leader after the requests were made. Refusals and
+    /// reads then need no further check, because the state includes everything acknowledged up to that point.
     pub(super) fn admit_all(
         &mut self,
         engine: &Shard,
@@ -28,13 +30,14 @@ impl<R> Lead<R> {
     ) {
         let (count, waiting) = (requests.len(), self.backlog());
         self.arriving = arrived;
-        // After a lost proposal this node may not know of its end yet, and has forgotten who waits for what.
+        // After a lost batch, this node may have been deposed without knowing it, and it no longer tracks
+        // that batch's keys.
         self.is_confirmed = confirmed && !self.holds_back;
         self.collecting.reserve(count);
         let mut rest = requests.into_iter();
         while !rest.as_slice().is_empty() {
             let next = &rest.as_slice()[..rest.len().min(AHEAD)];
-            // What is turned away costs no more than this.
+            // Check the term and deadline first, so that rejected requests skip the prefetch.
             let open: SmallVec<[Result<LogTime, Obstacle>; AHEAD]> =
                 next.iter().map(|(request, _)| self.open_to(ctx.at, request)).collect();
             read_ahead(engine, next, &open);
@@ -46,19 +49,19 @@ impl<R> Lead<R> {
             }
         }
         self.is_confirmed = false;
-        // The others are decided, or wait for a twin.
+        // Requests that did not join the backlog were decided or are waiting on an in-flight key.
         let decided = count - (self.backlog() - waiting);
         ctx.passed(Stage::Queue, arrived, decided);
     }
 
-    /// Log time, if this leadership can say anything about `request`; else why it cannot.
+    /// Returns the current log time if `request` is addressed to this ready leader and has not expired.
     fn open_to(&self, at: Moment, request: &Request) -> Result<LogTime, Obstacle> {
         let now = self.now(at).filter(|_| request.leadership == self.leadership);
         let now = now.ok_or(Obstacle::NotLeader)?;
         if request.not_after < now { Err(Obstacle::TooLate) } else { Ok(now) }
     }
 
-    /// Admits `request`, which comes `now`, refuses it or parks it.
+    /// Answers, refuses, queues or parks `request`.
     fn admit(&mut self, engine: &Shard, ctx: &mut Context<'_, R>, request: Request, now: LogTime, reply: R) {
         let waiter = Waiter { reply, not_after: request.not_after };
         match request.ask {
@@ -86,8 +89,8 @@ impl<R> Lead<R> {
         }
     }
 
-    /// Gives the waiter back if the command, which was sent at the second of the two times, is new and there is room; and
-    /// whether a payment was let in for it.
+    /// Applies deduplication, the key fence and load shedding. If the command passes, returns the waiter and
+    /// whether payment capacity was reserved for it.
     fn pass(
         &mut self,
         engine: &Shard,
@@ -117,8 +120,11 @@ impl<R> Lead<R> {
         Some((waiter, pays.is_some()))
     }
 
-    /// A command that is new is collected, an attempt among others only if it fits beside what is in flight. None that `pays`
-    /// is refused here: the gate lets in what the state allows.
+    /// Queues a new command. An attempt is parked instead if it does not fit alongside pending claims, or if
+    /// others are already parked for its product.
+    ///
+    /// A command with `has_payment_slot` is never refused here, because payment admission only considers
+    /// commands that the state allows.
     fn take_in(
         &mut self,
         engine: &Shard,
@@ -149,7 +155,7 @@ impl<R> Lead<R> {
         }
     }
 
-    /// What is known of a key already; gives the waiter back if that is nothing.
+    /// Handles a key that is already recorded or in flight. Returns the waiter if the key is new.
     fn known(
         &mut self,
         engine: &Shard,
@@ -181,9 +187,10 @@ impl<R> Lead<R> {
         None
     }
 
-    /// A later send of the key was answered, or may have been. What the state refuses anyway can be refused again; whoever is
-    /// told that the key is settled knows that nothing came of any send until now, so that it must be as certain as a refusal,
-    /// and settles earlier sends like one.
+    /// Rejects a send that a later send of the same key has, or may have, superseded.
+    ///
+    /// If the state refuses the attempt anyway, that refusal is returned. `Superseded` promises that no send
+    /// of the key has taken effect so far, so it needs the same leadership check and fencing as a refusal.
     fn turn_away(
         &mut self,
         engine: &Shard,
@@ -198,16 +205,13 @@ impl<R> Lead<R> {
         }
     }
 
-    /// The proposal is under way; who waits for it stands with its key, if it has one.
+    /// Registers the waiter: under the proposal's key if it has one, otherwise in the proposal's metadata.
     fn under_way(&mut self, proposal: Proposal, waiter: Waiter<R>, pays: bool) -> Item<R> {
         let mut stake = Stake { waiter: None, claim: None, arrived: self.arriving, pays };
         match &proposal.key {
             Some(key) => {
                 let joined = self.twins.join(key, waiter);
-                debug_assert!(
-                    matches!(joined, Joined::First),
-                    "a key that was under way was dealt with before"
-                );
+                debug_assert!(matches!(joined, Joined::First), "in-flight keys are deduplicated earlier");
             }
             None => stake.waiter = Some(waiter),
         }
@@ -215,7 +219,7 @@ impl<R> Lead<R> {
     }
 }
 
-/// Reads ahead for what is about to be considered.
+/// Prefetches the state that the valid commands in `requests` will access.
 fn read_ahead<R>(engine: &Shard, requests: &[(Request, R)], open: &[Result<LogTime, Obstacle>]) {
     let commands = requests.iter().zip(open).filter_map(|((request, _), open)| match (&request.ask, open) {
         (Ask::Command(command, key), Ok(_)) => Some((command, key.as_ref())),
@@ -224,8 +228,8 @@ fn read_ahead<R>(engine: &Shard, requests: &[(Request, R)], open: &[Result<LogTi
     engine.read_ahead(commands);
 }
 
-/// Whether a command is about a reservation or an order that is not there: it is refused like a read of it, for anybody
-/// can make up ids, and each would cost a place in the log.
+/// Returns whether `command` refers to a reservation or order that does not exist. Such commands are refused
+/// like reads, so that made-up ids cannot fill the log.
 fn is_about_nothing(engine: &Shard, command: &Command) -> bool {
     let query = match command {
         Command::Cancel(Cancel { reservation, .. })

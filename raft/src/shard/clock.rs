@@ -1,26 +1,26 @@
-//! Log time on a node: what a leader proposes by, and what every node takes it to be.
+//! The leader's log clock and the time readings that nodes exchange.
 //!
-//! Durations come from the machine's monotonic clock. A clock goes on where the one before it was; only where nobody knows
-//! that do wall clocks play a part, and then by a quorum's lower median, so one node's wall clock off by a day moves no
-//! hold.
+//! Elapsed time comes from the monotonic clock, and a new leader continues from its predecessor's log time.
+//! Wall clocks count only through the lower median of a quorum, so one wrong wall clock cannot shift hold
+//! expiry.
 
 use bincode::{Decode, Encode};
 use engine::{LogTime, Span};
 use rustix::time::{ClockId, clock_gettime};
 
-/// A moment on this machine.
+/// A reading of this machine's monotonic and wall clocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Moment {
-    /// Milliseconds of `CLOCK_BOOTTIME`: monotonic, and goes on while the machine sleeps.
+    /// `CLOCK_BOOTTIME` in milliseconds. Monotonic, and advances during suspend.
     pub boot: u64,
-    /// Milliseconds since the Unix epoch by the wall clock: whatever somebody set it to.
+    /// Wall clock in milliseconds since the Unix epoch. May jump.
     pub wall: u64,
-    /// As `boot`, in microseconds: to measure with.
+    /// `CLOCK_BOOTTIME` in microseconds, for latency measurements.
     pub micros: u64,
 }
 
 impl Moment {
-    /// The moment that it is. Cost: two system calls through the vDSO.
+    /// Reads both clocks. Costs two vDSO calls.
     pub fn now() -> Moment {
         #[cfg(feature = "simulation")]
         if let Some(host) = crate::simulation::host() {
@@ -32,7 +32,7 @@ impl Moment {
     }
 }
 
-/// [`Moment::micros`] of now. Cost: one system call through the vDSO.
+/// Returns the current [`ClockReading::boot_us`]. Costs one vDSO call.
 pub(super) fn micros() -> u64 {
     #[cfg(feature = "simulation")]
     if let Some(host) = crate::simulation::host() {
@@ -42,48 +42,51 @@ pub(super) fn micros() -> u64 {
     u64::try_from(time.tv_sec).unwrap_or(0) * 1_000_000 + u64::try_from(time.tv_nsec).unwrap_or(0) / 1_000
 }
 
-/// What a node says of the time.
+/// The times that a node reports to its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct NodeTime {
-    /// What it knows of log time, from leading or from what a leader said of late: where a clock is anchored.
+    /// The node's estimate of log time, from its own term or a recent leader response. Used to anchor a new
+    /// clock.
     pub led: Option<LedTime>,
-    /// Its wall clock: what a clock is steered towards, and anchored at if nobody knows log time. The log's own time always
-    /// trails a little, so a clock steered towards that would fall behind without end.
+    /// The node's wall clock. Used for steering, and as the anchor if no node knows log time. Estimates of
+    /// log time always lag slightly, so steering toward them would drift without bound.
     pub wall: LogTime,
 }
 
-/// Log time as it went on in one leadership. Ordered by who knows better: of a later leadership first, then the later time,
-/// since what came late shows too early a time, and nothing shows too late a one.
+/// An estimate of log time in one leader term.
+///
+/// The greatest value is the best estimate: a later term wins, then a later time, because delays only make an
+/// estimate too early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct LedTime {
-    /// The term of the leadership.
+    /// The leader's term.
     pub term: u64,
-    /// What log time is by it, or was a little ago.
+    /// Log time, possibly lagging slightly.
     pub log: LogTime,
 }
 
 impl NodeTime {
-    /// The same, `span` later.
+    /// Returns these times advanced by `duration`.
     pub fn after(self, span: Span) -> NodeTime {
         let led = self.led.map(|led| LedTime { log: led.log.after(span), ..led });
         NodeTime { led, wall: self.wall.after(span) }
     }
 
-    /// What the node takes log time to be.
+    /// Returns the estimated log time, falling back to the wall clock.
     pub fn log(self) -> LogTime {
         self.led.map_or(self.wall, |led| led.log)
     }
 }
 
-/// How fast a clock may be steered, in millionths: what `held` may end early or late by.
+/// Maximum slew rate, which bounds how early or late a hold can expire.
 const SLEW_MAX_PPM: i64 = 1_000;
-/// Over how long a difference is steered away, if the limit allows.
+/// Period over which an offset is corrected, subject to the slew limit.
 const HORIZON_MS: i64 = 10_000;
-/// By how much everything that a quorum knows of log time may have come late, and how far behind the log's newest time a
-/// wall clock may lie. Beyond that the wall clocks are taken to be wrong: somebody has set them.
+/// Maximum plausible lag of a quorum's estimate behind the wall clocks, or of a wall clock behind log time.
+/// Beyond this, the wall clocks are assumed to be wrong.
 const LATE_MAX: Span = Span(5_000);
 
-/// A leader's clock. It never goes back and never jumps.
+/// A leader's clock. It never goes back or jumps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogClock {
     anchor: LogTime,
@@ -92,13 +95,17 @@ pub struct LogClock {
 }
 
 impl LogClock {
-    /// A clock that goes on where the newest leadership was that a quorum's nodes know of, as the one knows that knows
-    /// best; at the lower median of their wall clocks if none knows; and never before the log's newest time. If the wall
-    /// clocks are a little ahead of what is known, they are right, and what is known came late: no node's clock alone can
-    /// bring that about, since of two the earlier counts. `newest` must be the time of the newest entry, not of what
-    /// happens to be applied: wall clocks are held against it too.
+    /// Creates a clock from the `times` reported by a quorum.
+    ///
+    /// The clock starts at the best estimate of the latest term, or at the lower median of the wall clocks if
+    /// there is no estimate, and never before `newest`. If that median is slightly ahead of the estimate, the
+    /// estimate is assumed to lag and the median is used. One fast wall clock cannot cause this, because the
+    /// earlier of two counts.
+    ///
+    /// `newest` must be the time of the newest log entry, not merely of the last applied one, because wall
+    /// clocks are also validated against it.
     pub fn anchored(at: Moment, newest: LogTime, times: &[NodeTime]) -> LogClock {
-        // What is in the log is known as well, and what anybody knows of less came late.
+        // An estimate earlier than the newest entry must be lagging.
         let led = times.iter().filter_map(|time| time.led).max().map(|led| led.log.max(newest));
         let wall = median_wall(times, led.unwrap_or(newest));
         let began_late = |led: LogTime| wall.filter(|wall| *wall > led && wall.since(led) <= LATE_MAX);
@@ -107,15 +114,15 @@ impl LogClock {
         LogClock { anchor, anchored_at: at.boot, slew_ppm: 0 }
     }
 
-    /// Log time at `at`.
+    /// Returns the log time at `at`.
     pub fn now(&self, at: Moment) -> LogTime {
         let elapsed = at.boot.saturating_sub(self.anchored_at);
         let slewed = i128::from(elapsed) * i128::from(1_000_000 + self.slew_ppm) / 1_000_000;
         self.anchor.after(Span(u64::try_from(slewed).unwrap_or(0)))
     }
 
-    /// Steers towards the lower median of the wall clocks that may be right, at most [`SLEW_MAX_PPM`], and tells how far
-    /// all of them lie apart.
+    /// Slews toward the lower median of the plausible wall clocks, by at most [`SLEW_MAX_PPM`]. Returns the
+    /// spread of all wall clocks.
     pub fn steer(&mut self, at: Moment, times: &[NodeTime]) -> Span {
         let now = self.now(at);
         *self = LogClock { anchor: now, anchored_at: at.boot, slew_ppm: 0 };
@@ -130,11 +137,11 @@ impl LogClock {
     }
 }
 
-/// The lower median of the wall clocks that may be right, where log time has come to `known`.
+/// Returns the lower median of the wall clocks that are plausible given `log_time`.
 ///
-/// Log time never ran ahead of a quorum's clocks. So one that lies far behind it is wrong, and must not be the earlier of
-/// two: log time would stand still by it, and jump with the next leader that goes by the other. If more than half lie
-/// behind, it is log time that is ahead, since more than one clock was wrong once: then they count, and it goes on.
+/// Log time does not normally run ahead of a quorum's clocks, so a clock far behind it is ignored. Otherwise
+/// it would stall log time, which would then jump under the next leader. If most clocks are far behind, log
+/// time itself is ahead (several clocks were once wrong), and all clocks count.
 fn median_wall(times: &[NodeTime], known: LogTime) -> Option<LogTime> {
     let walls = times.iter().map(|time| time.wall);
     let is_behind = |wall: &LogTime| known.since(*wall) > LATE_MAX;
@@ -222,11 +229,19 @@ mod tests {
     fn what_came_late_is_made_good_by_the_wall_clocks_unless_somebody_has_set_them() {
         let begun = |times: &[NodeTime]| LogClock::anchored(at(0), LogTime(0), times).now(at(0)).0;
         assert_eq!(begun(&[led(4, 5_000, 9_000), wall(LogTime(9_010))]), 9_000);
-        assert_eq!(begun(&[led(4, 5_000, 9_000), wall(LogTime(4_000))]), 5_000, "of two the earlier counts");
-        assert_eq!(begun(&[led(4, 5_000, DAY), wall(LogTime(DAY))]), 5_000, "an hour is not late");
+        assert_eq!(
+            begun(&[led(4, 5_000, 9_000), wall(LogTime(4_000))]),
+            5_000,
+            "the earlier of two clocks counts"
+        );
+        assert_eq!(
+            begun(&[led(4, 5_000, DAY), wall(LogTime(DAY))]),
+            5_000,
+            "an offset this large is not lag"
+        );
     }
 
-    /// Whoever knows anything heard it six seconds late; the log knows more, and is two seconds behind.
+    /// The only estimate lags by six seconds, and the newest log entry by two.
     #[test]
     fn what_the_log_knows_counts_beside_what_came_later_than_that() {
         let (newest, now) = (LogTime(12_000), LogTime(14_000));
@@ -238,11 +253,15 @@ mod tests {
     fn a_wall_clock_far_behind_the_log_is_wrong_and_not_the_earlier_of_two() {
         let (newest, now) = (LogTime(2 * DAY), LogTime(2 * DAY + 7_000));
         let begun = |times: &[NodeTime]| LogClock::anchored(at(0), newest, times).now(at(0));
-        assert_eq!(begun(&[wall(LogTime(DAY)), wall(now)]), now, "nothing stood still but the shard");
+        assert_eq!(begun(&[wall(LogTime(DAY)), wall(now)]), now, "the shard was only idle");
         let led_late = NodeTime { led: Some(LedTime { term: 4, log: newest }), wall: LogTime(DAY) };
-        assert_eq!(begun(&[led_late, wall(LogTime(now.0 - 3_000))]), LogTime(now.0 - 3_000), "it came late");
+        assert_eq!(
+            begun(&[led_late, wall(LogTime(now.0 - 3_000))]),
+            LogTime(now.0 - 3_000),
+            "the estimate lagged"
+        );
         let a_little = LogTime(newest.0 - LATE_MAX.0);
-        assert_eq!(begun(&[wall(a_little), wall(now)]), newest, "of what may be right the earlier counts");
+        assert_eq!(begun(&[wall(a_little), wall(now)]), newest, "the earlier plausible clock counts");
         let three = [LogTime(DAY), now, LogTime(3 * DAY)].map(wall);
         assert_eq!(begun(&three), now);
     }
@@ -255,7 +274,7 @@ mod tests {
             let mut clock = LogClock::anchored(at(0), newest, &times);
             assert_eq!(clock.now(at(0)), newest);
             clock.steer(at(0), &times);
-            assert_eq!(clock.now(at(1_000)), newest.after(Span(999)), "it goes on, and more slowly");
+            assert_eq!(clock.now(at(1_000)), newest.after(Span(999)), "the clock advances, slewed down");
         }
     }
 

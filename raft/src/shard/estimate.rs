@@ -1,4 +1,4 @@
-//! What a quorum of nodes takes log time to be.
+//! Polls other nodes for their wall clocks and estimates of log time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,15 +16,14 @@ use crate::members::Roster;
 use crate::peer::Peers;
 use crate::types::NodeId;
 
-/// How long is waited for a quorum.
 const QUORUM_WITHIN: Duration = Duration::from_millis(300);
-/// How long is waited for the others once a quorum is there: the more, the better the median.
+/// Extra wait for the remaining nodes once a quorum has responded. More samples improve the median.
 const OTHERS_WITHIN: Duration = Duration::from_millis(30);
 
-/// How long an answer may take in all, so that what it tells is no older than that.
+/// Maximum round-trip time of a usable response, which bounds its staleness.
 const WORTH_SOMETHING: Span = Span(300);
 
-/// Asks the nodes of a shard what time it is.
+/// Client that reads the clocks of a shard's voters.
 #[derive(Clone, Debug)]
 pub struct Estimates {
     peers: Peers,
@@ -34,12 +33,13 @@ pub struct Estimates {
 }
 
 impl Estimates {
-    /// Asks those of `roster` who vote, without this node, which is `own`.
+    /// Creates a poller for the voters in `membership` other than `local_id`.
     pub fn new(peers: Peers, shard: ShardId, own: NodeId, roster: Roster) -> Estimates {
         Estimates { peers, shard, own, roster }
     }
 
-    /// The estimates of a quorum or more, with this node's `own` of `at`; nothing if no quorum answers in time.
+    /// Returns the times of at least a quorum, including this node's `own_time` read at `at`. Returns `None`
+    /// if no quorum responds in time.
     pub async fn gather(&self, at: Moment, own: NodeTime) -> Option<Vec<NodeTime>> {
         let members = self.roster.get();
         let mut others = members.all_voters();
@@ -61,14 +61,14 @@ impl Estimates {
                 deadline = deadline.min(Instant::now() + OTHERS_WITHIN);
             }
         }
-        // Each was true when it came; meanwhile it is later.
+        // Advance each sample by the time since it was received.
         let boot = Moment::now().boot;
         let brought_up = |(time, came): (NodeTime, Moment)| time.after(Span(boot.saturating_sub(came.boot)));
         members.is_majority(&answered).then(|| estimates.into_iter().map(brought_up).collect())
     }
 
-    /// What log time is, as the node says that leads in `leadership`: right when it comes, or late by as much as an answer may
-    /// take. Nothing if that node does not answer in time, does not lead any more, or has no clock yet.
+    /// Returns the log time reported by the leader of `leader_term`, which may lag by up to the round-trip
+    /// time. Returns `None` if that node does not respond in time, or reports no time for that term.
     pub async fn of_leader(&self, leadership: Leadership) -> Option<LogTime> {
         let said = self.estimate(leadership.node, Instant::now() + QUORUM_WITHIN).await?.led?;
         (said.term == leadership.term).then_some(said.log)
@@ -87,13 +87,16 @@ impl Estimates {
     }
 }
 
-/// What an answer that took so long is worth, where this node's wall clock shows `own`. It was true somewhen since it was
-/// asked for, and nobody knows when. Where `own` is among the times that the other wall clock may show by now, the two
-/// agree as far as anybody can tell, so it is taken to show the same: as the earlier of two it would hold log time back by
-/// the way of its answer, and the next leader would make that up at once. Everything else is taken to be true when it comes:
-/// so it may show too early a time, and never too late a one, which is what the latest of all that nodes know rests on
-/// ([`super::clock::LedTime`]). An answer that lay here for long, since this machine stood still, is worth nothing: the
-/// call's own deadline does not tell, for answer and deadline are found together when the machine goes on.
+/// Adjusts a response for its round-trip time `rtt`, or discards it if it is too old.
+///
+/// The peer read its clocks at an unknown point during the round trip. If `local_wall` is within the range
+/// that the peer's wall clock could show by now, the two are treated as equal. Otherwise network delay would
+/// hold log time back, and the next leader would jump forward to catch up. All other values are treated as
+/// current on receipt, so they can be too early but never too late, as [`super::clock::LogTimeEstimate`]
+/// requires.
+///
+/// The call's deadline cannot replace the age check: after a local pause, the response and the timeout become
+/// ready together.
 fn worth(answer: NodeTime, took: Span, own: LogTime) -> Option<NodeTime> {
     let may_show = answer.wall..=answer.wall.after(took);
     let wall = if may_show.contains(&own) { own } else { answer.wall };
@@ -111,11 +114,7 @@ mod tests {
     #[test]
     fn an_answer_is_taken_as_it_comes_and_one_from_before_a_pause_is_worth_nothing() {
         for other in [LogTime(4_999), LogTime(5_301)] {
-            assert_eq!(
-                worth(ANSWER, Span(20), other),
-                Some(ANSWER),
-                "nobody knows which way took how much of it"
-            );
+            assert_eq!(worth(ANSWER, Span(20), other), Some(ANSWER), "the one-way delay is unknown");
             assert_eq!(worth(ANSWER, WORTH_SOMETHING, other), Some(ANSWER));
             assert_eq!(worth(ANSWER, Span(WORTH_SOMETHING.0 + 1), other), None);
         }
@@ -123,7 +122,7 @@ mod tests {
 
     #[test]
     fn a_wall_clock_that_may_agree_with_this_nodes_is_not_behind_it_by_the_way_of_an_answer() {
-        let wall = |own| worth(ANSWER, Span(130), LogTime(own)).expect("it came in time").wall.0;
+        let wall = |own| worth(ANSWER, Span(130), LogTime(own)).expect("within the RTT limit").wall.0;
         assert_eq!([4_999, 5_000, 5_130, 5_131].map(wall), [5_000, 5_000, 5_130, 5_000]);
         assert_eq!(worth(ANSWER, Span(130), LogTime(5_130)).and_then(|time| time.led), ANSWER.led);
     }

@@ -1,4 +1,4 @@
-//! The gate: whether a payment by the provider is let in, seeing that the provider takes only so many a second.
+//! Admission control for payments, based on the payment provider's rate limit.
 
 use std::sync::Arc;
 
@@ -6,16 +6,17 @@ use engine::limits::PROVIDER_GRACE;
 use engine::view::ReservationStatus;
 use engine::{AccountName, Answer, Command, LogTime, Query, Shard, Span};
 
-/// Knows how much waits for the provider's accounts on this node.
+/// Admission control backed by this node's queue of provider calls.
 pub trait Gate: Send + Sync {
-    /// Whether a payment that begins now at `account` is served within `within`. If so, it counts from now on.
+    /// Reserves capacity and returns `true` if a payment on `account` that starts now can be served within
+    /// `timeout`.
     fn admits(&self, account: &AccountName, within: Span) -> bool;
 
-    /// A payment that was let in at `account` will not come, and counts no more: nothing came of the command that wanted it.
+    /// Releases the capacity reserved for a payment whose command had no effect.
     fn forgoes(&self, account: &AccountName);
 }
 
-/// Lets everything in: for a node that has no provider to look after.
+/// Admits every payment. Used on nodes without a payment provider.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Open;
 
@@ -27,13 +28,14 @@ impl Gate for Open {
     fn forgoes(&self, _account: &AccountName) {}
 }
 
-/// A gate that many shards share.
+/// Payment admission shared by all shards.
 pub type SharedGate = Arc<dyn Gate>;
 
-/// The account that a command wants to pay at, and how long it is until the payment's units are given back whatever became
-/// of it: what it waits for its turn does not count towards the time that a payment has once it began. What the engine
-/// would refuse as it is now is none of the gate's business, as far as attempts go, and payments of what is not held: nobody
-/// is to be told to wait for what will not be, and no place is kept for it.
+/// Returns the account that `command` pays through and the time until its units are released regardless of
+/// the outcome. Queueing time does not count toward the payment's own timeout.
+///
+/// Returns `None` for other commands, for purchases that the engine would refuse and for reservations that
+/// are not held. Those should be refused without reserving capacity or asking the client to retry.
 pub(super) fn wanted<'c>(
     engine: &Shard,
     command: &'c Command,
@@ -58,7 +60,7 @@ pub(super) fn wanted<'c>(
     Some((account, left))
 }
 
-/// The account of a command that the gate let in.
+/// Returns the provider account of a payment command.
 pub(super) fn account(command: &Command) -> Option<&AccountName> {
     match command {
         Command::Pay(pay) => Some(&pay.means.account),

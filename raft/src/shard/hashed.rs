@@ -1,12 +1,12 @@
-//! Tables whose keys are hashes already.
+//! Hash map for keys that are already hashes.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
-/// A table by keys that outsiders cannot foresee, being hashes under a secret: nothing is gained by hashing them again.
+/// Map whose keys are keyed hashes. Clients cannot predict them, so hashing them again would add nothing.
 pub(super) type Hashed<K, V> = HashMap<K, V, BuildHasherDefault<AsItIs>>;
 
-/// Takes the first eight bytes of a key for its hash.
+/// Hasher that uses the first eight bytes of a key as its hash.
 #[derive(Debug, Default)]
 pub(super) struct AsItIs(u64);
 
@@ -21,7 +21,7 @@ impl Hasher for AsItIs {
         self.0 = key;
     }
 
-    /// The length of an array, which all keys of a table share.
+    /// Ignores an array's length prefix, which is the same for all keys of a map.
     fn write_usize(&mut self, _length: usize) {}
 
     fn finish(&self) -> u64 {

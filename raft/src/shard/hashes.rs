@@ -1,24 +1,24 @@
-//! The state hashes that a replica remembers, so that replicas can be compared at a log index that both have.
+//! Recent state hashes, kept so that replicas can be compared at a common log index.
 
 use std::collections::VecDeque;
 
-/// How many of the newest indexes are remembered, one by one.
+/// Number of most recent indexes whose hashes are all kept.
 const NEWEST_KEPT: usize = 1_024;
-/// Of older ones, every so-manieth is: a replica that is further behind than the newest reach meets those.
+/// Spacing of the older hashes, which allow comparison with a lagging replica.
 const MARK_EVERY: u64 = 64;
-/// How many of these are kept.
 const MARKS_KEPT: usize = 1_024;
 
-/// State hashes by log index: all of the newest, and marks that reach 65,536 entries back. 32 KiB at most.
+/// State hashes by log index: every recent one, plus checkpoints reaching 65,536 entries back. Uses at most
+/// 32 KiB.
 #[derive(Clone, Debug, Default)]
 pub struct Hashes {
-    /// Oldest first, as the marks.
+    /// `(index, hash)` pairs, oldest first in both queues.
     newest: VecDeque<(u64, u64)>,
     marks: VecDeque<(u64, u64)>,
 }
 
 impl Hashes {
-    /// Remembers the hash of the state after the entry at `index`. Indexes only grow.
+    /// Records the state hash after the entry at `index`. Indexes must increase.
     pub(super) fn remember(&mut self, index: u64, hash: u64) {
         push(&mut self.newest, NEWEST_KEPT, (index, hash));
         if index.is_multiple_of(MARK_EVERY) {
@@ -26,18 +26,17 @@ impl Hashes {
         }
     }
 
-    /// Forgets all: another state is in the place of the one that they were of.
     pub(super) fn forget(&mut self) {
         self.newest.clear();
         self.marks.clear();
     }
 
-    /// The hash at each of the newest indexes, oldest first.
+    /// Returns the recent `(index, hash)` pairs, oldest first.
     pub fn newest(&self) -> impl Iterator<Item = (u64, u64)> {
         self.newest.iter().copied()
     }
 
-    /// The hash at `index`, if it is remembered.
+    /// Returns the hash at `index`, if it is retained.
     pub fn at(&self, index: u64) -> Option<u64> {
         [&self.newest, &self.marks].into_iter().find_map(|kept| {
             let found = kept.binary_search_by_key(&index, |&(index, _)| index).ok()?;
@@ -45,8 +44,8 @@ impl Hashes {
         })
     }
 
-    /// Indexes that are worth asking another replica for, with their hashes: some two dozen at the most, dense where
-    /// replicas that keep up meet, and sparser the further back.
+    /// Returns up to 24 `(index, hash)` pairs to compare with another replica, spaced exponentially from
+    /// newest to oldest.
     pub fn sample(&self) -> Vec<(u64, u64)> {
         [&self.newest, &self.marks].into_iter().flat_map(sparser).collect()
     }
@@ -59,7 +58,7 @@ fn push(kept: &mut VecDeque<(u64, u64)>, most: usize, hash: (u64, u64)) {
     kept.push_back(hash);
 }
 
-/// The newest, and those that are 1, 3, 7, 15, … before it.
+/// Yields the newest element and those 1, 3, 7, 15, … positions before it.
 fn sparser(kept: &VecDeque<(u64, u64)>) -> impl Iterator<Item = (u64, u64)> {
     let back = std::iter::successors(Some(0_usize), |back| Some(2 * back + 1));
     back.map_while(|back| kept.len().checked_sub(1 + back)).map(|place| kept[place])
@@ -75,7 +74,7 @@ mod tests {
         hashes
     }
 
-    /// Whether something that `asker` samples is remembered by `other`.
+    /// Returns whether `other` has any of the hashes that `local` samples.
     fn meet(asker: &Hashes, other: &Hashes) -> bool {
         asker.sample().into_iter().any(|(index, hash)| other.at(index) == Some(hash))
     }
@@ -88,7 +87,7 @@ mod tests {
             let behind = up_to(furthest - behind);
             assert!(meet(&behind, &ahead) && meet(&ahead, &behind));
         }
-        assert!(!meet(&up_to(furthest - 70_000), &ahead), "that is too far");
+        assert!(!meet(&up_to(furthest - 70_000), &ahead), "beyond the retained range");
     }
 
     #[test]

@@ -1,27 +1,27 @@
-//! What a node that does not lead knows of log time: what leaders said when they were asked, and how long ago that was.
+//! A follower's estimate of the leader's clock, extrapolated from polled samples.
 //!
-//! What a leader said may have come late, by the way that an answer may take; it never comes early. So of all that was heard
-//! of one leadership, what shows the latest time is nearest the truth. How late the others came must not count: each
-//! failover would set log time back by it, and the next one forward, and holds would end early.
+//! Network delay only makes a sample too early, so the sample that extrapolates to the latest time is the
+//! most accurate. Using the others would move log time back on one failover and forward on the next, which
+//! would expire holds early.
 //!
-//! The times of batches do not count. A batch may have lain in a log for as long as nobody had a majority, or this node was
-//! away, and nobody can tell by it for how long.
+//! Batch timestamps are not used as samples: a batch may have waited in a log for an unknown time while there
+//! was no quorum or this node was down.
 
 use engine::{LogTime, Span};
 
 use super::clock::{LedTime, Moment};
 use super::request::Leadership;
 
-/// For how long what was heard counts, twice at most, and for how long after the last that was heard anything does. A
-/// leader may slow down by a thousandth, so what is known is wrong by two hundredths of a second at most.
+/// Length of a sample window. A sample counts for up to two windows, and the estimate expires after one
+/// window without samples. With the leader slewing by at most 0.1%, the error stays within 20 ms.
 const KEPT: Span = Span(10_000);
 
-/// What was heard of the newest leadership.
+/// Estimate of the clock of the latest known leader term.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Hearsay {
     leadership: Option<Leadership>,
     heard_at: u64,
-    /// The best that was heard since `since`, and in the span before.
+    /// Best sample of the current window.
     best: Option<Heard>,
     before: Option<Heard>,
     since: u64,
@@ -40,12 +40,12 @@ impl Heard {
 }
 
 impl Hearsay {
-    /// Who leads in `leadership` said that log time is `log`; or this node itself led in it until now.
+    /// Records a log time reported by the leader of `leader_term`, or by this node as it steps down.
     pub(super) fn heard(&mut self, at: Moment, leadership: Leadership, log: LogTime) {
         if self.leadership.is_some_and(|known| leadership < known) {
             return;
         }
-        // After a silence nothing from before it counts: the leader may have slowed down for all that time.
+        // Discard all samples after a long gap, during which the leader may have been slewing down.
         let silent = at.boot.saturating_sub(self.heard_at) > KEPT.0;
         if self.leadership != Some(leadership) || silent {
             *self = Hearsay { leadership: Some(leadership), since: at.boot, ..Hearsay::default() };
@@ -60,12 +60,12 @@ impl Hearsay {
         }
     }
 
-    /// Whether something was heard of `leadership` within `span` before `at`.
+    /// Returns whether the last sample is from `leader_term` and younger than `max_age`.
     pub(super) fn is_of(&self, leadership: Leadership, at: Moment, span: Span) -> bool {
         self.leadership == Some(leadership) && at.boot.saturating_sub(self.heard_at) < span.0
     }
 
-    /// Log time at `at`, if anything was heard of late.
+    /// Returns the estimated log time at `at`, or `None` without a recent sample.
     pub(super) fn now(&self, at: Moment) -> Option<LedTime> {
         let term = self.leadership?.term;
         let silent = at.boot.saturating_sub(self.heard_at);
@@ -133,7 +133,7 @@ mod tests {
         let truth = |boot: u64| 5_000 + boot - boot / 1_000;
         for boot in (0..600_000).step_by(1_000) {
             hearsay.heard(at(boot), FIRST, LogTime(truth(boot)));
-            let off = now(&hearsay, boot).expect("just heard").abs_diff(truth(boot));
+            let off = now(&hearsay, boot).expect("sample was just recorded").abs_diff(truth(boot));
             assert!(off <= 21, "{off} ms off after {boot} ms");
         }
     }

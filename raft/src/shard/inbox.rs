@@ -1,4 +1,5 @@
-//! The two inboxes of a shard's actor: what was decided elsewhere, first and never dropped, and what people want.
+//! A shard actor's inbox: a priority queue for internal work, which is never dropped, and a bounded queue for
+//! client requests.
 
 use std::collections::VecDeque;
 use std::iter;
@@ -15,47 +16,48 @@ use super::reply::ReplyTo;
 use super::request::Request;
 use crate::types::LogId;
 
-/// How many requests may wait for the actor; one more is overload, told at once. It takes some tens of milliseconds for so many.
+/// Capacity of the request queue. Further requests are shed immediately. Draining a full queue takes tens of
+/// milliseconds.
 const REQUESTS_MAX: usize = 100_000;
-/// After how many requests the actor lets others on its thread have their turn: heartbeats must not wait for a crowd.
+/// Number of requests after which the actor yields its thread, so that load does not delay heartbeats.
 pub(super) const REQUESTS_AT_ONCE: usize = 4_096;
-/// Up to how many requests that came apart go together: the actor reads ahead, and looks at the clock, once for all of them.
+/// Size up to which separately queued requests are grouped, to amortize prefetching and clock reads.
 const LOT: usize = 1_024;
 
-/// What must be looked at before any request.
+/// Internal work, handled before any client request.
 pub enum Work {
-    /// Entries were committed. `done` is told once they are applied.
+    /// Applies committed entries.
     Committed {
-        /// The entries, in the order of the log.
+        /// The entries, in log order.
         entries: Vec<Committed>,
-        /// How many bytes of log they are.
+        /// Total payload size of the entries.
         bytes: u64,
-        /// Told once they are applied.
+        /// Signaled once the entries are applied.
         done: oneshot::Sender<()>,
     },
-    /// The core is to be told something.
+    /// Passes a message to the core.
     Tell(Message<ReplyTo>),
-    /// A state from a snapshot takes the place of this one.
+    /// Replaces the state with one loaded from a snapshot.
     Install {
-        /// The state.
+        /// The loaded state.
         engine: Box<Shard>,
-        /// The newest entry in it.
+        /// The last entry that the state includes.
         applied: LogId,
-        /// Told once it is in place.
+        /// Signaled once the state is installed.
         done: oneshot::Sender<()>,
     },
-    /// The state was saved in a snapshot of so many bytes.
+    /// Reports the size in bytes of a saved snapshot.
     Saved(u64),
-    /// Somebody wants to look at the core.
+    /// Runs a closure on the core.
     Inspect(Inspection),
-    /// The actor is to end.
+    /// Stops the actor.
     Stop(oneshot::Sender<()>),
 }
 
-/// A look at the core: short, since the shard stands still meanwhile.
+/// Closure that reads the core. It must be fast, because it blocks the shard.
 pub type Inspection = Box<dyn FnOnce(&Core<ReplyTo>) + Send>;
 
-/// Both inboxes. Senders push and wake the actor once; the actor empties them.
+/// The work and request queues of one actor. Wakeups are coalesced until the actor drains them.
 pub struct Inbox {
     work: Mutex<VecDeque<Work>>,
     requests: Mutex<Waiting>,
@@ -63,16 +65,15 @@ pub struct Inbox {
     wake: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
-/// Requests, in the order in which they came.
+/// Consecutive requests that the actor admits together.
 pub(super) struct Arrivals {
-    /// When the first of them came, as [`super::clock::Moment::micros`].
+    /// Arrival time of the first request, as [`super::clock::ClockReading::boot_us`].
     pub(super) since: u64,
-    /// Whether this node was confirmed to lead since they were asked.
+    /// Whether this node was confirmed as leader after the requests were made.
     pub(super) confirmed: bool,
     pub(super) requests: Vec<(Request, ReplyTo)>,
 }
 
-/// All requests that wait, and their number.
 #[derive(Default)]
 struct Waiting {
     lots: VecDeque<Arrivals>,
@@ -80,7 +81,7 @@ struct Waiting {
 }
 
 impl Waiting {
-    /// Takes as many of `requests` as there is room for.
+    /// Appends as many of `requests` as fit.
     fn take_in(&mut self, requests: impl ExactSizeIterator<Item = (Request, ReplyTo)>, confirmed: bool) {
         let count = requests.len().min(REQUESTS_MAX - self.count);
         if count == 0 {
@@ -113,40 +114,41 @@ impl Default for Inbox {
 }
 
 impl Inbox {
-    /// Looks at the core: short, since the shard stands still meanwhile. Nothing if the actor has ended.
+    /// Runs `read` on the core and returns its result, or `None` if the actor has stopped. `read` must be
+    /// fast, because it blocks the shard.
     pub async fn look<T: Send + 'static>(
         &self,
         look: impl FnOnce(&Core<ReplyTo>) -> T + Send + 'static,
     ) -> Option<T> {
         let (tell, told) = oneshot::channel();
-        // Whoever asked may have gone away.
+        // The caller may have stopped waiting.
         self.push(Work::Inspect(Box::new(move |core| drop(tell.send(look(core))))));
         told.await.ok()
     }
 
-    /// Sets how the actor is woken, once, when it starts.
+    /// Sets the callback that wakes the actor. Must be called once, when the actor starts.
     pub fn on_wake(&self, wake: impl Fn() + Send + Sync + 'static) {
         assert!(self.wake.set(Box::new(wake)).is_ok(), "an inbox belongs to one actor");
         self.wake();
     }
 
-    /// Hands over what must be looked at first. Its number is bounded by those who send it: each waits, or there is one
-    /// for each proposal, round, snapshot and state of leadership.
+    /// Queues internal work. The queue is bounded by its senders: each either waits for completion or sends
+    /// one item per batch, round, snapshot or leader change.
     pub fn push(&self, work: Work) {
         locked(&self.work).push_back(work);
         self.wake();
     }
 
-    /// Hands over a request; gives it back if too many wait.
+    /// Queues a client request.
     ///
     /// # Errors
-    /// The reply handle, when the inbox is full.
+    /// Returns the reply handle if the queue is full.
     pub fn request(&self, request: Request, reply: ReplyTo) -> Result<(), ReplyTo> {
         self.request_all(iter::once((request, reply)), false).next().map_or(Ok(()), |(_, reply)| Err(reply))
     }
 
-    /// Hands over requests that came together, and gives back those for which there is no room. `confirmed` says that this node was
-    /// the leader they are for at some moment since they were asked.
+    /// Queues `requests` and returns those that do not fit. `is_confirmed` means that this node was confirmed
+    /// as their leader after they were made.
     pub fn request_all<I>(&self, mut requests: I, confirmed: bool) -> I
     where
         I: ExactSizeIterator<Item = (Request, ReplyTo)>,
@@ -162,12 +164,12 @@ impl Inbox {
         {
             wake();
         } else if self.wake.get().is_none() {
-            // Nobody listens yet; whoever starts to will look.
+            // No waker yet. Setting one triggers a wakeup.
             self.woken.store(false, Ordering::Release);
         }
     }
 
-    /// The actor was woken: whatever is pushed from now on wakes it again.
+    /// Re-enables wakeups. The actor calls this before it drains the queues.
     pub(super) fn listen(&self) {
         self.woken.store(false, Ordering::Release);
     }
@@ -176,7 +178,8 @@ impl Inbox {
         std::mem::take(&mut *locked(&self.work))
     }
 
-    /// The oldest requests, `most` of them and the rest of their lot; and whether others wait.
+    /// Takes the oldest groups until they total at least `limit` requests. Also returns whether more are
+    /// queued.
     pub(super) fn take_requests(&self, most: usize) -> (Vec<Arrivals>, bool) {
         let mut waiting = locked(&self.requests);
         let (mut lots, mut count) = (Vec::new(), 0);
@@ -189,7 +192,7 @@ impl Inbox {
     }
 }
 
-/// Nothing panics while it holds one of these locks, so what a poisoned one guards is whole.
+/// Ignores poisoning, since no code panics while it holds these locks.
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -209,7 +212,7 @@ mod tests {
     }
 
     fn numbers(requests: &[(Request, ReplyTo)]) -> impl Iterator<Item = usize> {
-        requests.iter().map(|(request, _)| usize::try_from(request.not_after.0).expect("it was one"))
+        requests.iter().map(|(request, _)| usize::try_from(request.not_after.0).expect("fits in usize"))
     }
 
     #[test]
@@ -238,7 +241,7 @@ mod tests {
             let (lots, is_rest) = inbox.take_requests(REQUESTS_AT_ONCE);
             (lots.iter().flat_map(|lot| numbers(&lot.requests)).collect::<Vec<_>>(), is_rest)
         };
-        assert_eq!(take(), ((0..REQUESTS_MAX).collect(), false), "what came together goes together");
+        assert_eq!(take(), ((0..REQUESTS_MAX).collect(), false), "a group is never split");
         for number in 0..REQUESTS_AT_ONCE + 2 * LOT {
             let (request, reply) = request(number);
             assert!(inbox.request(request, reply).is_ok());

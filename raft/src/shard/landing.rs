@@ -1,4 +1,4 @@
-//! What came of proposals: everybody who waits for one is told.
+//! Replies to waiters when a batch is applied or lost.
 
 use std::hint::black_box;
 
@@ -9,11 +9,11 @@ use super::lead::Lead;
 use super::message::Context;
 use super::request::{Obstacle, Reply};
 
-/// What so many commands touched does not stay in the processor's caches until they are answered.
+/// Batch size from which the touched data is evicted from CPU caches before the replies are built.
 const MANY: usize = 1_000;
 
 impl<R> Lead<R> {
-    /// The commands of a landed proposal came to `outcomes`.
+    /// Replies to the waiters of an applied batch, given one outcome per command.
     pub(super) fn resolve(
         &mut self,
         engine: &Shard,
@@ -22,7 +22,7 @@ impl<R> Lead<R> {
         outcomes: &[Outcome],
     ) {
         let proposals = &flight.batch.batch.proposals;
-        // In a pass of its own, in which the processor waits for many places at once.
+        // A separate pass lets the CPU overlap the cache misses.
         flight.stakes.iter().for_each(|stake| self.give_back(stake));
         for (index, ((proposal, stake), outcome)) in
             proposals.iter().zip(flight.stakes).zip(outcomes).enumerate()
@@ -40,13 +40,13 @@ impl<R> Lead<R> {
             let (done, replayed) = match outcome {
                 Outcome::Done(done) => (done, false),
                 Outcome::Replayed(done) => (done, true),
-                // Nobody waited for it any more when it came to be applied; whoever joined later may ask again.
+                // The command expired or needs newer rules. A waiter that joined later may still retry.
                 Outcome::Refused(Refusal::TooLate | Refusal::NotReady) => {
                     let reply = Reply::NotDone(Obstacle::TooLate);
                     waiters.into_iter().for_each(|waiter| ctx.reply(waiter.reply, reply.clone()));
                     continue;
                 }
-                // It is in the log of a majority that this was refused: there is nothing left to confirm.
+                // The refusal is committed, so it needs no leadership check.
                 Outcome::Refused(refusal) => {
                     if let (Some(key), Some(now)) = (&proposal.key, self.now(ctx.at)) {
                         self.settled.refused(key.scope, now);
@@ -64,7 +64,8 @@ impl<R> Lead<R> {
         }
     }
 
-    /// A proposal is lost: nothing of it happened, or nobody can tell here.
+    /// Replies to the waiters of a lost batch. Unless `is_certain`, the batch may still commit and the
+    /// outcome is unknown.
     pub(super) fn lost(&mut self, ctx: &mut Context<'_, R>, nonce: u64, certainly: bool) {
         let Some(flight) = self.flights.land(nonce) else { return };
         self.holds_back = true;

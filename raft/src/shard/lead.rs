@@ -1,4 +1,4 @@
-//! What a node knows only while it leads a shard. It is dropped with the leadership: nothing of it outlives it.
+//! Volatile state of a shard's leader, dropped when its term ends.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,25 +20,24 @@ use super::twins::{Twins, Waiter, Waiters};
 use crate::entry::{self, Numbered};
 use crate::types::Payload;
 
-/// Before a deadline by how much it needs to be known often what time it is: more than lies between two looks otherwise.
+/// Time before an engine deadline at which fast ticks start. Must exceed the idle tick interval.
 const SOON: Span = Span(250);
-/// How long a pending deadline may go without a batch that moves log time on.
+/// Maximum time without a batch to advance log time while a deadline is pending.
 const TICK_EVERY: Span = Span(1_000);
 
-/// The state of one leadership.
+/// State of one leader term.
 pub(super) struct Lead<R> {
-    /// Which one.
     pub(super) leadership: Leadership,
-    /// Whether this term's first entry is applied: before that nothing is known to be current.
+    /// Whether this term's first entry is applied. Until then the state may be stale.
     pub(super) ready: bool,
-    /// The clock to propose by, once it is anchored.
+    /// Clock that timestamps batches, once anchored.
     pub(super) clock: Option<LogClock>,
-    /// How far the nodes' wall clocks lay apart when it was last steered by them.
+    /// Spread of the nodes' wall clocks at the last steering.
     pub(super) spread: Span,
-    /// What nodes said of the time, and when: until this term's first entry is applied, nobody knows how far log time is
-    /// in the log.
+    /// Node times and when they were received. Held until the leader is ready, because the log's newest time
+    /// is unknown before then.
     estimates: Option<(Moment, Vec<NodeTime>)>,
-    /// Commands that go with the next proposal.
+    /// Commands waiting for the next batch.
     pub(super) collecting: VecDeque<Item<R>>,
     pub(super) flights: Flights<R>,
     pub(super) parked: Parked<R>,
@@ -47,19 +46,20 @@ pub(super) struct Lead<R> {
     pub(super) confirm: Confirm<R>,
     pub(super) settled: Settled,
     pub(super) gate: SharedGate,
-    /// When the requests came that are being admitted.
+    /// Arrival time of the requests being admitted.
     pub(super) arriving: u64,
-    /// Whether what is decided now needs no round: this node led since it was asked for.
+    /// Whether the requests being admitted are already covered by a leadership check.
     pub(super) is_confirmed: bool,
     proposed: LogTime,
-    /// A proposal was lost, so the leadership probably is: nothing is proposed until the next tick. Whatever was proposed
-    /// at once would be lost at once, and so on without end.
+    /// Set when a batch is lost, which suggests that leadership is too. Suspends proposing until the next
+    /// tick, to avoid a tight loop of lost batches.
     pub(super) holds_back: bool,
     batch_max: usize,
 }
 
 impl<R> Lead<R> {
-    /// A leadership begins; proposals are numbered from `nonce` and have at most `batch_max` commands.
+    /// Creates the state for a new term. Batches are numbered from `nonce` and have a weight of at most
+    /// `batch_max`.
     pub(super) fn new(
         leadership: Leadership,
         ready: bool,
@@ -89,12 +89,12 @@ impl<R> Lead<R> {
         }
     }
 
-    /// Time went by: what was held back may be proposed.
+    /// Resumes proposing after a lost batch.
     pub(super) fn tick(&mut self) {
         self.holds_back = false;
     }
 
-    /// Whether anybody waits for anything here, or something in the shard will soon end, open or close by itself.
+    /// Returns whether any work is pending or an engine deadline is near.
     pub(super) fn needs_time(&self, engine: &Shard, at: Moment) -> bool {
         let is_at_rest =
             !self.holds_back && self.flights.is_empty() && self.backlog() == 0 && self.confirm.is_empty();
@@ -102,12 +102,12 @@ impl<R> Lead<R> {
         engine.next_deadline().is_some_and(|deadline| deadline <= now.after(SOON))
     }
 
-    /// How many attempts are collected or parked.
+    /// Returns the number of queued or parked commands.
     pub(super) fn backlog(&self) -> usize {
         self.collecting.len() + self.parked.len()
     }
 
-    /// Log time, if this leadership can answer at all.
+    /// Returns the log time, or `None` until the leader is ready and its clock is anchored.
     pub(super) fn now(&self, at: Moment) -> Option<LogTime> {
         #[cfg(feature = "planted")]
         if engine::planted::has(engine::planted::Bug::WallClock) {
@@ -116,8 +116,8 @@ impl<R> Lead<R> {
         if self.ready { self.clock.as_ref().map(|clock| clock.now(at)) } else { None }
     }
 
-    /// Takes in what nodes say of the time, nothing if no quorum does. How far their wall clocks lie apart, if there was a clock
-    /// to steer by them.
+    /// Steers or anchors the clock with `times`, which is empty if no quorum responded. Returns the wall
+    /// clock spread if the clock was already anchored.
     pub(super) fn estimated(&mut self, at: Moment, newest: LogTime, times: Vec<NodeTime>) -> Option<Span> {
         if let Some(clock) = &mut self.clock {
             return Some(clock.steer(at, &times));
@@ -129,8 +129,8 @@ impl<R> Lead<R> {
         None
     }
 
-    /// Anchors the clock where log time is `newest` in the state, if all that was in the log when this leadership began is
-    /// applied, and nodes have said what time it is.
+    /// Anchors the clock once the leader is ready and node times have arrived. `newest` is the log time of
+    /// the applied state.
     pub(super) fn anchor(&mut self, at: Moment, newest: LogTime) {
         let Some((said, times)) = self.estimates.take_if(|_| self.ready) else { return };
         let since = Span(at.boot.saturating_sub(said.boot));
@@ -140,8 +140,8 @@ impl<R> Lead<R> {
         self.clock = Some(clock);
     }
 
-    /// Gives `reply` to `waiter` once a round has confirmed that this node led after the decision; at once if it is known to have led
-    /// since `waiter` asked.
+    /// Sends `reply` after the next successful leadership check, or immediately if the request is already
+    /// confirmed.
     pub(super) fn confirm(&mut self, ctx: &mut Context<'_, R>, waiter: Waiter<R>, reply: Reply) {
         #[cfg(feature = "planted")]
         if engine::planted::has(engine::planted::Bug::NoConfirmation) {
@@ -156,7 +156,7 @@ impl<R> Lead<R> {
         self.confirm.add(Decision { waiter, reply });
     }
 
-    /// Refuses `waiter`: whatever was sent earlier with the same key is settled by it.
+    /// Refuses `waiters` and fences earlier sends of `key`.
     pub(super) fn refuse(
         &mut self,
         ctx: &mut Context<'_, R>,
@@ -167,7 +167,8 @@ impl<R> Lead<R> {
         self.settle(ctx, key, waiters, &Reply::Refused(refusal.clone()));
     }
 
-    /// Tells all of `waiters` that nothing happens, which settles whatever was sent earlier with the same key.
+    /// Fences earlier sends of `key` and sends the negative `reply` to `waiters` once leadership is
+    /// confirmed.
     pub(super) fn settle(
         &mut self,
         ctx: &mut Context<'_, R>,
@@ -183,7 +184,7 @@ impl<R> Lead<R> {
         }
     }
 
-    /// Everyone who waits for `proposal`.
+    /// Removes and returns all waiters of `proposal`.
     pub(super) fn waiters_of(&mut self, proposal: &Proposal, stake: Stake<R>) -> Waiters<R> {
         match &proposal.key {
             Some(key) => self.twins.settle(key),
@@ -191,27 +192,27 @@ impl<R> Lead<R> {
         }
     }
 
-    /// `item` goes with the next proposal, and what it claims is not promised to others.
+    /// Queues `pending` for the next batch and acquires its claim.
     pub(super) fn collect(&mut self, mut item: Item<R>, claim: Option<Claim>) {
         claim.iter().for_each(|claim| self.credit.take(claim));
         item.stake.claim = claim;
         self.collecting.push_back(item);
     }
 
-    /// What came of a command is known, or will never be here.
     pub(super) fn give_back(&mut self, stake: &Stake<R>) {
         stake.claim.iter().for_each(|claim| self.credit.give_back(claim));
     }
 
-    /// The payment that was let in for `proposal`, if one was, will not come. What is unknown may come: it counts on at the
-    /// gate, which has its own bound for that.
+    /// Releases the payment capacity reserved for `proposal`, if any. Do not call this for an unknown
+    /// outcome: the payment may still start, and payment admission has its own bound for that case.
     pub(super) fn forgo(&self, proposal: &Proposal, stake: &Stake<R>) {
         if let Some(account) = gate::account(&proposal.command).filter(|_| stake.pays) {
             self.gate.forgoes(account);
         }
     }
 
-    /// Looks again at the heads of the parked queues, as far as they come to something.
+    /// Queues or refuses parked attempts in order, stopping at each product's first attempt that must still
+    /// wait.
     pub(super) fn unpark(&mut self, engine: &Shard, ctx: &mut Context<'_, R>) {
         let mut refused = Vec::new();
         for product in self.parked.products() {
@@ -220,13 +221,12 @@ impl<R> Lead<R> {
                 let Some(attempt) = item.proposal.command.attempt() else { break };
                 match engine.consider(attempt, has_key) {
                     Ok(room) if self.credit.allows(&room) => {
-                        let item = self.parked.pop(&product).expect("the head was there just now");
+                        let item = self.parked.pop(&product).expect("queue has a head");
                         self.collect(item, Some(room.claim));
                     }
                     Ok(_) => break,
                     Err(refusal) => {
-                        let Item { proposal, stake } =
-                            self.parked.pop(&product).expect("the head was there just now");
+                        let Item { proposal, stake } = self.parked.pop(&product).expect("queue has a head");
                         self.forgo(&proposal, &stake);
                         refused.push(stake.arrived);
                         let waiters = self.waiters_of(&proposal, stake);
@@ -238,7 +238,7 @@ impl<R> Lead<R> {
         ctx.dequeued(&refused);
     }
 
-    /// Proposes what was collected, and begins a round for what waits to be confirmed.
+    /// Starts a leadership check if replies are waiting for one, and proposes the queued commands.
     pub(super) fn flush(&mut self, engine: &Shard, ctx: &mut Context<'_, R>) {
         if let Some(round) = self.confirm.begin() {
             ctx.actions.push(Action::Confirm { round, leadership: self.leadership });
@@ -249,7 +249,8 @@ impl<R> Lead<R> {
         let Some(now) = self.now(ctx.at) else { return };
         let capped = engine.due_cap(now, limits::DUE_MAX);
         if capped < now {
-            // Many timers are due: log time catches up in slices, and nothing is dated by a time that lags behind.
+            // Too many timers are due for one batch. Advance log time in steps with empty batches, so that no
+            // command gets a lagging timestamp.
             if self.flights.is_empty() {
                 self.propose(engine, ctx, capped, 0);
             }
@@ -266,7 +267,7 @@ impl<R> Lead<R> {
         }
     }
 
-    /// How many of the collected commands fit into one batch: one at least.
+    /// Returns how many queued commands fit in one batch, at least one.
     fn batch_len(&self) -> usize {
         let mut weight = 0;
         let fits = self.collecting.iter().take_while(|item| {
@@ -282,7 +283,7 @@ impl<R> Lead<R> {
             .is_some_and(|deadline| deadline <= now || now.since(self.proposed) >= TICK_EVERY)
     }
 
-    /// Proposes the first `count` of the collected commands, all of which fit into one batch.
+    /// Proposes the first `count` queued commands as one batch.
     fn propose(&mut self, engine: &Shard, ctx: &mut Context<'_, R>, now: LogTime, count: usize) {
         let nonce = self.flights.next_nonce();
         let (proposals, stakes): (Vec<Proposal>, Vec<Stake<R>>) =
@@ -290,7 +291,7 @@ impl<R> Lead<R> {
         let arrivals: Vec<u64> = stakes.iter().map(|stake| stake.arrived).collect();
         ctx.dequeued(&arrivals);
         let commands = proposals.len();
-        // Not the newest that this node knows: others may not know them yet.
+        // Use the active rules version. Other nodes may not support this node's newest one yet.
         let batch = Arc::new(Numbered { nonce, batch: Batch { now, rules: engine.rules(), proposals } });
         let entry = Payload::of(&batch);
         self.proposed = now;
@@ -298,7 +299,8 @@ impl<R> Lead<R> {
         ctx.actions.push(Action::Propose { nonce, leadership: self.leadership, entry, commands });
     }
 
-    /// Tells everyone whose time is up, and lets go of what was not proposed yet.
+    /// Replies to all waiters whose deadline has passed, and drops expired commands that were not proposed
+    /// yet.
     pub(super) fn expire(&mut self, ctx: &mut Context<'_, R>) {
         let Some(now) = self.now(ctx.at) else { return };
         let mut late = self.take_collected(|item| item.proposal.not_after < now);
@@ -328,7 +330,7 @@ impl<R> Lead<R> {
         collected
     }
 
-    /// The leadership is over: whatever is in flight is unknown, nothing else happened.
+    /// Ends the term. Waiters on in-flight batches get `Unknown`, and all others get `NotLeader`.
     pub(super) fn end(mut self, ctx: &mut Context<'_, R>) {
         let collected = self.take_collected(|_| true);
         for Item { proposal, stake } in collected.into_iter().chain(self.parked.drain()) {

@@ -1,4 +1,5 @@
-//! openraft's state machine: hands committed entries to the shard's actor and waits until they are applied.
+//! openraft state machine that passes committed entries to the shard's actor and waits until they are
+//! applied.
 
 use std::io;
 use std::sync::Arc;
@@ -24,17 +25,17 @@ use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types};
 
 /// One shard's Raft handle.
 pub type Raft = openraft::Raft<Types, Machine>;
-/// A snapshot: what it covers, and its file.
+/// A snapshot's metadata and file.
 pub type Snapshot = openraft::alias::SnapshotOf<Types, SnapshotFile>;
 
-/// How many entries go to the actor at once, and after how many bytes of them no more do: so that whatever else runs on its
-/// thread gets its turn in between. A full batch has about half a megabyte and takes some milliseconds (ADR 12).
+/// Limits on the entries passed to the actor at once, so that other tasks on its thread can run in between. A
+/// full batch is about 500 KB and takes a few milliseconds (ADR 12).
 const ENTRIES_MAX: usize = 64;
 const ENTRY_BYTES_MAX: u64 = 256 << 10;
-/// How long to wait with a snapshot for which there was no room, and how long at most once that went on.
+/// Initial and maximum backoff for retrying a snapshot on a full disk.
 const FULL_PAUSE: Duration = Duration::from_secs(1);
 const FULL_PAUSE_MAX: Duration = Duration::from_secs(60);
-/// How many bytes of a snapshot are read at once, on load.
+/// Read size when loading a snapshot.
 const READ_BYTES: usize = 1 << 20;
 
 /// The state machine of one shard on one node.
@@ -42,16 +43,16 @@ pub struct Machine {
     shard: ShardId,
     inbox: Arc<Inbox>,
     snapshots: SnapshotStore,
-    /// The newest rules that this node knows.
+    /// Newest rules version that this node supports.
     known_rules: u16,
     applied: Option<LogId>,
     membership: StoredMembership,
-    /// Cancelled when this is dropped: nobody waits for a snapshot any more.
+    /// Cancelled on drop, to abandon any snapshot being written.
     ended: CancellationToken,
 }
 
 impl Machine {
-    /// A machine over the actor behind `inbox`, whose state is that of `snapshot`, or empty.
+    /// Creates a state machine for the actor behind `inbox`, whose state is loaded from `snapshot` or empty.
     pub fn new(
         shard: ShardId,
         inbox: Arc<Inbox>,
@@ -64,7 +65,7 @@ impl Machine {
         Machine { shard, inbox, snapshots, known_rules: RULES, applied, membership, ended }
     }
 
-    /// The same on a node that knows the rules up to version `known`.
+    /// Sets the newest rules version that this node supports.
     #[must_use]
     pub fn knowing(mut self, known: u16) -> Machine {
         self.known_rules = known;
@@ -84,7 +85,7 @@ impl Machine {
         Ok(())
     }
 
-    /// Keeps what openraft wants to know again, and decodes the rest.
+    /// Decodes `entry` and updates the applied log id and membership. Also returns the payload size.
     fn take_in(&mut self, entry: Entry) -> io::Result<(Committed, u64)> {
         let log_id = entry.log_id();
         self.applied = Some(log_id);
@@ -108,14 +109,14 @@ impl Machine {
         Ok((Committed { log_id, batch }, bytes))
     }
 
-    /// Ends this process if `batch` puts rules in force that this node does not know: its state would be another than that of
-    /// the others from there on, and it may not even be able to read the next entry.
+    /// Exits the process if `batch` activates an unsupported rules version. The state would diverge from that
+    /// point on, and later entries might not decode.
     fn go_by(&self, log_id: LogId, batch: &Batch) {
         let (shard, known) = (self.shard, self.known_rules);
         if let Some(version) = batch.activates().filter(|&version| version > known) {
             process::fail(&format!(
-                "shard {shard} goes by rules {version} from {log_id} on, and this node knows rules 1 to {known}: this \
-                 process ends, with its data whole; start this node with a newer flashsale"
+                "shard {shard} requires rules version {version} from {log_id}, but this node supports only \
+                 versions 1 to {known}: exiting with data intact; start this node with a newer flashsale"
             ));
         }
     }
@@ -127,14 +128,13 @@ impl Drop for Machine {
     }
 }
 
-/// An entry on its way to the actor, and whom to tell.
 struct Waiting {
     committed: Committed,
     responder: Option<ApplyResponder<Types>>,
 }
 
 fn stopped() -> io::Error {
-    io::Error::other("the shard's actor has ended")
+    io::Error::other("shard actor has stopped")
 }
 
 impl RaftStateMachine<Types> for Machine {
@@ -179,8 +179,9 @@ impl RaftStateMachine<Types> for Machine {
         meta: &SnapshotMeta,
         snapshot: SnapshotFile,
     ) -> Result<(), io::Error> {
-        let applied =
-            meta.last_log_id.ok_or_else(|| io::Error::other("a snapshot of nothing cannot be installed"))?;
+        let applied = meta
+            .last_log_id
+            .ok_or_else(|| io::Error::other("cannot install a snapshot that covers no entries"))?;
         let (shard, known, bytes) = (self.shard, self.known_rules, snapshot.file_bytes());
         let engine = blocking::run(move || load(shard, &snapshot, known)).await??;
         let (done, installed) = oneshot::channel();
@@ -199,8 +200,8 @@ impl RaftStateMachine<Types> for Machine {
     }
 }
 
-/// Writes one snapshot of a captured state. That there is no room for it ends nothing: the log keeps what it would have
-/// covered.
+/// Writer of one snapshot from a captured state. A full disk is not fatal, because the log retains the
+/// entries that the snapshot would cover.
 pub struct Builder {
     shard: ShardId,
     inbox: Arc<Inbox>,
@@ -225,20 +226,20 @@ impl RaftSnapshotBuilder<Types> for Builder {
 }
 
 impl Builder {
-    /// Builds one that takes the place of `current`. If there is no room for it, `current` stays: openraft knows that one, and
-    /// the actor asks for another as soon as it would for a small one, since the log keeps growing meanwhile.
+    /// Builds a snapshot to replace `current`. On a full disk, returns `current` and reports a size of zero,
+    /// so that the actor retries after the minimum amount of log.
     async fn build_next(&self, capture: Capture, current: SnapshotFile) -> Result<Snapshot, io::Error> {
         match self.write(capture).await? {
             Ok(snapshot) => Ok(snapshot),
             Err(full) => {
                 self.inbox.push(Work::Saved(0));
-                warn!(shard = %self.shard, "there is no room for a snapshot, and the last one stays: {full}");
+                warn!(shard = %self.shard, "not enough disk space for a snapshot, keeping the previous one: {full}");
                 Ok(Snapshot { meta: current.meta().clone(), snapshot: current })
             }
         }
     }
 
-    /// Builds the first there is, as often as it takes. While there is no room, the pages that change meanwhile are in
+    /// Builds the first snapshot, retrying while the disk is full. Pages modified in the meantime are held in
     /// memory twice.
     async fn build_first(&self, capture: Capture) -> Result<Snapshot, io::Error> {
         let mut pause = FULL_PAUSE;
@@ -246,7 +247,7 @@ impl Builder {
             match self.write(capture.clone()).await? {
                 Ok(snapshot) => return Ok(snapshot),
                 Err(full) => {
-                    warn!(shard = %self.shard, "there is no room for a snapshot, it is tried again in {pause:?}: {full}");
+                    warn!(shard = %self.shard, "not enough disk space for a snapshot, retrying in {pause:?}: {full}");
                 }
             }
             tokio::select! {
@@ -257,7 +258,7 @@ impl Builder {
         }
     }
 
-    /// Writes it; the inner error says that there is no room.
+    /// Writes the snapshot. The inner error means that the disk is full.
     async fn write(&self, capture: Capture) -> io::Result<Result<Snapshot, snapshot::Error>> {
         let (snapshots, shard, meta) = (self.snapshots.clone(), self.shard, self.meta.clone());
         let ended = self.ended.clone();
@@ -274,7 +275,7 @@ impl Builder {
     }
 }
 
-/// Writes a snapshot, at leisure unless somebody waits for it; nothing once `ended` is cancelled.
+/// Writes a snapshot, throttled unless a caller is waiting for it. Returns `None` if `shutdown` is cancelled.
 fn write(
     snapshots: &SnapshotStore,
     shard: ShardId,
@@ -288,8 +289,8 @@ fn write(
         if ended.is_cancelled() {
             return Ok(None);
         }
-        // The engine's chunks are of different lengths, and a file is one run of bytes: each chunk goes behind its length.
-        let length = u32::try_from(chunk.len()).expect("a chunk has about 64 KiB");
+        // Chunks vary in size, so each is prefixed with its length.
+        let length = u32::try_from(chunk.len()).expect("chunks are about 64 KiB");
         writer.write(&length.to_le_bytes())?;
         writer.write(&chunk)?;
         if leisure.has_time() {
@@ -300,16 +301,15 @@ fn write(
     writer.finish().map(Some)
 }
 
-/// Loads the state that `snapshot` holds, on a node that knows the rules up to version `known`. Cost: reads and decodes all
-/// of it.
+/// Reads and decodes the whole state in `snapshot`, on a node that supports rules versions up to `supported`.
 ///
 /// # Errors
-/// When the file cannot be read, is not a snapshot of this shard, or needs newer rules.
+/// Fails if the file cannot be read, is not a snapshot of `shard`, or needs a newer rules version.
 pub fn load(shard: ShardId, snapshot: &SnapshotFile, known: u16) -> io::Result<engine::Shard> {
     let damaged = |error: &dyn std::fmt::Display| {
         io::Error::new(
             io::ErrorKind::InvalidData,
-            format!("the snapshot of shard {shard} cannot be loaded: {error}"),
+            format!("cannot load the snapshot of shard {shard}: {error}"),
         )
     };
     let mut loader = Loader::new(shard).knowing(known);
@@ -329,7 +329,7 @@ pub fn load(shard: ShardId, snapshot: &SnapshotFile, known: u16) -> io::Result<e
         }
     }
     if !buffer.is_empty() {
-        return Err(damaged(&format_args!("{} bytes are left over", buffer.len())));
+        return Err(damaged(&format_args!("{} trailing bytes", buffer.len())));
     }
     loader.finish().map_err(|error| damaged(&error))
 }
@@ -349,16 +349,16 @@ mod tests {
     #[test]
     fn a_snapshot_that_nobody_wants_any_more_leaves_nothing_behind() {
         let (disk, dir) = (SimDisk::new(), Path::new("/snapshots"));
-        let snapshots = SnapshotStore::open(Arc::new(disk.clone()), dir).expect("a directory");
+        let snapshots = SnapshotStore::open(Arc::new(disk.clone()), dir).expect("store opens");
         let write = |ended: &CancellationToken| {
             let (shard, meta) = (ShardId(0), SnapshotMeta::default());
             let written = write(&snapshots, shard, meta, engine::Shard::new(shard).capture().chunks(), ended);
-            written.expect("a disk that works").is_some()
+            written.expect("write succeeds").is_some()
         };
         let ended = CancellationToken::new();
         ended.cancel();
         assert!(!write(&ended));
-        assert_eq!(disk.list(dir).expect("a directory"), Vec::<String>::new());
+        assert_eq!(disk.list(dir).expect("directory exists"), Vec::<String>::new());
         assert!(write(&CancellationToken::new()));
     }
 
@@ -367,11 +367,10 @@ mod tests {
         let [at_leisure, in_haste] = [false, true].map(|is_waited_for| {
             let disk = SimDisk::new();
             let snapshots =
-                SnapshotStore::open(disk.process(), Path::new("/snapshots")).expect("a directory");
+                SnapshotStore::open(disk.process(), Path::new("/snapshots")).expect("store opens");
             let _waits = is_waited_for.then(|| snapshots.haste().wait());
             let (chunks, ended) = (std::iter::repeat_n(vec![7; 64 << 10], 16), CancellationToken::new());
-            write(&snapshots, ShardId(0), SnapshotMeta::default(), chunks, &ended)
-                .expect("a disk that works");
+            write(&snapshots, ShardId(0), SnapshotMeta::default(), chunks, &ended).expect("write succeeds");
             disk.writes()
         });
         assert_eq!(at_leisure - in_haste, 16 - 4);

@@ -1,4 +1,4 @@
-//! What a shard's core is told, and what it wants done.
+//! Inputs and outputs of a shard's core.
 
 use std::sync::Arc;
 
@@ -10,117 +10,116 @@ use super::stats::Stage;
 use crate::entry::Numbered;
 use crate::types::{LogId, Payload};
 
-/// What the core is told. `R` is how to reply to whoever asked.
+/// Input to the core. `R` is the reply handle type.
 #[derive(Debug)]
 pub enum Message<R> {
-    /// In which leadership the shard is, this node's own or another's, as far as it knows.
+    /// The shard's known leader changed. It may be this node or another.
     Follows(Option<Leadership>),
-    /// This node leads the shard, or does not any more.
+    /// This node became the leader, or stopped leading (`None`).
     Leadership(Option<Leadership>),
-    /// Entries were committed, in the order of the log.
+    /// Committed entries, in log order.
     Committed(Vec<Committed>),
-    /// People want something: requests, in the order in which they came.
+    /// Client requests, in arrival order.
     Requests {
-        /// When the first of them came, as [`Moment::micros`].
+        /// Arrival time of the first request, as [`ClockReading::boot_us`].
         arrived: u64,
-        /// Whether this node is known to have led, in the leadership that they are for, at some moment since they were asked.
+        /// Whether this node was confirmed as leader of the addressed term after the requests were made.
         confirmed: bool,
-        /// The requests, and how to reply.
+        /// The requests and their reply handles.
         requests: Vec<(Request, R)>,
     },
-    /// A proposal of this node did not get into the log, or may not have.
+    /// A batch proposed by this node did not reach the log, or may not have.
     Lost {
-        /// Which one.
+        /// The batch's nonce.
         nonce: u64,
-        /// Whether it certainly is not in any log.
+        /// Whether the batch is definitely in no log.
         certainly: bool,
     },
-    /// A confirmation round ended.
+    /// A round of the leadership check finished.
     Confirmed {
-        /// Which one.
+        /// The round number.
         round: u64,
-        /// In which leadership it was begun.
+        /// The term in which the round started.
         leadership: Leadership,
-        /// Whether this node led in it after the round was begun.
+        /// Whether a quorum confirmed this node as leader after the round started.
         led: bool,
     },
-    /// What a quorum of nodes, this one included, takes log time to be; nothing if no quorum says so.
+    /// Times reported by a quorum that includes this node. Empty if no quorum responded.
     Estimates(Vec<NodeTime>),
-    /// The leader of the shard said what log time is.
+    /// The shard's leader reported its log time.
     Heard {
-        /// In which leadership.
+        /// The leader's term.
         leadership: Leadership,
-        /// What it said, not long ago.
+        /// The reported time.
         log: LogTime,
     },
-    /// Time went by.
+    /// A timer tick.
     Tick,
 }
 
 /// A committed entry.
 #[derive(Clone, Debug)]
 pub struct Committed {
-    /// Its place in the log, and who proposed it.
+    /// The entry's position in the log and its proposer.
     pub log_id: LogId,
-    /// What it carries; nothing for a blank entry or a membership.
+    /// The batch, or `None` for a blank or membership entry.
     pub batch: Option<Arc<Numbered>>,
 }
 
-/// What the core wants done.
+/// Side effect that the core requests.
 #[derive(Debug)]
 pub enum Action<R> {
-    /// Propose an entry, in this leadership and no other.
+    /// Proposes a batch, only if the given term is still current.
     Propose {
-        /// Its number.
+        /// The batch's nonce.
         nonce: u64,
-        /// In which leadership.
+        /// The term to propose in.
         leadership: Leadership,
-        /// What it carries.
+        /// The encoded batch.
         entry: Payload,
-        /// How many commands are in it.
+        /// Number of commands in the batch.
         commands: usize,
     },
-    /// Find out by a quorum that this node still leads, by a round that begins now.
+    /// Starts a round of the leadership check.
     Confirm {
-        /// Its number.
+        /// The round number.
         round: u64,
-        /// In which leadership.
+        /// The term to confirm.
         leadership: Leadership,
     },
-    /// Ask the nodes what they take log time to be.
+    /// Polls a quorum for their times.
     Estimate,
-    /// Ask the leader of the shard, which is another node, what log time is.
+    /// Polls the remote leader for its log time.
     Listen(Leadership),
-    /// Tell whoever asked.
+    /// Sends a reply.
     Reply(R, Reply),
-    /// Let others know what happened: the facts, or that there were some and nobody wanted to know them.
+    /// Publishes new events. `None` means that events occurred but were not collected.
     Publish(Option<Vec<Event>>),
-    /// Count attempts that have a stage of their way behind them.
+    /// Records the latency of attempts that completed a stage.
     Passed {
-        /// Which stage.
+        /// The completed stage.
         stage: Stage,
-        /// How long it took, in microseconds.
+        /// Time spent in the stage.
         micros: u64,
-        /// How many attempts.
+        /// Number of attempts.
         attempts: usize,
     },
 }
 
-/// The core's surroundings at one call: the time, and where its wishes go.
+/// The current time and the action buffer for one call into the core.
 pub struct Context<'a, R> {
-    /// The time.
+    /// The current time.
     pub at: Moment,
-    /// What shall be done, in order.
+    /// Actions to perform, in order.
     pub actions: &'a mut Vec<Action<R>>,
 }
 
 impl<R> Context<'_, R> {
-    /// Replies to whoever asked.
     pub(super) fn reply(&mut self, to: R, reply: Reply) {
         self.actions.push(Action::Reply(to, reply));
     }
 
-    /// Attempts that began a stage at `since` have it behind them.
+    /// Records that `attempts` attempts completed `stage`, which they entered at `started_at`.
     pub(super) fn passed(&mut self, stage: Stage, since: u64, attempts: usize) {
         if attempts > 0 {
             let micros = self.at.micros.saturating_sub(since);
@@ -128,7 +127,8 @@ impl<R> Context<'_, R> {
         }
     }
 
-    /// Attempts that came at these times are proposed or decided. Neighbours mostly came together and are counted at once.
+    /// Records the queue latency of attempts that were just proposed or decided. Runs of equal arrival times
+    /// are recorded together.
     pub(super) fn dequeued(&mut self, arrivals: &[u64]) {
         for together in arrivals.chunk_by(|one, next| one == next) {
             self.passed(Stage::Queue, together[0], together.len());

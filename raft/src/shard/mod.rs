@@ -1,7 +1,8 @@
-//! A shard on one node: the actor that owns its state, admits attempts while it leads, and applies what is committed.
+//! One node's replica of a shard: an actor that owns the state, admits requests while it leads and applies
+//! committed entries.
 //!
-//! All decisions are in [`core`], which is plain synchronous code without threads, clocks or IO; [`actor`] is its shell,
-//! and [`machine`] is openraft's state machine, which hands committed entries to the actor.
+//! [`core`] makes all decisions, synchronously and without threads, clocks or I/O. [`actor`] performs its
+//! actions, and [`state_machine`] passes committed entries from openraft to the actor.
 
 pub mod actor;
 pub mod clock;

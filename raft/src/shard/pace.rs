@@ -1,47 +1,48 @@
-//! When a shard's state is saved in a snapshot.
+//! Decides when to take a snapshot of a shard.
 
 use engine::ShardId;
 
 use crate::types::NodeId;
 
-/// Counts the log since a snapshot was last asked for, in bytes: entries differ by a factor of a thousand.
+/// Counter of log bytes applied since the last snapshot request. Entries are not counted, because their sizes
+/// vary by a factor of 1,000.
 #[derive(Debug)]
 pub struct Pace {
-    /// How much log lies between two snapshots at least.
+    /// Minimum log size between two snapshots.
     least: u64,
-    /// How long the last one was.
     saved: u64,
-    /// How many 32nds of that are added here.
+    /// Extra margin on the threshold, in 32nds.
     more: u64,
     logged: u64,
 }
 
 impl Pace {
-    /// At least so much log lies between two snapshots, the last of which was `saved` bytes long: up to a quarter more, which hangs
+    /// Creates a trigger that waits for at least `min_log_bytes` between snapshots, plus up to 25% depending
     /// on `node` and `shard`.
     ///
-    /// All replicas apply the same log. If each counted the same, all would save their states at the same entry once one had sent
-    /// its own to another, and the whole shard would be slow at once. And all shards of a node may be equally busy.
+    /// The margin staggers snapshots. All replicas apply the same log, so after one sends its snapshot to
+    /// another they would otherwise snapshot at the same entry and slow down together. The same applies to
+    /// equally busy shards on one node.
     pub fn new(least: u64, saved: u64, node: NodeId, shard: ShardId) -> Pace {
         let number = (node % 8) + u64::from(shard.0) * 3;
-        // Numbers in a row come far from each other.
+        // Multiplying by 5 spreads consecutive numbers apart.
         Pace { least, saved, more: number * 5 % 8, logged: 0 }
     }
 
-    /// So much more log is applied. Whether it is time for a snapshot: that is once there is as much log as the last one was
-    /// long, or a large state would be written whole again and again for the sake of a little log.
+    /// Counts applied log bytes and returns whether a snapshot is due. The threshold is at least the size of
+    /// the last snapshot, which limits write amplification for a large state.
     pub fn log(&mut self, bytes: u64) -> bool {
         self.logged = self.logged.saturating_add(bytes);
         let enough = self.least.max(self.saved);
         self.logged >= enough.saturating_add(enough / 32 * self.more)
     }
 
-    /// A snapshot of so many bytes is there.
+    /// Records the size of the latest snapshot.
     pub fn save(&mut self, bytes: u64) {
         self.saved = bytes;
     }
 
-    /// A snapshot is on its way, or the state is that of one now.
+    /// Resets the count after a snapshot is requested or installed.
     pub fn begin_anew(&mut self) {
         self.logged = 0;
     }
@@ -51,7 +52,7 @@ impl Pace {
 mod tests {
     use super::*;
 
-    /// One that adds nothing.
+    /// Returns a trigger without a margin.
     fn exact(least: u64) -> Pace {
         Pace::new(least, 0, 8, ShardId(0))
     }
@@ -62,7 +63,7 @@ mod tests {
         assert_eq!(
             [60, 39, 1, 1].map(|bytes| pace.log(bytes)),
             [false, false, true, true],
-            "until it is asked for"
+            "stays due until reset"
         );
         pace.begin_anew();
         pace.save(1_000);
@@ -72,7 +73,7 @@ mod tests {
         assert_eq!(
             [99, 1].map(|bytes| pace.log(bytes)),
             [false, true],
-            "a small one is not saved all the time"
+            "the minimum applies after a small snapshot"
         );
     }
 
@@ -80,7 +81,7 @@ mod tests {
     fn replicas_that_saved_their_states_at_one_entry_do_not_do_so_again() {
         let next = |node, shard| {
             let mut pace = Pace::new(3_200, 0, node, ShardId(shard));
-            (1..=4_000).find(|_| pace.log(1)).expect("after a quarter more at the latest")
+            (1..=4_000).find(|_| pace.log(1)).expect("margin is at most 25%")
         };
         for shard in 0..8 {
             let mut of_nodes = [1, 2, 3].map(|node| next(node, shard));

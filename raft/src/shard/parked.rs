@@ -1,4 +1,4 @@
-//! Parked attempts: those that may succeed if something in flight fails. They wait in the order in which they came.
+//! Parked attempts, which can succeed only if an uncommitted attempt fails. They wait in arrival order.
 
 use std::collections::BTreeMap;
 
@@ -6,16 +6,16 @@ use engine::{LogTime, ProductId};
 
 use super::flights::Item;
 
-/// How many attempts may be parked on a shard.
+/// Maximum number of parked attempts per shard.
 pub(super) const PARKED_MAX: usize = 100_000;
 
-/// Parked attempts, a queue for each product. Newcomers go behind, and only the head is looked at again. A second order,
-/// by deadline, finds those whose time is up without a look at the others.
+/// A FIFO queue of parked attempts per product, with a deadline index for expiry. Only the head of a queue is
+/// reevaluated.
 #[derive(Debug)]
 pub(super) struct Parked<R> {
-    /// By ticket: the order in which they came.
+    /// Each queue is keyed by ticket, which increases with arrival order.
     queues: BTreeMap<ProductId, BTreeMap<u64, Item<R>>>,
-    /// One for each parked attempt.
+    /// One entry per parked attempt.
     deadlines: BTreeMap<(LogTime, u64), ProductId>,
     next_ticket: u64,
 }
@@ -27,22 +27,19 @@ impl<R> Default for Parked<R> {
 }
 
 impl<R> Parked<R> {
-    /// Whether attempts at `product` are parked.
     pub(super) fn holds(&self, product: &ProductId) -> bool {
         self.queues.contains_key(product)
     }
 
-    /// Whether there is no room for another.
     pub(super) fn is_full(&self) -> bool {
         self.len() >= PARKED_MAX
     }
 
-    /// How many attempts are parked.
     pub(super) fn len(&self) -> usize {
         self.deadlines.len()
     }
 
-    /// Parks an attempt behind those of its product. Cost: O(log n).
+    /// Appends an attempt to its product's queue in O(log n).
     pub(super) fn park(&mut self, product: ProductId, item: Item<R>) {
         let ticket = self.next_ticket;
         self.next_ticket += 1;
@@ -50,17 +47,16 @@ impl<R> Parked<R> {
         self.queues.entry(product).or_default().insert(ticket, item);
     }
 
-    /// The products with parked attempts.
+    /// Returns the products that have parked attempts.
     pub(super) fn products(&self) -> Vec<ProductId> {
         self.queues.keys().cloned().collect()
     }
 
-    /// The first in the queue of `product`.
     pub(super) fn head(&self, product: &ProductId) -> Option<&Item<R>> {
         self.queues.get(product)?.first_key_value().map(|(_, item)| item)
     }
 
-    /// Takes the first out of the queue of `product`. Cost: O(log n).
+    /// Removes the head of the product's queue in O(log n).
     pub(super) fn pop(&mut self, product: &ProductId) -> Option<Item<R>> {
         let ticket = *self.queues.get(product)?.first_key_value()?.0;
         let item = self.take(product, ticket)?;
@@ -68,7 +64,7 @@ impl<R> Parked<R> {
         Some(item)
     }
 
-    /// Takes out all whose time is up. Cost: O(log n) for each of them.
+    /// Removes the attempts whose deadline has passed, in O(log n) each.
     pub(super) fn overdue(&mut self, now: LogTime) -> Vec<Item<R>> {
         let mut late = Vec::new();
         while let Some(first) = self.deadlines.first_entry().filter(|first| first.key().0 < now) {
@@ -78,7 +74,6 @@ impl<R> Parked<R> {
         late
     }
 
-    /// Takes out all.
     pub(super) fn drain(&mut self) -> Vec<Item<R>> {
         self.deadlines.clear();
         std::mem::take(&mut self.queues).into_values().flat_map(BTreeMap::into_values).collect()
@@ -103,7 +98,7 @@ mod tests {
     use super::*;
 
     fn product(name: &str) -> ProductId {
-        name.parse().expect("well formed")
+        name.parse().expect("valid id")
     }
 
     fn item(number: u8, not_after: u64) -> Item<()> {
@@ -135,12 +130,12 @@ mod tests {
         assert_eq!((parked.len(), numbers(&parked.overdue(LogTime(21)))), (3, vec![]));
         let order: Vec<u64> =
             std::iter::from_fn(|| parked.pop(&product("a")).map(|item| item.proposal.not_after.0)).collect();
-        assert_eq!(order, [40, 30], "as they came");
+        assert_eq!(order, [40, 30], "arrival order");
         assert!(!parked.holds(&product("a")) && parked.holds(&product("b")));
         assert_eq!(
             (parked.len(), numbers(&parked.overdue(LogTime(41)))),
             (1, vec![]),
-            "who left is not counted"
+            "popped attempts do not expire"
         );
         assert_eq!(numbers(&parked.drain()), [50]);
         assert_eq!((parked.len(), parked.overdue(LogTime(u64::MAX)).len()), (0, 0));

@@ -1,4 +1,4 @@
-//! Handing proposals to Raft, one after the other: what came first is proposed first, and only the waiting overlaps.
+//! Submits batches to Raft strictly in order, and awaits their results concurrently.
 
 use std::sync::{Arc, OnceLock};
 
@@ -15,21 +15,20 @@ use super::message::Message;
 use super::request::Leadership;
 use crate::types::{LeaderId, Payload};
 
-/// A proposal on its way to Raft.
 pub(super) struct Proposed {
     pub(super) nonce: u64,
     pub(super) leadership: Leadership,
     pub(super) payload: Payload,
 }
 
-/// Takes proposals, in order. The core has at most [`FLIGHTS_MAX`] in flight in one leadership.
+/// Handle for submitting batches. The core has at most [`INFLIGHT_MAX`] in flight per term.
 pub(super) struct Proposer {
     queue: mpsc::Sender<Proposed>,
     inbox: Arc<Inbox>,
     task: Option<Proposing>,
 }
 
-/// The task behind a [`Proposer`].
+/// Background task that serves a [`Proposer`].
 pub(super) struct Proposing {
     queue: mpsc::Receiver<Proposed>,
     raft: Arc<OnceLock<Raft>>,
@@ -37,20 +36,20 @@ pub(super) struct Proposing {
 }
 
 impl Proposer {
-    /// A proposer to the group in `raft`; what is lost is told to `inbox`.
+    /// Creates a proposer that reports lost batches to `inbox`.
     pub(super) fn new(raft: Arc<OnceLock<Raft>>, inbox: Arc<Inbox>) -> Proposer {
         let (queue, proposals) = mpsc::channel(4 * FLIGHTS_MAX);
         let task = Proposing { queue: proposals, raft, inbox: Arc::clone(&inbox) };
         Proposer { queue, inbox, task: Some(task) }
     }
 
-    /// The task that has to be run, once.
+    /// Takes the background task, which the caller must run.
     pub(super) fn take_task(&mut self) -> Option<Proposing> {
         self.task.take()
     }
 
-    /// Hands over a proposal. If there is no room, which only leaderships in quick succession can bring about, it is not
-    /// proposed at all.
+    /// Queues a batch. If the queue is full, which requires several terms in quick succession, the batch is
+    /// reported as definitely lost.
     pub(super) fn propose(&self, proposed: Proposed) {
         if let Err(mpsc::error::TrySendError::Full(proposed) | mpsc::error::TrySendError::Closed(proposed)) =
             self.queue.try_send(proposed)
@@ -61,7 +60,7 @@ impl Proposer {
 }
 
 impl Proposing {
-    /// Proposes until the [`Proposer`] is gone.
+    /// Submits batches until the [`Proposer`] is dropped.
     pub(super) async fn run(mut self) {
         let mut waiting = FuturesUnordered::new();
         loop {
@@ -79,12 +78,12 @@ impl Proposing {
         }
     }
 
-    /// Puts a proposal into Raft's queue; what is given back waits for what came of it: nothing if it was applied, else
-    /// whether it certainly is in no log.
+    /// Enqueues a batch in Raft and returns a future for its nonce and result: `None` if it was applied, or
+    /// `Some(is_certain)` if it was lost.
     async fn hand_over(&self, proposed: Proposed) -> impl Future<Output = (u64, Option<bool>)> + use<> {
         let (responder, done) = ProgressResponder::complete_only();
         let handed_over = match self.raft.get() {
-            // Before the group runs, nobody leads it.
+            // The group is not running yet, so it has no leader.
             None => Err(true),
             Some(raft) => {
                 let write = raft.write(proposed.payload).with_leader(LeaderId::from(proposed.leadership));

@@ -1,4 +1,4 @@
-//! How a reply gets back to whoever asked: to a caller on this node, or into the frame that another node waits for.
+//! Reply handles for local callers and for forwarded batches of requests.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -7,12 +7,12 @@ use tokio::sync::oneshot;
 
 use super::request::Reply;
 
-/// How to reply. One that is dropped says "unknown": silence is not an answer.
+/// Handle for replying to one request. Dropping it sends [`Reply::Unknown`].
 pub struct ReplyTo(Option<Target>);
 
 enum Target {
     Caller(oneshot::Sender<Reply>),
-    /// A frame of one request, which has no others to wait for.
+    /// A forwarded batch of one request, which needs no shared state.
     Alone(Done),
     Frame(Arc<Frame>, usize),
 }
@@ -25,18 +25,18 @@ struct Slots {
     done: Option<Done>,
 }
 
-/// What is done with the replies of a frame.
+/// Callback that receives all replies of a forwarded batch.
 type Done = Box<dyn FnOnce(Vec<Reply>) + Send>;
 
 impl ReplyTo {
-    /// A reply to one caller on this node.
+    /// Creates a handle for a local caller, and the receiver for its reply.
     pub fn caller() -> (ReplyTo, oneshot::Receiver<Reply>) {
         let (sender, receiver) = oneshot::channel();
         (ReplyTo(Some(Target::Caller(sender))), receiver)
     }
 
-    /// Replies to `count` requests that came together. Once all are there they go back together: whoever sends the last of them calls
-    /// `done`. With no requests, nobody does.
+    /// Creates handles for `count` requests. The last handle to reply calls `on_complete` with all replies in
+    /// order. If `count` is zero, it is never called.
     pub fn frame(
         count: usize,
         done: impl FnOnce(Vec<Reply>) + Send + 'static,
@@ -50,7 +50,7 @@ impl ReplyTo {
         })
     }
 
-    /// Replies.
+    /// Sends the reply.
     pub fn send(mut self, reply: Reply) {
         self.settle(reply);
     }
@@ -58,7 +58,7 @@ impl ReplyTo {
     fn settle(&mut self, reply: Reply) {
         match self.0.take() {
             None => {}
-            // A caller that went away does not need its answer any more.
+            // The caller may have stopped waiting.
             Some(Target::Caller(sender)) => drop(sender.send(reply)),
             Some(Target::Alone(done)) => done(vec![reply]),
             Some(Target::Frame(frame, place)) => frame.settle(place, reply),
@@ -108,12 +108,12 @@ mod tests {
     #[test]
     fn a_dropped_reply_is_unknown_and_a_frame_waits_for_all() {
         let (done, replies) = std::sync::mpsc::channel();
-        let mut targets = ReplyTo::frame(2, move |replies| done.send(replies).expect("somebody waits"));
-        let first = targets.next().expect("two were made");
+        let mut targets = ReplyTo::frame(2, move |replies| done.send(replies).expect("receiver is alive"));
+        let first = targets.next().expect("two handles");
         drop(targets.next());
         assert!(replies.try_recv().is_err());
         first.send(TOO_LATE);
-        let replies = replies.try_recv().expect("both are there");
+        let replies = replies.try_recv().expect("both replies were sent");
         assert!(matches!(replies[..], [Reply::NotDone(_), Reply::Unknown]));
 
         let (target, mut receiver) = ReplyTo::caller();
@@ -125,7 +125,8 @@ mod tests {
     fn a_frame_of_one_is_answered_once_and_one_of_none_never() {
         let replies_to = |count, end: fn(ReplyTo)| {
             let (done, replies) = std::sync::mpsc::channel();
-            ReplyTo::frame(count, move |replies| done.send(replies).expect("somebody waits")).for_each(end);
+            ReplyTo::frame(count, move |replies| done.send(replies).expect("receiver is alive"))
+                .for_each(end);
             replies.try_iter().collect::<Vec<_>>()
         };
         assert_eq!(replies_to(1, |target| target.send(TOO_LATE)), [[TOO_LATE]]);

@@ -1,4 +1,4 @@
-//! What travels to a shard's leader, and what comes back.
+//! Requests to a shard's leader, and its replies.
 
 use bincode::{Decode, Encode};
 use engine::{Answer, Command, Fingerprint, LogTime, Query, Refusal, Scope};
@@ -6,12 +6,12 @@ use engine::{Answer, Command, Fingerprint, LogTime, Query, Refusal, Scope};
 use super::standing::Secret;
 use crate::types::LeaderId;
 
-/// One leadership of a shard: who leads, in which term. A request is addressed to one and worth nothing in another.
+/// A leader and its term. A request is valid only in the leader term that it is addressed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct Leadership {
-    /// The term.
+    /// The Raft term.
     pub term: u64,
-    /// The node that leads in it.
+    /// The leader's node id.
     pub node: u64,
 }
 
@@ -27,18 +27,19 @@ impl From<Leadership> for LeaderId {
     }
 }
 
-/// What somebody wants of a shard. `K` is what a key is given by: whoever asks says in which scope, and the leader is told no
-/// more than the fingerprint.
+/// An operation on a shard. `K` is the idempotency key: a [`Scope`] from the caller, or the [`Fingerprint`]
+/// that the leader receives.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Ask<K = Scope> {
-    /// That something be done, maybe under a key.
+    /// A command with an optional idempotency key.
     Command(Command, Option<K>),
-    /// To know something, linearizably.
+    /// A linearizable read.
     Query(Query),
 }
 
 impl Ask {
-    /// The same as it travels. Hashing is done where it was asked, since a shard has one leader, and many nodes that ask it.
+    /// Returns a copy with the key replaced by its fingerprint. Hashing on the node that received the request
+    /// takes load off the single leader.
     pub fn sealed(&self, secret: Secret) -> Ask<Fingerprint> {
         match self {
             Ask::Command(command, scope) => {
@@ -49,7 +50,7 @@ impl Ask {
         }
     }
 
-    /// The rules version that a leader needs to decode this request.
+    /// Returns the rules version that a leader needs to decode this operation.
     pub fn rules(&self) -> u16 {
         match self {
             Ask::Command(command, _) => command.rules(),
@@ -57,8 +58,9 @@ impl Ask {
         }
     }
 
-    /// Whether asking twice comes to the same as asking once. With a key it does; without one, only where the second
-    /// finds what the first did and answers alike, or where nobody minds: what a saga reports is compared with the state.
+    /// Returns whether the operation is safe to retry after an unknown outcome. Without a key, this holds
+    /// only for commands that return the same result when repeated or that are checked against the state,
+    /// such as saga reports.
     pub fn is_repeatable(&self) -> bool {
         match self {
             Ask::Query(_)
@@ -67,53 +69,53 @@ impl Ask {
                 Command::Cancel(_) | Command::Confirm(_) | Command::Report(_) | Command::Notice(_),
                 None,
             ) => true,
-            // A product put in the meantime by somebody else would be put back by the first send, if that comes late.
+            // For example, a delayed product put could overwrite a newer one.
             Ask::Command(_, None) => false,
         }
     }
 }
 
-/// An ask on its way to the leader.
+/// An operation addressed to a leader.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Request {
-    /// What is wanted.
+    /// The operation.
     pub ask: Ask<Fingerprint>,
-    /// To which leadership it was addressed.
+    /// The leader term that the request is addressed to.
     pub leadership: Leadership,
-    /// When its caller asked, however often it was sent since, by the leader's log clock as its sender knew it: never
-    /// later than it truly was.
+    /// Lower bound on when the caller first made the request, in the leader's log time. Retries do not
+    /// advance it.
     pub sent_at: LogTime,
-    /// When its sender ceases to wait, by the same clock. After that it must not take effect.
+    /// The sender's deadline in log time. The request must not take effect after it.
     pub not_after: LogTime,
 }
 
-/// What the leader says.
+/// The leader's reply to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Reply {
-    /// It is done, or known.
+    /// The command was applied or the query was answered.
     Done {
-        /// What the caller gets to see.
+        /// The result for the caller.
         answer: Answer,
-        /// Whether it had been done before, under the same key.
+        /// Whether the result comes from an earlier request with the same key.
         replayed: bool,
     },
-    /// It is not done, and changed nothing.
+    /// The request was refused and changed nothing.
     Refused(Refusal),
-    /// Nothing happened, and here nothing will.
+    /// The request was not executed and never will be.
     NotDone(Obstacle),
-    /// It was proposed, and what came of it is not known here.
+    /// The command was proposed, but this node does not know the outcome.
     Unknown,
 }
 
-/// Why nothing happened.
+/// Reason why a request was definitely not executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Obstacle {
-    /// This node does not lead the shard, or not any more in the leadership addressed.
+    /// This node is not the leader in the addressed term.
     NotLeader,
-    /// Its time was up before it took effect. That says nothing of other sends of its key.
+    /// The deadline passed first. Other sends of the same key may still take effect.
     TooLate,
-    /// Too much is waiting already.
+    /// A queue or the payment provider is at capacity.
     Overloaded,
-    /// A later send of its key has been answered, or may have been: nothing came of any send until now, and nothing will.
+    /// A later send of the same key was, or may have been, answered. No send so far has taken effect or will.
     Settled,
 }

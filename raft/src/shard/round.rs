@@ -1,8 +1,9 @@
-//! A confirmation round: whether a majority's votes still stand for this node's leadership.
+//! Checks that a quorum still votes for this node's leader term, similar to Raft's ReadIndex.
 //!
-//! A node notes down a vote before it tells anybody of it. So whose vote stands for this leadership when it is asked has not helped
-//! a later one to begin; and where that is so of a majority, none had begun when the round did. openraft's own rounds rest on the
-//! same, but go through the Raft group of every node, and confuse answers (ADR 5).
+//! A node records a vote before announcing it. A node that still reports this term has therefore not helped
+//! elect a later leader, and if a quorum does, no later leader existed when the round started. openraft's own
+//! check relies on the same argument, but goes through each node's Raft task and can mismatch responses (ADR
+//! 5).
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,28 +23,27 @@ use crate::members;
 use crate::peer::Peers;
 use crate::types::{LogId, NodeId, StoredMembership, Vote};
 
-/// How long a round may take before another is begun.
 const WITHIN: Duration = Duration::from_millis(500);
-/// How long those who were asked first may take before all others are asked too.
+/// Time to wait for the preferred nodes before querying all others too.
 const PATIENCE: Duration = Duration::from_millis(5);
-/// Every so many rounds all are asked at once, to see who is the quickest now.
+/// Number of rounds after which all voters are queried at once, to find the fastest again.
 const ALL_EVERY: u64 = 100;
 
-/// Whose votes stand for a leadership, as this node knows or asks.
+/// Quorum check of a leader term for one shard.
 pub struct Rounds {
     peers: Peers,
     shard: ShardId,
     own: NodeId,
     log: ShardLog,
-    /// The shard's group, from the moment that it runs.
+    /// Set once the Raft group is running.
     raft: Arc<OnceLock<Raft>>,
     begun: AtomicU64,
-    /// Who made up the last majority, and is asked before the others.
+    /// Members of the last successful quorum, which are queried first.
     quickest: Mutex<BTreeSet<NodeId>>,
 }
 
 impl Rounds {
-    /// Rounds about `shard` on this node, which is `own`, writes `log` and takes part in `raft`.
+    /// Creates the check for `shard` on node `local_id`.
     pub fn new(
         peers: Peers,
         shard: ShardId,
@@ -54,17 +54,18 @@ impl Rounds {
         Rounds { peers, shard, own, log, raft, begun: AtomicU64::new(0), quickest: Mutex::default() }
     }
 
-    /// Whom this node votes for now.
+    /// Returns this node's current vote.
     pub fn vote(&self) -> Option<Vote> {
         self.log.vote()
     }
 
-    /// Whether this node votes for the leader of `leadership`, and for no later one.
+    /// Returns whether this node's current vote is for `leader_term`.
     pub fn votes_for(&self, leadership: Leadership) -> bool {
         is_for(self.vote(), leadership)
     }
 
-    /// Whether this node was the leader in `leadership` when this was called, or later.
+    /// Runs one round. Returns `true` if this node was the leader in `leader_term` at or after the start of
+    /// the call.
     pub async fn confirm(&self, leadership: Leadership) -> bool {
         let Some(members) = self.members(leadership) else { return false };
         let asks_all = self.begun.fetch_add(1, Ordering::Relaxed).is_multiple_of(ALL_EVERY);
@@ -79,8 +80,8 @@ impl Rounds {
         agreed.map(|agreed| *self.quickest() = agreed).is_some()
     }
 
-    /// Whether `node` and this one are a majority: where `node` has just said that it votes for the leader of `leadership`, that is as
-    /// good as a round.
+    /// Returns whether `node` and this node form a quorum for `leader_term`. If so, a fresh vote from `node`
+    /// is equivalent to a round.
     pub fn is_confirmed_by(&self, node: NodeId, leadership: Leadership) -> bool {
         let both = BTreeSet::from([self.own, node]);
         self.members(leadership)
@@ -91,17 +92,17 @@ impl Rounds {
         self.quickest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The members, if this node votes for itself as the leader of `leadership`, and knows them.
+    /// Returns the membership, if it is up to date and this node still votes for `leader_term`.
     fn members(&self, leadership: Leadership) -> Option<Arc<StoredMembership>> {
-        // First what the group says: the log is never behind it.
+        // Read the Raft metrics first, since the log is never behind them.
         let known = Arc::clone(&self.raft.get()?.server_metrics().borrow_watched().membership_config);
         let is_known = !is_outdated(*known.log_id(), self.log.newest_members(), leadership);
         (is_known && self.votes_for(leadership)).then_some(known)
     }
 }
 
-/// Whether the log has a newer entry about the members than the `known` one. Only the leader itself adds such entries during its
-/// leadership, and they count before the group says so.
+/// Returns whether this leader has appended a membership entry newer than `known`. Such an entry takes effect
+/// before the Raft metrics show it.
 fn is_outdated(known: Option<LogId>, newest: Option<LogId>, leadership: Leadership) -> bool {
     newest.is_some_and(|newest| Leadership::from(newest.leader_id) == leadership && known < Some(newest))
 }
@@ -110,8 +111,9 @@ fn is_for(vote: Option<Vote>, leadership: Leadership) -> bool {
     vote.is_some_and(|vote| Leadership::from(vote.leader_id) == leadership)
 }
 
-/// Asks the others of `voters`, beginning with `quickest`, until those who say yes are a majority together with `own`: no more than it
-/// takes, but all once these have taken as long as `patience`. Gives who said so.
+/// Queries voters until those that agree form a quorum with `local_id`, and returns that quorum.
+///
+/// Queries only as many nodes as needed, starting with `fastest`, and all the rest after `hedge_delay`.
 async fn majority(
     voters: &[BTreeSet<NodeId>],
     own: NodeId,
@@ -123,7 +125,7 @@ async fn majority(
     let others: BTreeSet<NodeId> = voters.iter().flatten().copied().filter(|&node| node != own).collect();
     let mut rest = others.intersection(quickest).chain(others.difference(quickest));
     let mut agreed = BTreeSet::from([own]);
-    // Those who agreed, and those who may do so yet.
+    // Nodes that have agreed or whose response is pending.
     let mut hopeful = agreed.clone();
     let mut asked = FuturesUnordered::new();
     let mut patience = deadline.min(Instant::now() + patience);
@@ -164,8 +166,8 @@ mod tests {
     use super::*;
     use crate::types::LeaderId;
 
-    /// Asks of three, of whom 1 is the own one and `quickest` was that lately; each of the others answers after so many milliseconds.
-    /// Gives who agreed, and who was asked.
+    /// Runs a round from node 1 of three. Nodes 2 and 3 respond as given by `(delay_ms, agrees)`. Returns the
+    /// quorum and the queried nodes.
     async fn among_three(
         quickest: NodeId,
         patience: Duration,
@@ -189,7 +191,11 @@ mod tests {
         let among = async |quickest, patience| among_three(quickest, patience, [(4, true), (1, true)]).await;
         assert_eq!(among(2, PATIENCE).await, (Some([1, 2].into()), vec![2]));
         assert_eq!(among(3, PATIENCE).await, (Some([1, 3].into()), vec![3]));
-        assert_eq!(among(2, Duration::ZERO).await, (Some([1, 3].into()), vec![2, 3]), "who is quicker now");
+        assert_eq!(
+            among(2, Duration::ZERO).await,
+            (Some([1, 3].into()), vec![2, 3]),
+            "querying all finds the fastest"
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -207,22 +213,26 @@ mod tests {
         let entry = |term, index| Some(LogId { leader_id: LeaderId { term, node_id: 1 }, index });
         let outdated = |known, newest| is_outdated(known, newest, Leadership { term: 4, node: 1 });
         assert!(outdated(entry(3, 7), entry(4, 9)) && outdated(None, entry(4, 9)));
-        assert!(!outdated(entry(4, 9), entry(4, 9)), "the group says so by now");
-        assert!(!outdated(entry(3, 7), entry(3, 8)), "one of an earlier leader was taken back");
+        assert!(!outdated(entry(4, 9), entry(4, 9)), "the metrics have caught up");
+        assert!(!outdated(entry(3, 7), entry(3, 8)), "an earlier leader's entry was truncated");
         assert!(!outdated(entry(3, 7), None));
     }
 
     #[tokio::test(start_paused = true)]
     async fn without_a_majority_nothing_is_confirmed() {
         assert_eq!(among_three(2, PATIENCE, [(1, false), (1, false)]).await.0, None);
-        assert_eq!(among_three(2, PATIENCE, [(600, true), (700, true)]).await.0, None, "in time");
+        assert_eq!(
+            among_three(2, PATIENCE, [(600, true), (700, true)]).await.0,
+            None,
+            "responses miss the deadline"
+        );
         let say = async |voters: &[BTreeSet<NodeId>], yes: &[NodeId]| {
             let ask = async |node| yes.contains(&node);
             majority(voters, 1, &BTreeSet::new(), PATIENCE, Instant::now() + WITHIN, ask).await
         };
-        assert_eq!(say(&[[1].into()], &[]).await, Some([1].into()), "one alone is all");
+        assert_eq!(say(&[[1].into()], &[]).await, Some([1].into()), "a single voter is a quorum");
         let changing = [[1, 2, 3].into(), [1, 4, 5].into()];
-        assert_eq!(say(&changing, &[2, 3]).await, None, "while voters change it takes a majority of both");
+        assert_eq!(say(&changing, &[2, 3]).await, None, "joint consensus needs a majority of both sets");
         assert_eq!(say(&changing, &[3, 5]).await, Some([1, 3, 5].into()));
     }
 }

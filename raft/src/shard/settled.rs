@@ -1,36 +1,35 @@
-//! Settled keys: a definite answer settles every earlier send of its key.
+//! Fences delayed duplicates of refused requests.
 //!
-//! A caller that heard nothing sends again, perhaps through another node, and may be refused. If its first send were
-//! admitted after that, units would be held that nobody knows of. So a leader remembers which keys it refused, and turns
-//! away what was asked for before. What an earlier leader refused it does not know, and takes nothing that was asked for
-//! before it led.
+//! A client that gets no response retries, possibly through another node, and may be refused. If its first
+//! send were admitted afterwards, it would hold units that the client does not know about. The leader
+//! therefore records refused keys and rejects earlier sends of them. It does not know what previous leaders
+//! refused, so it also rejects every keyed request made before its term.
 
 use engine::{LogTime, Span};
 
 use super::hashed::Hashed;
 
-/// The longest that a send may be under way, however long its caller would wait.
+/// Maximum lifetime of one send, regardless of the caller's deadline.
 pub const SEND_LIFETIME: Span = Span(10_000);
 
-/// How many keys a generation has at most: two of them take about 13 MB. At 100,000 refusals a second one lasts two
-/// seconds, and few sends that still matter are under way for longer.
+/// Maximum keys per generation. Two generations take about 13 MB. At 100,000 refusals per second a generation
+/// lasts two seconds, longer than most sends are in transit.
 const KEYS_MAX: usize = 200_000;
 
-/// Keys that were refused of late, in two generations: the younger becomes the older, the older is forgotten. What was
-/// forgotten stays settled all the same, by one time for all keys: so a full memory costs a few old sends another try,
-/// and never lets one through.
+/// Recently refused keys, in two generations. A single cutoff time covers evicted keys, so eviction can force
+/// an old send to be retried but never lets one through.
 #[derive(Debug, Default)]
 pub(super) struct Settled {
     young: Hashed<[u8; 16], LogTime>,
     old: Hashed<[u8; 16], LogTime>,
-    /// When the younger generation began.
+    /// Start of the current generation.
     turned_at: LogTime,
-    /// When the older one began: no send from before is taken any more, whatever its key.
+    /// Start of the previous generation. Earlier sends are rejected regardless of key.
     forgotten_before: LogTime,
 }
 
 impl Settled {
-    /// `scope` was refused at `now`, by a leader's clock, which never goes back.
+    /// Records that `scope` was refused at `now`, which must never decrease.
     pub(super) fn refused(&mut self, scope: [u8; 16], now: LogTime) {
         if self.young.len() >= KEYS_MAX || now.since(self.turned_at) > SEND_LIFETIME {
             self.turn(now);
@@ -38,9 +37,9 @@ impl Settled {
         self.young.insert(scope, now);
     }
 
-    /// All that is forgotten here was refused before the generation that becomes the older one began.
+    /// Evicts the previous generation. All of its keys were refused by the new cutoff.
     fn turn(&mut self, now: LogTime) {
-        // The room is used again: a table that grows moves all that it has, time and again.
+        // Reuse the allocation to avoid repeated rehashing as the map grows.
         std::mem::swap(&mut self.old, &mut self.young);
         self.young.clear();
         self.young.shrink_to(self.old.len());
@@ -48,19 +47,19 @@ impl Settled {
         self.turned_at = now;
     }
 
-    /// Nothing is known of before `now`, when a leadership began.
+    /// Fences all sends before `now`, the start of the leader term.
     pub(super) fn begin(&mut self, now: LogTime) {
         (self.turned_at, self.forgotten_before) = (now, now);
     }
 
-    /// Whether a send of `scope` from `sent_at` was settled by an answer to a later one, or may have been: also if both
-    /// were in the same millisecond.
+    /// Returns whether a send of `scope` at `sent_at` was, or may have been, superseded by a refusal. A
+    /// refusal in the same millisecond counts.
     pub(super) fn covers(&self, scope: &[u8; 16], sent_at: LogTime) -> bool {
         #[cfg(feature = "planted")]
         if engine::planted::has(engine::planted::Bug::LateTwin) {
             return false;
         }
-        // All of the older generation was refused by when the younger began, and nearly all sends are from after that.
+        // Skip the previous generation for sends made after it ended, which is the common case.
         let old = (sent_at <= self.turned_at).then_some(&self.old);
         let refused_at = self.young.get(scope).or_else(|| old?.get(scope));
         sent_at < self.forgotten_before || refused_at.is_some_and(|&refused_at| sent_at <= refused_at)
@@ -130,6 +129,6 @@ mod tests {
             let sent_at = LogTime(refused_at(number).0 - 1);
             assert!(settled.covers(&key(number), sent_at), "key {number}");
         }
-        assert!(!settled.covers(&key(keys), refused_at(2 * KEYS_MAX)), "a newcomer of the flood is free");
+        assert!(!settled.covers(&key(keys), refused_at(2 * KEYS_MAX)), "a new key is not fenced");
     }
 }

@@ -1,4 +1,4 @@
-//! In which leadership a shard can be asked, as its leader knows it, and as it tells other nodes.
+//! The term, clock and secret that a ready leader publishes so that nodes can address requests to it.
 
 use std::fmt;
 
@@ -8,42 +8,43 @@ use engine::LogTime;
 use super::clock::{LogClock, Moment};
 use super::request::Leadership;
 
-/// The leadership in which a node can answer for a shard.
+/// Published state of a leader that is ready to serve requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Standing {
-    /// Which leadership.
+    /// The leader and its term.
     pub leadership: Leadership,
-    /// The clock that it leads by.
+    /// The leader's log clock.
     pub clock: LogClock,
-    /// The shard's.
+    /// The shard's hashing secret.
     pub secret: Secret,
 }
 
 impl Standing {
-    /// What another node needs to know, to ask for something.
+    /// Returns the wire form, with the clock read at `at`.
     pub fn tell(&self, at: Moment) -> Told {
         Told { leadership: self.leadership, now: self.clock.now(at), secret: self.secret }
     }
 }
 
-/// What a leader tells other nodes.
+/// Wire form of [`LeaderInfo`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Told {
-    /// In which leadership it can be asked.
+    /// The leader and its term.
     pub leadership: Leadership,
-    /// Log time there.
+    /// The leader's log time when it responded.
     pub now: LogTime,
-    /// The shard's: who asks makes the fingerprints of keys.
+    /// The shard's secret, which senders need to fingerprint idempotency keys.
     pub secret: Secret,
 }
 
-/// What keys a shard's hashes of all that outsiders choose. Whoever knows it could make keys collide, so `Debug` does not show it.
+/// Key for a shard's hashes of client-chosen values. Knowing it allows forcing collisions, so `Debug` redacts
+/// it.
 #[derive(Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Secret(pub [u8; 16]);
 
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("(a shard's secret)")
+        f.write_str("(redacted)")
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a shard counts, for metrics. Atomics only: the actor never waits for whoever reads.
+//! Per-shard metrics, stored in atomics so that readers do not block the actor.
 
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,37 +12,37 @@ use super::clock;
 use crate::lately::Lately;
 use crate::types::LogId;
 
-/// Up to [`COMMANDS_PER_BATCH`](engine::limits::COMMANDS_PER_BATCH).
+/// Buckets up to [`COMMANDS_PER_BATCH`](engine::limits::COMMANDS_PER_BATCH).
 const COMMANDS: Scale = Scale::counts(&[1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000]);
 
-/// A stage on the way of an attempt, on the node that leads its shard.
+/// Processing stage of an attempt on the shard's leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// From the inbox until it is proposed, or decided without a proposal.
+    /// From entering the inbox until the attempt is proposed, or decided without a proposal.
     Queue,
-    /// From being proposed until the actor is handed the committed entry.
+    /// From proposal until the actor receives the committed entry.
     Commit,
 }
 
-/// The counts of one shard on one node.
+/// Metrics of one shard replica.
 #[derive(Debug)]
 pub struct ShardStats {
-    /// Commands in a proposal.
+    /// Commands per batch.
     pub batch_commands: Histogram,
-    /// Microseconds that a confirmation round took.
+    /// Duration of a leadership check.
     pub confirm_us: Histogram,
-    /// Microseconds that applying committed entries took.
+    /// Time spent applying committed entries.
     pub apply_us: Histogram,
-    /// Microseconds from a request's headers until its shard was asked, for commands that entered here.
+    /// Time from receiving a request's headers until its command is submitted to the shard, for requests
+    /// received by this node.
     pub gateway_us: Histogram,
-    /// Microseconds that attempts spent in [`Stage::Queue`]. Those that came together, and up to a thousand that came one by one,
-    /// count as long as the oldest of them.
+    /// Time in [`Stage::Queue`]. Requests admitted as a group all count as long as the oldest of them.
     pub queue_us: Histogram,
-    /// Microseconds that commands spent in [`Stage::Commit`].
+    /// Time in [`Stage::Commit`].
     pub commit_us: Histogram,
-    /// Microseconds from sending requests to the node that leads until its replies came, for requests that entered here.
+    /// Round-trip time of the requests that this node forwards to the leader.
     pub forward_us: Histogram,
-    /// The least that attempts waited lately: in [`Stage::Queue`] if this node leads, or for a forwarded request's reply.
+    /// Recent minimum of the queue time on the leader, or of the forwarding time on a follower.
     waits_us: Lately,
     applied_index: AtomicU64,
     event_sequence: watch::Sender<u64>,
@@ -100,7 +100,7 @@ impl ShardStats {
         histogram.record_many(micros, attempts);
     }
 
-    /// So many requests were forwarded together, and replied to.
+    /// Records the round-trip time of a forwarded batch.
     pub(crate) fn forwarded(&self, took: Duration, requests: usize) {
         self.forward_us.record_times(took, requests);
         self.waits_us.record(clock::micros(), u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
@@ -131,7 +131,7 @@ impl ShardStats {
         }
     }
 
-    /// The state was compared with that of other nodes, of which so many differed.
+    /// Records the result of a state comparison, in which `differing` replicas had a different hash.
     pub(crate) fn compared(&self, index: u64, differing: usize) {
         self.compared_index.store(index, Ordering::Relaxed);
         self.differing.store(u64::try_from(differing).unwrap_or(u64::MAX), Ordering::Relaxed);
@@ -141,62 +141,62 @@ impl ShardStats {
         self.rules.store(rules, Ordering::Relaxed);
     }
 
-    /// All members of the group were asked, and know the rules up to this version. Whether that is news.
+    /// Records the newest rules version that all members support. Returns whether it changed.
     pub(crate) fn agreed(&self, rules: u16) -> bool {
         self.agreed_rules.swap(rules, Ordering::Relaxed) != rules
     }
 
-    /// The version of the rules in force, by the state of this replica.
+    /// Returns the rules version active on this replica.
     pub fn rules(&self) -> u16 {
-        // Before the actor has shown any: there are none before the first.
+        // The value is 0 until the actor first publishes it, and versions start at 1.
         self.rules.load(Ordering::Relaxed).max(1)
     }
 
-    /// The newest version of the rules that all members of the group know, as this node heard when it led and knew newer ones
-    /// than were in force; 0 if it never asked.
+    /// Returns the newest rules version that all members supported when this node last tried to upgrade the
+    /// shard as leader, or 0 if it never did.
     pub fn agreed_rules(&self) -> u16 {
         self.agreed_rules.load(Ordering::Relaxed)
     }
 
-    /// The log index at which the state was last compared with that of other nodes; 0 before the first time.
+    /// Returns the log index of the last state comparison with other replicas, or 0 before the first.
     pub fn compared_index(&self) -> u64 {
         self.compared_index.load(Ordering::Relaxed)
     }
 
-    /// How many other nodes had another state there.
+    /// Returns the number of replicas whose state differed in the last comparison.
     pub fn differing(&self) -> u64 {
         self.differing.load(Ordering::Relaxed)
     }
 
-    /// What somebody has to look at, by the state as it is.
+    /// Returns the counts of payment conditions that need operator attention.
     pub fn alarms_now(&self) -> Alarms {
         let [unsettled, compensating, capture_failed, refund_returned] =
             [0, 1, 2, 3].map(|kind| self.alarms[kind].load(Ordering::Relaxed));
         Alarms { unsettled, compensating, capture_failed, refund_returned }
     }
 
-    /// How long even the quickest attempts have waited for their turn lately; zero if there were none. Of a shard that
-    /// another node leads, this is known by how long its replies take.
+    /// Returns the recent minimum queueing delay, or zero without recent attempts. On a follower, this is the
+    /// forwarding round-trip time.
     pub fn queue_delay(&self) -> Duration {
         Duration::from_micros(self.waits_us.least(clock::micros()).unwrap_or(0))
     }
 
-    /// How far the nodes' wall clocks lay apart when this node last looked as the leader; nothing where it does not lead.
+    /// Returns the last measured spread of the nodes' wall clocks, or zero if this node is not the leader.
     pub fn clock_spread_now(&self) -> Span {
         Span(self.clock_spread_ms.load(Ordering::Relaxed))
     }
 
-    /// The newest log index in the state.
+    /// Returns the last applied log index.
     pub fn applied_index(&self) -> u64 {
         self.applied_index.load(Ordering::Relaxed)
     }
 
-    /// The sequence of the newest event, as it grows.
+    /// Subscribes to the sequence number of the newest event.
     pub fn newest_event(&self) -> watch::Receiver<u64> {
         self.event_sequence.subscribe()
     }
 
-    /// Attempts that wait for a proposal, or for what is in flight.
+    /// Returns the number of queued or parked commands.
     pub fn backlog_now(&self) -> u64 {
         self.backlog.load(Ordering::Relaxed)
     }

@@ -1,4 +1,4 @@
-//! Twins: sends of one idempotency key while the first of them is under way. They wait for it and share its answer.
+//! Single-flight for idempotency keys: concurrent sends of one key wait for the first and share its result.
 
 use std::collections::hash_map::Entry;
 
@@ -7,39 +7,35 @@ use smallvec::{SmallVec, smallvec};
 
 use super::hashed::Hashed;
 
-/// How many sends of one key may wait. A caller repeats itself a few times, from a few nodes; who sends more than that
-/// gains nothing, and each of them takes memory.
+/// Maximum number of waiters per key, to bound memory. A well-behaved client retries only a few times.
 pub(super) const WAITERS_MAX: usize = 16;
 
-/// Who waits for a reply, and until when.
+/// A reply handle and the deadline of its request.
 #[derive(Debug)]
 pub(super) struct Waiter<R> {
-    /// How to reply.
     pub(super) reply: R,
-    /// When the sender ceases to wait.
     pub(super) not_after: LogTime,
 }
 
-/// All who wait for one answer: nearly always one.
+/// Waiters for one result. There is usually exactly one.
 pub(super) type Waiters<R> = SmallVec<[Waiter<R>; 1]>;
 
-/// What joining came to.
 pub(super) enum Joined<R> {
-    /// Nobody else is under way with this key: the waiter is now its first.
+    /// The key was not in flight, and the waiter is now its first.
     First,
-    /// An earlier send is under way: the waiter shares its answer.
+    /// The waiter will share the result of an earlier send.
     Waits,
-    /// An earlier send is under way with the same key and another request.
+    /// The key is in flight with a different request.
     Reused(Waiter<R>),
-    /// An earlier send is under way, and [`WAITERS_MAX`] wait for it already.
+    /// The key already has [`WAITERS_MAX`] waiters.
     Full(Waiter<R>),
 }
 
-/// The keys under way on this leader.
+/// Idempotency keys of the commands that are queued, parked or proposed on this leader.
 #[derive(Debug)]
 pub(super) struct Twins<R> {
     by_scope: Hashed<[u8; 16], Twin<R>>,
-    /// Nobody's time is up until then, so nobody has to be looked at.
+    /// Lower bound on the waiters' deadlines, used to skip expiry scans.
     patient_until: LogTime,
 }
 
@@ -56,12 +52,11 @@ impl<R> Default for Twins<R> {
 }
 
 impl<R> Twins<R> {
-    /// Whether a send of this key is under way.
     pub(super) fn knows(&self, key: &Fingerprint) -> bool {
         self.by_scope.contains_key(&key.scope)
     }
 
-    /// `waiter` comes with `key`.
+    /// Adds `waiter` under `key`.
     pub(super) fn join(&mut self, key: &Fingerprint, waiter: Waiter<R>) -> Joined<R> {
         self.patient_until = self.patient_until.min(waiter.not_after);
         match self.by_scope.entry(key.scope) {
@@ -78,12 +73,12 @@ impl<R> Twins<R> {
         }
     }
 
-    /// The key is not under way any more: everyone who waits for it, in the order of arrival.
+    /// Removes `key` and returns its waiters in arrival order.
     pub(super) fn settle(&mut self, key: &Fingerprint) -> Waiters<R> {
         self.by_scope.remove(&key.scope).map(|twin| twin.waiters).unwrap_or_default()
     }
 
-    /// Takes out everyone whose time is up. The keys stay under way.
+    /// Removes the waiters whose deadline has passed. Their keys stay in flight.
     pub(super) fn overdue(&mut self, now: LogTime) -> Vec<Waiter<R>> {
         let mut overdue = Vec::new();
         if now <= self.patient_until {
@@ -100,7 +95,6 @@ impl<R> Twins<R> {
         overdue
     }
 
-    /// Takes out everyone.
     pub(super) fn drain(&mut self) -> Vec<Waiter<R>> {
         self.by_scope.drain().flat_map(|(_, twin)| twin.waiters).collect()
     }
