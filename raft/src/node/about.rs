@@ -1,4 +1,4 @@
-//! About: what a node says of itself, and of the groups that it belongs to.
+//! Node status RPC and the cluster topology built from it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,51 +16,52 @@ use crate::peer::{Acquaintances, Error, Peers, Refusal};
 use crate::turnover::Turnover;
 use crate::types::NodeId;
 
-/// How long the others may take to say something of themselves.
+/// Timeout for a peer's status response.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
-/// What is wanted to be known.
+/// Request for a node's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct AboutRequest {
-    /// Whether the origin of every shard is: it takes a look at each shard's state.
+    /// Whether to include each shard's origin, which costs one actor query per shard.
     pub(crate) origins: bool,
 }
 
-/// What a node says of itself.
+/// A node's view of itself and its Raft groups.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct About {
     pub(crate) node: NodeId,
-    /// Where its clients reach it.
+    /// HTTP address for clients.
     pub(crate) http: String,
-    /// The nodes that it is connected to.
+    /// Currently connected peers.
     pub(crate) connected: BTreeSet<NodeId>,
-    /// Whom it knows to have come in whose place, and to be gone for good.
+    /// Replacements and retired ids known to the node.
     pub(crate) turnover: Turnover,
-    /// Every shard, in order.
+    /// Status of every shard, in shard order.
     pub(crate) shards: Vec<AboutShard>,
 }
 
-/// What a node says of a shard.
+/// A node's view of one shard.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct AboutShard {
-    /// Who belongs to its group, if the node has one: as its log says, or the configuration while that is being read.
+    /// Group membership, or `None` if the group is not initialized on this node. Comes from the configuration
+    /// until the log has been read.
     pub(crate) members: Option<Members>,
-    /// What no other history has: the secret that the state began with. Nothing if it was not asked for, or the state has
-    /// not begun.
+    /// The shard's initial secret, which uniquely identifies its history. `None` if it was not requested or
+    /// the shard is not initialized.
     pub(crate) origin: Option<[u8; 16]>,
 }
 
-/// Who there is, as far as the nodes that can be reached say.
+/// Cluster topology as reported by the reachable nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Census {
-    /// Where clients reach each node that said so.
+    /// HTTP address of each node that responded.
     pub http: BTreeMap<NodeId, String>,
-    /// Who belongs to each shard's group, by the newest word of its log.
+    /// Newest reported membership of each shard.
     pub members: BTreeMap<ShardId, Members>,
 }
 
 impl Node {
-    /// Asks every node known here who there is.
+    /// Queries all known nodes and merges their views of the cluster.
     pub async fn census(&self) -> Census {
         let own = self.config.node;
         let mut members: BTreeMap<ShardId, Members> =
@@ -82,7 +83,7 @@ impl Node {
     }
 }
 
-/// What this node says of itself.
+/// Returns this node's status.
 pub(super) async fn of(
     node: NodeId,
     http: &str,
@@ -101,23 +102,23 @@ pub(super) async fn of(
 
 async fn of_shard(replica: &Replica, request: AboutRequest) -> AboutShard {
     let members = replica.roster.get();
-    // Raft knows at once, and the roster a moment after the start; and who said "none" then would let others found a second
-    // group. A Raft group that has ended had begun.
+    // The shared membership lags behind Raft just after startup, so check Raft too: wrongly reporting no
+    // group would let other nodes bootstrap a second one. A group that has stopped counts as initialized.
     let has_group = members.entry.is_some() || replica.raft.is_initialized().await.unwrap_or(true);
     let members = has_group.then_some(members);
     let origin = if request.origins { origin(replica).await } else { None };
     AboutShard { members, origin }
 }
 
-/// What no other history of the shard has; nothing before its state has begun.
+/// Returns the secret that identifies the shard's history, or `None` if the shard is not initialized.
 pub(super) async fn origin(replica: &Replica) -> Option<[u8; 16]> {
     replica.inbox.look(|core| core.engine().secret().copied()).await?
 }
 
-/// Asks `node` about itself.
+/// Fetches the status of `node`.
 ///
 /// # Errors
-/// Why it does not say.
+/// Fails if the call fails or the response cannot be decoded.
 pub(super) async fn ask(
     peers: &Peers,
     node: NodeId,

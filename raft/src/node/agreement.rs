@@ -1,37 +1,38 @@
-//! Agreement: whether this node's state of a shard is the one that the others have. Equal logs must make equal states; a
-//! node where they did not, be it for a broken memory or an error of ours, must not go on selling.
+//! Compares a replica's state hashes with those of its peers.
+//!
+//! Equal logs must produce equal states. A replica that diverges, through memory corruption or a bug, must
+//! stop selling.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use crate::types::NodeId;
 
-/// What hashes a node has, by log index.
+/// `(log index, state hash)` pairs of one replica.
 pub(super) type Hashes = Vec<(u64, u64)>;
 
-/// What a comparison at one log index came to.
+/// Result of comparing state hashes at one log index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Comparison {
-    /// At which index.
     pub(super) index: u64,
-    /// The hash of each node that has one there, this node included.
+    /// Hash of every node that has one at `index`, including this node.
     pub(super) hashes: BTreeMap<NodeId, u64>,
     pub(super) verdict: Verdict,
 }
 
-/// Who is right, by a majority of the members.
+/// How this node's hash relates to the quorum's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// A majority has the hash of this node.
+    /// A quorum has the same hash as this node.
     Ours,
-    /// A majority has this other hash: this node's state is wrong.
+    /// A quorum has this different hash, so this node's state is wrong.
     Theirs(u64),
-    /// No majority has any one hash.
+    /// No hash has a quorum.
     Nobody,
 }
 
 impl Comparison {
-    /// The nodes whose hash is another than that of `node`.
+    /// Returns the nodes whose hash differs from that of `node`.
     pub(super) fn others_than(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         let own = self.hashes.get(&node);
         self.hashes.iter().filter(move |(_, hash)| Some(*hash) != own).map(|(&node, _)| node)
@@ -49,9 +50,10 @@ impl fmt::Display for Comparison {
     }
 }
 
-/// Compares what `node` has with what the others have, at each index that it has. A majority against it at any of them
-/// counts before all else, for it never passes; otherwise the newest index counts at which a majority is known or anybody
-/// differs. Nothing where there is nothing to compare.
+/// Compares the hashes of `node` with its peers' at each index in `own`.
+///
+/// Divergence from a quorum is permanent, so it takes precedence at any index. Otherwise returns the newest
+/// index that has a quorum or a mismatch, or `None` if there is no such index.
 pub(super) fn compare(
     node: NodeId,
     members: &BTreeSet<NodeId>,
@@ -91,7 +93,7 @@ fn at_index(
     Some(Comparison { index, hashes, verdict })
 }
 
-/// The hash that a majority of the members has. Who is no member is compared, but has no voice.
+/// Returns the hash shared by a quorum of `members`. Non-members do not count towards the quorum.
 fn majority(members: &BTreeSet<NodeId>, hashes: &BTreeMap<NodeId, u64>) -> Option<u64> {
     let mut voices: BTreeMap<u64, usize> = BTreeMap::new();
     for (_, &hash) in hashes.iter().filter(|(node, _)| members.contains(node)) {
@@ -117,13 +119,17 @@ mod tests {
     fn two_of_three_are_right() {
         assert_eq!(verdict(1, &[(9, 7)], &[(2, &[(9, 7)]), (3, &[(9, 8)])]), Some((9, Verdict::Ours)));
         assert_eq!(verdict(3, &[(9, 8)], &[(1, &[(9, 7)]), (2, &[(9, 7)])]), Some((9, Verdict::Theirs(7))));
-        assert_eq!(verdict(1, &[(9, 7)], &[(2, &[(9, 7)])]), Some((9, Verdict::Ours)), "two are enough");
+        assert_eq!(
+            verdict(1, &[(9, 7)], &[(2, &[(9, 7)])]),
+            Some((9, Verdict::Ours)),
+            "two of three are a quorum"
+        );
     }
 
     #[test]
     fn without_a_majority_nobody_is_right() {
         assert_eq!(verdict(1, &[(9, 7)], &[(2, &[(9, 8)])]), Some((9, Verdict::Nobody)));
-        let all = compare_as(1, &[(9, 7)], &[(2, &[(9, 8)]), (3, &[(9, 9)])]).expect("they can be compared");
+        let all = compare_as(1, &[(9, 7)], &[(2, &[(9, 8)]), (3, &[(9, 9)])]).expect("comparable");
         assert_eq!(all.verdict, Verdict::Nobody);
         assert_eq!(all.others_than(1).collect::<Vec<_>>(), [2, 3]);
         assert_eq!(
@@ -137,7 +143,7 @@ mod tests {
     fn hashes_at_different_indexes_are_not_compared() {
         assert_eq!(verdict(1, &[(9, 7)], &[(2, &[(8, 6)]), (3, &[(10, 5)])]), None);
         assert_eq!(verdict(1, &[(9, 7)], &[]), None);
-        // The two that differ from this node are at different indexes: nothing says that they agree.
+        // The two peers differ from this node at different indexes, so they may not agree with each other.
         let apart = verdict(1, &[(9, 7), (8, 6)], &[(2, &[(9, 1)]), (3, &[(8, 1)])]);
         assert_eq!(apart, Some((9, Verdict::Nobody)));
     }
@@ -151,7 +157,7 @@ mod tests {
     #[test]
     fn the_newest_index_at_which_something_is_known_counts() {
         let found = verdict(1, &[(9, 7), (8, 6)], &[(2, &[(9, 1), (8, 6)])]);
-        assert_eq!(found, Some((9, Verdict::Nobody)), "that they agreed once is of no use");
+        assert_eq!(found, Some((9, Verdict::Nobody)), "an older match is ignored");
         let found = verdict(1, &[(9, 7), (8, 1)], &[(2, &[(9, 7)]), (3, &[(8, 2)])]);
         assert_eq!(found, Some((9, Verdict::Ours)));
     }

@@ -1,4 +1,4 @@
-//! Backup: a snapshot of a shard that has all that was acknowledged before it was asked for.
+//! Shard snapshots for backups, covering every write acknowledged before the request.
 
 use std::time::Duration;
 
@@ -10,39 +10,41 @@ use super::{Node, Report};
 use crate::blocking;
 use crate::snapshot::SnapshotFile;
 
-/// How often it is looked whether the snapshot is there.
+/// Interval between checks for the finished snapshot.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// How often a snapshot is asked for until it reaches as far as it must.
+/// Interval between snapshot triggers until a snapshot covers the required index.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
-/// Why there is no snapshot.
+/// Error taking a snapshot for a backup.
 #[derive(Debug, thiserror::Error)]
 pub enum NoSnapshot {
-    /// There is no such shard.
-    #[error("there is no such shard")]
+    /// The shard does not exist.
+    #[error("no such shard")]
     NoShard,
-    /// No majority of the shard's members said how far its log is.
-    #[error("no majority of the shard's members can be reached")]
+    /// Fewer than a quorum of members reported their last log index.
+    #[error("cannot reach a quorum of the shard's members")]
     NoMajority,
-    /// This node has not applied, or not written down, what it must have, in time.
-    #[error("this node did not get as far as the shard's log in time")]
+    /// This node did not apply and snapshot the required entries before the deadline.
+    #[error("this node did not catch up with the shard's log in time")]
     Late,
-    /// It cannot be read.
+    /// The snapshot could not be triggered or read.
     #[error("{0}")]
     Unreadable(String),
 }
 
 impl Node {
-    /// A snapshot of `shard` at a committed position of its log, with everything in it that was acknowledged before this
-    /// was called. Cost: writes the shard's state to the disk, unless nothing has changed since it was last written.
+    /// Returns a snapshot of `shard` at a committed index that includes every write acknowledged before this
+    /// call.
+    ///
+    /// Writes the shard's state to disk unless the current snapshot is already up to date.
     ///
     /// # Errors
-    /// [`NoSnapshot`] says why there is none.
+    /// See [`BackupSnapshotError`].
     pub async fn snapshot(&self, shard: ShardId, deadline: Instant) -> Result<SnapshotFile, NoSnapshot> {
         let replica = self.replicas.get(usize::from(shard.0)).ok_or(NoSnapshot::NoShard)?;
         let reports = self.reports(shard, false, None).await;
-        // Whatever was acknowledged is in the log of one of any majority.
+        // Every quorum includes a node whose log has all acknowledged entries.
         if !replica.roster.get().is_majority(&reports.iter().map(|report| report.node).collect()) {
             return Err(NoSnapshot::NoMajority);
         }
@@ -54,7 +56,8 @@ impl Node {
             if Instant::now() >= deadline {
                 return Err(NoSnapshot::Late);
             }
-            // One that was being written when it was asked for does not reach as far.
+            // Trigger again if needed: a snapshot that was already in progress may not cover the required
+            // index.
             let is_due = asked.is_none_or(|asked| asked.elapsed() >= ASK_EVERY);
             if is_due && replica.stats.applied_index() >= needed {
                 let asking = replica.raft.trigger().snapshot().await;

@@ -1,5 +1,4 @@
-//! Comparing: every node regularly holds its state hashes against those of the others, and ends itself if its own are
-//! wrong.
+//! Periodically compares state hashes with peers and exits if this node has diverged.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,17 +19,16 @@ use crate::peer::{Peers, Refusal};
 use crate::process;
 use crate::types::NodeId;
 
-/// How often the replicas of each shard are compared.
 const EVERY: Duration = Duration::from_secs(1);
-/// How long a node may take to tell its hashes; who takes longer is compared next time.
+/// Timeout for a peer's hashes. A slower peer is skipped until the next check.
 const TOLD_WITHIN: Duration = Duration::from_millis(800);
-/// How often it is repeated that replicas differ, for as long as they do.
+/// Interval between repeated log messages about an ongoing mismatch.
 const REPEAT_EVERY: Duration = Duration::from_secs(60);
-/// How many hashes a node may be asked for at once. [`hashes::Hashes::sample`] asks for fewer.
+/// Maximum number of hashes per request. Larger than the sample that a peer sends.
 const ASKED_MAX: usize = 64;
 
-/// Compares every shard with the other nodes until `stop`. Cost: for each shard and node a call a second, of some hundred
-/// bytes each way.
+/// Checks every shard until `stop` is cancelled. Makes one call per shard and peer each second, of a few
+/// hundred bytes each way.
 pub(super) async fn watch(
     replicas: Arc<[Replica]>,
     peers: Peers,
@@ -58,7 +56,7 @@ pub(super) async fn watch(
     }
 }
 
-/// Compares one shard with whoever is connected; nothing where nobody has an index in common.
+/// Compares one shard with all connected peers. Returns `None` if they have no sampled index in common.
 async fn compare(replica: &Replica, peers: &Peers) -> Option<Comparison> {
     let (me, others) = (*replica.raft.node_id(), peers.connected());
     if others.is_empty() {
@@ -89,11 +87,11 @@ async fn ask(
     Some((node, codec::decode(&answer).ok()?))
 }
 
-/// Answers a node that compares.
+/// Handles a peer's request for state hashes.
 pub(super) async fn answer(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
     let asked: Vec<u64> = codec::decode(body).map_err(Refusal::failed)?;
     if asked.len() > ASKED_MAX {
-        return Err(Refusal::failed("that is more hashes than anybody needs"));
+        return Err(Refusal::failed("too many hashes requested"));
     }
     let known = replica.inbox.look(move |core| {
         let hashes = core.hashes();
@@ -109,13 +107,13 @@ fn judge(replica: &Replica, comparison: &Comparison, conviction: &Conviction, to
         let own = comparison.hashes.get(&me).copied().unwrap_or_default();
         let index = comparison.index;
         let said = format!(
-            "node {me} diverged: its state of shard {shard} has hash {own:016x} at log index {index}, and a majority \
-             of the nodes has {right:016x}"
+            "node {me} diverged: its state of shard {shard} has hash {own:016x} at log index {index}, but a \
+             quorum has {right:016x}"
         );
         conviction.note(&said);
         process::fail(&format!(
-            "{said}; this process ends, and the others go on without it: keep {} for the inquiry, and replace the \
-             node by a new one",
+            "{said}; exiting, the cluster continues without this node: keep {} for investigation and \
+             replace the node",
             conviction.dir().display()
         ));
     }
@@ -123,20 +121,20 @@ fn judge(replica: &Replica, comparison: &Comparison, conviction: &Conviction, to
     replica.stats.compared(comparison.index, differing);
     if differing == 0 {
         if told.take().is_some() {
-            info!(%shard, "the replicas agree again: {comparison}");
+            info!(%shard, "replicas agree again {comparison}");
         }
     } else if told.is_none_or(|told| told.elapsed() >= REPEAT_EVERY) {
         *told = Some(Instant::now());
         let who = match comparison.verdict {
             Verdict::Nobody => {
-                "no majority of the nodes agrees, so none ends itself: keep the data of all of them, \
-                                and find out which is right"
+                "no hash has a quorum, so no node will exit: keep the data of all nodes and determine which \
+                 is correct"
             }
             _ => {
-                "this node is with the majority, and the other ends itself: if it goes on, stop it; keep its data, and \
-                 replace it by a new one"
+                "this node agrees with the quorum and the diverged node should exit: stop it if it does \
+                 not, keep its data and replace it"
             }
         };
-        error!(%shard, "replicas of a shard have different states {comparison}; {who}");
+        error!(%shard, "replica states differ {comparison}; {who}");
     }
 }

@@ -1,4 +1,4 @@
-//! What a node must be told.
+//! Node configuration.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -6,64 +6,67 @@ use std::time::Duration;
 
 use crate::types::NodeId;
 
-/// What a node must be told.
+/// Configuration of a node.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The cluster's name: nodes of another one are turned away.
+    /// Cluster name. Peers from a different cluster are rejected.
     pub cluster: String,
-    /// This node.
+    /// This node's id.
     pub node: NodeId,
-    /// Where clients reach this node: what it tells the others, who do not know it from their configuration.
+    /// HTTP address for clients. Advertised to peers that do not have it in their configuration.
     pub http: String,
-    /// The peer address of every node, this one included. They seed a new cluster; after that the log knows who is a
-    /// member. The address of a node that is named here is taken from here all the same, so that a node can move.
+    /// Peer address of every node, including this one.
+    ///
+    /// These nodes bootstrap a new cluster; after that, the log defines membership. An address listed here
+    /// still overrides the one in the log, so that a node can move.
     pub members: BTreeMap<NodeId, String>,
-    /// How many shards the cluster has. Fixed when it is made.
+    /// Number of shards. Fixed when the cluster is created.
     pub shards: u16,
-    /// Where the node's data lies.
+    /// Data directory.
     pub data: PathBuf,
-    /// Elections and heartbeats.
+    /// Election and heartbeat timing.
     pub timing: Timing,
-    /// The size of a segment of the write-ahead log, in bytes.
+    /// Size of a write-ahead log segment, in bytes.
     pub segment_bytes: u32,
-    /// How many bytes of recent entries stay in memory, for all shards together.
+    /// Size of the in-memory cache of recent entries, shared by all shards, in bytes.
     pub cache_bytes: usize,
-    /// After how many bytes of log at least a shard takes a snapshot: after as many as the last one has, if that is more.
+    /// Minimum number of log bytes between snapshots. The size of the last snapshot applies if it is larger.
     pub snapshot_log_bytes: u64,
-    /// How many entries stay in a shard's log behind its snapshot, so that who is not further behind than that is sent
-    /// entries, and only who is, the snapshot. [`Config::KEPT_ENTRIES`] unless there is a reason.
+    /// Number of entries retained in the log before the snapshot index. A follower that lags further is sent
+    /// the snapshot instead of entries. Normally [`Config::RETAINED_ENTRIES`].
     pub kept_entries: u64,
-    /// The newest version of the engine's rules that this node knows: [`engine::RULES`]. Only a test says otherwise, to have a
-    /// node behave as an older or a newer flashsale would while a cluster is upgraded.
+    /// Newest rules version that this node supports: [`engine::RULES`]. Tests override it to simulate an
+    /// older or newer release during a rolling upgrade.
     pub rules: u16,
 }
 
-/// Elections and heartbeats. The same on all nodes.
+/// Election and heartbeat timing. Must be the same on all nodes.
 #[derive(Clone, Copy, Debug)]
 pub struct Timing {
-    /// How often a leader tells that it is there.
+    /// Interval between leader heartbeats.
     pub heartbeat: Duration,
-    /// A follower that hears nothing for longer than a random time from here…
+    /// Lower bound of the randomized election timeout.
     pub election_min: Duration,
-    /// … to here stands for election. Also the time that a leader's quorum is good for.
+    /// Upper bound of the randomized election timeout, and how long a quorum acknowledgement stays valid for
+    /// the leader.
     pub election_max: Duration,
 }
 
 impl Config {
-    /// What [`Config::kept_entries`] is where nothing else is asked for: what a busy shard writes in about a second.
+    /// Default for [`Config::retained_entries`]: about one second of writes on a busy shard.
     pub const KEPT_ENTRIES: u64 = 256;
 
-    /// The other nodes.
+    /// Returns the ids of the other configured nodes.
     pub(super) fn others(&self) -> Vec<NodeId> {
         self.members.keys().copied().filter(|&node| node != self.node).collect()
     }
 
-    /// The node that should found `shard`'s group.
+    /// Returns the node that should bootstrap the group of `shard`.
     pub(super) fn preferred(&self, shard: u16) -> NodeId {
-        preferred(self.members.keys().copied(), shard).expect("a configuration names nodes")
+        preferred(self.members.keys().copied(), shard).expect("the configuration lists at least one node")
     }
 
-    /// openraft's settings.
+    /// Builds the openraft configuration.
     pub(super) fn raft(&self) -> openraft::Config {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         openraft::Config {
@@ -72,11 +75,12 @@ impl Config {
             election_timeout_min: millis(self.timing.election_min),
             election_timeout_max: millis(self.timing.election_max),
             enable_pre_vote: Some(true),
-            // A leader that lost its quorum falls silent, so that followers it can still reach elect another.
+            // A leader that loses its quorum stops sending heartbeats, so that the followers it still reaches
+            // can elect another.
             quorum_loss_probe_interval: Some(2 * millis(self.timing.election_max) + 1),
-            // What led before a restart must be elected again: its lease did not survive.
+            // A restarted leader must be elected again because its lease is lost.
             enable_leader_restore: Some(false),
-            // Snapshots are thought of in bytes; the shard's actor asks for them.
+            // The shard actor triggers snapshots by log size in bytes.
             snapshot_policy: openraft::SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: self.kept_entries,
             max_payload_entries: 64,
@@ -87,7 +91,7 @@ impl Config {
     }
 }
 
-/// The one of `nodes` that should lead `shard` if all are well: the shards go round the nodes, in order of their ids.
+/// Returns the preferred leader of `shard`. Shards are assigned round-robin to `nodes` in id order.
 pub(super) fn preferred(nodes: impl IntoIterator<Item = NodeId>, shard: u16) -> Option<NodeId> {
     let nodes: Vec<NodeId> = nodes.into_iter().collect();
     nodes.get(usize::from(shard).checked_rem(nodes.len())?).copied()

@@ -1,4 +1,4 @@
-//! Why a node cannot start.
+//! Node startup errors.
 
 use std::io;
 use std::path::PathBuf;
@@ -8,13 +8,13 @@ use engine::ShardId;
 use crate::remedy;
 use crate::types::NodeId;
 
-/// Why a node cannot start.
+/// Error starting a node.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The data directory is another node's, in use, or cannot be used.
+    /// The data directory belongs to another node, is locked or is unusable.
     #[error(transparent)]
     DataDir(#[from] crate::data_dir::Error),
-    /// It cannot be read by which data directories the other nodes are known.
+    /// The peer registry cannot be read.
     #[error(transparent)]
     Acquaintances(#[from] crate::peer::Unreadable),
     /// The write-ahead log is damaged or cannot be read.
@@ -23,22 +23,22 @@ pub enum Error {
     /// A snapshot is damaged or cannot be read.
     #[error(transparent)]
     Snapshot(#[from] crate::snapshot::Error),
-    /// A snapshot does not hold a shard's state.
+    /// A snapshot does not contain a valid shard state.
     #[error("{0}")]
     State(#[source] io::Error),
-    /// The log begins behind what a snapshot covers, and there is none, or an older one.
+    /// The log has purged entries that no snapshot covers.
     #[error(
-        "the log of shard {shard} begins behind entry {purged}, but no snapshot in {path} reaches as far: a snapshot \
-         file is missing; {remedy}",
+        "the log of shard {shard} starts after entry {purged}, but no snapshot in {path} covers that entry: \
+         a snapshot file is missing; {remedy}",
         path = .path.display(),
         remedy = remedy::MISSING
     )]
     NoSnapshot {
-        /// Which shard.
+        /// The affected shard.
         shard: ShardId,
-        /// The last entry that is not in the log any more.
+        /// Index of the last purged entry.
         purged: u64,
-        /// Where snapshots are.
+        /// The snapshot directory.
         path: PathBuf,
     },
     /// The configuration has a different number of nodes than the stored membership.
@@ -57,18 +57,18 @@ pub enum Error {
         /// The number of configured nodes.
         configured: usize,
     },
-    /// openraft does not take the settings.
-    #[error("the election times do not go together: {0}")]
+    /// openraft rejected the configuration.
+    #[error("invalid election timing: {0}")]
     Timing(#[from] openraft::ConfigError),
-    /// A Raft group did not come up.
-    #[error("shard {shard} did not come up: {why}")]
+    /// A Raft group failed to start.
+    #[error("shard {shard} failed to start: {why}")]
     Raft {
-        /// Which one.
+        /// The affected shard.
         shard: ShardId,
-        /// What openraft said.
+        /// The openraft error.
         why: String,
     },
-    /// The peer listener does not work.
-    #[error("peers cannot be answered: {0}")]
+    /// The peer listener failed.
+    #[error("cannot listen for peers: {0}")]
     Listen(#[source] io::Error),
 }

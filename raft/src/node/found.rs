@@ -1,9 +1,10 @@
-//! Founding: a new cluster's shards get their groups, each by the node that should lead it, and by another if that one does
-//! not come.
+//! Initializes the Raft groups of a new cluster. The preferred leader bootstraps each group; after a delay,
+//! any node does.
 //!
-//! A node that is empty is not always a new cluster's: it may be about to take another node's place in one that runs, or its
-//! disk is not mounted. So nobody founds anything before every configured node said that it has no group. A majority would
-//! not do: two empty nodes are one, while the third, which has everything, restarts.
+//! An empty node does not imply a new cluster: it may be about to replace a member of a running one, or its
+//! disk may not be mounted. A group is therefore bootstrapped only after every configured node reports that
+//! it has none. A quorum is not enough, because two empty nodes form one while the third node, which has all
+//! the data, restarts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,27 +21,26 @@ use super::replica::Replica;
 use crate::peer::Peers;
 use crate::remedy;
 
-/// How long a node that is not to lead a new shard waits before it founds the shard's group all the same.
+/// Delay before a node that is not the preferred leader bootstraps a group.
 const FOUND_AFTER: Duration = Duration::from_secs(3);
-/// How often the others are asked while not all of them have answered.
+/// Retry interval while any group is new or its state is unknown.
 const ASK_EVERY: Duration = Duration::from_millis(100);
-/// How often it is looked whether this node was made a member of the groups that others have.
+/// Interval between checks for whether this node has been added to the existing groups.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How long the others have to answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
-/// What is known of a shard's group that this node does not belong to.
+/// Cluster-wide state of a group that is not initialized on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Group {
-    /// Somebody has it.
+    /// At least one peer has the group.
     There,
-    /// Nobody has one.
+    /// No node has the group.
     New,
-    /// Nobody who answered has one, and not all have answered.
+    /// No responding peer has the group, but some peers did not respond.
     Unknown,
 }
 
-/// Founds the groups that are to be founded, until `stop` or until this node belongs to every group.
+/// Bootstraps new groups until this node belongs to every group or `stop` is cancelled.
 pub(super) async fn groups(config: Config, replicas: Arc<[Replica]>, peers: Peers, stop: CancellationToken) {
     tokio::select! {
         () = found(&config, &replicas, &peers) => {}
@@ -71,7 +71,8 @@ async fn found(config: &Config, replicas: &[Replica], peers: &Peers) {
             }
         }
         let all_there = there == without.len();
-        // In a new cluster this node hears of the groups that others founded a moment later.
+        // Delay the log message: in a new cluster, this node joins the groups that its peers bootstrap a
+        // moment later.
         if told != Some(all_there) && began.elapsed() >= FOUND_AFTER {
             told = Some(all_there);
             tell(config, &answers, all_there);
@@ -80,7 +81,7 @@ async fn found(config: &Config, replicas: &[Replica], peers: &Peers) {
     }
 }
 
-/// Says what this node waits for.
+/// Logs what this node is waiting for.
 fn tell(config: &Config, answers: &[About], all_there: bool) {
     let node = config.node;
     let configured = config.members.len();
@@ -95,13 +96,13 @@ fn tell(config: &Config, answers: &[About], all_there: bool) {
     if all_there {
         return info!(
             node,
-            "the others have a cluster already: this node becomes a member of it by `flashsale cluster replace --new {node}`"
+            "the cluster already exists; add this node with `flashsale cluster replace --new {node}`"
         );
     }
     let mut silent = config.others();
     silent.retain(|other| answers.iter().all(|about| about.node != *other));
     if !silent.is_empty() {
-        info!(node, ?silent, "a new cluster begins when all its nodes have answered");
+        info!(node, ?silent, "waiting for all configured nodes to respond before bootstrapping the cluster");
     }
 }
 
@@ -112,7 +113,8 @@ async fn ask(config: &Config, peers: &Peers) -> Vec<About> {
     futures_util::future::join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// What `answers` say of a shard's group in a cluster of so many `members`. This node itself has none.
+/// Derives a group's state from the peers' `statuses`, given that this node does not have the group.
+/// `members` is the cluster size.
 fn group(answers: &[About], shard: usize, members: usize) -> Group {
     let said = || answers.iter().filter_map(|about| about.shards.get(shard));
     if said().any(|about| about.members.is_some()) {
@@ -125,7 +127,7 @@ async fn found_one(config: &Config, replica: &Replica) {
     let nodes: BTreeMap<_, _> =
         config.members.iter().map(|(&node, address)| (node, BasicNode::new(address))).collect();
     if let Err(error) = replica.raft.initialize(nodes).await {
-        debug!(shard = %replica.shard, %error, "the group is there already");
+        debug!(shard = %replica.shard, %error, "group is already initialized");
     }
 }
 
@@ -150,14 +152,14 @@ mod tests {
     #[test]
     fn a_group_is_new_only_if_every_node_said_that_it_has_none() {
         assert_eq!(group(&[], 0, 3), Group::Unknown);
-        assert_eq!(group(&[about(false)], 0, 3), Group::Unknown, "the third may have everything");
+        assert_eq!(group(&[about(false)], 0, 3), Group::Unknown, "the third node may have the data");
         assert_eq!(group(&[about(false), about(false)], 0, 3), Group::New);
         assert_eq!(group(&[about(false), about(true)], 0, 3), Group::There);
         assert_eq!(group(&[about(true)], 0, 3), Group::There);
         assert_eq!(
             group(&[about(false), about(false)], 1, 3),
             Group::Unknown,
-            "who has fewer shards says nothing of this one"
+            "a peer with fewer shards does not count"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! What is told of a node's groups in metrics.
+//! Per-shard Raft metrics.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::start::Node;
 use crate::types::NodeId;
 
 impl Node {
-    /// How this node stands in a shard's group.
+    /// Returns this node's term and leadership in each shard.
     pub fn groups(&self) -> impl Iterator<Item = (ShardId, GroupStanding)> {
         let acked_within = self.config.timing.election_max * 2;
         self.replicas
@@ -18,14 +18,14 @@ impl Node {
             .map(move |replica| (replica.shard, leadership::standing(&replica.raft, acked_within)))
     }
 
-    /// A command for a shard came to this node from outside so long ago, and the shard is about to be asked.
+    /// Records the time from a command's arrival at this node until its submission to `shard`.
     pub fn entered(&self, shard: ShardId, ago: Duration) {
         if let Some(replica) = self.replicas.get(usize::from(shard.0)) {
             replica.stats.gateway_us.record_time(ago);
         }
     }
 
-    /// How many entries of this node's log are not in the state yet, for each shard.
+    /// Returns, for each shard, the number of local log entries that are not yet applied.
     pub fn lags(&self) -> impl Iterator<Item = (ShardId, u64)> {
         self.replicas.iter().map(|replica| {
             let last = replica.raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
@@ -33,7 +33,7 @@ impl Node {
         })
     }
 
-    /// How many entries each other node is behind the log of this one, for each shard that this node leads.
+    /// Returns each follower's lag in entries, for every shard that this node leads.
     pub fn replication_lags(&self) -> impl Iterator<Item = (ShardId, NodeId, u64)> {
         self.replicas.iter().flat_map(|replica| {
             leadership::lags(&replica.raft).into_iter().map(|(node, lag)| (replica.shard, node, lag))

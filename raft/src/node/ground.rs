@@ -1,4 +1,4 @@
-//! What a node stands on: disk and network. A machine's, or what a simulation puts in their place.
+//! A node's disk and network, either real or simulated.
 
 use std::sync::Arc;
 
@@ -6,23 +6,23 @@ use crate::disk::{Disk, RealDisk};
 use crate::log::{Drive, OnFatal};
 use crate::peer::{Tcp, Tls, Transport};
 
-/// What a node stands on.
+/// I/O dependencies of a node.
 #[derive(Clone)]
 pub struct Ground {
-    /// Where its data lies.
+    /// Disk that holds the data directory.
     pub disk: Arc<dyn Disk>,
-    /// Who writes the log.
+    /// How the log writer is run.
     pub drive: Drive,
-    /// What happens when the log cannot go on.
+    /// Action on a fatal log error.
     pub on_fatal: OnFatal,
-    /// What carries bytes to other nodes.
+    /// Transport for peer connections.
     pub transport: Arc<dyn Transport>,
-    /// What encrypts them, and has nodes prove who they are.
+    /// Mutual TLS for peer connections, if enabled.
     pub tls: Option<Tls>,
 }
 
 impl Ground {
-    /// The machine that this process runs on.
+    /// Returns the production environment: real disk, writer threads and TCP without TLS.
     pub fn machine() -> Ground {
         Ground {
             disk: Arc::new(RealDisk),

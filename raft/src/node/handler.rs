@@ -1,4 +1,4 @@
-//! What this node does with the requests of its peers.
+//! Handles requests from peers.
 
 use std::io;
 use std::sync::Arc;
@@ -27,19 +27,19 @@ use crate::snapshot::{SnapshotStore, SnapshotWriter};
 use crate::turnover::Notice;
 use crate::types::{NodeId, SnapshotMeta, Vote};
 
-/// Answers the peers.
+/// The node's implementation of [`Handler`].
 pub(super) struct Answering {
     pub(super) node: NodeId,
-    /// Where clients reach this node.
+    /// HTTP address for clients.
     pub(super) http: String,
-    /// The newest version of the engine's rules that this node knows.
+    /// Newest rules version that this node supports.
     pub(super) rules: u16,
     pub(super) replicas: Arc<[Replica]>,
     pub(super) peers: Peers,
     pub(super) acquaintances: Acquaintances,
     pub(super) snapshots: SnapshotStore,
     pub(super) shortage: Shortage,
-    /// Cancelled when this node is about to stop.
+    /// Cancelled when a graceful shutdown starts.
     pub(super) leaving: CancellationToken,
 }
 
@@ -48,12 +48,12 @@ impl Answering {
         self.replicas.get(usize::from(shard))
     }
 
-    /// Whether this node can be handed a shard.
+    /// Returns whether this node can accept a leadership transfer.
     fn has_room(&self) -> bool {
         self.shortage.borrow().is_none() && !self.leaving.is_cancelled()
     }
 
-    /// What `node` acknowledged of a log, last.
+    /// Returns the last match index that `node` acknowledged for `shard`, with its leader term.
     fn acknowledged(&self, node: NodeId, shard: u16) -> shortfall::Acknowledged {
         let (leader, index) = self.peers.acknowledged(node, shard).last()?;
         Some((leader.into(), index))
@@ -85,7 +85,8 @@ impl Handler for Answering {
         created?.map_err(io::Error::other)
     }
 
-    /// Forwarded requests: each is answered by its deadline, and whoever answers the last of them answers the call.
+    /// Handles forwarded requests without a task. Each request completes by its deadline, and the last one to
+    /// complete sends the response.
     fn take_over(&self, called: Called, answer: Answer) -> Option<(Called, Answer)> {
         if called.kind != call::FORWARD {
             return Some((called, answer));
@@ -123,8 +124,11 @@ impl Handler for Answering {
     }
 }
 
-/// Notes down what is told of the turnover, and has nothing to do any more with nodes that are retired by it; if this one
-/// is among them, it ends. Gives what speaks against beginning what is to begin by it; then nothing was noted.
+/// Persists a replacement update and disconnects from the nodes that it retires. Evicts this node if it is
+/// one of them.
+///
+/// Returns `Some(reason)`, and persists nothing, if the replacement being started conflicts with the recorded
+/// history.
 pub(super) async fn turnover(
     own: NodeId,
     acquaintances: &Acquaintances,
@@ -133,7 +137,7 @@ pub(super) async fn turnover(
 ) -> Result<Option<String>, Refusal> {
     let retired = notice.news.retired().clone();
     if retired.contains(&own) {
-        acquaintances.disown(&format!("node {own} was replaced by another one"));
+        acquaintances.disown(&format!("node {own} was replaced by another node"));
         return Ok(None);
     }
     match acquaintances.note(notice).await {
@@ -166,7 +170,7 @@ fn forwarded(replica: &Replica, from: NodeId, body: &[u8], answer: Answer) {
     let Some(leadership) = requests.first().map(|request| request.leadership) else {
         return reply(Vec::new());
     };
-    // Each ends when all are answered, since they go back together.
+    // The responses are sent together, so all spans end when the last request completes.
     let traces = traces.into_iter().take(requests.len());
     let spans: Vec<Span> = traces.filter_map(|trace| Span::from_afar(Carried(trace), "lead")).collect();
     let targets = ReplyTo::frame(requests.len(), move |replies| {

@@ -1,4 +1,4 @@
-//! Keys that every node of the cluster has, each for one purpose.
+//! Derives cluster-wide keys from a shard's secret.
 
 use engine::ShardId;
 use hmac::{Hmac, Mac};
@@ -7,8 +7,10 @@ use sha2::Sha256;
 use super::{Node, about};
 
 impl Node {
-    /// The key of a shard for one purpose, the same on every node and for good: made of the secret that the shard's state
-    /// carries, which it does not give away. Nothing while this node's replica has no state yet.
+    /// Derives the key for `purpose` from the shard's secret, or returns `None` if the local replica is not
+    /// initialized.
+    ///
+    /// The key is the same on every node, never changes and does not reveal the secret.
     pub async fn key(&self, shard: ShardId, purpose: &str) -> Option<[u8; 32]> {
         let replica = self.replicas.get(usize::from(shard.0))?;
         about::origin(replica).await.map(|secret| derive(&secret, purpose))
@@ -16,7 +18,7 @@ impl Node {
 }
 
 fn derive(secret: &[u8; 16], purpose: &str) -> [u8; 32] {
-    let mac = Hmac::<Sha256>::new_from_slice(secret).expect("a key of any length is taken");
+    let mac = Hmac::<Sha256>::new_from_slice(secret).expect("HMAC accepts keys of any length");
     mac.chain_update(purpose).finalize().into_bytes().into()
 }
 

@@ -1,4 +1,4 @@
-//! Leadership: tells each actor whether its node leads, spreads the leaders over the nodes, and hands over.
+//! Notifies shard actors of leader changes, balances leaders across nodes and transfers leadership.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,16 +21,16 @@ use crate::shard::message::Message;
 use crate::shard::request::Leadership;
 use crate::types::NodeId;
 
-/// How often it is looked whether a shard should be led elsewhere.
+/// Interval between checks for whether a shard should move to its preferred leader.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// How many looks in a row the preferred node must have been fit: nobody hands over to one that flaps.
+/// Consecutive checks that the preferred leader must pass, so that a flapping node is not chosen.
 const FIT_LOOKS: u32 = 6;
-/// How many entries a node may be behind to be fit: it catches up before it is elected.
+/// Maximum lag of a transfer target, in entries. The target catches up before it is elected.
 const FIT_LAG: u64 = 64;
-/// How long handing over may take.
+/// Timeout for transferring all shards at shutdown.
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(2);
 
-/// Watches one shard's group until `stop`.
+/// Forwards one group's leader changes to its actor until `stop` is cancelled.
 pub(super) async fn watch(replica: Arc<[Replica]>, shard: usize, stop: CancellationToken) {
     let replica = &replica[shard];
     let mut metrics = replica.raft.server_metrics();
@@ -53,21 +53,21 @@ pub(super) async fn watch(replica: Arc<[Replica]>, shard: usize, stop: Cancellat
     }
 }
 
-/// A group that ends while its node goes on leaves a replica that votes and applies no more: the process ends instead, and
-/// is whole again when it is started again.
+/// Exits the process if a Raft group stops while the node is running. The replica would no longer vote or
+/// apply entries, and a restart recovers it.
 fn ended_by_itself(replica: &Replica, stop: &CancellationToken) {
     if stop.is_cancelled() {
         return;
     }
     let state = replica.raft.metrics().borrow_watched().running_state.clone();
     let shard = replica.shard;
-    process::fail(&format!(
-        "the Raft group of shard {shard} has ended: this process ends with it: {state:?}"
-    ));
+    process::fail(&format!("the Raft group of shard {shard} stopped unexpectedly, exiting: {state:?}"));
 }
 
-/// Hands a shard over to the member that should lead it, once that one is fit, until `stop`. Which one that is follows
-/// from the log, so that nodes whose configurations differ agree on it.
+/// Transfers a shard to its preferred leader whenever that node is healthy, until `stop` is cancelled.
+///
+/// The preferred leader is derived from the logged membership, so nodes with different configurations agree
+/// on it.
 pub(super) async fn spread(replica: Arc<[Replica]>, shard: usize, peers: Peers, stop: CancellationToken) {
     let replica = &replica[shard];
     let raft = &replica.raft;
@@ -89,7 +89,7 @@ pub(super) async fn spread(replica: Arc<[Replica]>, shard: usize, peers: Peers, 
             if !room::is_fit(&peers, node).await {
                 continue;
             }
-            info!(shard = %replica.shard, to = node, "hands the shard to the node that should lead it");
+            info!(shard = %replica.shard, to = node, "transferring leadership to the preferred leader");
             transfer(raft, node).await;
         }
     }
@@ -99,22 +99,23 @@ fn is_fit(raft: &Raft, node: NodeId, peers: &Peers) -> bool {
     is_near(raft, node) && peers.connected().contains(&node)
 }
 
-/// Whether `node` has about all that the leader has.
+/// Returns whether `node` is within `TRANSFER_LAG_MAX` entries of the leader.
 fn is_near(raft: &Raft, node: NodeId) -> bool {
     lag(raft, node).is_some_and(|lag| lag <= FIT_LAG)
 }
 
-/// How a node stands in a shard's group.
+/// This node's status in a shard's Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupStanding {
-    /// The term that it is in.
+    /// Current term.
     pub term: u64,
-    /// Whether it leads, and a majority said so lately. A leader that lost its majority may take itself for the leader for
-    /// long, and is of no use to anybody.
+    /// Whether this node is the leader and a quorum acknowledged it recently. A leader that has lost its
+    /// quorum can stay in the leader state for a long time without being able to serve.
     pub leads: bool,
 }
 
-/// How this node stands in a group. It leads if a majority acknowledged that within `acked_within`.
+/// Returns this node's status in a group. It counts as leader only if a quorum acknowledged it within
+/// `acked_within`.
 pub(super) fn standing(raft: &Raft, acked_within: Duration) -> GroupStanding {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -125,7 +126,7 @@ pub(super) fn standing(raft: &Raft, acked_within: Duration) -> GroupStanding {
     GroupStanding { term: metrics.current_term, leads }
 }
 
-/// How many entries `node` is behind, as the leader knows.
+/// Returns the replication lag of `node` in entries, if this node is the leader and knows it.
 pub(super) fn lag(raft: &Raft, node: NodeId) -> Option<u64> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -133,7 +134,7 @@ pub(super) fn lag(raft: &Raft, node: NodeId) -> Option<u64> {
     Some(metrics.last_log_index?.saturating_sub(matched))
 }
 
-/// How many entries each other node is behind, as the leader knows; nothing where this node does not lead.
+/// Returns every follower's lag in entries. Empty if this node is not the leader.
 pub(super) fn lags(raft: &Raft) -> Vec<(NodeId, u64)> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -143,31 +144,33 @@ pub(super) fn lags(raft: &Raft) -> Vec<(NodeId, u64)> {
     matched.map(|(node, matched)| (node, entries.saturating_sub(matched))).collect()
 }
 
-/// Hands every shard that this node leads to the fittest of `nodes`, and waits for nothing. To none that is far behind: until
-/// that one had caught up, nobody would get an answer.
+/// Starts transferring every shard that this node leads to the most up-to-date of `nodes`, without waiting.
+///
+/// Skips nodes that lag far behind, because the shard would be unavailable until they caught up.
 pub(super) async fn offer(replicas: &[Replica], nodes: &BTreeSet<NodeId>) {
     for replica in replicas.iter().filter(|replica| replica.raft.is_leader()) {
         let members = replica.roster.get().all_voters();
         let near = nodes.intersection(&members).filter(|&&node| is_near(&replica.raft, node));
         if let Some(node) = fittest(&replica.raft, near.copied()) {
-            info!(shard = %replica.shard, to = node, "hands the shard over");
+            info!(shard = %replica.shard, to = node, "transferring leadership");
             transfer(&replica.raft, node).await;
         }
     }
 }
 
-/// The node among `nodes` that is the least behind.
+/// Returns the node in `nodes` with the smallest lag.
 pub(super) fn fittest(raft: &Raft, nodes: impl IntoIterator<Item = NodeId>) -> Option<NodeId> {
     nodes.into_iter().filter_map(|node| Some((lag(raft, node)?, node))).min().map(|(_, node)| node)
 }
 
 pub(super) async fn transfer(raft: &Raft, to: NodeId) {
     if let Err(error) = raft.trigger().transfer_leader(to).await {
-        debug!(%error, "no hand-over: the group is ending");
+        debug!(%error, "leadership transfer skipped: the group is shutting down");
     }
 }
 
-/// Hands every shard that this node leads to the fittest connected voter, and waits until it leads none.
+/// Transfers every shard that this node leads to the most up-to-date connected voter, and waits until other
+/// nodes lead them or the timeout expires.
 pub(super) async fn hand_over(replicas: &[Replica], peers: &Peers) {
     let deadline = Instant::now() + HAND_OVER_WITHIN;
     for replica in replicas {
@@ -184,7 +187,7 @@ pub(super) async fn hand_over(replicas: &[Replica], peers: &Peers) {
         let me = *replica.raft.node_id();
         let elsewhere = leader.wait_for(|leader| leader.is_some_and(|leader| leader != me));
         if tokio::time::timeout_at(deadline, elsewhere).await.is_err() {
-            info!(shard = %replica.shard, "no other node took the shard over in time");
+            info!(shard = %replica.shard, "leadership transfer timed out");
         }
     }
 }

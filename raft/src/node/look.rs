@@ -1,4 +1,4 @@
-//! Looks at this node's replicas, which may be behind.
+//! Reads of the local replicas, which may be stale.
 
 use engine::ShardId;
 use engine::snapshot::Capture;
@@ -8,8 +8,9 @@ use super::Node;
 use crate::shard::standing::Standing;
 
 impl Node {
-    /// Looks at a shard's state: short, since the shard stands still meanwhile. Nothing while the node ends, or if there is no
-    /// such shard.
+    /// Runs `f` on a shard's state. The shard is blocked meanwhile, so `f` must be fast.
+    ///
+    /// Returns `None` if the shard does not exist or the node is shutting down.
     pub async fn look<T: Send + 'static>(
         &self,
         shard: ShardId,
@@ -19,17 +20,18 @@ impl Node {
         replica.inbox.look(|core| look(core.engine())).await
     }
 
-    /// The state of a shard's replica here; nothing while the node ends.
+    /// Returns a snapshot of the local replica's state, or `None` if the shard does not exist or the node is
+    /// shutting down.
     pub async fn capture(&self, shard: ShardId) -> Option<Capture> {
         self.look(shard, engine::Shard::capture).await
     }
 
-    /// The sequence of a shard's newest event here, as it grows.
+    /// Subscribes to the sequence number of the local replica's newest event.
     pub fn newest_event(&self, shard: ShardId) -> Option<watch::Receiver<u64>> {
         Some(self.replicas.get(usize::from(shard.0))?.stats.newest_event())
     }
 
-    /// In which leadership this node can answer for a shard, if in any.
+    /// Subscribes to the shard's leader info, which is `Some` while this node is a ready leader.
     pub fn standing(&self, shard: ShardId) -> Option<watch::Receiver<Option<Standing>>> {
         Some(self.replicas.get(usize::from(shard.0))?.standing.clone())
     }

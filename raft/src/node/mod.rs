@@ -1,4 +1,4 @@
-//! A node: its storage, its peers, and a replica of every shard.
+//! A cluster node: storage, peer connections and one replica of every shard.
 
 mod about;
 mod agreement;

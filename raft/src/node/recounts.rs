@@ -1,5 +1,7 @@
-//! Recounts that do not fit one frame: a replica keeps them for its peers, who take them page by page. So all pages are
-//! of one moment, and the state is recounted once.
+//! Pagination of audit results that do not fit in one frame.
+//!
+//! The replica caches the full result while a peer fetches the pages, so the audit runs once and all pages
+//! reflect the same state.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,34 +11,33 @@ use engine::limits::PRODUCTS_PER_SHARD;
 use engine::snapshot::ProductAudit;
 use tokio::time::{Duration, Instant};
 
-/// How many rows go into one answer: one for each product, and one for each currency that it has takings in. At 230
-/// bytes, the most that one takes, they are a third of the largest frame.
+/// Maximum rows per response. A product takes one row, plus one per currency with payments. At up to 230
+/// bytes per row, a page fills a third of the largest frame.
 const ROWS_PER_PAGE: usize = 12_288;
-/// How many recounts a replica keeps: one for each peer that may be asking, and some that nobody finished reading. The
-/// next one takes the place of the oldest.
+/// Maximum cached audits per replica: one per requesting peer, plus some abandoned ones. The oldest is
+/// evicted first.
 const KEPT_MAX: usize = 4;
-/// How long a recount is kept: longer than any peer reads at one.
+/// Lifetime of a cached audit. Longer than a peer's deadline for reading it.
 const KEPT_FOR: Duration = Duration::from_secs(30);
 
-/// Says that an answer has only the first products of a recount, and where the others are.
+/// Marks a response as the first page of an audit and identifies the remaining pages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Rest {
-    /// Under which number the recount is kept.
+    /// Id of the cached audit.
     pub(crate) recount: u64,
-    /// How many products it has in all.
+    /// Total number of products in the audit.
     pub(crate) products: u64,
 }
 
-/// Asks for products of a recount.
+/// Request for one page of a cached audit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct PageRequest {
-    /// Which recount.
     pub(crate) recount: u64,
-    /// From which of its products on.
+    /// Index of the first product to return.
     pub(crate) from: u64,
 }
 
-/// The recounts that a replica keeps.
+/// A replica's cache of audit results.
 #[derive(Default)]
 pub(super) struct Recounts {
     state: Mutex<State>,
@@ -56,7 +57,8 @@ struct Kept {
 }
 
 impl Recounts {
-    /// Cuts `products` to what goes into one answer. If that is not all of them, the whole is kept.
+    /// Truncates `products` to the first page. If there are more pages, caches the full list and returns its
+    /// continuation.
     pub(super) fn first(&self, products: &mut Vec<ProductAudit>) -> Option<Rest> {
         let fitting = fitting(products);
         if products.len() == fitting {
@@ -77,7 +79,7 @@ impl Recounts {
         Some(Rest { recount, products: count })
     }
 
-    /// The products of a page; nothing if the recount is not kept any more, or has no such page.
+    /// Returns the requested page, or `None` if the audit is no longer cached or the offset is out of range.
     pub(super) fn page(&self, request: PageRequest) -> Option<Vec<ProductAudit>> {
         let products = self.change(|state| {
             let kept = state.kept.iter().find(|kept| kept.number == request.recount)?;
@@ -96,7 +98,8 @@ impl Recounts {
     }
 }
 
-/// How many of `products` go into one answer. If there are any, at least one does: its currencies are few enough.
+/// Returns how many of `products` fit in one page. At least one does, because the number of currencies is
+/// bounded.
 fn fitting(products: &[ProductAudit]) -> usize {
     let rows = products.iter().scan(0, |rows, product| {
         *rows += 1 + product.payments.takings.len();
@@ -106,14 +109,14 @@ fn fitting(products: &[ProductAudit]) -> usize {
 }
 
 impl Rest {
-    /// Which page is missing behind `products`, the first of the recount; nothing once all are there.
+    /// Returns the request for the page after `products`, or `None` if the list is complete.
     pub(super) fn missing(self, products: &[ProductAudit]) -> Option<PageRequest> {
         let from = products.len() as u64;
         (from < self.products).then_some(PageRequest { recount: self.recount, from })
     }
 
-    /// Adds the page that was missing. `false` if it is no such page: it brings nothing, or more than was announced, or
-    /// more than any shard can have.
+    /// Appends `page` to `products`. Returns `false` if the page is empty, or exceeds the announced total or
+    /// the per-shard product limit.
     pub(super) fn add(self, products: &mut Vec<ProductAudit>, mut page: Vec<ProductAudit>) -> bool {
         let most = usize::try_from(self.products).unwrap_or(usize::MAX).min(PRODUCTS_PER_SHARD);
         let fits = !page.is_empty() && products.len() + page.len() <= most;
@@ -132,7 +135,7 @@ mod tests {
 
     use super::*;
 
-    /// The longest there is.
+    /// Returns a product audit with the largest possible encoding.
     fn audit(number: usize) -> ProductAudit {
         let most = u64::MAX;
         ProductAudit {
@@ -175,14 +178,14 @@ mod tests {
         let frame_bytes_max = crate::peer::Options::new("test", 1).frame_bytes_max;
         let recounts = Recounts::default();
         let whole: Vec<ProductAudit> = (0..PRODUCTS_PER_SHARD).map(audit).collect();
-        assert!(codec::encode(&whole).len() > frame_bytes_max, "one frame does not take it");
+        assert!(codec::encode(&whole).len() > frame_bytes_max, "the audit exceeds one frame");
         let mut products = whole.clone();
-        let rest = recounts.first(&mut products).expect("it is cut");
+        let rest = recounts.first(&mut products).expect("paginated");
         assert!(codec::encode(&products).len() < frame_bytes_max / 2);
         let mut pages = 0;
         while let Some(missing) = rest.missing(&products) {
             pages += 1;
-            let page = recounts.page(missing).expect("it is kept");
+            let page = recounts.page(missing).expect("cached");
             assert!(codec::encode(&page).len() < frame_bytes_max / 2);
             assert!(rest.add(&mut products, page));
         }
@@ -194,17 +197,17 @@ mod tests {
         let letters = || b'a'..=b'z';
         let codes = letters().flat_map(|a| letters().flat_map(move |b| letters().map(move |c| [a, b, c])));
         let all: Vec<Takings> = codes
-            .map(|code| str::from_utf8(&code).expect("letters").parse().expect("a currency"))
+            .map(|code| str::from_utf8(&code).expect("letters").parse().expect("valid currency"))
             .map(takings)
             .collect();
         let mut products = vec![audit(0); 3];
         products.iter_mut().for_each(|product| product.payments.takings = all.clone());
         let (recounts, whole) = (Recounts::default(), products.clone());
-        let rest = recounts.first(&mut products).expect("it is cut");
+        let rest = recounts.first(&mut products).expect("paginated");
         assert_eq!(products.len(), 1);
         assert!(codec::encode(&products).len() < crate::peer::Options::new("test", 1).frame_bytes_max / 2);
         while let Some(missing) = rest.missing(&products) {
-            assert!(rest.add(&mut products, recounts.page(missing).expect("it is kept")));
+            assert!(rest.add(&mut products, recounts.page(missing).expect("cached")));
         }
         assert!(products == whole);
     }
@@ -213,12 +216,12 @@ mod tests {
     async fn what_is_kept_is_bounded_in_number_and_time() {
         let recounts = Recounts::default();
         let whole: Vec<ProductAudit> = (0..=ROWS_PER_PAGE).map(audit).collect();
-        assert_eq!(recounts.first(&mut whole[1..].to_vec()), None, "one page needs no keeping");
+        assert_eq!(recounts.first(&mut whole[1..].to_vec()), None, "a single page is not cached");
         let rests: Vec<Rest> =
-            (0..=KEPT_MAX).map(|_| recounts.first(&mut whole.clone()).expect("it is cut")).collect();
+            (0..=KEPT_MAX).map(|_| recounts.first(&mut whole.clone()).expect("paginated")).collect();
         let last =
             |rest: &Rest| recounts.page(PageRequest { recount: rest.recount, from: ROWS_PER_PAGE as u64 });
-        assert_eq!(last(&rests[0]), None, "the oldest gave way");
+        assert_eq!(last(&rests[0]), None, "the oldest audit was evicted");
         assert_eq!(last(&rests[KEPT_MAX]), Some(whole[ROWS_PER_PAGE..].to_vec()));
         assert_eq!(recounts.page(PageRequest { recount: rests[1].recount, from: whole.len() as u64 }), None);
         tokio::time::advance(KEPT_FOR).await;
@@ -235,6 +238,6 @@ mod tests {
         assert_eq!(two.missing(&products), None);
         let endless = Rest { recount: 0, products: u64::MAX };
         let mut products = vec![audit(0); PRODUCTS_PER_SHARD];
-        assert!(!endless.add(&mut products, vec![audit(1)]), "no shard has so many");
+        assert!(!endless.add(&mut products, vec![audit(1)]), "exceeds the per-shard product limit");
     }
 }

@@ -1,8 +1,9 @@
-//! Replacing a node of a running cluster by another one, in every shard's group.
+//! Replaces a member of a running cluster in every shard's Raft group.
 //!
-//! Whoever is asked looks where each shard stands, has its leader take the next step, and tells what is still to be done.
-//! What it goes by are the shards' memberships, and who comes in whose place, which every member notes down before the
-//! first step: so it can be asked again, anywhere, at any time, until all is done.
+//! The node that receives the request asks each shard's leader to take the next step and reports what
+//! remains. Steps depend only on the shard memberships and the replacement history, which the reachable
+//! members persist before the first step. The request can therefore be repeated at any time, on any member,
+//! until the replacement is done.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,50 +24,49 @@ use crate::peer::Refusal;
 use crate::turnover::{Notice, Turnover};
 use crate::types::NodeId;
 
-/// How long one call may take, all in all: less than a caller waits.
+/// Overall timeout of one call. Shorter than the client's timeout.
 const WITHIN: Duration = Duration::from_secs(4);
-/// How many shards are taken on at once.
+/// Number of shards processed concurrently.
 const AT_ONCE: usize = 16;
 
-/// A node that goes and a node that comes.
+/// Request to replace one node with another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replacement {
-    /// The one that goes.
+    /// The node to remove.
     pub old: NodeId,
-    /// The one that comes: no node of the cluster had its id before.
+    /// The node to add. Its id must never have been used in this cluster.
     pub new: NodeId,
-    /// Where the others reach the one that comes, `host:port`.
+    /// Peer address of the new node, as `host:port`.
     pub address: String,
 }
 
-/// How far a replacement is.
+/// Progress of a replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// Whether nothing is left to be done.
+    /// Whether the replacement is complete.
     pub done: bool,
-    /// Every shard.
+    /// Stage of every shard.
     pub shards: Vec<(ShardId, Stage)>,
-    /// What is waited for before any shard is taken on, or once all are done.
+    /// Reason for waiting before the first shard starts or after the last one finishes.
     pub waiting: Option<String>,
 }
 
-/// A replacement is not to be.
+/// Error replacing a node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Irreplaceable {
-    /// For this reason, now or ever.
+    /// The replacement was refused, temporarily or permanently.
     #[error("{0}")]
     Refused(String),
-    /// Not by way of this node, which comes or goes: it does not know enough of the cluster yet, or any more.
-    #[error("this node is one that comes or goes: another one is to be asked")]
+    /// This node is being added or removed, so its view of the cluster is incomplete.
+    #[error("this node is being added or removed; send the request to another member")]
     AskAnother,
 }
 
 impl Node {
-    /// Takes `replacement` further, by as much as can be done at once. To be asked again until it is done. A call that is
-    /// dropped does no harm.
+    /// Advances `replacement` as far as is currently possible. Call repeatedly until it is done. Cancel safe.
     ///
     /// # Errors
-    /// Why it is not to be, now or ever; what was done of it before stays.
+    /// Fails if the replacement cannot proceed. Completed steps are not rolled back.
     pub async fn replace(&self, replacement: &Replacement) -> Result<Progress, Irreplaceable> {
         let deadline = Instant::now() + WITHIN;
         let Replacement { old, new, .. } = *replacement;
@@ -78,7 +78,7 @@ impl Node {
         }
         if old == new {
             return Err(Irreplaceable::Refused(format!(
-                "node {new} cannot take its own place: what comes needs an id that no node had"
+                "node {new} cannot replace itself: the new node needs an unused id"
             )));
         }
         let survey = self.survey(old, new).await;
@@ -128,7 +128,8 @@ impl Node {
         Ok(Progress { done: swapped && waiting.is_none(), shards, waiting })
     }
 
-    /// What the newcomer has of each shard, if it is there and is of this cluster.
+    /// Checks that the new node is reachable and belongs to this cluster, and returns its existing state for
+    /// each shard.
     async fn look_at_newcomer(
         &self,
         replacement: &Replacement,
@@ -137,9 +138,9 @@ impl Node {
         let Replacement { old, new, address } = replacement;
         let begun = survey.turnover.knows(*old, *new);
         let irreplaceable = |why: String| {
-            let instead = format!("; if it is lost for good, replace it by another one: `--old {new}`");
+            let instead = format!("; if it is permanently lost, replace it with another node: `--old {new}`");
             let instead = if begun { instead.as_str() } else { "" };
-            Irreplaceable::Refused(format!("node {new} cannot come in: {why}{instead}"))
+            Irreplaceable::Refused(format!("node {new} cannot join: {why}{instead}"))
         };
         let request = AboutRequest { origins: true };
         let is_connected = self.peers.connected().contains(new);
@@ -155,7 +156,7 @@ impl Node {
         let about = about.map_err(|error| irreplaceable(error.to_string()))?;
         if about.shards.len() != self.replicas.len() {
             let (theirs, ours) = (about.shards.len(), self.replicas.len());
-            return Err(irreplaceable(format!("it has {theirs} shards, and this cluster has {ours}")));
+            return Err(irreplaceable(format!("it has {theirs} shards, but this cluster has {ours}")));
         }
         let past = |shard: AboutShard| Past {
             votes: shard.members.is_some_and(|members| members.is_voter(*new)),
@@ -168,8 +169,8 @@ impl Node {
         Ok(pasts)
     }
 
-    /// Each shard's leader judges as well: its state has begun if any has. But what can be told here is told before
-    /// anything is noted of the newcomer.
+    /// Rejects a new node with a foreign history before the replacement is recorded. Each shard's leader
+    /// repeats the check, because the local replica may not be initialized yet.
     async fn check_pasts(&self, new: NodeId, pasts: &[Past], survey: &Survey) -> Result<(), Irreplaceable> {
         for ((replica, past), members) in self.replicas.iter().zip(pasts).zip(&survey.members) {
             let origin = about::origin(replica).await;
@@ -181,9 +182,11 @@ impl Node {
         Ok(())
     }
 
-    /// Has the newcomer and then every member that answers note down who comes in whose place, one after the other by their
-    /// ids: of two replacements that begin at once and do not go together, the one goes on that is the first at the newcomer
-    /// if they want the same one, and else at a member that both must ask. What is waited for, if one could not.
+    /// Persists the replacement on the new node, then on each responding member in id order. Returns the
+    /// reason to wait if a node fails to persist it.
+    ///
+    /// The fixed order resolves conflicts between concurrent replacements: the winner is the first to reach
+    /// the new node if they share it, and otherwise the first to reach a member that both must update.
     async fn begin(
         &self,
         replacement: &Replacement,
@@ -195,7 +198,7 @@ impl Node {
         let mut news = survey.turnover.clone();
         if !news.knows(old, new) {
             news = news.and(&Turnover::of_pair(old, new));
-            info!(old, new, ?going, "begins to replace a node");
+            info!(old, new, ?going, "starting node replacement");
         }
         let unaware = survey.unaware(&news, going);
         let unaware = unaware.first().map(|_| new).into_iter().chain(unaware.iter().copied());
@@ -206,7 +209,7 @@ impl Node {
                 Ok(Some(untimely)) => return Err(Irreplaceable::Refused(untimely)),
                 Err(why) => {
                     return Ok(Some(format!(
-                        "node {node} has not noted down yet that node {new} comes in the place of node {old}: {why}"
+                        "node {node} has not yet recorded that node {new} replaces node {old}: {why}"
                     )));
                 }
             }
@@ -219,7 +222,8 @@ impl Node {
         Progress { done: false, shards: shards.collect(), waiting: Some(why.to_owned()) }
     }
 
-    /// Tells a node of the turnover. What speaks against it there, if anything does; or why it did not note it down.
+    /// Sends a replacement update to `node`. Returns `Ok(Some(reason))` if it conflicts with that node's
+    /// history, and `Err` if it was not persisted for another reason.
     async fn tell(&self, node: NodeId, notice: &Notice, deadline: Instant) -> Result<Option<String>, String> {
         if node == self.config.node {
             let noted = handler::turnover(node, &self.acquaintances, &self.peers, notice.clone()).await;
@@ -233,7 +237,7 @@ impl Node {
 
     async fn step(&self, replica: &Replica, request: SwapRequest, deadline: Instant) -> Stage {
         let leader = *replica.leader.borrow();
-        let late = || Stage::Waiting("its leader did not answer in time".into());
+        let late = || Stage::Waiting("the leader did not respond in time".into());
         match leader {
             None => Stage::Waiting("no leader is known".into()),
             Some(leader) if leader == self.config.node => {
@@ -250,8 +254,9 @@ impl Node {
         }
     }
 
-    /// Tells every member that those of `going` are retired. Returns the reason to wait until the new node and a
-    /// majority without it have stored that. The remaining members may be lost and awaiting their own replacement.
+    /// Notifies every member that the `outgoing` nodes are retired. Returns a reason to wait until the new
+    /// node and a quorum of the other members have persisted that. The remaining members may be lost and
+    /// awaiting their own replacement.
     async fn retire(
         &self,
         survey: &Survey,
@@ -275,7 +280,7 @@ impl Node {
         let failed = told.into_iter().find_map(Result::err).filter(|_| !is_enough);
         let own = self.tell(self.config.node, &notice, deadline).await;
         let failed = failed.or(own.err());
-        failed.map(|why| format!("not every node has noted down that {} retired: {why}", are(&going)))
+        failed.map(|why| format!("not enough nodes have recorded that {} retired: {why}", are(&going)))
     }
 }
 
@@ -284,7 +289,7 @@ fn are(nodes: &BTreeSet<NodeId>) -> String {
     format!("{} {}", names.join(" and "), if names.len() == 1 { "is" } else { "are" })
 }
 
-/// What a peer is answered that asks for the next step in a shard.
+/// Handles a peer's request to take the next membership change step in a shard.
 pub(super) async fn answer(
     replica: &Replica,
     peers: &crate::peer::Peers,

@@ -1,4 +1,4 @@
-//! A replica: one shard on this node, from its inbox to its Raft group.
+//! A shard's local replica: its actor, inbox and Raft group.
 
 use std::sync::{Arc, OnceLock};
 
@@ -31,7 +31,7 @@ use crate::shard::stats::ShardStats;
 use crate::snapshot::{SnapshotFile, SnapshotStore};
 use crate::types::NodeId;
 
-/// One shard on this node.
+/// The local replica of one shard.
 pub(super) struct Replica {
     pub(super) shard: ShardId,
     pub(super) inbox: Arc<Inbox>,
@@ -44,7 +44,7 @@ pub(super) struct Replica {
     pub(super) rounds: Arc<Rounds>,
 }
 
-/// What all replicas of a node share.
+/// Dependencies shared by all replicas of a node.
 pub(super) struct Shared<'a> {
     pub(super) config: &'a Config,
     pub(super) raft_config: Arc<openraft::Config>,
@@ -57,7 +57,7 @@ pub(super) struct Shared<'a> {
 }
 
 impl Replica {
-    /// Loads the shard's state, starts its actor, and joins its Raft group.
+    /// Loads the shard's state, then starts its actor and Raft group.
     pub(super) async fn start(shared: &Shared<'_>, shard: ShardId) -> Result<Replica, Error> {
         let snapshot = shared.snapshots.current(shard)?;
         let meta = snapshot.as_ref().map(|file| file.meta().clone());
@@ -93,7 +93,7 @@ impl Replica {
             stats: Arc::clone(&stats),
             pace: Pace::new(shared.config.snapshot_log_bytes, snapshot_bytes, shared.config.node, shard),
         };
-        // As `Actor::start` does, but that a panic is not kept quiet.
+        // Like `Actor::start`, but a panic is not swallowed.
         spawn_local(vital(Context::new().into_future(ShardActor::new(core, around))));
         let machine = Machine::new(shard, Arc::clone(&inbox), shared.snapshots.clone(), meta.as_ref())
             .knowing(shared.config.rules);
@@ -106,21 +106,21 @@ impl Replica {
         )
         .await
         .map_err(|fatal| Error::Raft { shard, why: fatal.to_string() })?;
-        assert!(raft_cell.set(raft.clone()).is_ok(), "a replica joins its group once");
+        assert!(raft_cell.set(raft.clone()).is_ok(), "the Raft handle is set only once");
         let leader = watch::Sender::new(None);
         let (standing, recounts) = (standings, Recounts::default());
         Ok(Replica { shard, inbox, raft, standing, leader, stats, recounts, roster, rounds })
     }
 
-    /// Leaves the Raft group and ends the actor.
+    /// Stops the Raft group and the actor.
     pub(super) async fn stop(&self) {
         if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(shard = %self.shard, %error, "the Raft group did not end in order");
+            tracing::warn!(shard = %self.shard, %error, "the Raft group did not shut down cleanly");
         }
         let (done, ended) = oneshot::channel();
         self.inbox.push(Work::Stop(done));
         if ended.await.is_err() {
-            tracing::warn!(shard = %self.shard, "the actor had ended already");
+            tracing::warn!(shard = %self.shard, "the shard actor had already stopped");
         }
     }
 }

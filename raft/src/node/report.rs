@@ -1,4 +1,4 @@
-//! Reports: how a replica stands, and what recounting its state gives.
+//! Replica status reports, with an optional audit of the state.
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
@@ -15,61 +15,61 @@ use crate::call;
 use crate::peer::{CallKind, Peers, Refusal};
 use crate::types::{LogId, NodeId};
 
-/// What a report shall have in it.
+/// Request for a replica report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ReportRequest {
-    /// Whether the state shall be recounted.
+    /// Whether to audit the state.
     pub(crate) audit: bool,
-    /// Only this product.
+    /// Restricts the audit to this product.
     pub(crate) product: Option<ProductId>,
 }
 
-/// How a replica stands.
+/// Status of one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Report {
-    /// The node that it is on.
+    /// The node that hosts the replica.
     pub node: NodeId,
-    /// The process of that node.
+    /// Process id of that node.
     pub pid: u32,
-    /// Which node it takes for the leader.
+    /// The leader known to the replica.
     pub leader: Option<NodeId>,
-    /// Its term.
+    /// Current term.
     pub term: u64,
-    /// The last index in its log.
+    /// Index of the last log entry.
     pub last_log_index: u64,
-    /// The last index in its state.
+    /// Index of the last applied entry.
     pub applied_index: u64,
-    /// The index that its snapshot covers.
+    /// Last index covered by the snapshot.
     pub snapshot_index: u64,
-    /// The recount, if it was asked for.
+    /// Audit result, if requested.
     pub audited: Option<Audited>,
 }
 
-/// A recount of a replica's state.
+/// Result of auditing a replica's state.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Audited {
-    /// At which log index.
+    /// Log index of the audited state.
     pub index: u64,
-    /// The state hash at each of the newest indexes.
+    /// State hashes at the most recent log indexes.
     pub hashes: Vec<(u64, u64)>,
-    /// Whether the hash of the whole state, computed anew, is the one that was kept.
+    /// Whether the recomputed state hash matches the incrementally maintained one.
     pub hash_holds: bool,
-    /// Every product.
+    /// Audit of each product.
     pub products: Vec<ProductAudit>,
-    /// Orders against charges, and the open alarms.
+    /// Comparison of orders with charges, and the open alarms.
     pub payments: PaymentAudit,
 }
 
-/// A report on its way to a peer.
+/// Wire form of a report.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Reported {
-    /// The report; of a recount that does not fit one answer, with the first products only.
+    /// The report. A paginated audit includes only its first page of products.
     pub(crate) report: Report,
-    /// Where the others are, if there are more.
+    /// Present if the audit has more pages.
     pub(crate) rest: Option<Rest>,
 }
 
-/// A report of `replica`, as its peers and its own node ask for it.
+/// Builds the report of a local replica.
 pub(super) async fn of(replica: &Replica, request: ReportRequest) -> Option<Report> {
     let metrics = replica.raft.metrics().borrow_watched().clone();
     let index = |log_id: Option<LogId>| log_id.map_or(0, |log_id| log_id.index);
@@ -86,7 +86,7 @@ pub(super) async fn of(replica: &Replica, request: ReportRequest) -> Option<Repo
     })
 }
 
-/// Answers a peer that asks for a report.
+/// Handles a peer's report request.
 pub(super) async fn answer(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
     let request = codec::decode(body).map_err(Refusal::failed)?;
     let mut report = of(replica, request).await.ok_or(Refusal::Stopping)?;
@@ -94,16 +94,16 @@ pub(super) async fn answer(replica: &Replica, body: &[u8]) -> Result<Bytes, Refu
     Ok(codec::encode(&Reported { report, rest }).into())
 }
 
-/// Answers a peer that reads on in a recount.
+/// Handles a peer's request for another audit page.
 pub(super) fn answer_page(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
     let request = codec::decode(body).map_err(Refusal::failed)?;
     let page = replica.recounts.page(request);
-    let page =
-        page.ok_or_else(|| Refusal::failed("that part of that recount is not kept: ask for a new one"))?;
+    let page = page.ok_or_else(|| Refusal::failed("audit page is not cached; request a new audit"))?;
     Ok(codec::encode(&page).into())
 }
 
-/// Asks `node` how its replica of `shard` stands; nothing if it does not say so, all of it, until `deadline`.
+/// Fetches the report of `shard` from `node`, including all audit pages. Returns `None` if it is not complete
+/// by `deadline`.
 pub(super) async fn ask(
     peers: &Peers,
     node: NodeId,
@@ -117,7 +117,7 @@ pub(super) async fn ask(
     while let Some(missing) = rest.missing(&audited.products) {
         let answer = call(peers, node, shard, call::REPORT_PAGE, codec::encode(&missing), deadline).await?;
         if !rest.add(&mut audited.products, codec::decode(&answer).ok()?) {
-            debug!(%shard, node, "a replica does not report: a page of its recount is none");
+            debug!(%shard, node, "replica report failed: invalid audit page");
             return None;
         }
     }
@@ -133,7 +133,7 @@ async fn call(
     deadline: Instant,
 ) -> Option<Bytes> {
     let answer = peers.call(node, shard.0, kind, body.into(), deadline).await;
-    answer.inspect_err(|error| debug!(%shard, %error, "a replica does not report")).ok()
+    answer.inspect_err(|error| debug!(%shard, %error, "replica report failed")).ok()
 }
 
 async fn audit(replica: &Replica, product: Option<ProductId>) -> Option<Audited> {
@@ -146,7 +146,7 @@ async fn audit(replica: &Replica, product: Option<ProductId>) -> Option<Audited>
     Some(Audited { index, hashes, hash_holds, products, payments })
 }
 
-/// Captures the state: the shard goes on while it is recounted.
+/// Takes a copy-on-write snapshot of the state, so that the shard keeps running during the audit.
 async fn look(replica: &Replica) -> Option<(u64, Vec<(u64, u64)>, Capture)> {
     let look = replica.inbox.look(|core| {
         let index = core.applied().map_or(0, |applied| applied.index);

@@ -1,5 +1,5 @@
-//! Room on the disk: a node whose log cannot prepare its next segment leads nothing while another can, for it is about to
-//! end.
+//! Transfers leadership away while the log cannot allocate its next segment, because the node will exit when
+//! the current segment is full.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,31 +18,33 @@ use crate::call;
 use crate::peer::{Error, Peers, Refusal};
 use crate::types::NodeId;
 
-/// How often a node without room looks who could lead in its place.
+/// Interval between leadership transfer attempts while disk space is short.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// How long a node may take to say whether it has room.
+/// Timeout for asking a peer whether it can accept leadership.
 const TOLD_WITHIN: Duration = Duration::from_millis(400);
 
-/// How long the log must be short of room before it counts: often a segment is freed in the next moment, and used again.
+/// Shortages shorter than this are ignored, because a segment is often freed and recycled a moment later.
 const COUNTS_AFTER: Duration = Duration::from_millis(250);
-/// How long there must have been room before this node leads again.
+/// How long disk space must be available before this node accepts leadership again.
 const LEADS_AFTER: Duration = Duration::from_secs(10);
 
-/// Why there is no room on this node's disk; nothing if there is.
+/// The cause of the current disk space shortage, or `None` if there is enough space.
 pub(super) type Shortage = watch::Receiver<Option<Arc<str>>>;
 
-/// What decides whether this node has room.
+/// Debounces the log's disk space signal and reacts to shortages.
 pub(super) struct Room {
-    /// Whether the log can prepare its next segment, as it is at each moment.
+    /// Raw signal from the log.
     pub(super) log: Shortage,
-    /// What is told to others of it.
+    /// Debounced signal, published to the rest of the node and to peers.
     pub(super) told: watch::Sender<Option<Arc<str>>>,
 }
 
 impl Room {
-    /// Tells, and hands the shards of this node over, whenever its log is short of room, until `stop`. Where no other node has
-    /// room either, or those that have are behind, this one goes on leading: somebody has to. For the same reason it still
-    /// stands for election: it may be the only one that has all that was acknowledged.
+    /// Publishes each shortage and transfers this node's shards away while it lasts, until `stop` is
+    /// cancelled.
+    ///
+    /// The node keeps leading if no caught-up peer has disk space. It also still takes part in elections,
+    /// because it may be the only node with all acknowledged entries.
     pub(super) async fn watch(mut self, replicas: Arc<[Replica]>, peers: Peers, stop: CancellationToken) {
         tokio::select! {
             () = self.step_down_and_up(&replicas, &peers) => {}
@@ -50,12 +52,12 @@ impl Room {
         }
     }
 
-    /// Ends when the log does.
+    /// Runs until the log is closed.
     async fn step_down_and_up(&mut self, replicas: &[Replica], peers: &Peers) {
         while let Some(why) = self.is_short().await {
             error!(
-                "there is no room for the next segment of the log: {why}; make room on this disk: until there is some \
-                 this node leads no shard that another can lead, and when the segment that it writes is full it ends"
+                "no disk space for the next log segment: {why}; free space on this disk: until then this \
+                 node transfers leadership where possible, and it will exit when the current segment is full"
             );
             self.told.send_replace(Some(why));
             tokio::select! {
@@ -63,11 +65,12 @@ impl Room {
                 () = has_lasting_room(&mut self.log) => {}
             }
             self.told.send_replace(None);
-            info!("there is room for the log again: this node leads as before");
+            info!("disk space for the log is available again; this node accepts leadership again");
         }
     }
 
-    /// Waits until the log has been short of room for a while, and gives the reason.
+    /// Waits until a shortage has lasted for `SHORTAGE_DEBOUNCE` and returns its cause, or `None` if the log
+    /// is closed.
     async fn is_short(&mut self) -> Option<Arc<str>> {
         loop {
             let why = self.log.wait_for(Option::is_some).await.ok()?.clone();
@@ -80,7 +83,7 @@ impl Room {
 }
 
 async fn has_lasting_room(log: &mut Shortage) {
-    // A log that has ended is nobody's any more: `is_short` finds out.
+    // If the log is closed, return and let `wait_for_shortage` detect it.
     while log.wait_for(Option::is_none).await.is_ok() {
         if tokio::time::timeout(LEADS_AFTER, log.wait_for(Option::is_some)).await.is_err() {
             return;
@@ -101,7 +104,7 @@ async fn step_down(replicas: &[Replica], peers: &Peers) {
     }
 }
 
-/// Whether `node` says that it has room. One that knows no such call is of a version that never says otherwise.
+/// Asks `node` whether it can accept leadership. A release that predates this call always can.
 async fn has_room(peers: &Peers, node: NodeId, deadline: Instant) -> bool {
     match peers.call(node, 0, call::ROOM, Vec::new().into(), deadline).await {
         Ok(answer) => codec::decode(&answer).unwrap_or(false),
@@ -109,7 +112,7 @@ async fn has_room(peers: &Peers, node: NodeId, deadline: Instant) -> bool {
     }
 }
 
-/// Whether `node` can be handed a shard.
+/// Returns whether `node` can accept a leadership transfer.
 pub(super) async fn is_fit(peers: &Peers, node: NodeId) -> bool {
     has_room(peers, node, Instant::now() + TOLD_WITHIN).await
 }

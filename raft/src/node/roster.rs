@@ -1,4 +1,4 @@
-//! Rosters: who belongs to a shard's group, as its log says, for all on this node who need to know.
+//! Keeps each shard's shared membership in sync with its Raft log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,8 +33,8 @@ pub(super) async fn check_size(config: &Config, replicas: &[Replica]) -> Result<
     Ok(())
 }
 
-/// Keeps the roster of one shard up to date until `stop`, and connects to those who come in. `named` are the nodes whose
-/// address the configuration says.
+/// Updates one shard's shared membership and connects to new members until `stop` is cancelled. Addresses in
+/// `configured` take precedence over those in the log.
 pub(super) async fn follow(
     replicas: Arc<[Replica]>,
     shard: usize,
@@ -55,7 +55,7 @@ pub(super) async fn follow(
                     peers.set_address(*node, address);
                 }
             }
-            // Only a node that ends connects to nobody any more.
+            // Connecting fails only during shutdown.
             drop(peers.connect());
         }
         tokio::select! {

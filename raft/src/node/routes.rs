@@ -1,4 +1,4 @@
-//! The ways from a node to the leaders of all shards, and the tasks that these need.
+//! Builds the node's router and spawns its background tasks.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::process::vital;
 use crate::route::{Forwarder, Lapses, Route, Router, Standings};
 use crate::shard::clock::Moment;
 
-/// A router over `replicas`. Its tasks end with `stop`, and once nobody has it any more.
+/// Builds a router over `replicas`. Its tasks finish once `stop` is cancelled and the router is dropped.
 pub(super) fn router(
     replicas: &[Replica],
     peers: &Peers,

@@ -1,7 +1,7 @@
-//! Rules: a new version of the engine's rules comes into force in a shard once every member of its group knows it.
+//! Activates a new rules version in a shard once every member supports it.
 //!
-//! Whoever leads the shard and knows newer rules asks the others, and has the log say so. From then on no node of an older
-//! version can go on: it would come to other states than the others.
+//! A leader that supports a newer version queries the other members and commits the activation to the log.
+//! After that, older releases cannot continue, because their state would diverge.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,17 +25,17 @@ use crate::types::NodeId;
 /// Backoff between a leader's attempts to activate newer rules. It starts low so that a new cluster activates at once.
 const RETRY_MIN: Duration = Duration::from_millis(25);
 const RETRY_MAX: Duration = Duration::from_secs(2);
-/// How long a node may take to say which rules it knows.
 const TOLD_WITHIN: Duration = Duration::from_secs(1);
 
-/// Puts newer rules in force in every shard that this node leads, as soon as that can be, until `stop`. `known` is the newest
-/// version that this node knows. Cost: nothing is asked while a shard goes by that one.
+/// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled.
+///
+/// `supported` is this node's newest rules version. No requests are sent for a shard that already runs it.
 pub(super) async fn watch(replicas: Arc<[Replica]>, peers: Peers, known: u16, stop: CancellationToken) {
     let upgrades = replicas.iter().map(|replica| upgrade(replica, &peers, known));
     stop.run_until_cancelled(join_all(upgrades)).await;
 }
 
-/// Returns once the shard runs version `known`. Tries to activate it whenever this node leads the shard.
+/// Returns once the shard runs version `supported`. Tries to activate it whenever this node leads the shard.
 async fn upgrade(replica: &Replica, peers: &Peers, known: u16) {
     let (mut standing, mut pause) = (replica.standing.clone(), RETRY_MIN);
     while standing.wait_for(Option::is_some).await.is_ok() && replica.stats.rules() < known {
@@ -53,7 +53,7 @@ async fn renew(replica: &Replica, peers: &Peers, known: u16) {
     let deadline = Instant::now() + TOLD_WITHIN;
     let others = members.nodes().filter(|&node| node != own);
     let asked = others.map(|node| async move { Some((node, ask(peers, node, deadline).await?)) });
-    // Who does not answer may come back as it was.
+    // Every member must respond, because an unreachable one may come back with an older release.
     let Some(told) = join_all(asked).await.into_iter().collect::<Option<BTreeMap<_, _>>>() else { return };
     let agreed = told.values().copied().fold(known, u16::min);
     let (shard, active) = (replica.shard, replica.stats.rules());
@@ -62,23 +62,23 @@ async fn renew(replica: &Replica, peers: &Peers, known: u16) {
     } else if replica.stats.agreed(agreed) {
         info!(
             %shard,
-            "this node knows rules {known}, and rules {active} stay in force until all nodes know newer ones; the others \
-             know, by node: {told:?}"
+            "this node supports rules version {known}, but version {active} stays active until all nodes \
+             support a newer one; peer versions by node: {told:?}"
         );
     }
 }
 
-/// The newest rules that `node` knows; nothing if it does not say.
+/// Returns the newest rules version that `node` supports, or `None` if it does not respond.
 async fn ask(peers: &Peers, node: NodeId, deadline: Instant) -> Option<u16> {
     match peers.call(node, 0, call::RULES, Vec::new().into(), deadline).await {
         Ok(answer) => codec::decode(&answer).ok(),
-        // There was no such call before there was a second version.
+        // Releases that support only version 1 do not have this call.
         Err(Error::Refused { refusal: Refusal::UnknownKind, .. }) => Some(1),
         Err(_) => None,
     }
 }
 
-/// Has the log say that `version` is in force. If this leadership ends meanwhile, the next one looks for itself.
+/// Proposes the activation of `version`. If leadership is lost meanwhile, the next leader repeats the check.
 async fn activate(replica: &Replica, version: u16) {
     let standing = replica.standing.borrow().clone();
     let Some(standing) = standing else { return };
@@ -86,7 +86,8 @@ async fn activate(replica: &Replica, version: u16) {
         ask: Ask::Command(Command::ActivateRules(ActivateRules { version }), None),
         leadership: standing.leadership,
         sent_at: standing.clock.now(Moment::now()),
-        // Whoever does not know these rules ends where it finds them in the log: what stands there must take effect.
+        // A node that does not support this version exits when it reaches the entry, so the entry must not
+        // expire without effect.
         not_after: LogTime::NEVER,
     };
     let (reply, told) = ReplyTo::caller();
@@ -96,6 +97,6 @@ async fn activate(replica: &Replica, version: u16) {
     if let Ok(Reply::Done { .. }) = told.await {
         replica.stats.agreed(version);
         let shard = replica.shard;
-        info!(%shard, "rules {version} are in force: an older flashsale cannot go on with this shard any more");
+        info!(%shard, "rules version {version} is active; older flashsale releases can no longer run this shard");
     }
 }

@@ -1,5 +1,7 @@
-//! Shortfall: a node that lacks entries which it acknowledged ends itself. Its directory is an older copy, or part of its log
-//! is gone in a way that does not show; and its leader still counts it towards a majority for what it lacks.
+//! Exits if this node's log is missing entries that it acknowledged.
+//!
+//! This happens when the data directory is an older copy or part of the log was lost undetected. The leader
+//! would otherwise keep counting the node towards a quorum for those entries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,14 +18,13 @@ use crate::peer::Peers;
 use crate::process;
 use crate::shard::request::Leadership;
 
-/// How long it is from one look to the next.
 const EVERY: Duration = Duration::from_secs(1);
-/// How long a leader may take to say it; one that takes longer is asked next time.
+/// Timeout for the leader's response. A slower leader is asked again at the next check.
 const TOLD_WITHIN: Duration = Duration::from_millis(800);
-/// What a node acknowledged of a shard's log: to which leadership, and up to which index.
+/// The leader term and highest log index that a follower acknowledged for a shard.
 pub(super) type Acknowledged = Option<(Leadership, u64)>;
 
-/// What this node lacks of a shard.
+/// Acknowledged entries that are missing from the local log of a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Shortfall {
     leadership: Leadership,
@@ -32,13 +33,15 @@ struct Shortfall {
 }
 
 impl Shortfall {
-    /// Whether the node still lacks what it lacked before. One look should do, but who is convicted never starts again.
+    /// Returns whether the entries missing in `previous` are still missing. One check should suffice, but a
+    /// second is required because the divergence marker permanently stops the node from starting.
     fn goes_on_from(&self, before: Shortfall) -> bool {
         self.leadership == before.leadership && self.has <= before.acknowledged
     }
 }
 
-/// Looks at every shard that another node leads until `stop`. Cost: a call a second for each, of some bytes.
+/// Checks every shard led by another node until `stop` is cancelled. Makes one small call per shard each
+/// second.
 pub(super) async fn watch(
     replicas: Arc<[Replica]>,
     peers: Peers,
@@ -65,8 +68,10 @@ pub(super) async fn watch(
     }
 }
 
-/// Asks the shard's leader what this node acknowledged, and then its own group what is there: not the metrics, which may be behind
-/// what was acknowledged. Nobody truncates a log below that while its leader leads.
+/// Asks the leader for this node's match index, then compares it with the local log.
+///
+/// Reads the Raft state directly, because the metrics may lag behind what was acknowledged. Within one leader
+/// term, the log is never truncated below the match index.
 async fn look(replica: &Replica, peers: &Peers) -> Option<Shortfall> {
     let leader = (*replica.leader.borrow()).filter(|leader| leader != replica.raft.node_id())?;
     let deadline = Instant::now() + TOLD_WITHIN;
@@ -85,14 +90,12 @@ fn end(replica: &Replica, shortfall: Shortfall, conviction: &Conviction) -> ! {
     let (shard, node) = (replica.shard, *replica.raft.node_id());
     let Shortfall { leadership, has, acknowledged } = shortfall;
     let said = format!(
-        "node {node} lacks what it acknowledged: its log of shard {shard} has {has} entries, and it told node {} that it has \
-         entry {acknowledged}; its data is an older copy, or part of it is gone",
+        "node {node} lost acknowledged entries: its log of shard {shard} has {has} entries, but it \
+         acknowledged entry {acknowledged} to node {}; its data is an older copy or partly lost",
         leadership.node
     );
     conviction.note(&said);
-    process::fail(&format!(
-        "{said}; this process ends, and the others go on without it: replace the node by a new one"
-    ));
+    process::fail(&format!("{said}; exiting, the cluster continues without this node: replace the node"));
 }
 
 #[cfg(test)]
@@ -108,8 +111,8 @@ mod tests {
         };
         let before = found(3, 70, 100);
         assert!(found(3, 70, 100).goes_on_from(before));
-        assert!(found(3, 100, 400).goes_on_from(before), "entry 100 is the hundred and first");
-        assert!(!found(3, 101, 400).goes_on_from(before), "it was only shown late");
-        assert!(!found(4, 70, 100).goes_on_from(before), "another leadership may have another log");
+        assert!(found(3, 100, 400).goes_on_from(before), "index 100 needs 101 entries");
+        assert!(!found(3, 101, 400).goes_on_from(before), "the entries were only delayed");
+        assert!(!found(4, 70, 100).goes_on_from(before), "a different term may have a different log");
     }
 }

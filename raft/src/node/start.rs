@@ -1,4 +1,4 @@
-//! Starting, using and stopping a node.
+//! Node startup, accessors and shutdown.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,11 +37,12 @@ use crate::shard::stats::ShardStats;
 use crate::snapshot::SnapshotStore;
 use crate::types::NodeId;
 
-/// How often a node that hands its shards over looks whether anybody is left.
+/// Interval between checks for connected peers during the shutdown leadership transfer.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// How long a peer may take to report, a recount included.
+/// Timeout for a peer's report with an audit.
 const REPORT_WITHIN: Duration = Duration::from_secs(10);
-/// The same without a recount. Well below a client's timeout, so that a hung peer shows as unreachable.
+/// Timeout for a report without an audit. Well below a client's timeout, so that a hung peer shows as
+/// unreachable.
 const STATUS_WITHIN: Duration = Duration::from_secs(2);
 
 /// A running node.
@@ -59,21 +60,24 @@ pub struct Node {
     pub(super) snapshots: SnapshotStore,
     tasks: TaskTracker,
     stop: CancellationToken,
-    /// Cancelled before `stop`: from then on this node hands no shard over to spread the leaders, and is handed none.
+    /// Cancelled before `stop`. From then on, this node neither balances leaders nor accepts leadership
+    /// transfers.
     leaving: CancellationToken,
-    // Held for as long as the node runs: nobody else may use the directory.
+    // Holds the directory lock for the lifetime of the node.
     data: DataDir,
 }
 
 impl Node {
-    /// Opens the node's data, starts its replicas, and answers peers on `listener`. `gate` is asked before a payment by
-    /// the provider begins on a shard that this node leads. The shards' actors live on the thread that calls this.
+    /// Opens the data directory, starts the replicas and serves peers on `listener`.
+    ///
+    /// Shards led by this node consult `payment_admission` before starting a provider payment. The shard
+    /// actors run on the calling thread.
     ///
     /// # Panics
-    /// Outside of a `LocalRuntime` or a `LocalSet`.
+    /// Panics outside of a `LocalRuntime` or `LocalSet`.
     ///
     /// # Errors
-    /// [`Error`] names what stands in the way; nothing was lost.
+    /// See [`Error`]. A failed start loses no data.
     pub fn start(
         config: Config,
         listener: impl Listener,
@@ -82,10 +86,10 @@ impl Node {
         Node::start_on(Ground::machine(), config, listener, gate)
     }
 
-    /// The same on any ground.
+    /// Like [`Node::start`], but in the given environment.
     ///
     /// # Errors
-    /// As [`Node::start`].
+    /// See [`Node::start`].
     pub fn start_on(
         ground: Ground,
         config: Config,
@@ -95,8 +99,8 @@ impl Node {
         Node::start_boxed(ground, config, Box::new(listener), gate)
     }
 
-    /// In a box and without type parameters, a node and its Raft groups are compiled here, once, and not again with each
-    /// program that starts one.
+    /// Boxed and non-generic so that the node and its Raft groups are compiled once in this crate instead of
+    /// in every crate that starts a node.
     fn start_boxed(
         ground: Ground,
         config: Config,
@@ -175,7 +179,7 @@ impl Node {
         };
         let server = Server::start(listener, Arc::new(answering), peer_options).map_err(Error::Listen)?;
         let router = router(&replicas, &peers, &tasks, &stop);
-        peers.connect().expect("a node that starts is not shutting down");
+        peers.connect().expect("peers are not shut down during startup");
         let node = Node {
             config,
             replicas,
@@ -242,66 +246,68 @@ impl Node {
         self.tasks.spawn(found::groups(config, replicas, self.peers.clone(), self.stop.clone()));
     }
 
-    /// Gets an ask to the leader of its shard; see [`Router::ask`].
+    /// Sends an operation to the leader of `shard`; see [`Router::ask`].
     ///
     /// # Errors
-    /// [`Unsettled`] tells whether something may have happened.
+    /// [`Unsettled`] indicates whether the operation may have taken effect.
     pub async fn ask(&self, shard: ShardId, ask: Ask, deadline: Instant) -> Result<Settled, Unsettled> {
         self.router.ask(shard, ask, deadline).await
     }
 
-    /// The ways to all shards.
+    /// Returns the router to the shard leaders.
     pub fn router(&self) -> &Router {
         &self.router
     }
 
-    /// Whether asks count as old for now; see [`Router::has_lapsed`].
+    /// Returns whether requests are being backdated after a process pause; see [`Router::has_lapsed`].
     pub fn has_lapsed(&self) -> bool {
         self.router.has_lapsed()
     }
 
-    /// Every product, as this node last saw it.
+    /// Returns the local product cache, which may be stale.
     pub fn board(&self) -> &Board {
         &self.board
     }
 
-    /// What is to be done outside for the shards that this node leads.
+    /// Returns the payment task queue of the shards that this node leads.
     pub fn desk(&self) -> &Arc<Desk> {
         &self.desk
     }
 
-    /// What this node was told.
+    /// Returns the node's configuration.
     pub fn config(&self) -> &Config {
         &self.config
     }
 
-    /// The counts of every shard.
+    /// Returns the statistics of every shard.
     pub fn shard_stats(&self) -> impl Iterator<Item = (ShardId, &ShardStats)> {
         self.replicas.iter().map(|replica| (replica.shard, &*replica.stats))
     }
 
-    /// The counts of the write-ahead log.
+    /// Returns the write-ahead log statistics.
     pub fn log_stats(&self) -> log::Stats {
         self.log.stats()
     }
 
-    /// Why the disk has no room for the next segment of the log; nothing if it has. For as long as it has none this node
-    /// leads no shard that another could, and it ends when the segment that it writes is full.
+    /// Returns the reason the next log segment cannot be allocated, or `None` if there is enough disk space.
+    ///
+    /// During a shortage the node transfers leadership where possible, and it exits when the current segment
+    /// is full.
     pub fn shortage(&self) -> Option<Arc<str>> {
         self.shortage.borrow().clone()
     }
 
-    /// The counts of the connections to peers.
+    /// Returns the outgoing peer connections.
     pub fn peers(&self) -> &Peers {
         &self.peers
     }
 
-    /// Which node leads each shard, as far as is known here.
+    /// Returns the last known leader of each shard.
     pub fn leaders(&self) -> impl Iterator<Item = (ShardId, Option<NodeId>)> {
         self.replicas.iter().map(|replica| (replica.shard, *replica.leader.borrow()))
     }
 
-    /// What log time it is in a shard, by its clock if this node leads it; by the wall clock if it does not.
+    /// Returns the shard's log time if this node leads it, and the wall clock time otherwise.
     pub fn log_time(&self, shard: ShardId) -> LogTime {
         let at = Moment::now();
         let replica = self.replicas.iter().find(|replica| replica.shard == shard);
@@ -310,32 +316,32 @@ impl Node {
         led.unwrap_or(LogTime(at.wall))
     }
 
-    /// Waits until another node turns this one away because it is known by another data directory, and gives its words.
-    /// Nothing that this node has counts any more then, so it must end.
+    /// Waits until a peer reports that this node was replaced or is registered with a different data
+    /// directory, and returns the reason. The node's data is then invalid, so the process must exit.
     pub async fn disowned(&self) -> String {
         self.acquaintances.disowned().await
     }
 
-    /// Whether this node and those it is connected to are a majority of any shard: without one, no shard is of use from
-    /// here.
+    /// Returns whether this node and its connected peers form a quorum of at least one shard. If not, the
+    /// node cannot serve any shard.
     pub fn reaches_a_majority(&self) -> bool {
         let reached = self.peers.connected().into_iter().chain([self.config.node]).collect();
         self.replicas.iter().any(|replica| replica.roster.get().is_majority(&reached))
     }
 
-    /// Who belongs to a shard's group, as far as is known here.
+    /// Returns the locally known membership of `shard`.
     pub fn members(&self, shard: ShardId) -> Members {
         let replica = self.replicas.get(usize::from(shard.0));
         replica.map(|replica| replica.roster.get()).unwrap_or_default()
     }
 
-    /// Whether this node votes in any shard's group, as its log says.
+    /// Returns whether the logged membership of any shard lists this node as a voter.
     pub fn is_member(&self) -> bool {
         let votes = |members: Members| members.entry.is_some() && members.is_voter(self.config.node);
         self.replicas.iter().any(|replica| votes(replica.roster.get()))
     }
 
-    /// How every replica of `shard` stands, as far as its node can be reached; with `audit`, recounted.
+    /// Collects reports from all reachable replicas of `shard`, auditing their state if `audit` is set.
     pub async fn reports(
         &self,
         shard: ShardId,
@@ -353,13 +359,13 @@ impl Node {
         own.into_iter().chain(others.into_iter().flatten()).collect()
     }
 
-    /// Hands every shard that this node leads to another node: the first step of a planned stop. Where no other node is
-    /// left, as when all are stopped at once, nobody is waited for.
+    /// Transfers leadership of all shards to other nodes, as the first step of a graceful shutdown. Returns
+    /// early if no peer is connected, as when the whole cluster stops at once.
     pub async fn hand_over(&self) {
         self.leaving.cancel();
         tokio::select! {
             () = leadership::hand_over(&self.replicas, &self.peers) => {}
-            () = self.is_alone() => tracing::info!("no other node is connected, to hand shards over to"),
+            () = self.is_alone() => tracing::info!("skipping leadership transfer: no peer is connected"),
         }
     }
 
@@ -370,7 +376,7 @@ impl Node {
         }
     }
 
-    /// Ends everything, in order, and waits for it. What was acknowledged is on disk.
+    /// Stops all components in order and waits for them. All acknowledged writes are on disk.
     pub async fn stop(self) {
         self.stop.cancel();
         self.server.shutdown().await;
@@ -385,7 +391,7 @@ impl Node {
     }
 }
 
-/// Where the other nodes are that the configuration names. One that was replaced since is none of them.
+/// Returns the addresses of the configured peers, excluding retired nodes.
 fn others(config: &Config, acquaintances: &Acquaintances) -> BTreeMap<NodeId, String> {
     let retired = acquaintances.retired();
     let is_other = |node: &NodeId| *node != config.node && !retired.contains(node);

@@ -1,14 +1,13 @@
-//! Succession: a leader whose process is gone is followed by another one at once, and not only when it has been silent for as long
-//! as a leader may be.
+//! Elects a new leader as soon as the old leader's process is gone, without waiting for the election timeout.
 //!
-//! When a process ends, its machine closes its connections and refuses new ones. The other nodes learn that within a round trip,
-//! from each leader that is killed or dies of itself. If it is silent as well for as long as no leader is that lives, they let go
-//! of it, and stand for election in turn. A machine that is gone as a whole, or is cut off, says nothing; it takes the time of an
-//! election.
+//! When a process exits, its host closes its connections and refuses new ones, which peers detect within one
+//! round trip. If the leader also misses more heartbeats than a live leader would, the followers release its
+//! lease and start elections in priority order. A host that is down or partitioned refuses nothing, so the
+//! normal election timeout applies.
 //!
-//! Either sign alone may deceive: a firewall refuses in the place of a living leader, and a busy one is late. One that deceives
-//! a few does no harm, since nobody is elected unless a majority has let go, and until then nothing changes (Pre-Vote). And from a
-//! leader that a majority does not hear, nobody gets an answer anyway.
+//! Either signal alone can mislead: a firewall may refuse connections to a live leader, and a busy leader may
+//! be late. A false positive on a minority is harmless, because Pre-Vote changes nothing until a quorum has
+//! released the lease. A leader that a quorum cannot hear could not serve requests anyway.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,15 +26,18 @@ use crate::peer::Absentees;
 use crate::shard::machine::Raft;
 use crate::types::{NodeId, Types, Vote};
 
-/// How many heartbeats a leader that lives does not miss. openraft sends them up to a fifth late.
+/// Heartbeat intervals of silence after which the leader may be considered dead. openraft sends heartbeats up
+/// to 20% late.
 const HEARTBEATS: u32 = 2;
-/// How long the first in line gives the others to let go as well: they would not vote yet.
+/// Delay before the first candidate starts an election, so that the other followers have released the lease
+/// and will vote.
 const NOTICED_WITHIN: Duration = Duration::from_millis(10);
-/// How long each further one gives the one before, who may lack entries and so not be elected.
+/// Delay between successive candidates. An earlier candidate may lose because its log is behind.
 const TURN: Duration = Duration::from_millis(50);
 
-/// Watches over the leader of one shard until `stop`. `absent` are the nodes whose process was gone. A node that is `leaving`
-/// does not stand, but lets go: the others need its vote.
+/// Monitors one shard's leader until `stop` is cancelled.
+///
+/// A `draining` node does not start elections, but still releases the lease because the others need its vote.
 pub(super) async fn watch(
     replicas: Arc<[Replica]>,
     shard: usize,
@@ -47,7 +49,7 @@ pub(super) async fn watch(
     tokio::select! {
         () = stop.cancelled() => {}
         ended = follow(replica, absent, &leaving) => if let Err(error) = ended {
-            tracing::debug!(shard = %replica.shard, %error, "nobody to succeed: the group is ending");
+            tracing::debug!(shard = %replica.shard, %error, "fast failover stopped: the group is shutting down");
         }
     }
 }
@@ -59,7 +61,7 @@ async fn follow(
 ) -> Result<(), Fatal<Types>> {
     let raft = &replica.raft;
     let heartbeat = Duration::from_millis(raft.config().heartbeat_interval);
-    // Nodes that are gone are missed again and again: each time it is looked whether one of them leads.
+    // Every failed reconnect to a dead node triggers another check for whether it is the leader.
     while absent.changed().await.is_ok() {
         let absentees = absent.borrow_and_update().clone();
         let Some(word) = last_word(raft).await? else { continue };
@@ -73,10 +75,10 @@ async fn follow(
     Ok(())
 }
 
-/// What a node heard last of a shard's leader.
+/// The most recent contact with a shard's leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Word {
-    /// By which it leads.
+    /// The leader's committed vote.
     vote: Vote,
     heard: InstantOf<Types>,
 }
@@ -87,26 +89,29 @@ impl Word {
     }
 }
 
-/// The leader's last word; nothing if there is none, or it has not been heard since this node started.
+/// Returns the last contact with the leader, or `None` if there is no leader or no contact since this node
+/// started.
 async fn last_word(raft: &Raft) -> Result<Option<Word>, Fatal<Types>> {
     let word = raft.with_raft_state(|state| Some((*state.vote_ref(), state.vote_last_modified()?))).await?;
     Ok(word.filter(|(vote, _)| vote.committed).map(|(vote, heard)| Word { vote, heard }))
 }
 
-/// For how much longer a leader must be silent to count as gone that has been for `silent` and was missed so long ago; nothing if it
-/// was heard since it was missed.
+/// Returns how much longer the leader must stay silent to be considered dead, or `None` if it has been heard
+/// from since the refused connection.
 fn doubt(silent: Duration, missed: Duration, heartbeat: Duration) -> Option<Duration> {
-    // A heartbeat passes after the miss in any case: what came while this node stood still may not be read yet.
+    // Always wait one heartbeat after the refusal: messages that arrived while this process was paused may
+    // still be unread.
     let left = (HEARTBEATS * heartbeat).saturating_sub(silent).max(heartbeat.saturating_sub(missed));
     (missed < silent).then_some(left)
 }
 
-/// Lets go of the leader whose last word this was, and stands for election when it is this node's turn, again and again until
-/// somebody is elected or an ordinary election is due.
+/// Releases the dead leader's lease, then starts an election at each of this node's turns until a leader is
+/// elected or the normal election timeout expires.
 async fn succeed(replica: &Replica, word: Word, leaving: &CancellationToken) -> Result<(), Fatal<Types>> {
     let (raft, gone) = (&replica.raft, word.leader());
     let election = Duration::from_millis(raft.config().election_timeout_max);
-    // As if it had handed over to itself: that ends the time for which this node would vote for nobody else.
+    // A transfer from the leader to itself ends the lease during which this node would vote for no other
+    // candidate.
     if raft.handle_transfer_leader(TransferLeaderRequest::new(word.vote, gone, None)).await?.is_err() {
         return Ok(());
     }
@@ -120,7 +125,7 @@ async fn succeed(replica: &Replica, word: Word, leaving: &CancellationToken) -> 
         if is_over || leaving.is_cancelled() {
             return Ok(());
         }
-        info!(shard = %replica.shard, gone, "stands for election, since the leader's process is gone");
+        info!(shard = %replica.shard, gone, "starting election: the leader's process is gone");
         raft.trigger().elect(true).await?;
     }
 }
@@ -133,10 +138,10 @@ mod tests {
     fn a_leader_is_gone_that_was_missed_and_is_silent_for_longer_than_one_that_lives() {
         let millis = Duration::from_millis;
         let doubt = |silent, missed| doubt(millis(silent), millis(missed), millis(100));
-        assert_eq!(doubt(1, 0), Some(millis(199)), "killed right after a word");
-        assert_eq!(doubt(99, 0), Some(millis(101)), "killed right before the next one");
-        assert_eq!(doubt(900, 0), Some(millis(100)), "silent for long, and missed only now");
+        assert_eq!(doubt(1, 0), Some(millis(199)), "killed right after a heartbeat");
+        assert_eq!(doubt(99, 0), Some(millis(101)), "killed right before the next heartbeat");
+        assert_eq!(doubt(900, 0), Some(millis(100)), "long silence, but refused only now");
         assert_eq!(doubt(900, 100), Some(millis(0)));
-        assert_eq!(doubt(50, 51), None, "missed, and heard again");
+        assert_eq!(doubt(50, 51), None, "heard from after the refusal");
     }
 }

@@ -1,4 +1,4 @@
-//! Survey: what the members say before a node is replaced, and what follows from it, shard by shard.
+//! Collects member status before a replacement and decides which shards can proceed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,21 +11,21 @@ use crate::members::Members;
 use crate::turnover::Turnover;
 use crate::types::NodeId;
 
-/// How long a node may take to say something of itself.
+/// Timeout for a node's status response.
 pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
-/// What the members say.
+/// Merged view of the cluster before a replacement step.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
-    /// The members of each shard, by the newest word of its log.
+    /// Newest reported membership of each shard.
     pub(super) members: Vec<Members>,
-    /// The turnover, as all who answered know it together.
+    /// Union of the replacement histories of all responding nodes.
     pub(super) turnover: Turnover,
-    /// What each node that was asked said, or why it did not.
+    /// Response or error from each queried node.
     said: BTreeMap<NodeId, Result<Said, String>>,
 }
 
-/// What a node said of itself.
+/// The parts of a node's status that are tracked per node.
 #[derive(Debug)]
 struct Said {
     connected: BTreeSet<NodeId>,
@@ -33,7 +33,7 @@ struct Said {
 }
 
 impl Node {
-    /// Asks every member but those that `new` is to replace, and `new` itself.
+    /// Queries every voter except `new` and the nodes that it replaces.
     pub(super) async fn survey(&self, old: NodeId, new: NodeId) -> Survey {
         let turnover = self.acquaintances.turnover();
         let mut not_asked = turnover.going(old, new).unwrap_or_default();
@@ -41,7 +41,7 @@ impl Node {
         let members = self.replicas.iter().map(|replica| replica.roster.get()).collect();
         let mut survey = Survey { members, turnover, said: BTreeMap::new() };
         let deadline = Instant::now() + ANSWER_WITHIN;
-        // Those who answer may know of others.
+        // Responses may reveal more voters, so repeat until all are queried.
         loop {
             let known = survey.voters().into_iter().chain([self.config.node]);
             let unheard: BTreeSet<NodeId> =
@@ -79,15 +79,16 @@ impl Survey {
         self.said.insert(node, said);
     }
 
-    /// Every node that votes in any shard.
+    /// Returns the nodes that vote in at least one shard.
     pub(super) fn voters(&self) -> BTreeSet<NodeId> {
         self.members.iter().flat_map(Members::all_voters).collect()
     }
 
-    /// Those who go if `new` comes in the place of `old`.
+    /// Returns the nodes to remove when `new` replaces `old`.
     ///
     /// # Errors
-    /// Why that makes no sense: it was never begun, and cannot be; or something else comes first.
+    /// Fails if the replacement is neither in progress nor valid to start, or if another one must finish
+    /// first.
     pub(super) fn going(&self, old: NodeId, new: NodeId) -> Result<BTreeSet<NodeId>, String> {
         let going = self.turnover.going(old, new).map_err(|untimely| untimely.to_string())?;
         if self.turnover.knows(old, new) {
@@ -96,26 +97,26 @@ impl Survey {
         let voters = self.voters();
         if !voters.contains(&old) && !self.turnover.has_come(old) {
             return Err(format!(
-                "node {old} is not a member, and nothing is known of node {new} in its place: `--old` names the node that goes, \
-                 `--new` the one that comes; `flashsale cluster status` shows the members"
+                "node {old} is not a member, and no replacement by node {new} is recorded: `--old` names \
+                 the node to remove and `--new` the node to add; `flashsale cluster status` lists the \
+                 members"
             ));
         }
         if voters.contains(&new) {
-            return Err(format!(
-                "node {new} is a member already: the node that comes needs an id that no node had"
-            ));
+            return Err(format!("node {new} is already a member: the new node needs an unused id"));
         }
         Ok(going)
     }
 
-    /// Whether nothing is left to be done in any shard.
+    /// Returns whether the replacement is complete in every shard.
     pub(super) fn is_through(&self, going: &BTreeSet<NodeId>, new: NodeId) -> bool {
         self.members.iter().all(|members| is_through(members, going, new))
     }
 
-    /// What each shard waits for, in their order; nothing where it can go on. The voters that stay and answer must be
-    /// a majority, so that the shard depends on neither the old node nor the new one.
-    /// What began to change is brought to its end in any case.
+    /// Returns the reason each shard must wait, in shard order, or `None` where it can proceed.
+    ///
+    /// The remaining voters that respond must form a quorum, so that the shard depends on neither the old
+    /// node nor the new one. A joint configuration is always allowed to finish.
     pub(super) fn obstacles(&self, going: &BTreeSet<NodeId>, new: NodeId) -> Vec<Option<String>> {
         let obstacle = |members: &Members| {
             if members.is_changing() || is_through(members, going, new) {
@@ -132,18 +133,19 @@ impl Survey {
                 let why = match self.said.get(node) {
                     Some(Ok(_)) => return None,
                     Some(Err(why)) => why,
-                    None => "it was not asked",
+                    None => "not queried",
                 };
                 let without = goes.map_or_else(String::new, |goes| format!(" and node {goes}"));
                 Some(format!(
-                    "node {node} does not answer ({why}): without it{without} there is no majority; bring it back first"
+                    "node {node} is not responding ({why}): there is no quorum without it{without}; bring \
+                     it back first"
                 ))
             })
         };
         self.members.iter().map(obstacle).collect()
     }
 
-    /// Why nothing can go on anywhere: what the first shard waits for, if all that are not through wait.
+    /// Returns the first blocker if every unfinished shard is blocked.
     pub(super) fn deadlock(&self, going: &BTreeSet<NodeId>, new: NodeId) -> Option<String> {
         let obstacles = self.obstacles(going, new);
         let mut open = self.members.iter().zip(&obstacles).filter(|(m, _)| !is_through(m, going, new));
@@ -151,13 +153,13 @@ impl Survey {
         open.next().and_then(|(_, obstacle)| obstacle.clone()).filter(|_| waits)
     }
 
-    /// Those who say that they reach `new`.
+    /// Returns the nodes that report a connection to `new`.
     pub(super) fn reaching(&self, new: NodeId) -> BTreeSet<NodeId> {
         let said = self.said.iter().filter_map(|(&node, said)| Some((node, said.as_ref().ok()?)));
         said.filter(|(_, said)| said.connected.contains(&new)).map(|(node, _)| node).collect()
     }
 
-    /// Those who answered and do not know all of `news`, by their ids; nobody of `going`.
+    /// Returns, in id order, the responding nodes that lack part of `history`, excluding `outgoing` nodes.
     pub(super) fn unaware(&self, news: &Turnover, going: &BTreeSet<NodeId>) -> Vec<NodeId> {
         let said = self.said.iter().filter(|(node, _)| !going.contains(node));
         let lacks = said.filter(|(_, said)| said.as_ref().is_ok_and(|said| !said.turnover.covers(news)));
@@ -165,7 +167,7 @@ impl Survey {
     }
 }
 
-/// Whether a shard's group has `new`, and nobody of `going` any more.
+/// Returns whether a group has `new` as a voter, no `outgoing` node and no joint configuration.
 fn is_through(members: &Members, going: &BTreeSet<NodeId>, new: NodeId) -> bool {
     !members.is_changing() && members.is_voter(new) && !members.nodes().any(|node| going.contains(&node))
 }
@@ -182,7 +184,7 @@ mod tests {
         Members { entry: Some(7), voters, addresses }
     }
 
-    /// A survey in which these nodes answered, and those did not.
+    /// Builds a preflight in which the `up` nodes responded and the `down` nodes did not.
     fn survey(members: Vec<Members>, turnover: Turnover, here: &[NodeId], away: &[NodeId]) -> Survey {
         let mut survey = Survey { members, turnover: turnover.clone(), said: BTreeMap::new() };
         for &node in here {
@@ -196,7 +198,7 @@ mod tests {
         About { node, http: String::new(), connected: [5].into(), turnover, shards }
     }
 
-    /// Node 4 is lost with node 3's place in one shard, and in the other not.
+    /// Node 4 has replaced node 3 in the first shard and is still a learner in the second.
     fn halfway() -> Vec<Members> {
         vec![members(&[&[1, 2, 4]], &[]), members(&[&[1, 2, 3]], &[4])]
     }
@@ -204,29 +206,29 @@ mod tests {
     #[test]
     fn a_newcomer_that_is_lost_halfway_is_replaced_with_the_one_that_it_came_for() {
         let survey = survey(halfway(), Turnover::of_pair(3, 4), &[1, 2], &[]);
-        let going = survey.going(4, 5).expect("it makes sense");
+        let going = survey.going(4, 5).expect("valid replacement");
         assert_eq!(going, [3, 4].into());
-        assert_eq!(survey.obstacles(&going, 5), [None, None], "neither of those who go is needed");
+        assert_eq!(survey.obstacles(&going, 5), [None, None], "neither outgoing node is needed");
         assert!(!survey.is_through(&going, 5));
         let why = survey.going(3, 5).expect_err("refused");
-        assert!(why.contains("node 4 is taking the place of node 3"), "{why}");
+        assert!(why.contains("node 4 is still replacing node 3"), "{why}");
     }
 
     #[test]
     fn each_shard_is_judged_by_its_own_voters() {
-        // Node 2 is lost while node 4 takes the place of node 3, which runs.
+        // Node 2 is lost while node 4 is replacing node 3.
         let mut survey = survey(halfway(), Turnover::of_pair(3, 4), &[1, 4], &[2, 3]);
-        let going = survey.going(2, 6).expect("another place is another matter");
+        let going = survey.going(2, 6).expect("independent replacement");
         let obstacles = survey.obstacles(&going, 6);
-        assert_eq!(obstacles[0], None, "node 1 and 4 are there");
-        let why = obstacles[1].as_deref().expect("node 3 is not");
-        assert!(why.starts_with("node 3 does not answer") && why.contains("and node 2"), "{why}");
-        assert_eq!(survey.deadlock(&going, 6), None, "there is something to do");
+        assert_eq!(obstacles[0], None, "nodes 1 and 4 are up");
+        let why = obstacles[1].as_deref().expect("node 3 is down");
+        assert!(why.starts_with("node 3 is not responding") && why.contains("and node 2"), "{why}");
+        assert_eq!(survey.deadlock(&going, 6), None, "one shard can proceed");
         survey.members.reverse();
-        assert_eq!(survey.deadlock(&going, 6), None, "be it in the last shard");
-        let going = survey.going(3, 4).expect("it has begun");
-        let why = survey.deadlock(&going, 4).expect("all that is left waits");
-        assert!(why.starts_with("node 2 does not answer"), "{why}");
+        assert_eq!(survey.deadlock(&going, 6), None, "the last shard can proceed");
+        let going = survey.going(3, 4).expect("in progress");
+        let why = survey.deadlock(&going, 4).expect("all unfinished shards are blocked");
+        assert!(why.starts_with("node 2 is not responding"), "{why}");
     }
 
     #[test]
@@ -245,9 +247,9 @@ mod tests {
         assert!(going.contains("node 9 is not a member") && going.contains("`--old`"), "{going}");
         assert!(
             survey.going(4, 3).expect_err("refused").contains("node 4 is not a member"),
-            "the wrong way round"
+            "old and new are swapped"
         );
-        assert!(survey.going(2, 3).expect_err("refused").contains("node 3 is a member already"));
+        assert!(survey.going(2, 3).expect_err("refused").contains("node 3 is already a member"));
         assert_eq!(survey.going(2, 4), Ok([2].into()));
     }
 
@@ -255,9 +257,9 @@ mod tests {
     fn a_pair_that_anybody_knows_is_told_to_be_through() {
         let all = vec![members(&[&[1, 2, 4]], &[])];
         let mut survey = survey(all, Turnover::default(), &[1], &[]);
-        assert!(survey.going(3, 4).is_err(), "node 4 may have come for another one");
+        assert!(survey.going(3, 4).is_err(), "node 4 may have replaced a different node");
         survey.hear(2, Ok(about(2, Turnover::of_pair(3, 4), Vec::new())));
-        let going = survey.going(3, 4).expect("node 2 knows");
+        let going = survey.going(3, 4).expect("node 2 recorded the replacement");
         assert!(survey.is_through(&going, 4));
         assert_eq!(survey.unaware(&Turnover::of_pair(3, 4), &going), [1]);
         assert_eq!(survey.unaware(&Turnover::of_pair(3, 4), &[1].into()), [0; 0]);

@@ -1,7 +1,8 @@
-//! Swapping: how a shard's group gets another node in the place of one, step by step, each by the shard's leader.
+//! Replaces one member of a shard's Raft group, one step at a time, on the shard's leader.
 //!
-//! A step follows from what the group's log says and from who goes, so it does not matter who takes the next one, or when:
-//! a new node learns, then votes in the place of the old one, by a joint configuration, and the old one is gone.
+//! The new node is added as a learner, catches up and replaces the old voter through joint consensus. Each
+//! step depends only on the logged membership and the request, so any leader can take the next one at any
+//! time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,52 +18,53 @@ use crate::members::Members;
 use crate::peer::Peers;
 use crate::types::{NodeId, Types};
 
-/// How many entries the new node may be behind when it begins to vote.
+/// Maximum lag, in entries, at which the new node is promoted to voter.
 const BEHIND_MAX: u64 = 64;
 
-/// What the new node had of a shard before it was made known to the group.
+/// The new node's state of a shard before it is added to the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Past {
-    /// Whether it votes in a group, by its own log.
+    /// Whether its own log lists it as a voter.
     pub(crate) votes: bool,
-    /// What its state began with, if it has begun.
+    /// The secret that identifies its shard history, if the shard is initialized.
     pub(crate) origin: Option<[u8; 16]>,
 }
 
-/// What is to be done to a shard's group.
+/// Request to take the next replacement step in one shard.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct SwapRequest {
-    /// Who goes: of them one votes in the group, until the new one does.
+    /// Nodes to remove. One of them is a voter until the new node is promoted.
     pub(crate) going: BTreeSet<NodeId>,
     pub(crate) new: NodeId,
-    /// Where the new node is.
+    /// Peer address of the new node.
     pub(crate) address: String,
-    /// Who says that it reaches the new one. Until all do who stay, the new one only learns.
+    /// Nodes that report a connection to the new node. It stays a learner until these include a quorum of
+    /// remaining voters.
     pub(crate) reaching: BTreeSet<NodeId>,
-    /// What the new node has, if it was asked. Without it, it is not made known to the group.
+    /// The new node's existing state, if it was queried. Required to add it to the group.
     pub(crate) past: Option<Past>,
 }
 
-/// How far a shard's group is with it.
+/// Progress of a replacement in one shard.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Stage {
-    /// The new node has the old one's place.
+    /// The new node has replaced the old one.
     Done,
-    /// The new node is being told of.
+    /// The new node is being added as a learner.
     Adding,
-    /// The new node lacks so many entries; not known before it has any.
+    /// The new node lags by this many entries; `None` until it has acknowledged one.
     CatchingUp(Option<u64>),
-    /// The old node leads, and hands over.
+    /// The old node is the leader and is transferring leadership.
     HandingOver,
-    /// The new node is taking the old one's place.
+    /// A membership change is being committed.
     Swapping,
-    /// Somebody has to be there first, as it says.
+    /// The replacement is blocked for the given reason.
     Waiting(String),
-    /// It cannot be done, for the reason given.
+    /// The replacement is impossible for the given reason.
     Refused(String),
 }
 
-/// Takes the next step of `request`, or tells what is waited for.
+/// Takes the next step of `request` if possible and returns the resulting stage.
 pub(super) async fn step(replica: &Replica, peers: &Peers, request: &SwapRequest) -> Stage {
     let raft = &replica.raft;
     let metrics = raft.metrics().borrow_watched().clone();
@@ -82,8 +84,8 @@ pub(super) async fn step(replica: &Replica, peers: &Peers, request: &SwapRequest
     match next(&members, request, metrics.id, leadership::lag(raft, request.new), &connected) {
         Next::Is(stage) => stage,
         Next::Change(change, retain, stage) => {
-            info!(shard = %replica.shard, going = ?request.going, new = request.new, ?change, "changes its members");
-            // It follows from these members: another's change must not be undone by it.
+            info!(shard = %replica.shard, going = ?request.going, new = request.new, ?change, "changing membership");
+            // The change was computed from this membership, so it must not overwrite a concurrent change.
             let last_membership_log_id = *metrics.membership_config.log_id();
             let seen = Precondition::LastMembershipLogId { last_membership_log_id };
             match raft.change_membership_if(change, retain, [seen]).await {
@@ -101,62 +103,68 @@ pub(super) async fn step(replica: &Replica, peers: &Peers, request: &SwapRequest
     }
 }
 
-/// Why a change of the members was not made, for people.
+/// Describes a failed membership change for the operator.
 fn unchanged(leader: NodeId, error: &RaftError<Types, ClientWriteError<Types>>) -> String {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => no_leader(leader),
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => {
-            format!("node {leader} lost the lead on the way; what it began may be done all the same")
+            format!("node {leader} lost leadership; the change may still be committed")
         }
         RaftError::APIError(ClientWriteError::PreconditionFailed(_)) => {
-            "its members have changed just now".to_owned()
+            "the membership changed concurrently".to_owned()
         }
         RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => match error {
-            ChangeMembershipError::InProgress(_) => "another change of its members is under way".to_owned(),
+            ChangeMembershipError::InProgress(_) => "another membership change is in progress".to_owned(),
             ChangeMembershipError::UncommittedLeaderLog(_) => {
-                format!("node {leader} has only just begun to lead it")
+                format!("node {leader} has only just become the leader")
             }
-            other => format!("node {leader} cannot change its members: {other}"),
+            other => format!("node {leader} cannot change the membership: {other}"),
         },
-        RaftError::Fatal(_) => format!("node {leader} is ending"),
+        RaftError::Fatal(_) => format!("node {leader} is shutting down"),
     }
 }
 
 fn no_leader(node: NodeId) -> String {
-    format!("node {node} does not lead it any more")
+    format!("node {node} is no longer the leader")
 }
 
-/// What speaks against making the new node known to a group whose state began with `origin`: that it has another history.
-/// It may have some of this one: an entry that made it known, and was lost with its leader.
+/// Checks that the new node has no history other than the group's, which `origin` identifies. Returns the
+/// stage to report if the node cannot be added.
+///
+/// The node may already have part of this group's history, if an entry that added it was lost in a leader
+/// change.
 pub(super) fn objection(new: NodeId, past: Option<Past>, origin: Option<[u8; 16]>) -> Option<Stage> {
     let Some(past) = past else {
-        return Some(Stage::Waiting(format!("node {new} was not asked what it has")));
+        return Some(Stage::Waiting(format!("the state of node {new} was not queried")));
     };
     let foreign = || {
         Stage::Refused(format!(
-            "node {new} has a history of its own: start it with an empty directory, under an id that no node had"
+            "node {new} already has data from a different history: start it with an empty directory and an \
+             unused id"
         ))
     };
     match (past.origin, origin) {
         _ if past.votes => Some(foreign()),
         (Some(theirs), Some(own)) if theirs != own => Some(foreign()),
-        (Some(_), None) => Some(Stage::Waiting(format!("node {new} has a state, and its leader none yet"))),
+        (Some(_), None) => {
+            Some(Stage::Waiting(format!("node {new} has state for this shard, but the leader has none yet")))
+        }
         _ => None,
     }
 }
 
-/// What comes next.
+/// The next step of a replacement.
 #[derive(Debug, PartialEq, Eq)]
 enum Next {
-    /// Nothing to be done now.
+    /// Nothing to do now; report this stage.
     Is(Stage),
-    /// A change of the members, whether removed voters stay to learn, and what then is the case.
+    /// A membership change, whether removed voters stay as learners, and the stage after it commits.
     Change(ChangeMembers<NodeId, BasicNode>, bool, Stage),
-    /// Another node is to lead.
+    /// Transfer leadership to another node.
     HandOver,
 }
 
-/// What comes next where `leader` leads `members`, and the new node lacks `lag` entries, if that is known.
+/// Computes the next step for a group led by `leader`. `lag` is the new node's lag in entries, if known.
 fn next(
     members: &Members,
     request: &SwapRequest,
@@ -171,7 +179,7 @@ fn next(
     }
     let voters = members.all_voters();
     let mut votes = voters.intersection(going);
-    // Who learnt, and is lost before it voted, or whose place was taken, is cleared away.
+    // Remove outgoing non-voters: learners that were lost before promotion, and voters that were replaced.
     let idle: BTreeSet<NodeId> =
         members.nodes().filter(|node| going.contains(node) && !voters.contains(node)).collect();
     let clear = |stage| Next::Change(ChangeMembers::RemoveNodes(idle.clone()), false, stage);
@@ -179,18 +187,18 @@ fn next(
         (None, true) if idle.is_empty() => return Next::Is(Stage::Done),
         (None, true) => return clear(Stage::Done),
         (None, false) => {
-            return Next::Is(Stage::Refused(format!("neither node {new} is a member, nor any of {going:?}")));
+            return Next::Is(Stage::Refused(format!("neither node {new} nor any of {going:?} is a member")));
         }
         (Some(_), true) => {
             return Next::Is(Stage::Refused(format!(
-                "node {new} is a member already: the node that comes needs an id that no node had"
+                "node {new} is already a member: the new node needs an unused id"
             )));
         }
         (Some(&old), false) => old,
     };
     if let Some(other) = votes.next() {
         return Next::Is(Stage::Refused(format!(
-            "node {old} and node {other} are members, and have one place"
+            "nodes {old} and {other} are both voters, but one was meant to replace the other"
         )));
     }
     if !idle.is_empty() {
@@ -211,10 +219,11 @@ fn next(
     }
     let mut goal = voters;
     goal.remove(&old);
-    // Five or seven nodes can lose several for good, so a replacement cannot wait for every voter.
+    // A cluster of five or seven can permanently lose several nodes, so a replacement cannot wait for every
+    // voter.
     if !members.is_majority(&(&(&goal & reaching) & connected)) {
         if let Some(missing) = goal.difference(reaching).next() {
-            return Next::Is(Stage::Waiting(format!("node {missing} does not reach node {new} yet")));
+            return Next::Is(Stage::Waiting(format!("node {missing} cannot reach node {new} yet")));
         }
         if let Some(missing) = goal.difference(connected).next() {
             return Next::Is(Stage::Waiting(format!("node {missing} is not connected to node {leader}")));
@@ -255,7 +264,7 @@ mod tests {
         }
     }
 
-    /// What comes next if all are connected and the new node has caught up.
+    /// Returns the next step when all nodes are connected and the new node has caught up.
     fn after(members: &Members) -> Next {
         next(members, &request(), 1, Some(0), &[1, 2, 3, 4].into())
     }
@@ -284,8 +293,8 @@ mod tests {
         let objection = |past, own| objection(NEW, past, own);
         let with = |votes, origin| Some(Past { votes, origin });
         let (ours, theirs) = (Some([1; 16]), Some([2; 16]));
-        assert_eq!(objection(with(false, None), ours), None, "it is empty");
-        assert_eq!(objection(with(false, ours), ours), None, "it heard of this group before");
+        assert_eq!(objection(with(false, None), ours), None, "empty node");
+        assert_eq!(objection(with(false, ours), ours), None, "same history");
         for past in [with(true, None), with(false, theirs)] {
             assert!(matches!(objection(past, ours), Some(Stage::Refused(_))), "{past:?}");
         }
@@ -300,19 +309,19 @@ mod tests {
         let behind = next(&learning, &request(), 1, Some(BEHIND_MAX + 1), &all);
         assert_eq!(behind, Next::Is(Stage::CatchingUp(Some(BEHIND_MAX + 1))));
         assert!(matches!(next(&learning, &request(), 1, None, &all), Next::Is(Stage::CatchingUp(_))));
-        // Whether the old one reaches it does not matter; whether the others do, does.
+        // The remaining voters must reach the new node; the old node need not.
         let early = SwapRequest { reaching: [1, 2].into(), ..request() };
         let Next::Is(Stage::Waiting(why)) = next(&learning, &early, 1, Some(0), &all) else {
-            panic!("node 3 does not reach it");
+            panic!("node 3 cannot reach the new node");
         };
-        assert!(why.contains("node 3 does not reach node 4"), "{why}");
+        assert!(why.contains("node 3 cannot reach node 4"), "{why}");
         let without_old = SwapRequest { reaching: [1, 3].into(), ..request() };
         assert!(matches!(next(&learning, &without_old, 1, Some(0), &all), Next::Change(..)));
         let Next::Is(Stage::Waiting(why)) = next(&learning, &request(), 1, Some(0), &[1, 2, 4].into()) else {
-            panic!("node 3 is missing");
+            panic!("node 3 is disconnected");
         };
         assert!(why.contains("node 3"), "{why}");
-        // The old one may be missing: that is what it is for.
+        // The old node may be down, which is the usual reason to replace it.
         assert!(matches!(next(&learning, &request(), 1, Some(0), &[1, 3, 4].into()), Next::Change(..)));
         assert_eq!(next(&learning, &request(), OLD, Some(0), &all), Next::HandOver);
     }
@@ -323,13 +332,13 @@ mod tests {
             Next::Is(Stage::Refused(why)) => why,
             other => panic!("{other:?}"),
         };
-        assert!(refused(&members(&[&[1, 3, 5]], &[])).contains("neither node 4 is a member, nor any of {2}"));
-        assert!(refused(&members(&[&[1, 2, NEW]], &[])).contains("node 4 is a member already"));
+        assert!(refused(&members(&[&[1, 3, 5]], &[])).contains("neither node 4 nor any of {2} is a member"));
+        assert!(refused(&members(&[&[1, 2, NEW]], &[])).contains("node 4 is already a member"));
         let elsewhere = SwapRequest { address: "elsewhere:1".into(), ..request() };
         let moved = next(&members(&[&[1, 2, 3]], &[NEW]), &elsewhere, 1, Some(0), &[1, 2, 3].into());
         assert!(matches!(moved, Next::Change(ChangeMembers::SetNodes(_), true, Stage::Adding)));
     }
-    /// Node 5 came in the place of node 2 and was lost: in some shards it votes, in others node 2 does.
+    /// Node 5 was lost while replacing node 2, so some shards have node 5 as a voter and others node 2.
     #[test]
     fn whoever_of_those_that_go_votes_is_the_one_that_is_exchanged() {
         let request = SwapRequest { going: [OLD, 5].into(), ..request() };
@@ -338,11 +347,14 @@ mod tests {
         assert_eq!(after(&members(&[&[1, 3, 5]], &[NEW])), voters);
         assert_eq!(after(&members(&[&[1, 2, 3]], &[NEW])), voters);
         let cleared = |stage| Next::Change(ChangeMembers::RemoveNodes([5].into()), false, stage);
-        assert_eq!(after(&members(&[&[1, 2, 3]], &[5, NEW])), cleared(Stage::Adding), "it learnt");
+        assert_eq!(after(&members(&[&[1, 2, 3]], &[5, NEW])), cleared(Stage::Adding), "node 5 was a learner");
         assert_eq!(after(&members(&[&[1, 3, NEW]], &[5])), cleared(Stage::Done));
         assert_eq!(after(&members(&[&[1, 3, NEW]], &[])), Next::Is(Stage::Done));
         let both = after(&members(&[&[1, 2, 5]], &[NEW]));
-        assert!(matches!(both, Next::Is(Stage::Refused(_))), "never two for one: {both:?}");
+        assert!(
+            matches!(both, Next::Is(Stage::Refused(_))),
+            "one node must not replace two voters: {both:?}"
+        );
     }
 
     #[test]

@@ -1,10 +1,12 @@
-//! Acquaintances: by which data directory each node is known.
+//! Durable registry of each peer's data directory instance id.
 //!
-//! A node that lost its data may have forgotten a vote, or an entry that counted towards a majority: if it came back under
-//! its old id, what was acknowledged could be lost, and two leaders elected in one term. So every node notes down,
-//! before the first exchange with another, by which directory that one is known, and has nothing to do with whoever
-//! comes under the same id from another directory. Beside that it notes down who comes in whose place, before the first
-//! step of that is taken, and who is retired in the end: nobody is known by such an id ever again.
+//! A node that lost its data may have forgotten a vote or an entry that counted towards a quorum. If it
+//! rejoined under its old id, acknowledged writes could be lost and two leaders could be elected in one term.
+//! Each node therefore records a peer's instance id before their first exchange, and rejects that node id
+//! from any other data directory.
+//!
+//! The registry also records each replacement before its first step, and the retired ids afterwards. A
+//! retired id is never accepted again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -22,89 +24,89 @@ use crate::types::NodeId;
 
 const MAGIC: [u8; 8] = *b"FLASHMET";
 const NAME: &str = "acquaintances";
-/// How many nodes are noted down: more than clusters have, and few enough for a small file.
+/// Maximum number of registered peers. Larger than any cluster, yet small enough to keep the file small.
 const KNOWN_MAX: usize = 1_000;
-/// How many nodes that are retired, and pairs of which one came in the other's place, are noted down: as above. A
-/// replacement takes two, one when it begins and one when it is through.
+/// Maximum number of records in the replacement history. A replacement adds two: the pair when it starts and
+/// the retired id when it completes.
 const TURNOVER_MAX: usize = 2_000;
 
-/// What a node knows of itself and the others.
+/// This node's instance id, those of its peers, and the replacement history.
 #[derive(Clone)]
 pub struct Acquaintances(Arc<Inner>);
 
 struct Inner {
     own: u128,
-    /// As it is on the disk: to be read while something is written there, however long that takes.
+    /// The persisted state. Readers are not blocked by a slow write.
     noted: watch::Sender<Noted>,
-    /// Held by whoever writes.
+    /// Serializes writers.
     writing: Mutex<()>,
     kept: Option<(Arc<dyn Disk>, Sealed)>,
     disowned: watch::Sender<Option<String>>,
 }
 
-/// What is noted down.
+/// Contents of the registry file.
 #[derive(Clone, Debug, Default, Encode, Decode)]
 struct Noted {
-    /// By which directory each node is known.
+    /// Data directory instance id of each peer.
     known: BTreeMap<NodeId, u128>,
     turnover: Turnover,
 }
 
-/// Another node comes from a directory that it is not known by, or that cannot be noted down.
+/// Reason a peer was not accepted by the registry.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unacquainted {
     #[error(
-        "node {node} is known by another data directory: what it lacks may have been acknowledged, so it cannot come back \
-         without it; bring its old directory back"
+        "node {node} is registered with a different data directory: it cannot rejoin without that data, \
+         which may include acknowledged writes; restore access to its original directory"
     )]
     Stranger { node: NodeId },
     #[error(
-        "node {node} was replaced by another one, and its id is not used again: what it has does not count any more; to add \
-         the machine, give it an id that no node had, with an empty directory"
+        "node {node} was replaced by another node, so its id and data are no longer valid; to add the \
+         machine, give it an unused id and an empty directory"
     )]
     Retired { node: NodeId },
-    #[error("node {node} is new here, and there are {KNOWN_MAX} others already")]
+    #[error("cannot register node {node}: the limit of {KNOWN_MAX} peers is reached")]
     TooMany { node: NodeId },
-    #[error("node {node} is new here, and that could not be noted down: {source}")]
+    #[error("cannot register node {node}: {source}")]
     NotNoted { node: NodeId, source: sealed::Error },
 }
 
 impl Unacquainted {
-    /// Whether the other node is to have no part in the cluster, and to end.
+    /// Returns whether the peer is permanently excluded from the cluster and must exit.
     pub(crate) fn is_final(&self) -> bool {
         matches!(self, Self::Stranger { .. } | Self::Retired { .. })
     }
 }
 
-/// What a node was told of the turnover was not noted down.
+/// Error recording a replacement update.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unnoted {
-    /// A replacement is not to begin.
+    /// The replacement conflicts with the recorded history.
     #[error(transparent)]
     Untimely(#[from] Untimely),
-    #[error("{} nodes were replaced already: move the cluster into a new one, by a backup", TURNOVER_MAX / 2)]
+    #[error("the limit of {} node replacements is reached; back up the cluster and restore it into a new one", TURNOVER_MAX / 2)]
     TooMany,
-    #[error("it could not be noted down: {0}")]
+    #[error("cannot write the peer registry: {0}")]
     NotWritten(sealed::Error),
 }
 
-/// The acquaintances of a data directory could not be read.
+/// Error reading the peer registry from the data directory.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}; it says by which data directory each node is known: {remedy}", remedy = crate::remedy::DAMAGED)]
+#[error("{0}; this file records the data directory of each peer: {remedy}", remedy = crate::remedy::DAMAGED)]
 pub struct Unreadable(#[from] sealed::Error);
 
 impl Acquaintances {
-    /// Those of the node whose data directory is `dir`, known to others by `instance`.
+    /// Opens the registry in the data directory `dir`, whose own instance id is `instance`.
     ///
     /// # Errors
-    /// If they cannot be read.
+    /// Fails if the registry file cannot be read.
     pub fn open(disk: Arc<dyn Disk>, dir: &Path, instance: Uuid) -> Result<Acquaintances, Unreadable> {
         let sealed = Sealed { magic: MAGIC, path: dir.join(NAME) };
         let noted = sealed.read::<Noted>(&*disk)?.unwrap_or_default();
         Ok(Acquaintances::new(instance.as_u128(), noted, Some((disk, sealed))))
     }
 
-    /// Those of a node that keeps nothing, and is always known by its id.
+    /// Creates a non-durable registry that uses the node id as its instance id.
     pub fn in_memory(node: NodeId) -> Acquaintances {
         Acquaintances::new(u128::from(node), Noted::default(), None)
     }
@@ -114,25 +116,25 @@ impl Acquaintances {
         Acquaintances(Arc::new(Inner { own, noted, writing: Mutex::default(), kept, disowned }))
     }
 
-    /// By what this node is known.
+    /// Returns this node's instance id.
     pub(crate) fn own(&self) -> u128 {
         self.0.own
     }
 
-    /// Waits until another node says that it knows this one by another directory, and gives its words.
+    /// Waits until this node is evicted from the cluster and returns the reason.
     pub async fn disowned(&self) -> String {
         let mut disowned = self.0.disowned.subscribe();
         let words = disowned.wait_for(Option::is_some).await;
-        words.expect("its sender is held by this").clone().unwrap_or_default()
+        words.expect("the registry owns the sender").clone().unwrap_or_default()
     }
 
-    /// Another node says that it knows this one by another directory.
+    /// Marks this node as evicted, because it was replaced or is registered with a different data directory.
     pub(crate) fn disown(&self, words: &str) {
         self.0.disowned.send_replace(Some(words.to_owned()));
     }
 
-    /// Makes sure that `node` is the one that is known by its id, or notes it down if it is new; durably, before this
-    /// returns. Cost: a look-up, and a file written whole for a node that is new.
+    /// Verifies the instance id of `node`. A new node is registered durably before this returns, which
+    /// rewrites the whole file.
     pub(crate) async fn meet(&self, node: NodeId, instance: u128) -> Result<(), Unacquainted> {
         let recognized = self.0.noted.borrow().recognize(node, instance);
         if let Some(recognized) = recognized {
@@ -140,10 +142,10 @@ impl Acquaintances {
         }
         let this = self.clone();
         let noted = blocking::run(move || this.note_new(node, instance)).await;
-        noted.expect("noting a node down neither panics nor is broken off")
+        noted.expect("the registration task does not panic and is not cancelled")
     }
 
-    /// Under the lock, so that two connections at once agree.
+    /// Rechecks under the write lock, so that concurrent connections agree.
     fn note_new(&self, node: NodeId, instance: u128) -> Result<(), Unacquainted> {
         let _writing = self.writing();
         let mut noted = self.0.noted.borrow().clone();
@@ -157,19 +159,19 @@ impl Acquaintances {
         self.keep(noted).map_err(|source| Unacquainted::NotNoted { node, source })
     }
 
-    /// Notes down what a notice says, durably before this returns. Connections with nodes that are retired by it end, and
-    /// none is made again. Cost: a file written whole if there is news in it.
+    /// Durably records a replacement update, rewriting the whole file if anything is new. Incoming
+    /// connections from nodes that it retires are closed, and new connections are rejected.
     ///
     /// # Errors
-    /// If what begins by it does not go together with what is noted here, or it could not be noted down; then nothing has
-    /// changed.
+    /// Fails without changing anything if the replacement being started conflicts with the recorded history,
+    /// or if the update cannot be stored.
     pub(crate) async fn note(&self, notice: Notice) -> Result<(), Unnoted> {
         let this = self.clone();
         let noted = blocking::run(move || this.note_notice(&notice)).await;
-        noted.expect("noting nodes down neither panics nor is broken off")
+        noted.expect("the recording task does not panic and is not cancelled")
     }
 
-    /// Under the lock, so that of two that begin at once and do not go together only one is noted.
+    /// Holds the write lock, so that only one of two conflicting concurrent replacements is recorded.
     fn note_notice(&self, notice: &Notice) -> Result<(), Unnoted> {
         let _writing = self.writing();
         let mut noted = self.0.noted.borrow().clone();
@@ -188,12 +190,12 @@ impl Acquaintances {
         self.keep(noted).map_err(Unnoted::NotWritten)
     }
 
-    /// Who came, or is coming, in whose place, and who is gone for good.
+    /// Returns the replacement history.
     pub(crate) fn turnover(&self) -> Turnover {
         self.0.noted.borrow().turnover.clone()
     }
 
-    /// The nodes that are retired.
+    /// Returns the ids of retired nodes.
     pub fn retired(&self) -> BTreeSet<NodeId> {
         self.0.noted.borrow().turnover.retired().clone()
     }
@@ -202,10 +204,10 @@ impl Acquaintances {
     pub(crate) async fn until_retired(&self, node: NodeId) {
         let mut noted = self.0.noted.subscribe();
         let told = noted.wait_for(|noted| noted.turnover.retired().contains(&node)).await;
-        told.expect("its sender is held by this");
+        told.expect("the registry owns the sender");
     }
 
-    /// Writes it down, and then lets it be read.
+    /// Writes `data` to disk, then publishes it to readers.
     fn keep(&self, noted: Noted) -> Result<(), sealed::Error> {
         if let Some((disk, sealed)) = &self.0.kept {
             sealed.write(&**disk, &noted)?;
@@ -220,7 +222,7 @@ impl Acquaintances {
 }
 
 impl Noted {
-    /// Whether `node` is the one that is known by its id; nothing if it is new.
+    /// Checks `instance` against the one registered for `node`. Returns `None` if the node is new.
     fn recognize(&self, node: NodeId, instance: u128) -> Option<Result<(), Unacquainted>> {
         if self.turnover.retired().contains(&node) {
             return Some(Err(Unacquainted::Retired { node }));
@@ -232,7 +234,7 @@ impl Noted {
 
 impl std::fmt::Debug for Acquaintances {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Acquaintances").field("own", &self.0.own).finish_non_exhaustive()
+        f.debug_struct("PeerRegistry").field("own_instance", &self.0.own).finish_non_exhaustive()
     }
 }
 
@@ -245,7 +247,7 @@ mod tests {
 
     fn open(disk: &SimDisk) -> Acquaintances {
         let disk = disk.process();
-        disk.create_dir(Path::new(DIR)).expect("a directory");
+        disk.create_dir(Path::new(DIR)).expect("create data directory");
         Acquaintances::open(disk, Path::new(DIR), Uuid::from_u128(7)).expect("readable")
     }
 
@@ -254,13 +256,13 @@ mod tests {
         let disk = SimDisk::new();
         let met = open(&disk);
         met.meet(2, 20).await.expect("new");
-        met.meet(2, 20).await.expect("the same");
+        met.meet(2, 20).await.expect("same instance");
         met.meet(3, 20).await.expect("another node");
         assert!(matches!(met.meet(2, 21).await, Err(Unacquainted::Stranger { node: 2 })));
         disk.crash(5);
         let met = open(&disk);
         assert!(matches!(met.meet(2, 21).await, Err(Unacquainted::Stranger { node: 2 })));
-        met.meet(2, 20).await.expect("known from before the crash");
+        met.meet(2, 20).await.expect("registered before the crash");
     }
 
     #[tokio::test]
@@ -268,7 +270,7 @@ mod tests {
         let disk = SimDisk::new();
         let met = open(&disk);
         met.meet(2, 20).await.expect("new");
-        met.note(retires([2, 9].into())).await.expect("noted");
+        met.note(retires([2, 9].into())).await.expect("recorded");
         met.until_retired(2).await;
         assert!(matches!(met.meet(2, 20).await, Err(Unacquainted::Retired { node: 2 })));
         disk.crash(5);
@@ -277,26 +279,26 @@ mod tests {
         for instance in [20, 21] {
             assert!(matches!(met.meet(2, instance).await, Err(Unacquainted::Retired { node: 2 })));
         }
-        met.meet(3, 30).await.expect("the others are known as before");
+        met.meet(3, 30).await.expect("other nodes are unaffected");
     }
 
     #[tokio::test]
     async fn of_two_that_do_not_go_together_only_the_first_is_noted_and_that_durably() {
         let disk = SimDisk::new();
         let met = open(&disk);
-        met.note(begins(3, 4)).await.expect("the first");
+        met.note(begins(3, 4)).await.expect("first replacement");
         let second = met.note(begins(3, 5)).await;
         assert!(matches!(second, Err(Unnoted::Untimely(Untimely::Taking { by: 4, .. }))), "{second:?}");
         disk.crash(5);
         let met = open(&disk);
         assert_eq!(met.turnover(), Turnover::of_pair(3, 4));
-        met.note(begins(3, 4)).await.expect("the same again");
-        met.note(begins(4, 5)).await.expect("in the place of both");
-        met.meet(3, 30).await.expect("who goes is not gone yet");
+        met.note(begins(3, 4)).await.expect("repeating it is allowed");
+        met.note(begins(4, 5)).await.expect("node 5 replaces both");
+        met.meet(3, 30).await.expect("an outgoing node is not retired yet");
     }
 
-    /// Two that want the same newcomer begin at once, by way of different nodes. However what they say crosses, the
-    /// newcomer has heard of one first, and all that is noted anywhere leaves that one to be carried through.
+    /// Two replacements with the same new node start concurrently on different members. In every
+    /// interleaving, the new node records one first, and only that one is recorded anywhere.
     #[tokio::test]
     async fn of_two_that_want_the_same_newcomer_one_is_noted_nowhere() {
         for order in 0_u32..1 << 6 {
@@ -331,7 +333,7 @@ mod tests {
         let known = most(KNOWN_MAX).map(|node| (node, u128::MAX)).collect();
         let pairs = most(TURNOVER_MAX).map(|node| Turnover::of_pair(node, node));
         let turnover = pairs.fold(Turnover::default(), |all, pair| all.and(&pair));
-        open(&disk).keep(Noted { known, turnover }).expect("it fits");
+        open(&disk).keep(Noted { known, turnover }).expect("the registry fits in its file");
     }
 
     fn retires(nodes: BTreeSet<NodeId>) -> Notice {
@@ -345,7 +347,7 @@ mod tests {
     #[tokio::test]
     async fn who_is_disowned_hears_of_it() {
         let met = Acquaintances::in_memory(1);
-        met.disown("node 1 is known by another data directory");
+        met.disown("node 1 is registered with a different data directory");
         assert!(met.disowned().await.contains("node 1"));
     }
 }

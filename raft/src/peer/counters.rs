@@ -1,14 +1,14 @@
-//! What the transport has done since it started, for metrics.
+//! Transport counters for metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::{CallKind, Kind};
 
-/// Frame kinds are below this number.
+/// Exclusive upper bound of frame kind numbers.
 const KINDS: usize = 128;
 const CALL_KINDS: usize = 256;
 
-/// Which way bytes went.
+/// Direction of traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
     /// From another node to this one.
@@ -17,25 +17,18 @@ pub enum Direction {
     Out,
 }
 
-/// Counts of one side of the transport: the connections that this node dialled, or those it accepted. All only grow.
+/// Monotonic counters for either the outgoing or the incoming connections of a node.
 #[derive(Debug)]
 pub struct Counters {
     bytes: [AtomicU64; 2],
     frames: [[AtomicU64; KINDS]; 2],
     calls: [AtomicU64; CALL_KINDS],
-    /// Connections that were made and greeted.
     pub(crate) connected: AtomicU64,
-    /// Connections that were lost or closed after the hello.
     pub(crate) disconnected: AtomicU64,
-    /// Attempts to connect that failed, or incoming connections that were turned away.
     pub(crate) turned_away: AtomicU64,
-    /// Connections that were closed because of what they carried.
     pub(crate) malformed: AtomicU64,
-    /// Requests that were refused.
     pub(crate) refused: AtomicU64,
-    /// Requests whose time was over.
     pub(crate) timed_out: AtomicU64,
-    /// Answers that came when nobody waited for them any more.
     pub(crate) late: AtomicU64,
 }
 
@@ -61,52 +54,52 @@ fn zeroes<const N: usize>() -> [AtomicU64; N] {
 }
 
 impl Counters {
-    /// Bytes on the wire, frame headers included, TLS not.
+    /// Returns the bytes transferred, including frame headers but not TLS overhead.
     pub fn bytes(&self, direction: Direction) -> u64 {
         self.bytes[direction as usize].load(Ordering::Relaxed)
     }
 
-    /// Frames of a kind.
+    /// Returns the number of frames of `kind`.
     pub fn frames(&self, direction: Direction, kind: Kind) -> u64 {
         self.frames[direction as usize][kind as usize].load(Ordering::Relaxed)
     }
 
-    /// Generic calls of a kind: made, where this node dials; received, where it listens.
+    /// Returns the number of calls of `kind`: sent on outgoing connections, received on incoming ones.
     pub fn calls(&self, kind: CallKind) -> u64 {
         self.calls[usize::from(kind.0)].load(Ordering::Relaxed)
     }
 
-    /// Connections that were made and greeted.
+    /// Returns the number of connections that completed the hello.
     pub fn connected(&self) -> u64 {
         self.connected.load(Ordering::Relaxed)
     }
 
-    /// Connections that ended after the hello.
+    /// Returns the number of connections that closed after the hello.
     pub fn disconnected(&self) -> u64 {
         self.disconnected.load(Ordering::Relaxed)
     }
 
-    /// Attempts to connect that failed, or incoming connections that were turned away before or at the hello.
+    /// Returns the number of failed dials, or of incoming connections rejected before or during the hello.
     pub fn turned_away(&self) -> u64 {
         self.turned_away.load(Ordering::Relaxed)
     }
 
-    /// Connections that were closed because they carried what does not decode or is not allowed.
+    /// Returns the number of connections closed because of malformed or unexpected frames.
     pub fn malformed(&self) -> u64 {
         self.malformed.load(Ordering::Relaxed)
     }
 
-    /// Requests that were refused, for whatever reason.
+    /// Returns the number of refused requests.
     pub fn refused(&self) -> u64 {
         self.refused.load(Ordering::Relaxed)
     }
 
-    /// Requests whose time was over before they were answered.
+    /// Returns the number of requests that timed out.
     pub fn timed_out(&self) -> u64 {
         self.timed_out.load(Ordering::Relaxed)
     }
 
-    /// Answers that came when nobody waited for them any more.
+    /// Returns the number of responses that arrived after the caller stopped waiting.
     pub fn late(&self) -> u64 {
         self.late.load(Ordering::Relaxed)
     }
@@ -124,7 +117,6 @@ impl Counters {
     }
 }
 
-/// Adds one.
 pub(crate) fn count(counter: &AtomicU64) {
     counter.fetch_add(1, Ordering::Relaxed);
 }

@@ -1,4 +1,4 @@
-//! What can become of a request to another node.
+//! Errors of peer requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,95 +6,96 @@ use std::time::Duration;
 use super::Refusal;
 use crate::types::NodeId;
 
-/// Why a request to another node brought no answer. The first question is [`Error::may_have_happened`].
+/// Error of a request to a peer. Check [`Error::is_outcome_unknown`] before retrying.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// No address is known for the node. Nothing was sent.
     #[error("no address is known for node {node}: add it to the cluster's configuration")]
     NoAddress {
-        /// Who was asked.
+        /// The target node.
         node: NodeId,
     },
     /// There is no connection. Nothing was sent.
-    #[error("node {node} cannot be reached, nothing was sent: {why}")]
+    #[error("node {node} is unreachable, request not sent: {why}")]
     Unreachable {
-        /// Who was asked.
+        /// The target node.
         node: NodeId,
-        /// What the last attempt to connect came to.
+        /// Result of the last connection attempt.
         why: Arc<str>,
     },
-    /// The connection has as much in flight as it may have, until the deadline. Nothing was sent.
-    #[error("too much is in flight to node {node}, nothing was sent: try again later")]
+    /// The connection stayed at its in-flight limit until the deadline. Nothing was sent.
+    #[error("too many requests in flight to node {node}, request not sent: try again later")]
     Overloaded {
-        /// Who was asked.
+        /// The target node.
         node: NodeId,
     },
-    /// The request does not fit a frame. Nothing was sent.
+    /// The request exceeds the frame limit. Nothing was sent.
     #[error(
         "a request of {bytes} bytes to node {node} exceeds the frame limit of {bytes_max}: \
          make batches smaller or raise the limit on every node"
     )]
     TooLarge {
-        /// Who was asked.
+        /// The target node.
         node: NodeId,
-        /// The size of the request.
+        /// Size of the request.
         bytes: usize,
-        /// The size that is allowed.
+        /// Maximum allowed size.
         bytes_max: usize,
     },
-    /// The node answered that it did not do, or did not finish, what was asked.
+    /// The node did not execute the request, or did not complete it.
     #[error("node {node} refused: {refusal}")]
     Refused {
-        /// Who was asked.
+        /// The target node.
         node: NodeId,
-        /// Its reason.
+        /// The node's reason.
         refusal: Refusal,
     },
-    /// The request was sent and no answer came before the deadline.
-    #[error("node {node} did not answer within {after:?}; what was asked may have been done")]
+    /// The request was sent, but no response arrived before the deadline.
+    #[error("node {node} did not respond within {after:?}; the request may have taken effect")]
     Timeout {
-        /// Who was asked.
+        /// The target node.
         node: NodeId,
-        /// How long the answer was waited for.
+        /// Time spent waiting.
         after: Duration,
     },
-    /// The request was sent and the connection ended before the answer.
+    /// The request was sent, but the connection closed before the response.
     #[error(
-        "the connection to node {node} ended before the answer, what was asked may have been done: {why}"
+        "the connection to node {node} closed before the response, the request may have taken effect: {why}"
     )]
     Lost {
-        /// Who was asked.
+        /// The target node.
         node: NodeId,
-        /// What ended the connection.
+        /// Reason the connection closed.
         why: Arc<str>,
     },
-    /// The node lacks entries of a shard's log that it had acknowledged to this leader.
+    /// The node is missing log entries that it acknowledged to this leader.
     #[error(
-        "node {node} lacks entry {missing} of shard {shard}, and had acknowledged all up to {had}: replace it by a new one"
+        "node {node} is missing entry {missing} of shard {shard}, but acknowledged up to entry {had}: \
+         replace the node"
     )]
     Lacking {
-        /// Who was asked.
+        /// The target node.
         node: NodeId,
-        /// Whose log.
+        /// The affected shard.
         shard: u16,
-        /// The index of an entry that it lacks.
+        /// Index of a missing entry.
         missing: u64,
-        /// The index up to which it had acknowledged them.
+        /// Highest index that the node acknowledged.
         had: u64,
     },
-    /// The answer is not one that this version understands.
-    #[error("the answer of node {node} cannot be read, what was asked may have been done: {why}")]
+    /// The response could not be decoded or does not match the request.
+    #[error("invalid response from node {node}, the request may have taken effect: {why}")]
     Unreadable {
-        /// Who was asked.
+        /// The target node.
         node: NodeId,
-        /// What is wrong with it.
+        /// Description of the defect.
         why: Arc<str>,
     },
 }
 
 impl Error {
-    /// Whether the request may have had an effect: if so its outcome is *unknown*, and only a request that can be
-    /// repeated may be. If not, nothing has happened and nothing will.
+    /// Returns whether the request may have taken effect. If so, only idempotent requests are safe to retry.
+    /// If not, the request had no effect and never will.
     pub fn may_have_happened(&self) -> bool {
         match self {
             Self::NoAddress { .. }

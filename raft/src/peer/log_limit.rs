@@ -1,9 +1,9 @@
-//! Log lines that outsiders can cause come at most so often.
+//! Rate limit for log messages that remote hosts can trigger.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Lets one line pass every interval and counts the others.
+/// Allows one message per interval and counts the suppressed ones.
 #[derive(Debug)]
 pub(crate) struct LogLimit {
     interval: Duration,
@@ -21,7 +21,7 @@ impl LogLimit {
         Self { interval, state: Mutex::default() }
     }
 
-    /// `Some(lines held back since the last one)` if a line may be written now.
+    /// If a message may be logged now, returns the number suppressed since the previous one.
     pub(crate) fn pass(&self) -> Option<u64> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
@@ -34,7 +34,7 @@ impl LogLimit {
         Some(std::mem::take(&mut state.held_back))
     }
 
-    /// The next line passes, whatever the time.
+    /// Allows the next message regardless of the interval.
     pub(crate) fn reset(&self) {
         *self.state.lock().unwrap_or_else(PoisonError::into_inner) = State::default();
     }

@@ -1,18 +1,18 @@
-//! How nodes talk: one multiplexed, pipelined connection for each ordered pair of nodes.
+//! Peer transport: one multiplexed, pipelined connection per ordered pair of nodes.
 //!
-//! - `stream/`: frames on a byte stream: the format, reading and writing, the hello, and what may be in flight.
-//! - `wire/`: openraft's messages as bytes.
-//! - `outgoing/`: [`Peers`] dials the others, calls them, and is openraft's network.
-//! - `incoming/`: [`Server`] accepts connections and hands requests to a [`Handler`].
-//! - `tls/`: [`Tls`] encrypts them, and has both ends prove which node they are.
+//! - `stream/`: framing, the hello exchange and in-flight limits.
+//! - `wire/`: encoding of openraft's messages.
+//! - `outgoing/`: [`Peers`] dials other nodes, sends requests and implements openraft's network.
+//! - `incoming/`: [`Server`] accepts connections and passes requests to a [`Handler`].
+//! - `tls/`: [`Tls`] encrypts connections and authenticates both ends.
 //!
-//! A node dials every other node and asks over the connection that it dialled; answers come back on the same
-//! connection. Everything is bounded: the size of a frame, what waits to be written, what is unanswered, the
-//! number of connections. Every request has a deadline. Whoever asks learns whether a request that failed may
-//! have had an effect ([`Error::may_have_happened`]).
+//! A node sends requests only on connections that it dialled, and responses return on the same connection.
+//! Frame size, send queues, in-flight requests and the number of connections are all bounded. Every request
+//! has a deadline, and [`Error::is_outcome_unknown`] indicates whether a failed request may have taken
+//! effect.
 //!
-//! What carries the bytes is a [`Transport`]. Mutual TLS wraps its streams between connecting and the hello: from there
-//! on everything is generic over `AsyncRead` and `AsyncWrite`.
+//! A [`Transport`] provides the byte streams. Mutual TLS wraps them before the hello, and everything above it
+//! is generic over `AsyncRead` and `AsyncWrite`.
 
 pub(crate) mod acquaintances;
 mod counters;
@@ -41,6 +41,6 @@ pub use stream::Kind;
 pub use tls::{Credentials, Tls};
 pub use transport::{Listener, Stream, Tcp, Transport};
 
-/// What a generic call asks for. The numbers belong to the modules that define calls; the transport only carries them.
+/// Identifies an application-level RPC. Other modules define the values; the transport only carries them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallKind(pub u8);

@@ -1,4 +1,4 @@
-//! What a node's transport may be told; the same for the nodes it dials and those that dial it.
+//! Transport options, shared by incoming and outgoing connections.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,63 +6,62 @@ use std::time::Duration;
 use super::{Acquaintances, Tcp, Tls, Transport};
 use crate::types::NodeId;
 
-/// Settings of the transport. `Options::new` has the defaults; sizes must be alike on all nodes of a cluster.
+/// Transport options. Size limits must be the same on all nodes of a cluster.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// The cluster's name, of at most 256 bytes. Nodes of another cluster are turned away.
+    /// Cluster name, at most 256 bytes. Peers from a different cluster are rejected.
     pub cluster: String,
-    /// This node.
+    /// This node's id.
     pub node: NodeId,
-    /// By which data directories this node and the others are known.
+    /// Data directory instance ids of this node and its peers.
     pub acquaintances: Acquaintances,
-    /// What carries the bytes. Default: TCP.
+    /// Source of connections. Defaults to TCP.
     pub transport: Arc<dyn Transport>,
-    /// What encrypts them, and has both ends prove who they are. Default: nothing.
+    /// Mutual TLS. Disabled by default.
     pub tls: Option<Tls>,
-    /// The largest frame, in bytes, checked before anything is allocated for it. At least 64 KiB.
+    /// Maximum frame size in bytes, checked before allocating. At least 64 KiB.
     pub frame_bytes_max: usize,
-    /// How long connecting may take, with the handshake of TLS and the hello; also how long an incoming connection may take
-    /// for these.
+    /// Timeout for connection setup in either direction, including the TLS handshake and the hello.
     pub connect_timeout: Duration,
-    /// The longest wait between attempts to connect to a node that is down.
+    /// Maximum backoff between connection attempts.
     pub backoff_max: Duration,
-    /// How often a node asks whether a connection is alive.
+    /// Interval between keepalive pings.
     pub ping_interval: Duration,
-    /// So many intervals without a byte from the other side end a connection.
+    /// Number of ping intervals without a frame from the peer after which the connection is closed.
     pub silent_intervals_max: u32,
-    /// How long the writing of one batch of frames may take before the connection is given up.
+    /// Timeout for writing one batch of frames. The connection is closed when it expires.
     pub write_timeout: Duration,
-    /// How long the answer to a replicated append may take. Not openraft's heartbeat interval: a slow disk is no
-    /// reason to send everything again.
+    /// Timeout for the response to a replicated append. Independent of openraft's heartbeat interval, so that
+    /// a slow disk does not cause entries to be resent.
     pub append_timeout: Duration,
-    /// Unanswered appends of one replication stream.
+    /// Maximum in-flight appends per replication stream.
     pub appends_in_flight_max: usize,
-    /// Unanswered appends and snapshot chunks on one connection.
+    /// Maximum in-flight appends and snapshot chunks per connection.
     pub raft_requests_max: usize,
-    /// Bytes of unanswered appends and snapshot chunks on one connection. At least one frame.
+    /// Maximum bytes of in-flight appends and snapshot chunks per connection. At least one frame.
     pub raft_bytes_max: usize,
-    /// Unanswered calls on one connection.
+    /// Maximum in-flight calls per connection.
     pub calls_max: usize,
-    /// Bytes of unanswered calls on one connection. At least one frame.
+    /// Maximum bytes of in-flight calls per connection. At least one frame.
     pub call_bytes_max: usize,
-    /// Unanswered votes, pre-votes, heartbeats and transfers of leadership on one connection.
+    /// Maximum in-flight votes, pre-votes, heartbeats and leadership transfers per connection.
     pub urgent_max: usize,
-    /// The size of a piece of a snapshot, in bytes: heartbeats pass between pieces.
+    /// Size of a snapshot chunk in bytes. Heartbeats are sent between chunks.
     pub snapshot_chunk_bytes: usize,
-    /// How long the answer to one piece of a snapshot may take.
+    /// Timeout for the response to one snapshot chunk.
     pub snapshot_chunk_timeout: Duration,
-    /// How long installing a snapshot that was received may take.
+    /// Timeout for installing a received snapshot.
     pub snapshot_install_timeout: Duration,
-    /// Snapshots that one connection may be sending at a time.
+    /// Maximum concurrent snapshot transfers per connection.
     pub snapshots_max: usize,
-    /// Incoming connections, from all nodes together.
+    /// Maximum incoming connections in total.
     pub connections_max: usize,
-    /// Those of them that come from one address and have not said hello yet.
+    /// Maximum incoming connections per source address that have not completed the hello.
     pub newcomers_max: usize,
 }
 
 impl Options {
-    /// The defaults, for `node` of `cluster`, which is known by its id alone.
+    /// Returns the default options for `node` of `cluster`, with an in-memory peer registry.
     pub fn new(cluster: impl Into<String>, node: NodeId) -> Self {
         const MIB: usize = 1 << 20;
         Self {

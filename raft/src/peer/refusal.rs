@@ -1,51 +1,51 @@
-//! Why a node answered a request without doing, or without finishing, what was asked.
+//! Error responses to peer requests.
 
 use bincode::{Decode, Encode};
 
-/// The longest explanation that travels, in bytes; longer ones are cut.
+/// Maximum length of a failure reason in bytes. Longer ones are truncated.
 const WHY_BYTES_MAX: usize = 512;
 
-/// The answer of a node that did not do, or did not finish, what was asked.
+/// Response of a node that did not execute a request, or did not complete it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 pub enum Refusal {
-    /// The node does not host the shard; nothing was done.
-    #[error("it does not host the shard")]
+    /// The node does not host the shard. Not executed.
+    #[error("the node does not host the shard")]
     UnknownShard,
-    /// The node does not know the kind of call; nothing was done.
-    #[error("it does not know this kind of call")]
+    /// The node does not support this call kind. Not executed.
+    #[error("unsupported call kind")]
     UnknownKind,
-    /// The connection has as many requests at work there as it may have; nothing was done. Try again later.
-    #[error("it has as much at work for this connection as it may have")]
+    /// The connection is at its in-flight limit. Not executed; retry later.
+    #[error("too many requests in flight on this connection")]
     Busy,
-    /// The node is shutting down; nothing was done.
-    #[error("it is shutting down")]
+    /// The node is shutting down. Not executed.
+    #[error("the node is shutting down")]
     Stopping,
-    /// An append that was pipelined behind one that failed. It may have been carried out.
-    #[error("an append before this one in the pipeline failed")]
+    /// An earlier append in the pipeline failed. May have been executed.
+    #[error("an earlier append in the pipeline failed")]
     BehindFailed,
-    /// The time that the request had was over before the work was. It may have been carried out.
-    #[error("the request's time was over before the work was")]
+    /// The deadline expired during execution. May have been executed.
+    #[error("the request deadline expired")]
     Expired,
-    /// The work ended without an answer. It may have been carried out.
-    #[error("the work ended without an answer")]
+    /// The request was dropped without a response. May have been executed.
+    #[error("the request was dropped without a response")]
     Abandoned,
-    /// The work failed on the way. It may have been carried out, or a part of it.
-    #[error("the work failed: {why}")]
+    /// Execution failed. May have been partly or fully executed.
+    #[error("the request failed: {why}")]
     Failed {
-        /// What went wrong.
+        /// Description of the failure.
         why: String,
     },
 }
 
 impl Refusal {
-    /// A failure on the way, told in at most 512 bytes.
+    /// Creates a [`Refusal::Failed`], truncating the reason to 512 bytes.
     pub fn failed(why: impl ToString) -> Self {
         let mut why = why.to_string();
         why.truncate(why.floor_char_boundary(WHY_BYTES_MAX));
         Self::Failed { why }
     }
 
-    /// Whether the request may have had an effect all the same.
+    /// Returns whether the request may have taken effect despite the refusal.
     pub fn may_have_happened(&self) -> bool {
         match self {
             Self::UnknownShard | Self::UnknownKind | Self::Busy | Self::Stopping => false,

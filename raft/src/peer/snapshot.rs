@@ -1,4 +1,4 @@
-//! What the transport needs of snapshots: to read one in pieces, and to put one together.
+//! Traits for sending and receiving snapshots in chunks.
 
 use std::future::Future;
 use std::io;
@@ -8,21 +8,21 @@ use bytes::Bytes;
 use crate::blocking;
 use crate::snapshot::{SnapshotFile, SnapshotWriter};
 
-/// A complete snapshot that can be read in pieces.
+/// A complete snapshot that can be read in chunks.
 pub trait SnapshotSource: Send + Sync + 'static {
-    /// At most `bytes_max` bytes from `offset`; fewer, or none, only where the snapshot ends.
+    /// Reads up to `bytes_max` bytes at `offset`. Returns fewer only at the end of the snapshot.
     fn read_at(&self, offset: u64, bytes_max: usize) -> impl Future<Output = io::Result<Bytes>> + Send;
 }
 
-/// A snapshot that is being received. Dropping it, as every error does, discards it.
+/// A snapshot being received. Dropping it discards the data, and every error drops it.
 pub trait SnapshotSink: Sized + Send + 'static {
-    /// What the pieces become.
+    /// The finished snapshot.
     type Snapshot: Send + 'static;
 
-    /// Appends the next piece.
+    /// Appends the next chunk.
     fn write(self, bytes: Bytes) -> impl Future<Output = io::Result<Self>> + Send;
 
-    /// Keeps the snapshot, now that all pieces have come.
+    /// Persists the snapshot after the last chunk.
     fn finish(self) -> impl Future<Output = io::Result<Self::Snapshot>> + Send;
 }
 

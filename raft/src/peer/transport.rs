@@ -1,4 +1,4 @@
-//! What carries bytes between nodes: TCP, or what a simulation puts in its place.
+//! Byte streams between nodes: TCP or a simulated network.
 
 use std::fmt;
 use std::io;
@@ -8,33 +8,33 @@ use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 
-/// One end of a connection, whose two directions are used apart.
+/// One end of a connection, split into read and write halves.
 pub struct Stream {
-    /// What the other side says.
+    /// The read half.
     pub reader: Box<dyn AsyncRead + Send + Unpin>,
-    /// What it is told.
+    /// The write half.
     pub writer: Box<dyn AsyncWrite + Send + Unpin>,
 }
 
 /// Opens connections.
 pub trait Transport: fmt::Debug + Send + Sync {
-    /// Connects to `host:port`. Names are looked up every time. Takes as long as it takes: the caller has a deadline.
+    /// Connects to `host:port`, resolving the name each time. The caller must apply a timeout.
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Stream>>;
 }
 
-/// Takes connections that others open.
+/// Accepts incoming connections.
 pub trait Listener: Send + 'static {
-    /// The next connection, and where it comes from. Cancel safe.
+    /// Returns the next connection and its remote address. Cancel safe.
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>>;
 
-    /// Where it listens.
+    /// Returns the local address.
     ///
     /// # Errors
-    /// If it is not bound.
+    /// Fails if the listener is not bound.
     fn address(&self) -> io::Result<SocketAddr>;
 }
 
-/// Connections over TCP.
+/// The TCP transport.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tcp;
 
@@ -71,7 +71,7 @@ impl<L: Listener> Listener for Option<L> {
     }
 }
 
-/// Frames are written whole, so nothing is gained by waiting for more.
+/// Splits a TCP stream and disables Nagle's algorithm, since frames are always written whole.
 fn halves(stream: TcpStream) -> io::Result<Stream> {
     stream.set_nodelay(true)?;
     let (reader, writer) = stream.into_split();

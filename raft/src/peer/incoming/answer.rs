@@ -1,11 +1,11 @@
-//! The answer to a call.
+//! Response handle for application-level calls.
 
 use bytes::Bytes;
 
 use super::reply::Reply;
 use crate::peer::Refusal;
 
-/// The obligation to answer a call, with at most as many bytes as a frame takes. Dropping it refuses the call.
+/// Sends the response to one call, which must fit in a frame. Dropping it refuses the call.
 #[derive(Debug)]
 pub struct Answer {
     reply: Reply,
@@ -17,7 +17,8 @@ impl Answer {
         Answer { reply, bytes_max }
     }
 
-    /// Answers without waiting for room. There is some unless the other side reads nothing; then its deadline speaks.
+    /// Responds without waiting for send queue capacity. The queue fills only if the caller stops reading;
+    /// the response is then dropped and the caller times out.
     pub fn send_now(self, answer: Result<Bytes, Refusal>) {
         match self.fitting(answer) {
             Ok(body) => self.reply.answer_bytes_now(body),
@@ -36,7 +37,7 @@ impl Answer {
         let (body, most) = (answer?, self.bytes_max);
         match body.len() {
             bytes if bytes > most => {
-                Err(Refusal::failed(format!("the answer has {bytes} bytes, a frame takes {most}")))
+                Err(Refusal::failed(format!("a response of {bytes} bytes exceeds the frame limit of {most}")))
             }
             _ => Ok(body),
         }

@@ -1,5 +1,5 @@
-//! Replicated appends of one shard on one connection: to openraft in the order in which they came, without waiting
-//! for one to be durable before the next.
+//! Feeds one shard's appends on one connection to openraft in arrival order, without waiting for each to be
+//! durable before the next.
 
 use std::collections::VecDeque;
 use std::pin::{Pin, pin};
@@ -14,10 +14,11 @@ use super::reply::Reply;
 use crate::peer::{Refusal, wire};
 use crate::types::Types;
 
-/// Appends that may wait here, and as many may be with openraft. Twice what one replication stream sends.
+/// Maximum number of queued appends, and separately of appends submitted to openraft. Twice the in-flight
+/// limit of a replication stream.
 const WAITING_MAX: usize = 128;
 
-/// An append and whom to answer.
+/// An append request with its responder.
 #[derive(Debug)]
 pub(super) struct Appending {
     pub(super) stream: u64,
@@ -25,20 +26,20 @@ pub(super) struct Appending {
     pub(super) reply: Reply,
 }
 
-/// Where the appends of a shard go in.
+/// Queue of one shard's incoming appends.
 #[derive(Debug)]
 pub(super) struct AppendLane {
     appends: mpsc::Sender<Appending>,
 }
 
 impl AppendLane {
-    /// A lane, and the work that has to be done for it until the lane is dropped.
+    /// Returns the queue and the future that serves it until the queue is dropped.
     pub(super) fn new<H: Handler>(handler: Arc<H>, shard: u16) -> (Self, impl Future<Output = ()> + Send) {
         let (appends, waiting) = mpsc::channel(WAITING_MAX);
         (Self { appends }, serve(handler, shard, waiting))
     }
 
-    /// Queues an append; the connection's reader never waits here.
+    /// Queues an append or refuses it. Never blocks the connection's reader.
     pub(super) fn push(&self, appending: Appending) {
         match self.appends.try_send(appending) {
             Ok(()) => {}
@@ -52,7 +53,7 @@ impl AppendLane {
 
 async fn serve<H: Handler>(handler: Arc<H>, shard: u16, mut waiting: mpsc::Receiver<Appending>) {
     let mut first = waiting.recv().await;
-    // The replication stream in which an append failed, if one did: nothing more of it is taken.
+    // Id of the replication stream that failed, if any. Its remaining appends are refused.
     let mut failed = None;
     while let Some(appending) = first {
         if failed == Some(appending.stream) {
@@ -81,26 +82,27 @@ async fn serve<H: Handler>(handler: Arc<H>, shard: u16, mut waiting: mpsc::Recei
     }
 }
 
-/// The appends of one replication stream, and openraft's stream for them.
+/// Connects one replication stream to openraft's append stream.
 struct Pipeline {
     number: u64,
     input: mpsc::Sender<AppendEntriesRequest<Types>>,
-    /// With openraft, oldest first.
+    /// Responders of the appends submitted to openraft, oldest first.
     in_flight: VecDeque<Reply>,
 }
 
-/// Why a pipeline is over.
+/// Reason a pipeline stopped.
 enum End {
-    /// One append failed, and with it all that were in flight.
+    /// An append failed, which also fails all appends in flight.
     Failed,
-    /// This append belongs to another replication stream.
+    /// The next append belongs to a different replication stream.
     Superseded(Appending),
-    /// The connection is over.
+    /// The connection closed.
     Closed,
 }
 
 impl Pipeline {
-    /// Hands an append to openraft. There is room, because no more than `WAITING_MAX` are ever in flight.
+    /// Submits an append to openraft. The channel has capacity because at most `QUEUE_MAX` appends are in
+    /// flight.
     fn feed(&mut self, appending: Appending) {
         let Appending { append, reply, .. } = appending;
         match self.input.try_send(append) {
@@ -134,7 +136,7 @@ impl Pipeline {
         }
     }
 
-    /// Answers the oldest append. `false`: it failed, and openraft's stream is over.
+    /// Responds to the oldest append. Returns `false` if it failed, which ends openraft's stream.
     async fn answer<E: std::fmt::Display>(
         &mut self,
         result: Option<Result<StreamAppendResult<Types>, E>>,
@@ -159,14 +161,14 @@ impl Pipeline {
         }
     }
 
-    /// openraft may or may not have come to the appends behind the one that failed.
+    /// Refuses the appends after the failed one. openraft may or may not have processed them.
     async fn fail(&mut self) {
         for reply in self.in_flight.drain(..) {
             reply.refuse(&Refusal::BehindFailed).await;
         }
     }
 
-    /// Answers what is in flight and takes nothing more.
+    /// Responds to the in-flight appends without accepting new ones.
     async fn finish<R>(mut self, mut results: Pin<&mut R>)
     where
         R: Stream<Item = Result<StreamAppendResult<Types>, openraft::errors::Fatal<Types>>>,

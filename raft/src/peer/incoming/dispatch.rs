@@ -1,4 +1,4 @@
-//! Sets the requests of a connection to work.
+//! Dispatches a connection's incoming frames by kind.
 
 use bytes::{Buf, Bytes};
 
@@ -14,7 +14,7 @@ use crate::peer::wire::{self, Malformed, check_sender};
 use crate::peer::{CallKind, Refusal};
 
 impl<H: Handler> Session<H> {
-    /// Sets a request to work. Never waits, so nothing behind it does.
+    /// Dispatches one frame. Never waits, so a request cannot delay the frames after it.
     pub(super) fn receive(&mut self, frame: Frame) -> Result<(), End> {
         let Frame { header, body } = frame;
         let kind = header.kind;
@@ -52,7 +52,8 @@ impl<H: Handler> Session<H> {
         }
     }
 
-    /// The obligation to answer, or `None` if there is no room and the request was refused.
+    /// Reserves budget for a request and returns its responder. Refuses the request and returns `None` if the
+    /// budget is exhausted.
     fn admit(&self, header: Header, budget: &Budget, class: Class, bytes: usize) -> Option<Reply> {
         let permit = budget.take_now(bytes);
         let has_room = permit.is_some();
@@ -137,7 +138,7 @@ impl<H: Handler> Session<H> {
         let Some(reply) = self.admit(header, &self.raft, Class::Urgent, body.len()) else {
             return Ok(());
         };
-        // A new transfer for a shard replaces the one before it, whose end nobody waits for any more.
+        // A new transfer replaces any earlier one for the same shard, which the sender has abandoned.
         self.snapshots.retain(|_, snapshot| snapshot.is_open() && snapshot.shard != shard);
         if self.snapshots.len() >= self.options.snapshots_max {
             reply.refuse_now(&Refusal::Busy);
@@ -169,7 +170,7 @@ impl<H: Handler> Session<H> {
         };
         match self.snapshots.get(&transfer) {
             Some(snapshot) => snapshot.push(piece, reply),
-            None => reply.refuse_now(&Refusal::failed("no such transfer of a snapshot is going on")),
+            None => reply.refuse_now(&Refusal::failed("unknown snapshot transfer")),
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! What a node does with the requests of others.
+//! Interface between the peer server and the node.
 
 use std::future::Future;
 use std::io;
@@ -12,34 +12,39 @@ use super::requests::Called;
 use crate::peer::{CallKind, Refusal, SnapshotSink};
 use crate::types::{NodeId, SnapshotMeta, Types, Vote};
 
-/// What a node does with the requests of others. Methods are called from many tasks at a time.
+/// Handles requests from peers. Methods are called concurrently from many tasks.
 pub trait Handler: Send + Sync + 'static {
-    /// The state machine of every shard.
+    /// State machine of a shard.
     type Machine: RaftStateMachine<Types>;
-    /// Puts together what the state machine takes as a snapshot.
+    /// Assembles a received snapshot for the state machine.
     type Sink: SnapshotSink<Snapshot = <Self::Machine as RaftStateMachine<Types>>::SnapshotData>;
 
-    /// The Raft group of a shard that this node hosts. Called for every request that is not a call, so it is to be cheap.
+    /// Returns the Raft group of `shard`, if this node hosts it. Must be cheap: it is called for every Raft
+    /// request.
     fn raft(&self, shard: u16) -> Option<Raft<Types, Self::Machine>>;
 
-    /// Whom this node votes for in the group of a shard that it hosts: as of now, which nobody may have heard of yet. Called by who
-    /// reads the connection, so it is to be cheap.
+    /// Returns this node's latest vote in `shard`, which it may not have sent to any peer yet. The outer
+    /// `None` means that the shard is not hosted here.
+    ///
+    /// Must be cheap: it runs on the connection's reader.
     fn vote(&self, shard: u16) -> Option<Option<Vote>>;
 
-    /// Where a snapshot for a shard that this node hosts goes. A transfer that is broken off drops what it was given.
+    /// Creates the sink for an incoming snapshot of `shard`. An aborted transfer drops the sink.
     fn receive_snapshot(
         &self,
         shard: u16,
         meta: &SnapshotMeta,
     ) -> impl Future<Output = io::Result<Self::Sink>> + Send;
 
-    /// Takes over a call whose answer is sent by whoever comes to it, without a task that waits for it; gives back what needs one.
-    /// Called by who reads the connection, so it is to be quick. Whoever has the answer to give keeps the caller's deadline.
+    /// Handles a call without spawning a task, or returns it to be run by [`Handler::call`].
+    ///
+    /// Must be fast: it runs on the connection's reader. An implementation that keeps the responder must
+    /// enforce the caller's deadline.
     fn take_over(&self, called: Called, answer: Answer) -> Option<(Called, Answer)> {
         Some((called, answer))
     }
 
-    /// Carries out a call. It is dropped, at any await, when the caller's deadline passes or the connection ends.
+    /// Executes a call. The future is dropped when the caller's deadline expires or the connection closes.
     fn call(
         &self,
         from: NodeId,

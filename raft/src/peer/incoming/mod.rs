@@ -1,4 +1,4 @@
-//! The connections that other nodes dial, and what is done with their requests.
+//! Accepts connections from peers and serves their requests.
 
 mod answer;
 mod append_lane;

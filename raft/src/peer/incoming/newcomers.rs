@@ -1,11 +1,11 @@
-//! Who has come, and has not said who they are yet.
+//! Per-source limit on connections that have not completed the handshake.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Newcomers by where they come from: so many from one place, so that a stranger who opens connections and says nothing takes no
-/// other node's place. All together are bounded by the connections that there may be.
+/// Limits unauthenticated connections per source address, so that a host that opens idle connections cannot
+/// lock out peers. The server's connection limit bounds the total.
 #[derive(Debug)]
 pub(super) struct Newcomers {
     most: usize,
@@ -15,7 +15,7 @@ pub(super) struct Newcomers {
 #[derive(Debug, Default)]
 struct Places(Mutex<HashMap<IpAddr, usize>>);
 
-/// One who has come. Dropped when it is known who that is, or is not waited for any more.
+/// Permit for one pending handshake. Dropped when the handshake completes, fails or times out.
 #[derive(Debug)]
 pub(super) struct Newcomer {
     place: IpAddr,
@@ -23,12 +23,11 @@ pub(super) struct Newcomer {
 }
 
 impl Newcomers {
-    /// At most so many from one place.
     pub(super) fn new(most: usize) -> Self {
         Self { most, places: Arc::default() }
     }
 
-    /// `None`: there are as many from there as there may be.
+    /// Returns `None` if the source is at its limit.
     pub(super) fn let_in(&self, from: IpAddr) -> Option<Newcomer> {
         let place = place(from);
         let mut places = self.places.lock();
@@ -59,7 +58,8 @@ impl Drop for Newcomer {
     }
 }
 
-/// Whoever has one address of version 6 has all that share its first half.
+/// Maps an address to its source. IPv6 addresses are grouped by /64, because one host controls the whole
+/// prefix.
 fn place(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn a_place_has_so_many_newcomers_and_others_have_their_own() {
         let newcomers = Newcomers::new(2);
-        let from = |text: &str| newcomers.let_in(text.parse().expect("an address"));
+        let from = |text: &str| newcomers.let_in(text.parse().expect("valid address"));
         let first = from("10.0.0.1");
         let second = from("::ffff:10.0.0.1");
         assert!(first.is_some() && second.is_some() && from("10.0.0.1").is_none());

@@ -1,4 +1,4 @@
-//! Puts together a snapshot that another node sends, and installs it.
+//! Receives a snapshot from a peer and installs it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use super::reply::Reply;
 use crate::peer::{Refusal, SnapshotSink, wire};
 use crate::types::{SnapshotMeta, Types, Vote};
 
-/// Pieces that may wait; whoever sends waits for each to be answered.
+/// Maximum number of queued parts. The sender waits for each response before sending the next.
 const WAITING_MAX: usize = 2;
 
-/// What a snapshot is and who sends it.
+/// Metadata from the start of a transfer.
 #[derive(Debug)]
 pub(super) struct Announced {
     pub(super) shard: u16,
@@ -26,25 +26,25 @@ pub(super) struct Announced {
     pub(super) meta: SnapshotMeta,
 }
 
-/// What comes after the announcement.
+/// A message that follows the start of a transfer.
 #[derive(Debug)]
 pub(super) enum Piece {
     Chunk { offset: u64, bytes: Bytes },
     End,
 }
 
-/// How long a transfer waits.
+/// Timeouts of a transfer.
 #[derive(Debug, Clone)]
 pub(super) struct Limits {
-    /// For the next piece.
+    /// Timeout for the next part.
     pub(super) idle_max: Duration,
-    /// For openraft, to install the snapshot.
+    /// Timeout for openraft to install the snapshot.
     pub(super) install_max: Duration,
-    /// No longer than this.
+    /// Cancelled when the connection closes.
     pub(super) ended: CancellationToken,
 }
 
-/// A transfer in progress. Dropping it discards what has come.
+/// A transfer in progress. Dropping it discards the received data.
 #[derive(Debug)]
 pub(super) struct IncomingSnapshot {
     pub(super) shard: u16,
@@ -52,7 +52,8 @@ pub(super) struct IncomingSnapshot {
 }
 
 impl IncomingSnapshot {
-    /// A transfer, and the work that has to be done for it. `reply` answers the announcement.
+    /// Returns the transfer and the future that runs it. `responder` belongs to the request that starts the
+    /// transfer.
     pub(super) fn new<H: Handler>(
         handler: Arc<H>,
         announced: Announced,
@@ -64,17 +65,17 @@ impl IncomingSnapshot {
         (Self { shard, pieces }, receive(handler, announced, reply, waiting, limits))
     }
 
-    /// Whether pieces are still taken.
+    /// Returns whether the transfer still accepts parts.
     pub(super) fn is_open(&self) -> bool {
         !self.pieces.is_closed()
     }
 
-    /// Queues a piece; the connection's reader never waits here.
+    /// Queues a part or refuses it. Never blocks the connection's reader.
     pub(super) fn push(&self, piece: Piece, reply: Reply) {
         if let Err(error) = self.pieces.try_send((piece, reply)) {
             let (mpsc::error::TrySendError::Full((_, reply)) | mpsc::error::TrySendError::Closed((_, reply))) =
                 error;
-            reply.refuse_now(&Refusal::failed("the transfer of this snapshot has ended, or is overrun"));
+            reply.refuse_now(&Refusal::failed("the snapshot transfer has ended or its queue is full"));
         }
     }
 }
@@ -99,7 +100,7 @@ async fn receive<H: Handler>(
         match piece {
             Piece::End => return install(&raft, announced, sink, reply, limits).await,
             Piece::Chunk { offset, .. } if offset != received => {
-                let why = format!("a piece begins at {offset}, and {received} bytes have come");
+                let why = format!("snapshot chunk has offset {offset}, expected {received}");
                 return reply.refuse(&Refusal::failed(why)).await;
             }
             Piece::Chunk { bytes, .. } => {

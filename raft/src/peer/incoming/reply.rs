@@ -1,4 +1,4 @@
-//! The answer that every request gets.
+//! Ensures that every request gets a response.
 
 use std::sync::Arc;
 
@@ -11,20 +11,21 @@ use crate::peer::counters::count;
 use crate::peer::stream::{Body, Class, Header, Kind, Outbox, Outgoing, Permit};
 use crate::peer::{Counters, Refusal, wire};
 
-/// What all answers on a connection share.
+/// State shared by all responders of a connection.
 #[derive(Debug)]
 pub(super) struct WayBack {
     pub(super) outbox: Outbox,
     pub(super) counters: Arc<Counters>,
 }
 
-/// The obligation to answer a request. Dropping it refuses the request: silence is not an answer.
+/// Sends the response to one request. Dropping it refuses the request, so that the caller need not wait for a
+/// timeout.
 #[derive(Debug)]
 pub(super) struct Reply {
     way_back: Arc<WayBack>,
     class: Class,
     request: u64,
-    /// Given back before the answer is sent, so that whoever waits for it finds room here.
+    /// Released before the response is sent, so that the caller's next request finds free budget.
     permit: Option<Permit>,
     answered: bool,
 }
@@ -34,22 +35,21 @@ impl Reply {
         Self { way_back, class, request, permit, answered: false }
     }
 
-    /// The number of the request.
     pub(super) fn request(&self) -> u64 {
         self.request
     }
 
-    /// Answers with a message.
+    /// Responds with an encoded message.
     pub(super) async fn answer<M: Encode>(self, message: &M) {
         self.send(Kind::Answer, wire::encode(message)).await;
     }
 
-    /// Answers with a message without waiting for room. If there is none the other side's deadline speaks.
+    /// Responds without waiting. If the send queue is full, the response is dropped and the caller times out.
     pub(super) fn answer_now<M: Encode>(self, message: &M) {
         self.offer_answer(wire::encode(message));
     }
 
-    /// Answers with bytes without waiting for room, likewise.
+    /// Like `respond_now`, with a raw body.
     pub(super) fn answer_bytes_now(self, body: Bytes) {
         self.offer_answer(smallvec![body]);
     }
@@ -60,18 +60,18 @@ impl Reply {
         self.way_back.outbox.offer(self.class, Outgoing::new(Header::bare(Kind::Answer, self.request), body));
     }
 
-    /// Answers with bytes.
+    /// Responds with a raw body.
     pub(super) async fn answer_bytes(self, body: Bytes) {
         self.send(Kind::Answer, smallvec![body]).await;
     }
 
-    /// Answers that it was not done, or not to the end.
+    /// Responds with a refusal.
     pub(super) async fn refuse(self, refusal: &Refusal) {
         self.count(refusal);
         self.send(Kind::Refusal, wire::encode(refusal)).await;
     }
 
-    /// Refuses without waiting for room to say so. If there is none the other side's deadline speaks.
+    /// Refuses without waiting. If the send queue is full, the refusal is dropped and the caller times out.
     pub(super) fn refuse_now(mut self, refusal: &Refusal) {
         self.offer(refusal);
     }
@@ -81,7 +81,7 @@ impl Reply {
         self.permit = None;
         let frame = Outgoing::new(Header::bare(kind, self.request), body);
         if self.way_back.outbox.send(self.class, frame).await.is_err() {
-            tracing::trace!(request = self.request, "the connection ended before the answer");
+            tracing::trace!(request = self.request, "connection closed before the response was sent");
         }
     }
 

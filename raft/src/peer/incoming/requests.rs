@@ -1,4 +1,4 @@
-//! Requests that stand alone: each is carried out by a task of its own.
+//! Independent requests, each executed by its own task.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::reply::Reply;
 use crate::peer::{CallKind, Refusal, wire};
 use crate::types::{NodeId, Types};
 
-/// A request that openraft answers by itself.
+/// A request that openraft handles directly.
 #[derive(Debug)]
 pub(super) enum Asked {
     Heartbeat(AppendEntriesRequest<Types>),
@@ -24,7 +24,7 @@ pub(super) enum Asked {
     TransferLeader(wire::TransferLeader),
 }
 
-/// Lets openraft answer.
+/// Passes a request to openraft and sends its response.
 pub(super) async fn ask<M: RaftStateMachine<Types>>(
     raft: Raft<Types, M>,
     asked: Asked,
@@ -64,27 +64,27 @@ async fn heartbeat<M: RaftStateMachine<Types>>(
         AppendEntriesResponse::HigherVote(vote) => Ok(Err(StreamAppendError::HigherVote(vote)).into()),
         AppendEntriesResponse::Conflict => match prev {
             Some(prev) => Ok(Err(StreamAppendError::Conflict(prev)).into()),
-            None => Err(Refusal::failed("a heartbeat without a log id before it conflicted")),
+            None => Err(Refusal::failed("conflict on a heartbeat without a previous log id")),
         },
     }
 }
 
-/// A call that another module defines.
+/// An application-level call from a peer.
 #[derive(Debug)]
 pub struct Called {
-    /// Who calls.
+    /// The calling node.
     pub from: NodeId,
-    /// For which shard.
+    /// The target shard.
     pub shard: u16,
-    /// What it asks for.
+    /// The RPC to execute.
     pub kind: CallKind,
-    /// The question.
+    /// The request body.
     pub body: Bytes,
-    /// How long the caller waits.
+    /// Time left until the caller's deadline.
     pub time: Duration,
 }
 
-/// Lets the handler answer.
+/// Passes a call to the handler and sends its response.
 pub(super) async fn call<H: Handler>(handler: Arc<H>, called: Called, answer: Answer) {
     let Called { from, shard, kind, body, time } = called;
     let done = timeout(time, handler.call(from, shard, kind, body)).await;

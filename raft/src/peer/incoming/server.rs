@@ -1,4 +1,4 @@
-//! Accepts the connections that other nodes dial.
+//! Accept loop for peer connections.
 
 use std::io;
 use std::net::SocketAddr;
@@ -20,14 +20,14 @@ use crate::peer::log_limit::LogLimit;
 use crate::peer::stream::{FrameReader, Greeted, HelloError, admit};
 use crate::peer::{Counters, Listener, Options, Stream};
 
-/// The wait after accepting failed for a reason that will not pass at once, such as too many open files.
+/// Delay after an accept error, such as too many open files, that is unlikely to clear immediately.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Answers other nodes.
+/// Server for peer requests.
 #[derive(Debug)]
 pub struct Server;
 
-/// A running server. Dropping it leaves the server running; [`ServerHandle::shutdown`] ends it.
+/// Handle to a running server. Dropping it does not stop the server; call [`ServerHandle::shutdown`].
 #[derive(Debug)]
 pub struct ServerHandle {
     address: SocketAddr,
@@ -44,15 +44,15 @@ struct Accepting<H> {
     connections: Arc<Semaphore>,
     newcomers: Newcomers,
     tasks: TaskTracker,
-    /// For lines that anybody who can connect can cause.
+    /// Limits warnings that any remote host can trigger.
     complaints: Arc<LogLimit>,
 }
 
 impl Server {
-    /// Answers the nodes that dial `listener`, from now on.
+    /// Starts serving peers on `listener`.
     ///
     /// # Errors
-    /// When the listener does not know its address, because it is not bound.
+    /// Fails if the listener is not bound.
     pub fn start<H: Handler>(
         listener: Box<dyn Listener>,
         handler: Arc<H>,
@@ -77,23 +77,24 @@ impl Server {
 }
 
 impl ServerHandle {
-    /// Where the server listens.
+    /// Returns the listen address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// What the connections that this node accepted have carried.
+    /// Returns the counters of the incoming connections.
     pub fn counters(&self) -> &Arc<Counters> {
         &self.counters
     }
 
-    /// Closes the listener and all connections, and waits until everything that was at work for them has ended.
-    /// Requests that are at work are dropped, and answers to calls that the handler took over go nowhere; to those who wait for them they
-    /// are lost.
+    /// Closes the listener and all connections, and waits for their tasks.
+    ///
+    /// In-flight requests are dropped and responses to inline calls are discarded. Their callers see a lost
+    /// connection.
     pub async fn shutdown(self) {
         self.stop.cancel();
         if let Err(error) = self.accepting.await {
-            tracing::error!("accepting connections of other nodes ended badly: {error}");
+            tracing::error!("the peer accept loop failed: {error}");
         }
     }
 }
@@ -108,7 +109,7 @@ impl<H: Handler> Accepting<H> {
             match accepted {
                 Ok((stream, address)) => self.accept(stream, address),
                 Err(error) => {
-                    self.complain(&format!("accepting a connection failed: {error}"));
+                    self.complain(&format!("failed to accept a connection: {error}"));
                     tokio::select! {
                         () = sleep(ACCEPT_PAUSE) => {}
                         () = self.stop.cancelled() => break,
@@ -129,13 +130,16 @@ impl<H: Handler> Accepting<H> {
         let Ok(permit) = self.connections.clone().try_acquire_owned() else {
             count(&self.counters.turned_away);
             let most = self.options.connections_max;
-            return self.complain(&format!("closed a connection from {address}: there are {most} already"));
+            return self.complain(&format!(
+                "closed a connection from {address}: the limit of {most} connections is reached"
+            ));
         };
         let Some(newcomer) = self.newcomers.let_in(address.ip()) else {
             count(&self.counters.turned_away);
             let most = self.options.newcomers_max;
             return self.complain(&format!(
-                "closed a connection from {address}: {most} others from there have not said who they are"
+                "closed a connection from {address}: {most} connections from this source have not completed \
+                 the handshake"
             ));
         };
         let connection = Connection {
@@ -150,10 +154,10 @@ impl<H: Handler> Accepting<H> {
     }
 }
 
-/// What is read from a node that dialled, and what it is told.
+/// An incoming connection that has completed the hello.
 type Accepted = Greeted<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
 
-/// One connection, and what it needs to know of the server.
+/// An accepted connection with the server state that it needs.
 struct Connection<H> {
     handler: Arc<H>,
     address: SocketAddr,
@@ -164,7 +168,7 @@ struct Connection<H> {
 }
 
 impl<H: Handler> Connection<H> {
-    /// From the hello to the end.
+    /// Performs the handshake and serves the connection until it closes.
     async fn run(self, stream: Stream, _permit: OwnedSemaphorePermit, newcomer: Newcomer) {
         let address = self.address;
         let greeted = self.greeted(stream).await;
@@ -173,10 +177,7 @@ impl<H: Handler> Connection<H> {
             Ok(greeted) => greeted,
             Err(error) => {
                 count(&self.counters.turned_away);
-                return complain(
-                    &self.complaints,
-                    &format!("turned away a connection from {address}: {error}"),
-                );
+                return complain(&self.complaints, &format!("rejected a connection from {address}: {error}"));
             }
         };
         count(&self.counters.connected);
@@ -187,7 +188,7 @@ impl<H: Handler> Connection<H> {
         if end.is_malformed() {
             count(&self.counters.malformed);
         }
-        complain(&self.complaints, &format!("the connection of node {node} from {address} has ended: {end}"));
+        complain(&self.complaints, &format!("the connection from node {node} at {address} closed: {end}"));
     }
 
     async fn greeted(&self, stream: Stream) -> Result<Accepted, HelloError> {

@@ -1,4 +1,4 @@
-//! One connection that another node dialled.
+//! Serves one incoming peer connection.
 
 use std::collections::HashMap;
 use std::iter;
@@ -19,29 +19,29 @@ use crate::peer::wire::Malformed;
 use crate::peer::{Counters, Options};
 use crate::types::NodeId;
 
-/// Why a session ended.
+/// Reason a session closed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum End {
-    #[error("it closed the connection")]
+    #[error("the peer closed the connection")]
     Closed,
     #[error(transparent)]
     Read(#[from] ReadError),
-    #[error("writing to it failed: {0}")]
+    #[error("write failed: {0}")]
     Write(std::io::Error),
-    #[error("nothing came from it any more")]
+    #[error("the peer stopped sending")]
     Silent,
     #[error("this node is shutting down")]
     Stopping,
-    #[error("it was replaced, and is not part of the cluster any more")]
+    #[error("the peer was replaced and is no longer a member")]
     Retired,
-    #[error("it sent a {kind:?} that is not one: {error}")]
+    #[error("malformed {kind:?} frame: {error}")]
     Malformed { kind: Kind, error: Malformed },
-    #[error("it sent a {0:?}, which is no request")]
+    #[error("expected a request, got a {0:?} frame")]
     NoRequest(Kind),
 }
 
 impl End {
-    /// Whether the other side sent what it should not.
+    /// Returns whether the peer violated the protocol.
     pub(super) fn is_malformed(&self) -> bool {
         match self {
             Self::Read(error) => error.is_malformed(),
@@ -51,7 +51,7 @@ impl End {
     }
 }
 
-/// The state of a connection: what is at work for it.
+/// State of an incoming connection and its in-flight requests.
 pub(super) struct Session<H> {
     pub(super) handler: Arc<H>,
     pub(super) from: NodeId,
@@ -61,17 +61,18 @@ pub(super) struct Session<H> {
     pub(super) calls: Budget,
     pub(super) urgent: Budget,
     pub(super) lanes: HashMap<u16, AppendLane>,
-    /// By the request number of their beginning.
+    /// Transfers by the id of the request that started them.
     pub(super) snapshots: HashMap<u64, IncomingSnapshot>,
-    /// Everything else that was started for this connection, but for calls that the handler took over. It is dropped where it stands when
-    /// the connection ends.
+    /// All tasks of this connection except snapshot transfers. Aborted when the connection closes. Inline
+    /// calls have no task.
     pub(super) tasks: JoinSet<()>,
-    /// What puts snapshots together. It is not dropped, because a write to the disk cannot be, but told to end.
+    /// Snapshot transfer tasks. Signalled through `closed` instead of aborted, because a disk write cannot be
+    /// cancelled.
     pub(super) receiving: TaskTracker,
     pub(super) ended: CancellationToken,
 }
 
-/// Serves a connection until it ends, and everything that was started for it has ended.
+/// Serves a connection until it closes and all of its tasks have finished.
 pub(super) async fn serve<H, R, W>(
     handler: Arc<H>,
     greeted: Greeted<R, W>,
@@ -116,15 +117,15 @@ where
 }
 
 impl<H: Handler> Session<H> {
-    /// Lets go of a task that has ended, and of all others that have: many are begun at once as well.
+    /// Reaps one finished task and all others that are ready, since tasks are also spawned in bursts.
     fn reap(&mut self, ended: Result<(), JoinError>) {
         let others = iter::from_fn(|| self.tasks.try_join_next());
         for error in iter::once(ended).chain(others).filter_map(Result::err) {
-            tracing::error!(from = self.from, "a request was not carried out to its end: {error}");
+            tracing::error!(from = self.from, "request task failed: {error}");
         }
     }
 
-    /// Sets to work what was read together with the frame before, without a look at timer and tasks for each.
+    /// Dispatches the frames that are already buffered, without polling the timer and tasks for each one.
     fn receive_arrived<R: AsyncRead + Unpin>(&mut self, reader: &mut FrameReader<R>) -> Result<(), End> {
         while let Some(frame) = reader.next_now()? {
             self.receive(frame)?;
@@ -150,7 +151,8 @@ impl<H: Handler> Session<H> {
                 },
                 Some(ended) = self.tasks.join_next() => self.reap(ended),
                 _ = ticks.tick() => {
-                    // Twice as patient as the one who dialled, who pings and so notices first.
+                    // Use twice the dialler's timeout: the dialler sends the pings, so it should notice
+                    // first.
                     if silent_intervals > 2 * self.options.silent_intervals_max {
                         return End::Silent;
                     }

@@ -1,4 +1,4 @@
-//! Nodes whose process was gone: the machine that it ran on said so.
+//! Tracks peers whose host refused a connection, which indicates that the process is gone.
 
 use std::collections::BTreeMap;
 
@@ -7,23 +7,23 @@ use tokio::time::Instant;
 
 use crate::types::NodeId;
 
-/// When each node was last missed: it was dialled, and nobody listened there. Nobody says that of one that is cut off, or stands
-/// still. Who was missed may be back since.
+/// Time of the last refused connection for each node. A partitioned or paused node does not refuse
+/// connections, and a listed node may have restarted since.
 pub(crate) type Absentees = BTreeMap<NodeId, Instant>;
 
-/// Who is missed when dialled. Clones share it.
+/// Shared record of refused connections.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Absent(watch::Sender<Absentees>);
 
 impl Absent {
-    /// Nobody listened where `node` was dialled just now.
+    /// Records that `node` just refused a connection.
     pub(super) fn miss(&self, node: NodeId) {
         self.0.send_modify(|absentees| {
             absentees.insert(node, Instant::now());
         });
     }
 
-    /// Who was missed, and news of it.
+    /// Subscribes to refused connections.
     pub(super) fn watch(&self) -> watch::Receiver<Absentees> {
         self.0.subscribe()
     }

@@ -1,14 +1,14 @@
-//! What a node acknowledged of a log that this one leads: who lacks some of it has lost it.
+//! Tracks each follower's match index to detect the loss of acknowledged entries.
 //!
-//! openraft 0.10.0-alpha.37 takes a follower's log for intact. Of one that lost entries it goes on counting these towards a
-//! majority, and never sends them again.
+//! openraft 0.10.0-alpha.37 assumes that a follower's log is intact. It keeps counting lost entries towards
+//! the quorum and never resends them.
 
 use std::sync::{Mutex, PoisonError};
 
 use super::super::Error;
 use crate::types::{LeaderId, LogId, NodeId};
 
-/// How far a node has one shard's log, by its own word to the leader of now.
+/// Highest log index that a follower acknowledged for one shard in the latest leader term.
 #[derive(Debug, Default)]
 pub(crate) struct Acknowledged(Mutex<Option<Word>>);
 
@@ -16,7 +16,7 @@ pub(crate) struct Acknowledged(Mutex<Option<Word>>);
 struct Word {
     leader: LeaderId,
     index: u64,
-    /// Whether it was told that some of it is gone.
+    /// Whether a log loss has already been logged.
     is_broken: bool,
 }
 
@@ -25,29 +25,29 @@ impl Acknowledged {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The index up to which the node has the log, as it said to `leader` until now.
+    /// Returns the highest index acknowledged to `leader`.
     pub(crate) fn to(&self, leader: LeaderId) -> Option<u64> {
         self.word().filter(|word| word.leader == leader).map(|word| word.index)
     }
 
-    /// The leadership that it gave its word to last, and the index.
+    /// Returns the latest leader term with an acknowledgement, and its match index.
     pub(crate) fn last(&self) -> Option<(LeaderId, u64)> {
         self.word().map(|word| (word.leader, word.index))
     }
 
-    /// It said to `leader` that it has the log up to `matching`.
+    /// Records that the follower acknowledged up to `matching` to `leader`.
     pub(super) fn hear(&self, leader: LeaderId, matching: LogId) {
         let mut word = self.word();
         match &mut *word {
             Some(word) if word.leader == leader => word.index = word.index.max(matching.index),
-            // An answer to an earlier leadership may come late.
+            // Ignore a late response from an earlier term.
             Some(word) if word.leader > leader => {}
             _ => *word = Some(Word { leader, index: matching.index, is_broken: false }),
         }
     }
 
-    /// `node` says that it lacks the entry at `missing`, when asked after it had acknowledged all up to `had`. Gives the error
-    /// if that is so, and tells it once.
+    /// Checks a conflict at `missing` against `acked_before`, the match index when the append was sent.
+    /// Returns an error if the follower lost an acknowledged entry, and logs it once.
     pub(super) fn check(
         &self,
         (node, shard): (NodeId, u16),
@@ -62,8 +62,8 @@ impl Acknowledged {
             tracing::error!(
                 node,
                 shard,
-                "lacks entry {missing}, and had acknowledged all up to {}: its data is an older copy, or part of it is gone; \
-                 replace it by a new node",
+                "follower is missing entry {missing}, but acknowledged up to entry {}: its data is an older \
+                 copy or partly lost; replace the node",
                 word.index
             );
         }
@@ -93,7 +93,9 @@ mod tests {
         acknowledged.hear(leader(3), at(8));
         acknowledged.hear(leader(2), at(50));
         assert_eq!((had, acknowledged.last()), (Some(7), Some((leader(3), 9))));
-        acknowledged.check((2, 0), had, at(8)).expect("it had not been asked for that yet");
+        acknowledged
+            .check((2, 0), had, at(8))
+            .expect("entry 8 was not acknowledged when the append was sent");
         let lost = acknowledged.check((2, 0), had, at(7));
         assert_eq!(lost, Err(Error::Lacking { node: 2, shard: 0, missing: 7, had: 7 }));
     }
@@ -102,7 +104,7 @@ mod tests {
     fn another_leadership_knows_nothing_of_it() {
         let acknowledged = Acknowledged::default();
         acknowledged.hear(leader(3), at(7));
-        assert_eq!(acknowledged.to(leader(4)), None, "its entries may have been replaced since");
+        assert_eq!(acknowledged.to(leader(4)), None, "the entries may have been overwritten since");
         acknowledged.hear(leader(4), at(2));
         assert_eq!(acknowledged.to(leader(4)), Some(2));
     }

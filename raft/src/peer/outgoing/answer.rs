@@ -1,4 +1,4 @@
-//! What openraft is told of an answer, or of why there is none.
+//! Decodes responses and converts transport errors for openraft.
 
 use bincode::Decode;
 use openraft::RPCTypes;
@@ -7,12 +7,12 @@ use openraft::errors::{NetworkError, RPCError, Timeout, Unreachable};
 use crate::peer::{Error, wire};
 use crate::types::{NodeId, Types};
 
-/// The message that an answer's body is.
 pub(super) fn read_answer<A: Decode<()>>(node: NodeId, body: &[u8]) -> Result<A, Error> {
     wire::decode(body).map_err(|error| Error::Unreadable { node, why: error.to_string().into() })
 }
 
-/// openraft waits before it tries an unreachable node again, and tries at once after other errors.
+/// Converts a transport error. openraft backs off after `Unreachable` and retries immediately after other
+/// errors.
 pub(super) fn rpc_error(node: NodeId, target: NodeId, action: RPCTypes, error: &Error) -> RPCError<Types> {
     match error {
         Error::Timeout { after, .. } => {

@@ -1,4 +1,4 @@
-//! One append to a follower: how much of it is sent, and what may be answered to that.
+//! Trims an append to the frame limit and validates the follower's response.
 
 use std::sync::Arc;
 
@@ -11,32 +11,32 @@ use crate::peer::stream::body_bytes_max;
 use crate::peer::{Error, Options, wire};
 use crate::types::{LeaderId, LogId, NodeId, Types};
 
-/// What the answer to an append can be.
+/// The parts of a sent append that are needed to validate its response.
 #[derive(Debug)]
 pub(super) struct Append {
     to: Follower,
     leader: LeaderId,
     prev: Option<LogId>,
     pub(super) last: Option<LogId>,
-    /// The index up to which the follower had acknowledged the log before this was sent.
+    /// The follower's match index when the append was sent.
     had: Option<u64>,
 }
 
-/// A node that follows in a shard, and what it acknowledged.
+/// A follower of one shard, with its match index.
 #[derive(Debug, Clone)]
 pub(super) struct Follower {
     pub(super) node: NodeId,
     pub(super) shard: u16,
-    /// The shard's members.
     pub(super) roster: Roster,
     pub(super) acknowledged: Arc<Acknowledged>,
 }
 
 impl Append {
-    /// Cuts off entries that do not fit a frame, which openraft allows. `true`: nothing was cut off.
+    /// Drops the entries that do not fit in a frame, which openraft allows. The flag is `true` if all entries
+    /// fit.
     ///
     /// # Errors
-    /// [`Error::TooLarge`], if not even the first entry fits.
+    /// Returns [`Error::TooLarge`] if the first entry does not fit.
     pub(super) fn trim(
         append: &mut AppendEntriesRequest<Types>,
         to: &Follower,
@@ -55,7 +55,7 @@ impl Append {
         Ok((Self { to: to.clone(), leader, prev: append.prev_log_id, last: ends_at(append), had }, is_whole))
     }
 
-    /// Reads the answer. openraft relies on it to be about what was sent.
+    /// Decodes the response and checks that it refers to this append, which openraft assumes.
     pub(super) fn check(&self, body: &[u8]) -> Result<StreamAppendResult<Types>, Error> {
         let Follower { node, shard, acknowledged, .. } = &self.to;
         let answer: StreamAppendResult<Types> = read_answer::<wire::AppendAnswer>(*node, body)?.into();
@@ -65,7 +65,7 @@ impl Append {
             Err(StreamAppendError::HigherVote(_)) => false,
         };
         if about_another {
-            let why = format!("{answer:?} does not answer an append from {:?} to {:?}", self.prev, self.last);
+            let why = format!("{answer:?} does not match an append from {:?} to {:?}", self.prev, self.last);
             return Err(Error::Unreadable { node: *node, why: why.into() });
         }
         match &answer {
@@ -77,7 +77,7 @@ impl Append {
     }
 }
 
-/// Where the log of whoever took all of `append` is the leader's.
+/// Returns the last log id that a follower shares with the leader after accepting all of `append`.
 pub(super) fn ends_at(append: &AppendEntriesRequest<Types>) -> Option<LogId> {
     append.entries.last().map(|entry| entry.log_id).or(append.prev_log_id)
 }

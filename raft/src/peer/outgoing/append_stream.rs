@@ -1,4 +1,4 @@
-//! Replication: appends of one shard to one node, many of them in flight, answered in order.
+//! Pipelined replication of one shard to one follower. Responses are yielded in order.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,7 +18,8 @@ use crate::peer::stream::body_bytes;
 use crate::peer::{Error, Kind, Options, Peers, wire};
 use crate::types::{LogId, Types};
 
-/// Opens a stream. A node that is down is given `backoff_max` to come back, because openraft would ask again at once.
+/// Opens a replication stream. Waits up to `backoff_max` for a follower that is down, because openraft would
+/// retry immediately.
 pub(super) async fn open<'s, I, E>(
     peers: &Peers,
     to: Follower,
@@ -51,23 +52,22 @@ where
 
 struct AppendStream<I> {
     link: Arc<Link>,
-    /// `None`: nothing more is sent.
+    /// `None` once nothing more will be sent.
     input: Option<I>,
     in_flight: VecDeque<InFlight>,
-    /// In flight.
     bytes: usize,
-    /// Where the last append that was sent ends.
+    /// Last log id of the most recently sent append.
     sent_up_to: Option<LogId>,
-    /// An append that only tells of a commit, and until when it waits for entries that bring the news along.
+    /// A commit-only append, and the time until which it waits for entries to carry the commit index instead.
     held: Option<(AppendEntriesRequest<Types>, Instant)>,
     to: Follower,
-    /// Tells the other side which appends fall with one that failed.
+    /// Lets the follower identify the appends to refuse after one fails.
     number: u64,
-    /// Until when further entries are kept back, if they are.
+    /// Time until which further entries are delayed for batching.
     rests_until: Option<Instant>,
-    /// When the last answer came.
+    /// Time of the last response.
     progress: Instant,
-    /// What prevented sending, to be told after the answers to what was sent.
+    /// A send error, reported after the responses to earlier appends.
     failed: Option<Failed>,
     options: Options,
 }
@@ -80,7 +80,7 @@ struct InFlight {
     append: Append,
 }
 
-/// An append that was not sent, though openraft takes it for one that is in flight.
+/// An append that could not be sent, but that openraft considers in flight.
 #[derive(Debug)]
 struct Failed {
     error: Error,
@@ -93,7 +93,8 @@ async fn rested(until: Option<Instant>) {
     }
 }
 
-/// The append that is held, when it need not be any more: at its time, or at once if nothing can come that would bring its news along.
+/// Returns the deferred append when its delay expires, or immediately if no more appends can arrive to
+/// replace it.
 async fn no_longer_held(
     held: &mut Option<(AppendEntriesRequest<Types>, Instant)>,
     is_more: bool,
@@ -101,7 +102,7 @@ async fn no_longer_held(
     if let Some((_, until)) = held.as_ref().filter(|_| is_more) {
         sleep_until(*until).await;
     }
-    held.take().expect("only one that is held is waited for").0
+    held.take().expect("polled only while an append is deferred").0
 }
 
 type Answer = Result<StreamAppendResult<Types>, Error>;
@@ -110,7 +111,7 @@ impl<I> AppendStream<I>
 where
     I: Stream<Item = AppendEntriesRequest<Types>> + Unpin,
 {
-    /// The next answer, while sending whatever there is to send; with the stream, if it goes on.
+    /// Sends pending appends until the next response arrives. Also returns the stream, unless it has ended.
     async fn next(mut self) -> Option<(Answer, Option<Self>)> {
         loop {
             let room = self.in_flight.len() < self.options.appends_in_flight_max
@@ -144,24 +145,27 @@ where
     }
 
     fn answered(&mut self, body: Result<Bytes, Error>) -> Answer {
-        let first = self.in_flight.pop_front().expect("only an append that is in flight is answered");
+        let first = self.in_flight.pop_front().expect("a response implies an in-flight append");
         self.bytes -= first.bytes;
         self.progress = Instant::now();
         body.and_then(|body| first.append.check(&body))
     }
 
-    /// Whether openraft would take `answer` for one to the append behind it, which is not answered yet or could not be sent. It goes by
-    /// the last log ids alone (0.10.0-alpha.37, `InflightAppendQueue::drain_acked`), and an append that only tells of a commit has
-    /// the same one as that before it. As it takes the moment of sending for one at which this node led, an answer
-    /// from before a cut would keep a leader without a quorum from falling silent. The next answer says all that this one does.
-    /// News that are held came too soon after to matter: see [`may_wait`].
+    /// Returns whether openraft would also count `response` as acknowledging the next append, which is still
+    /// in flight or failed to send.
+    ///
+    /// openraft matches responses by last log id only (0.10.0-alpha.37, `InflightAppendQueue::drain_acked`),
+    /// and a commit-only append has the same id as its predecessor. It treats the send time as proof of
+    /// leadership, so a response from before a partition would keep a leader without a quorum sending
+    /// heartbeats. Skipping the response is safe because the next one subsumes it. A deferred append follows
+    /// too closely to matter; see [`can_defer_commit`].
     fn stands_for_the_next_one_too(&self, answer: &Answer) -> bool {
         let Ok(Ok(matching)) = answer else { return false };
         let next = self.in_flight.front().map(|next| next.append.last);
         next.or(self.failed.as_ref().map(|failed| failed.last)).is_some_and(|last| last <= *matching)
     }
 
-    /// When the newest append that is in flight was sent.
+    /// Returns the send time of the newest in-flight append.
     fn last_sent_at(&self) -> Option<Instant> {
         self.in_flight.back().map(|last| last.sent_at)
     }
@@ -184,7 +188,7 @@ where
     async fn try_send(&mut self, mut append: AppendEntriesRequest<Types>) -> Result<(), Error> {
         let (expected, is_whole) = Append::trim(&mut append, &self.to, &self.options)?;
         if !is_whole {
-            // What comes next would not follow the part that is sent; openraft starts over behind that.
+            // Later appends would leave a gap after the trimmed one. openraft restarts the stream from there.
             self.input = None;
         }
         let body = wire::encode_append(self.number, append);
@@ -199,7 +203,8 @@ where
     }
 }
 
-/// The answer to the oldest append. Its time begins when it was sent, or when the one before it was answered.
+/// Waits for the response to the oldest append. Its timeout starts when it was sent or when the previous
+/// response arrived, whichever is later.
 async fn first_answer(
     in_flight: &mut VecDeque<InFlight>,
     since_progress: Instant,

@@ -1,4 +1,4 @@
-//! Opens connections: the stream, then who is at its other end, then the hello.
+//! Opens a peer connection: connect, TLS handshake, then hello.
 
 use std::sync::Arc;
 
@@ -10,30 +10,30 @@ use crate::peer::tls::Unproven;
 use crate::peer::{Counters, Options, Stream};
 use crate::types::NodeId;
 
-/// A connection that was not made.
+/// Error opening a peer connection.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DialError {
     #[error("connecting to {address} failed: {error}")]
     Connect { address: Arc<str>, error: std::io::Error },
-    #[error("connecting to {address} was not done after {after:?}")]
+    #[error("connecting to {address} timed out after {after:?}")]
     Slow { address: Arc<str>, after: std::time::Duration },
-    #[error("what is at {address} does not prove that it is the node that was dialled: {error}")]
+    #[error("cannot authenticate the peer at {address}: {error}")]
     Unproven { address: Arc<str>, error: Unproven },
-    #[error("the node at {address} is not the one that was dialled: {error}")]
+    #[error("hello with the peer at {address} failed: {error}")]
     Hello { address: Arc<str>, error: HelloError },
 }
 
 impl DialError {
-    /// Whether nobody listens there, by the word of the machine that it was to be.
+    /// Returns whether the host refused the connection, meaning that no process listens there.
     pub(super) fn is_refusal(&self) -> bool {
         matches!(self, DialError::Connect { error, .. } if error.kind() == std::io::ErrorKind::ConnectionRefused)
     }
 }
 
-/// What is read from a node that was dialled, and what it is told.
+/// An outgoing connection that has completed the hello.
 pub(super) type Dialled = Greeted<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
 
-/// Connects to `node` at `address`, within the time that options give.
+/// Connects to `node` at `address` within `Options::connect_timeout`.
 pub(super) async fn dial(
     options: &Options,
     node: NodeId,

@@ -1,4 +1,4 @@
-//! What a follower need not hear of at once (ADRs 27 and 28).
+//! Decides which appends can be delayed and coalesced (ADRs 27 and 28).
 
 use std::time::Duration;
 
@@ -8,14 +8,18 @@ use tokio::time::Instant;
 use super::append::{Follower, ends_at};
 use crate::types::{LogId, NodeId, Types};
 
-/// What nobody waits for is kept back for so long, so that more goes in one message: each takes both sides about as long whatever it says.
-/// Nobody waits for news of a commit alone, since the leader answers, and who comes to lead learns what is committed anyway; nor for
-/// entries to reach a follower that a majority does without.
+/// Delay for messages that no client waits for. Coalescing pays off because a message costs both sides about
+/// the same regardless of size.
+///
+/// This applies to commit-only appends, since the leader responds to clients and a new leader determines the
+/// commit index anyway, and to entries for a follower that is not needed for the quorum.
 pub(super) const KEPT_BACK: Duration = Duration::from_millis(5);
 
-/// Whether `append` tells who has been sent all up to `sent_up_to` of nothing but a commit, and may do so later. openraft takes the answer
-/// to what was sent before, at `in_flight_since`, for one to this as well, and for a sign that this node led when it asked for this
-/// to be sent: that is wrong by no more than such news wait.
+/// Returns whether `append` only carries a commit index, follows `sent_up_to` and can be delayed.
+///
+/// openraft counts the response to the previous append, sent at `in_flight_since`, as acknowledging this one
+/// too, and as proof of leadership at the time it issued this one. The resulting error is at most
+/// `COALESCE_DELAY`.
 pub(super) fn may_wait(
     append: &AppendEntriesRequest<Types>,
     sent_up_to: Option<LogId>,
@@ -25,11 +29,12 @@ pub(super) fn may_wait(
     append.entries.is_empty() && is_known && in_flight_since.is_none_or(|since| since.elapsed() < KEPT_BACK)
 }
 
-/// Whether `to` need not hear of further entries at once after `append`: commits go on without it, though it has all that it needs for
-/// them. openraft reads the log only when it is asked for the next append, and so gives all of them together.
+/// Returns whether the entries after `append` can be delayed: commits are proceeding without `follower`, and
+/// it has been sent all committed entries. openraft reads the log only when polled for the next append, so
+/// the delayed entries form one batch.
 ///
-/// Those who are first in line to succeed the leader, and a majority together with it, hear of everything at once: whoever lacks entries
-/// is not elected.
+/// The first failover candidates, which form a quorum with the leader, are never delayed, because a node that
+/// lacks entries cannot be elected.
 pub(super) fn may_rest(append: &AppendEntriesRequest<Types>, to: &Follower) -> bool {
     let leader = append.vote.leader_id;
     let Some((had, committed)) = to.acknowledged.to(leader).zip(append.leader_commit) else { return false };
@@ -39,7 +44,7 @@ pub(super) fn may_rest(append: &AppendEntriesRequest<Types>, to: &Follower) -> b
 }
 
 impl Follower {
-    /// Whether those who would lead the shard before this one are a majority together with `leader`.
+    /// Returns whether `leader` and the failover candidates ahead of this follower already form a quorum.
     fn is_last_in_line(&self, leader: NodeId) -> bool {
         let heirs = self.roster.heirs(leader, self.shard);
         let place = heirs.iter().position(|&heir| heir == self.node);
@@ -62,7 +67,7 @@ mod tests {
         LogId { leader_id: LEADER, index }
     }
 
-    /// `node` of so many, which has acknowledged all up to `had`.
+    /// Returns follower `node` in a cluster of `nodes`, with match index `acked`.
     fn follower(node: NodeId, nodes: u64, had: Option<u64>) -> Follower {
         let acknowledged = Arc::new(Acknowledged::default());
         had.into_iter().for_each(|had| acknowledged.hear(LEADER, at(had)));
@@ -72,7 +77,7 @@ mod tests {
 
     #[test]
     fn only_who_is_last_in_line_rests_and_only_while_commits_go_on_without_it() {
-        // Entry 9, as far as entry `committed` is committed.
+        // An append of entry 9 with commit index `committed`.
         let append = |committed: Option<u64>| AppendEntriesRequest {
             vote: Vote::new_committed(1, 1),
             prev_log_id: Some(at(8)),
@@ -81,9 +86,9 @@ mod tests {
         };
         let last = |had| follower(3, 3, had);
         assert!(may_rest(&append(Some(8)), &last(Some(7))));
-        assert!(!may_rest(&append(Some(7)), &last(Some(7))), "it may be waited for");
-        assert!(!may_rest(&append(Some(8)), &last(None)), "it may not be there");
-        assert!(!may_rest(&append(Some(10)), &last(Some(7))), "it has to catch up");
+        assert!(!may_rest(&append(Some(7)), &last(Some(7))), "the quorum may need it");
+        assert!(!may_rest(&append(Some(8)), &last(None)), "it may be down");
+        assert!(!may_rest(&append(Some(10)), &last(Some(7))), "it must catch up");
         assert!(!may_rest(&append(None), &last(Some(7))));
         let news = AppendEntriesRequest { entries: Vec::new(), ..append(Some(8)) };
         assert!(!may_rest(&news, &last(Some(7))));
@@ -92,10 +97,7 @@ mod tests {
             (2..=nodes).filter(behind).collect()
         };
         assert_eq!([resting(2), resting(3), resting(4), resting(5)], [vec![], vec![3], vec![4], vec![4, 5]]);
-        assert!(
-            !may_rest(&append(Some(8)), &follower(9, 3, Some(7))),
-            "who does not vote yet is to come near"
-        );
+        assert!(!may_rest(&append(Some(8)), &follower(9, 3, Some(7))), "a learner must catch up");
     }
 
     #[tokio::test(start_paused = true)]
@@ -105,12 +107,12 @@ mod tests {
         let news =
             AppendEntriesRequest { vote, prev_log_id: at(7), entries: Vec::new(), leader_commit: at(7) };
         assert!(may_wait(&news, at(7), None));
-        assert!(!may_wait(&news, at(6), None), "the follower may lack what comes before");
-        assert!(!may_wait(&news, None, None), "or all of it");
+        assert!(!may_wait(&news, at(6), None), "the follower may lack earlier entries");
+        assert!(!may_wait(&news, None, None), "nothing was sent yet");
         let just_now = Some(Instant::now());
         assert!(may_wait(&news, at(7), just_now));
         tokio::time::advance(KEPT_BACK).await;
-        assert!(!may_wait(&news, at(7), just_now), "an answer to that says little of now");
+        assert!(!may_wait(&news, at(7), just_now), "the in-flight append is too old to prove leadership");
         let entry = Entry { log_id: at(8).expect("one"), payload: openraft::EntryPayload::Blank };
         assert!(!may_wait(&AppendEntriesRequest { entries: vec![entry], ..news }, at(7), None));
     }

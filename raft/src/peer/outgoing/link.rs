@@ -1,4 +1,4 @@
-//! One live connection to another node.
+//! An established outgoing connection.
 
 use std::slice;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -21,7 +21,7 @@ use crate::peer::stream::{
 use crate::peer::{CallKind, Counters, Error, Options, Refusal};
 use crate::types::NodeId;
 
-/// A connection to a node: requests go out, answers come back in any order.
+/// An outgoing connection. Responses may arrive in any order.
 #[derive(Debug)]
 pub(super) struct Link {
     node: NodeId,
@@ -35,7 +35,6 @@ pub(super) struct Link {
     counters: Arc<Counters>,
 }
 
-/// A request to be sent.
 #[derive(Debug)]
 pub(super) struct Request {
     pub(super) kind: Kind,
@@ -44,7 +43,7 @@ pub(super) struct Request {
     pub(super) deadline: Instant,
 }
 
-/// A request that was sent. Dropping it means that nobody waits any more; the other node may carry it out all the same.
+/// Handle to a sent request. Dropping it discards the response, but the peer may still execute the request.
 #[derive(Debug)]
 pub(super) struct Sent {
     link: Arc<Link>,
@@ -54,7 +53,8 @@ pub(super) struct Sent {
 }
 
 impl Link {
-    /// Serves the connection until it ends; `up` is told of the link as soon as it can be used. Returns what ended it.
+    /// Runs the connection until it closes and returns the reason. Calls `on_ready` as soon as the link is
+    /// usable.
     pub(super) async fn run<R, W>(
         greeted: Greeted<R, W>,
         options: &Options,
@@ -82,20 +82,20 @@ impl Link {
             why = link.read(greeted.reader) => why,
             why = link.ping(options.ping_interval, options.silent_intervals_max) => why,
             written = write_frames(greeted.writer, queued, options.write_timeout, counters) => match written {
-                Ok(()) => "nothing more to write".into(),
-                Err(error) => format!("writing failed: {error}").into(),
+                Ok(()) => "the send queue closed".into(),
+                Err(error) => format!("write failed: {error}").into(),
             },
         };
         link.pending.close(why.clone());
         why
     }
 
-    /// Ends the waiting of all requests, for when the connection is not served any more.
+    /// Fails all pending requests. Used when the connection is no longer being run.
     pub(super) fn close(&self, why: &str) {
         self.pending.close(why.into());
     }
 
-    /// Whether requests can be sent over it.
+    /// Returns whether the link accepts requests.
     pub(super) fn is_open(&self) -> bool {
         self.pending.closed().is_none()
     }
@@ -110,7 +110,7 @@ impl Link {
                         return why;
                     }
                 }
-                Ok(None) => return "the other side closed it".into(),
+                Ok(None) => return "the peer closed the connection".into(),
                 Err(error) => {
                     if error.is_malformed() {
                         count(&self.counters.malformed);
@@ -129,7 +129,7 @@ impl Link {
                 count(&self.counters.refused);
                 Err(codec::decode::<Refusal>(&frame.body).map_err(|error| error.to_string())?)
             }
-            kind => return Err(format!("it answered with a {kind:?}").into()),
+            kind => return Err(format!("expected a response, got a {kind:?} frame").into()),
         };
         if !self.pending.settle(frame.header.request, answer) {
             count(&self.counters.late);
@@ -137,7 +137,8 @@ impl Link {
         Ok(())
     }
 
-    /// Counts intervals rather than time: a node that was itself stopped for a while does not blame the other.
+    /// Sends pings until the peer times out. Counts intervals instead of elapsed time, so that a pause of
+    /// this process is not blamed on the peer.
     async fn ping(&self, every: Duration, silent_intervals_max: u32) -> Arc<str> {
         let mut ticks = interval(every);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -145,16 +146,16 @@ impl Link {
             ticks.tick().await;
             let silent = self.silent_intervals.fetch_add(1, Ordering::Relaxed);
             if silent >= silent_intervals_max {
-                return format!("nothing came for {:?}", every * silent).into();
+                return format!("no data received for {:?}", every * silent).into();
             }
             self.outbox.offer(Class::Urgent, Outgoing::new(Header::bare(Kind::Ping, 0), Body::new()));
         }
     }
 
-    /// Sends a request. The order in which requests of one class are sent is the order in which they arrive.
+    /// Sends a request. Requests of the same priority arrive in the order in which they are sent.
     ///
     /// # Errors
-    /// Only such after which nothing has been sent.
+    /// Every error means that nothing was sent.
     pub(super) async fn send(self: &Arc<Self>, request: Request) -> Result<Sent, Error> {
         let Request { kind, shard, body, deadline } = request;
         let sent_at = Instant::now();
@@ -165,7 +166,7 @@ impl Link {
         let Err(frame) = self.outbox.send_now(class(kind), Outgoing::new(header, body)) else {
             return Ok(sent);
         };
-        // On the heap, lest every request have room for what hardly any comes to.
+        // Box the rare slow path to keep the future of every request small.
         match Box::pin(timeout_at(deadline, self.outbox.send(class(kind), frame))).await {
             Ok(Ok(())) => Ok(sent),
             Ok(Err(closed)) => Err(self.unreachable(closed.to_string().into())),
@@ -187,7 +188,7 @@ impl Link {
         budget.take(bytes, deadline).await.ok_or(Error::Overloaded { node: self.node })
     }
 
-    /// Sends what has no answer, if there is room for it at once.
+    /// Sends a one-way frame, or drops it if the send queue is full.
     pub(super) fn tell(&self, kind: Kind, shard: u16, request: u64) {
         let header = Header { shard, ..Header::bare(kind, request) };
         self.outbox.offer(Class::Bulk, Outgoing::new(header, Body::new()));
@@ -206,22 +207,22 @@ fn class(kind: Kind) -> Class {
 }
 
 impl Sent {
-    /// The number of the request on its connection.
+    /// Returns the request's id on its connection.
     pub(super) fn number(&self) -> u64 {
         self.request
     }
 
-    /// Waits for the answer until `deadline`. Cancel safe: it can be asked again.
+    /// Waits for the response until `deadline`. Cancel safe.
     ///
     /// # Errors
-    /// [`Error::Refused`], [`Error::Timeout`] or [`Error::Lost`].
+    /// Returns [`Error::Refused`], [`Error::Timeout`] or [`Error::ConnectionLost`].
     pub(super) async fn answer(&mut self, deadline: Instant) -> Result<Bytes, Error> {
         let node = self.link.node;
         match timeout_at(deadline, &mut self.answer).await {
             Ok(Ok(Ok(body))) => Ok(body),
             Ok(Ok(Err(refusal))) => Err(Error::Refused { node, refusal }),
             Ok(Err(_)) => {
-                let why = self.link.pending.closed().unwrap_or_else(|| "it is closing".into());
+                let why = self.link.pending.closed().unwrap_or_else(|| "the connection is closing".into());
                 Err(Error::Lost { node, why })
             }
             Err(_) => {
@@ -234,14 +235,14 @@ impl Sent {
 
 impl Drop for Sent {
     fn drop(&mut self) {
-        // What was answered is not pending any more.
+        // A completed request has already been removed from the table.
         if !self.answer.is_terminated() {
             self.link.pending.forget(self.request);
         }
     }
 }
 
-/// Marks a call's body with its kind, without allocating.
+/// Prefixes a call's body with its kind, without allocating.
 pub(super) fn call_body(kind: CallKind, body: Bytes) -> Body {
     static MARKS: LazyLock<Vec<u8>> = LazyLock::new(|| (0..=u8::MAX).collect());
     smallvec![Bytes::from_static(slice::from_ref(&MARKS[usize::from(kind.0)])), body]

@@ -1,4 +1,4 @@
-//! The connections that this node dials, and openraft's network over them.
+//! Outgoing peer connections and the openraft network built on them.
 
 mod absent;
 pub(crate) mod acknowledged;

@@ -1,4 +1,4 @@
-//! openraft's network: its messages as requests to other nodes.
+//! Implements openraft's network traits over peer connections.
 
 use std::marker::PhantomData;
 use std::sync::atomic::Ordering;
@@ -27,10 +27,9 @@ use crate::peer::stream::Body;
 use crate::peer::{Error, Kind, Peers, SnapshotSource, wire};
 use crate::types::{NodeId, Types, Vote};
 
-/// What openraft's answers come as.
 type Rpc<T> = Result<T, RPCError<Types>>;
 
-/// Makes openraft's clients for one shard. `S` is the snapshot data of the shard's state machine.
+/// Creates openraft's network clients for one shard. `S` is the state machine's snapshot data type.
 #[derive(Debug)]
 pub struct Networks<S> {
     peers: Peers,
@@ -40,7 +39,7 @@ pub struct Networks<S> {
 }
 
 impl<S: SnapshotSource> Networks<S> {
-    /// Clients over the connections of `peers`, for the group of `roster`.
+    /// Creates a factory for `shard` that uses the connections of `peers`.
     pub fn new(peers: Peers, shard: u16, roster: Roster) -> Self {
         Self { peers, shard, roster, snapshots: PhantomData }
     }
@@ -52,7 +51,7 @@ impl<S: SnapshotSource> Networks<S> {
     }
 }
 
-/// One shard's client for one node. Clients share the connection.
+/// openraft client for one shard and target node. All clients of a target share one connection.
 #[derive(Debug)]
 pub struct Network<S> {
     peers: Peers,
@@ -65,9 +64,9 @@ pub struct Network<S> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Purpose {
-    /// Appends are pipelined and stay in order.
+    /// Appends are pipelined and ordered.
     Replicate,
-    /// Each append stands alone and overtakes others.
+    /// Each append is independent and overtakes queued appends.
     Heartbeat,
 }
 
@@ -99,7 +98,7 @@ impl<S: SnapshotSource> Network<S> {
         self.peers.send(self.target, request).await?.answer(deadline).await
     }
 
-    /// A message that is answered by a message.
+    /// Sends an encoded request and decodes its response.
     async fn ask<M: Encode, A: Decode<()>>(
         &self,
         kind: Kind,
@@ -112,7 +111,7 @@ impl<S: SnapshotSource> Network<S> {
         answer.map_err(|error| self.rpc_error(action, &error))
     }
 
-    /// One append outside any stream.
+    /// Sends one append outside a replication stream.
     async fn append_alone(
         &self,
         mut append: AppendEntriesRequest<Types>,
@@ -200,7 +199,7 @@ impl<S: SnapshotSource> RaftNetworkV2<Types> for Network<S> {
         Ok(answer.into())
     }
 
-    /// Connections are attempted at least every `backoff_max`, so waiting longer than that has no use.
+    /// Caps the backoff at `backoff_max`, the longest interval between reconnection attempts.
     fn backoff(&self) -> Option<Backoff> {
         let longest = self.peers.options().backoff_max;
         let first = Duration::from_millis(10).min(longest);

@@ -1,4 +1,4 @@
-//! What the log says of a node that cannot be reached: once that it cannot, and once that it can again.
+//! Logs once when a peer becomes unreachable and once when it reconnects.
 
 use std::time::Duration;
 
@@ -7,10 +7,11 @@ use tokio::time::Instant;
 use crate::peer::log_limit::LogLimit;
 use crate::types::NodeId;
 
-/// How often another reason may be told while a node is away. Reasons that take turns would otherwise flood the log.
+/// Minimum interval between messages about a changed failure reason. Alternating reasons would otherwise
+/// flood the log.
 const REASONS_EVERY: Duration = Duration::from_secs(60);
 
-/// Whether a node can be reached, as the log was told.
+/// The last logged reachability of a peer.
 #[derive(Debug)]
 pub(super) struct Outage {
     node: NodeId,
@@ -18,7 +19,7 @@ pub(super) struct Outage {
     reasons: LogLimit,
 }
 
-/// A node is away.
+/// An ongoing outage.
 #[derive(Debug)]
 struct Away {
     since: Instant,
@@ -26,25 +27,29 @@ struct Away {
 }
 
 impl Outage {
-    /// Nothing is known yet.
     pub(super) fn new(node: NodeId) -> Self {
         Self { node, now: None, reasons: LogLimit::new(REASONS_EVERY) }
     }
 
-    /// A connection was lost, or could not be made. Whether it was told.
+    /// Records a lost connection or failed dial. Returns whether a message was logged.
     pub(super) fn goes_on(&mut self, why: &str) -> bool {
         let node = self.node;
         match &mut self.now {
             None => {
                 self.reasons.reset();
                 self.reasons.pass();
-                tracing::warn!(node, "unreachable since now, and tried again until it answers: {why}");
+                tracing::warn!(node, "peer is unreachable, retrying until it responds: {why}");
                 self.now = Some(Away { since: Instant::now(), why: why.to_owned() });
             }
             Some(away) if away.why != why => {
                 let Some(held_back) = self.reasons.pass() else { return false };
                 let seconds = away.since.elapsed().as_secs();
-                tracing::warn!(node, seconds, held_back, "still unreachable, for another reason: {why}");
+                tracing::warn!(
+                    node,
+                    seconds,
+                    held_back,
+                    "peer is still unreachable, for a different reason: {why}"
+                );
                 why.clone_into(&mut away.why);
             }
             Some(_) => return false,
@@ -52,12 +57,17 @@ impl Outage {
         true
     }
 
-    /// There is a connection.
+    /// Records a successful connection.
     pub(super) fn ends(&mut self, address: &str) {
         let node = self.node;
         match self.now.take() {
             Some(away) => {
-                tracing::info!(node, address, "back after {:.1} s", away.since.elapsed().as_secs_f64());
+                tracing::info!(
+                    node,
+                    address,
+                    "reconnected after {:.1} s",
+                    away.since.elapsed().as_secs_f64()
+                );
             }
             None => tracing::info!(node, address, "connected"),
         }

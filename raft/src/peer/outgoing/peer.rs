@@ -1,4 +1,4 @@
-//! Another node: where it is, and the connection to it, which is kept up from the first request on.
+//! A peer's address and its connection, which is maintained from the first request on.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,25 +16,27 @@ use crate::peer::counters::count;
 use crate::peer::{Counters, Error, Options};
 use crate::types::NodeId;
 
-/// How long after a failed attempt to connect the next one begins, from beginning to beginning; it doubles up to
-/// `Options::backoff_max`. So a connection that lasted for longer is made again as soon as it breaks, and whether anybody listens
-/// there still is known at once.
+/// Initial backoff between the starts of consecutive connection attempts. Doubles up to
+/// `Options::backoff_max`.
+///
+/// A connection that outlasted the backoff is redialled as soon as it breaks, which immediately reveals
+/// whether the peer still listens.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
-/// A connection that did not last so long counts as a failed attempt.
+/// A connection that closes sooner than this counts as a failed attempt.
 const STABLE_AFTER: Duration = Duration::from_secs(1);
 
-/// What is known of the connection.
+/// Connection state.
 #[derive(Debug, Clone)]
 enum Status {
-    /// Nobody has asked yet, or the first attempt is being made. Requests wait for what it comes to.
+    /// Not dialled yet, or the first attempt is in progress. Requests wait for the result.
     Connecting,
-    /// Requests go through.
+    /// Connected.
     Up(Arc<Link>),
-    /// The last attempt failed. Requests fail at once, and attempts go on.
+    /// The last attempt failed. Requests fail immediately while reconnection continues.
     Down(Arc<str>),
 }
 
-/// Another node.
+/// Address and connection state of one peer.
 #[derive(Debug)]
 pub(super) struct Peer {
     node: NodeId,
@@ -55,7 +57,7 @@ impl Peer {
         }
     }
 
-    /// A connection to another address is given up.
+    /// Sets the address. A connection to a different address is closed.
     pub(super) fn set_address(&self, address: &str) {
         self.address.send_if_modified(|current| {
             let changed = **current != *address;
@@ -66,22 +68,20 @@ impl Peer {
         });
     }
 
-    /// Where it is.
     pub(super) fn address(&self) -> Arc<str> {
         self.address.borrow().clone()
     }
 
-    /// The connection is given up, and none is made again.
+    /// Closes the connection and stops reconnecting.
     pub(super) fn forget(&self) {
         self.forgotten.cancel();
     }
 
-    /// Waits until it is forgotten.
     pub(super) async fn is_forgotten(&self) {
         self.forgotten.cancelled().await;
     }
 
-    /// `true` to whoever asks first, and has to run [`Peer::keep_connected`].
+    /// Returns `true` to the first caller only, which must run [`Peer::keep_connected`].
     pub(super) fn start(&self) -> bool {
         !self.started.load(Ordering::Acquire) && !self.started.swap(true, Ordering::AcqRel)
     }
@@ -90,15 +90,15 @@ impl Peer {
         matches!(&*self.status.borrow(), Status::Up(link) if link.is_open())
     }
 
-    /// The connection, waiting for a first attempt to connect until `deadline`.
+    /// Returns the connection, waiting until `deadline` if the first attempt is in progress.
     ///
     /// # Errors
-    /// At once when the node is known to be down.
+    /// Fails immediately if the peer is known to be down.
     pub(super) async fn link(&self, deadline: Instant) -> Result<Arc<Link>, Error> {
         if let Status::Up(link) = &*self.status.borrow() {
             return Ok(link.clone());
         }
-        // On the heap, lest every request have room for what hardly any comes to.
+        // Box the rare slow path to keep the future of every request small.
         Box::pin(self.link_once_known(deadline)).await
     }
 
@@ -112,13 +112,13 @@ impl Peer {
                 Status::Connecting => "connecting".into(),
             },
             Ok(Err(_)) => "shutting down".into(),
-            Err(_) => "connecting takes longer than the request may".into(),
+            Err(_) => "the request deadline expired while connecting".into(),
         };
         Err(Error::Unreachable { node: self.node, why })
     }
 
-    /// The connection; of a node that is down, what the attempts that are made until `deadline` come to. For callers
-    /// who would ask again at once.
+    /// Like [`Peer::link`], but waits until `deadline` for a peer that is down. For callers that would
+    /// otherwise retry immediately.
     pub(super) async fn link_patiently(&self, deadline: Instant) -> Result<Arc<Link>, Error> {
         let mut status = self.status.subscribe();
         let up = status.wait_for(|status| matches!(status, Status::Up(link) if link.is_open()));
@@ -130,7 +130,7 @@ impl Peer {
         self.link(deadline).await
     }
 
-    /// Keeps the connection up for ever, and takes down in `absent` when nobody listens there; to be cancelled by dropping.
+    /// Reconnects indefinitely and records refused connections in `refused_dials`. Drop the future to stop.
     pub(super) async fn keep_connected(&self, options: &Options, counters: &Arc<Counters>, absent: &Absent) {
         let mut addresses = self.address.subscribe();
         let mut backoff = BACKOFF_MIN;
@@ -140,11 +140,11 @@ impl Peer {
             let began = Instant::now();
             let why = tokio::select! {
                 why = self.connect_and_serve(options, &address, counters, absent, &mut outage) => why,
-                _ = addresses.changed() => "its address has changed".into(),
+                _ = addresses.changed() => "the peer's address changed".into(),
             };
             if let Status::Up(link) = self.status.send_replace(Status::Down(why)) {
                 count(&counters.disconnected);
-                link.close("the connection was given up");
+                link.close("the connection was closed by this node");
                 if began.elapsed() >= STABLE_AFTER {
                     backoff = BACKOFF_MIN;
                     self.status.send_replace(Status::Connecting);
@@ -158,7 +158,8 @@ impl Peer {
         }
     }
 
-    /// One attempt to connect, and if it succeeds the connection's life. Returns what ended it.
+    /// Dials once and, on success, runs the connection until it closes. Returns the reason for the failure or
+    /// close.
     async fn connect_and_serve(
         &self,
         options: &Options,
@@ -190,7 +191,7 @@ impl Peer {
         why
     }
 
-    /// No connection will be made any more.
+    /// Marks the peer as permanently down and fails its pending requests.
     pub(super) fn stop(&self, why: &str) {
         if let Status::Up(link) = self.status.send_replace(Status::Down(why.into())) {
             link.close(why);

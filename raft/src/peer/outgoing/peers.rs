@@ -1,4 +1,4 @@
-//! The other nodes, by id.
+//! Pool of outgoing connections, keyed by node id.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -22,7 +22,7 @@ use crate::peer::{CallKind, Counters, Error, Kind, Options, wire};
 use crate::process::vital;
 use crate::types::{NodeId, Vote};
 
-/// The other nodes: one connection to each, made when it is first needed and kept up from then on. Clones share it.
+/// Shared pool with one connection per peer, opened on first use and maintained from then on.
 #[derive(Debug, Clone)]
 pub struct Peers {
     inner: Arc<Inner>,
@@ -32,23 +32,23 @@ pub struct Peers {
 struct Inner {
     options: Options,
     peers: Mutex<BTreeMap<NodeId, Arc<Peer>>>,
-    /// By node and shard.
+    /// Keyed by node and shard.
     acknowledged: Mutex<BTreeMap<(NodeId, u16), Arc<Acknowledged>>>,
     absent: Absent,
     counters: Arc<Counters>,
     streams: AtomicU64,
     stop: CancellationToken,
     tasks: TaskTracker,
-    /// Where all connections are kept up, whoever asks first: requests of clients may come from other threads, which are busy
-    /// with more of them.
+    /// Runtime for all connection tasks. The first request may come from another thread that is busy serving
+    /// clients.
     runtime: Handle,
 }
 
 impl Peers {
-    /// Knows the nodes at `addresses` (`host:port`, looked up at each attempt to connect). Dials nobody yet.
+    /// Creates a pool without connecting. Addresses are `host:port` and are resolved on each attempt.
     ///
     /// # Panics
-    /// Outside of a runtime.
+    /// Panics outside of a Tokio runtime.
     pub fn new(options: Options, addresses: impl IntoIterator<Item = (NodeId, String)>) -> Self {
         let peers = addresses.into_iter().map(|(node, address)| (node, Arc::new(Peer::new(node, &address))));
         let inner = Inner {
@@ -73,7 +73,7 @@ impl Peers {
         &self.inner.options
     }
 
-    /// What `node` acknowledged of the log of `shard`.
+    /// Returns the match index tracker of `node` for `shard`.
     pub(crate) fn acknowledged(&self, node: NodeId, shard: u16) -> Arc<Acknowledged> {
         Arc::clone(self.acknowledgements().entry((node, shard)).or_default())
     }
@@ -86,28 +86,27 @@ impl Peers {
         &self.inner.streams
     }
 
-    /// What the connections that this node dialled have carried.
+    /// Returns the counters of the outgoing connections.
     pub fn counters(&self) -> &Arc<Counters> {
         &self.inner.counters
     }
 
-    /// Says where a node is. A connection to another address is given up and its requests fail as lost.
+    /// Sets a node's address. A connection to a different address is closed and its pending requests fail.
     pub fn set_address(&self, node: NodeId, address: &str) {
         let known = self.table().entry(node).or_insert_with(|| Arc::new(Peer::new(node, address))).clone();
         known.set_address(address);
     }
 
-    /// Says where a node is unless that is known.
+    /// Sets a node's address unless one is already known.
     pub(crate) fn suggest_address(&self, node: NodeId, address: &str) {
         self.table().entry(node).or_insert_with(|| Arc::new(Peer::new(node, address)));
     }
 
-    /// Where a node is, as far as that is known.
     pub(crate) fn address(&self, node: NodeId) -> Option<String> {
         self.table().get(&node).map(|peer| peer.address().to_string())
     }
 
-    /// Gives up the connection to a node, and makes none again.
+    /// Closes the connection to `node` and stops reconnecting.
     pub(crate) fn forget(&self, node: NodeId) {
         if let Some(peer) = self.table().remove(&node) {
             peer.forget();
@@ -115,41 +114,44 @@ impl Peers {
         self.acknowledgements().retain(|(of, _), _| *of != node);
     }
 
-    /// Connects to `node` at `address` and hangs up, to see whether that is it. Nothing is kept of it but by which data
-    /// directory the node is known.
+    /// Checks that `node` is at `address` by connecting and disconnecting. The only lasting effect is that
+    /// the node's instance id is registered.
     ///
     /// # Errors
-    /// Why it cannot be reached, or is not the one.
+    /// Fails if the address is unreachable or the handshake fails, for example because a different node is
+    /// there.
     pub(crate) async fn try_address(&self, node: NodeId, address: &str) -> Result<(), Error> {
         let dialled = dial(&self.inner.options, node, &address.into(), self.inner.counters.clone()).await;
         dialled.map(drop).map_err(|error| Error::Unreachable { node, why: error.to_string().into() })
     }
 
-    /// The nodes that are connected now. Nodes that nobody has asked for anything are not.
+    /// Returns the currently connected nodes. A node is not connected until it is first dialled.
     pub fn connected(&self) -> Vec<NodeId> {
         self.table().iter().filter(|(_, peer)| peer.is_up()).map(|(&node, _)| node).collect()
     }
 
-    /// The nodes whose process was gone, as the machines said on which they ran, and news of them.
+    /// Subscribes to refused connections, which indicate that a peer's process is gone.
     pub(crate) fn absent(&self) -> watch::Receiver<Absentees> {
         self.inner.absent.watch()
     }
 
-    /// Connects to every node known, and keeps the connections up from then on.
+    /// Starts connecting to every known node and maintains the connections.
     ///
     /// # Errors
-    /// While this node is shutting down.
+    /// Fails if this node is shutting down.
     pub fn connect(&self) -> Result<(), Error> {
         let nodes: Vec<NodeId> = self.table().keys().copied().collect();
         nodes.into_iter().try_for_each(|node| self.peer(node).map(drop))
     }
 
-    /// Asks `node` for something that another module defines, on behalf of a shard. At most `Options::calls_max` calls
-    /// and `Options::call_bytes_max` bytes are unanswered at a time; further ones wait, until their deadline.
+    /// Sends an application-level call for `shard` to `node` and waits for the response.
+    ///
+    /// At most `Options::calls_max` calls and `Options::call_bytes_max` bytes are in flight per node. Further
+    /// calls wait until their deadline.
     ///
     /// # Errors
-    /// At once when the node is known to be down. [`Error::may_have_happened`] tells whether the call may have had
-    /// an effect.
+    /// Fails immediately if the node is known to be down. [`Error::is_outcome_unknown`] indicates whether a
+    /// failed call may have taken effect.
     pub async fn call(
         &self,
         node: NodeId,
@@ -164,10 +166,10 @@ impl Peers {
         sent.answer(deadline).await
     }
 
-    /// Asks `node` whom it votes for in the group of `shard` now: nobody if it never voted.
+    /// Returns the current vote of `node` in `shard`, or `None` if it has never voted.
     ///
     /// # Errors
-    /// As those of [`Peers::call`].
+    /// See [`Peers::call`].
     pub(crate) async fn vote(
         &self,
         node: NodeId,
@@ -184,7 +186,7 @@ impl Peers {
         link.send(request).await
     }
 
-    /// The peer, whose connection is being kept up from now on.
+    /// Returns the peer, starting its connection task on first use.
     pub(super) fn peer(&self, node: NodeId) -> Result<Arc<Peer>, Error> {
         let peer = self.table().get(&node).cloned().ok_or(Error::NoAddress { node })?;
         if self.inner.stop.is_cancelled() {
@@ -197,7 +199,7 @@ impl Peers {
             let connected = async move {
                 tokio::select! {
                     () = peer.keep_connected(&options, &counters, &absent) => {}
-                    () = peer.is_forgotten() => peer.stop("it is not part of the cluster any more"),
+                    () = peer.is_forgotten() => peer.stop("the peer is no longer a member"),
                     () = stopped => peer.stop("this node is shutting down"),
                 }
             };
@@ -206,8 +208,8 @@ impl Peers {
         Ok(peer)
     }
 
-    /// Closes all connections and waits for their tasks. Requests that are unanswered fail as lost, later ones as
-    /// unreachable.
+    /// Closes all connections and waits for their tasks. Pending requests fail with
+    /// [`Error::ConnectionLost`], later ones with [`Error::Unreachable`].
     pub async fn shutdown(&self) {
         self.inner.stop.cancel();
         self.inner.tasks.close();

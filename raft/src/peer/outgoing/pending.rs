@@ -1,4 +1,4 @@
-//! Requests that wait for their answers.
+//! Table of requests awaiting a response.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,10 +10,10 @@ use tokio::sync::oneshot;
 use crate::peer::Refusal;
 use crate::peer::stream::Permit;
 
-/// What a node answers: a body, or why not.
+/// A response body or a refusal.
 pub(super) type Answer = Result<Bytes, Refusal>;
 
-/// The unanswered requests of one connection, or what ended it.
+/// The pending requests of one connection, or the reason it closed.
 #[derive(Debug)]
 pub(super) struct Pending {
     state: Mutex<State>,
@@ -21,7 +21,8 @@ pub(super) struct Pending {
 
 #[derive(Debug)]
 enum State {
-    /// Those who wait hear of the end in the order of the table, which has to be the same in each run of a simulation's seed.
+    /// Uses a fixed hasher: on close, waiters wake in table order, which must be deterministic for a
+    /// simulation seed.
     Open {
         next: u64,
         waiting: HashMap<u64, Waiting, FixedState>,
@@ -32,7 +33,8 @@ enum State {
 #[derive(Debug)]
 struct Waiting {
     answer: oneshot::Sender<Answer>,
-    /// Given back when the answer comes or is not waited for any more, not when somebody looks at it.
+    /// Released when the response arrives or the request is cancelled, not when the caller reads the
+    /// response.
     _permit: Option<Permit>,
 }
 
@@ -45,10 +47,10 @@ impl Pending {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A number for a new request, and where its answer will come.
+    /// Registers a request and returns its id and the receiver for its response.
     ///
     /// # Errors
-    /// What ended the connection.
+    /// Returns the close reason if the connection is closed.
     pub(super) fn add(&self, permit: Option<Permit>) -> Result<(u64, oneshot::Receiver<Answer>), Arc<str>> {
         match &mut *self.state() {
             State::Closed(why) => Err(why.clone()),
@@ -62,12 +64,12 @@ impl Pending {
         }
     }
 
-    /// Hands an answer over. `false`: nobody waits for it (any more).
+    /// Delivers a response. Returns `false` if the request has no waiter.
     pub(super) fn settle(&self, request: u64, answer: Answer) -> bool {
         self.remove(request).is_some_and(|waiting| waiting.answer.send(answer).is_ok())
     }
 
-    /// Nobody waits for this answer any more.
+    /// Removes a request whose caller stopped waiting.
     pub(super) fn forget(&self, request: u64) {
         self.remove(request);
     }
@@ -79,7 +81,7 @@ impl Pending {
         }
     }
 
-    /// No answers will come any more, and no requests are taken. The first reason stays.
+    /// Fails all pending and future requests. Only the first reason is kept.
     pub(super) fn close(&self, why: Arc<str>) {
         let mut state = self.state();
         if matches!(*state, State::Open { .. }) {
@@ -87,7 +89,7 @@ impl Pending {
         }
     }
 
-    /// What ended the connection, if it has ended.
+    /// Returns the close reason, or `None` if the connection is open.
     pub(super) fn closed(&self) -> Option<Arc<str>> {
         match &*self.state() {
             State::Open { .. } => None,

@@ -1,4 +1,4 @@
-//! Sends a snapshot in pieces, between which everything else passes.
+//! Sends a snapshot in chunks, so that other frames can be interleaved.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use crate::peer::stream::Body;
 use crate::peer::{Error, Kind, Peers, SnapshotSource, wire};
 use crate::types::{NodeId, Types, Vote};
 
-/// A snapshot that openraft wants to be sent.
+/// A snapshot for openraft to send.
 pub(super) type Snapshot<S> = openraft::alias::SnapshotOf<Types, S>;
 
-/// Sends the snapshot and waits until the node has installed it, or has answered with a higher vote.
+/// Sends a snapshot and waits until the node installs it or responds with a higher vote.
 pub(super) async fn send_snapshot<S: SnapshotSource>(
     peers: &Peers,
     node: NodeId,
@@ -47,7 +47,7 @@ pub(super) async fn send_snapshot<S: SnapshotSource>(
     Ok(SnapshotResponse { vote })
 }
 
-/// A transfer that has begun. Dropping it before its end tells the other side to forget it.
+/// A transfer in progress. Dropping it before completion cancels it on the receiver.
 struct Transfer {
     link: Arc<Link>,
     node: NodeId,

@@ -1,12 +1,12 @@
-//! How much may be unanswered on a connection.
+//! In-flight limits of a connection.
 
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
-/// A number of requests, and a number of bytes, that may be unanswered at a time. Who asks waits for room; who is
-/// asked refuses what exceeds it.
+/// Limit on in-flight requests and bytes. The sender waits for budget; the receiver refuses requests that
+/// exceed it.
 #[derive(Debug, Clone)]
 pub(crate) struct Budget {
     requests: Arc<Semaphore>,
@@ -14,7 +14,7 @@ pub(crate) struct Budget {
     bytes_max: u32,
 }
 
-/// Room for one request. Dropping it gives the room back.
+/// Budget held by one request. Released on drop.
 #[derive(Debug)]
 pub(crate) struct Permit {
     _request: OwnedSemaphorePermit,
@@ -31,9 +31,9 @@ impl Budget {
         }
     }
 
-    /// Room for a request of so many bytes, or `None` if there was none before `deadline`. First come, first served.
+    /// Waits in FIFO order for budget for a request of `bytes`. Returns `None` at `deadline`.
     pub(crate) async fn take(&self, bytes: usize, deadline: Instant) -> Option<Permit> {
-        // This overtakes nobody: room that is given back goes to those who wait before it is free.
+        // The fast path is fair: released permits go to waiters before they become available.
         if let Some(permit) = self.take_now(bytes) {
             return Some(permit);
         }
@@ -42,18 +42,18 @@ impl Budget {
             let bytes = self.bytes.clone().acquire_many_owned(self.share(bytes)).await.ok()?;
             Some(Permit { _request: request, _bytes: bytes })
         };
-        // On the heap, lest every request have room for what hardly any comes to.
+        // Box the rare slow path to keep the future of every request small.
         Box::pin(timeout_at(deadline, taken)).await.ok().flatten()
     }
 
-    /// Room for a request of so many bytes if there is some now.
+    /// Acquires budget for a request of `bytes` without waiting.
     pub(crate) fn take_now(&self, bytes: usize) -> Option<Permit> {
         let request = self.requests.clone().try_acquire_owned().ok()?;
         let bytes = self.bytes.clone().try_acquire_many_owned(self.share(bytes)).ok()?;
         Some(Permit { _request: request, _bytes: bytes })
     }
 
-    /// A request larger than the whole budget takes all of it, rather than waiting for ever.
+    /// Caps the cost at the whole budget, so that an oversized request does not wait forever.
     fn share(&self, bytes: usize) -> u32 {
         u32::try_from(bytes).unwrap_or(u32::MAX).min(self.bytes_max)
     }

@@ -1,14 +1,15 @@
-//! The unit of transmission.
+//! Frame format.
 //!
 //! ```text
-//! u32  length of what follows
+//! u32  length of the rest of the frame
 //! u8   kind
 //! u16  shard
-//! u64  request: chosen by whoever asks, repeated in the answer
-//! u32  milliseconds that the request has left when it is sent; 0 in what is not a request
+//! u64  request id: chosen by the caller, echoed in the response
+//! u32  milliseconds until the deadline at send time; 0 if not a request
 //! ...  body
 //! ```
-//! Integers are little endian. This layout belongs to the hello too and so outlives protocol versions.
+//! Integers are little endian. The hello uses this layout too, so it must be the same in all protocol
+//! versions.
 
 use std::time::Duration;
 
@@ -17,18 +18,17 @@ use smallvec::SmallVec;
 
 use super::Kind;
 
-/// Bytes of the length field.
+/// Size of the length field.
 pub(crate) const LENGTH: usize = 4;
-/// Bytes between the length field and the body.
+/// Size of the header between the length field and the body.
 pub(crate) const HEADER: usize = 15;
 
-/// What stands before the body.
+/// Frame header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Header {
     pub(crate) kind: Kind,
     pub(crate) shard: u16,
     pub(crate) request: u64,
-    /// Milliseconds.
     pub(crate) time_left_ms: u32,
 }
 
@@ -38,7 +38,7 @@ impl Header {
         Self { kind, shard, request, time_left_ms }
     }
 
-    /// For what is not a request of its own.
+    /// Creates a header without a shard or deadline, for frames that are not requests.
     pub(crate) fn bare(kind: Kind, request: u64) -> Self {
         Self { kind, shard: 0, request, time_left_ms: 0 }
     }
@@ -47,7 +47,7 @@ impl Header {
         Duration::from_millis(self.time_left_ms.into())
     }
 
-    /// `None`: there is no such kind.
+    /// Returns `None` if the frame kind is unknown.
     pub(super) fn decode(bytes: &[u8; HEADER]) -> Option<Self> {
         let (kind, rest) = bytes.split_first()?;
         let (shard, rest) = rest.split_first_chunk()?;
@@ -72,17 +72,17 @@ impl Header {
     }
 }
 
-/// A frame that was received. The body shares the buffer that was read into.
+/// A received frame. The body shares the read buffer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Frame {
     pub(crate) header: Header,
     pub(crate) body: Bytes,
 }
 
-/// What is sent behind a header: in parts, so that large payloads need not be copied together. Nearly all have one or two.
+/// A frame body in parts, so that large payloads need not be copied. Most bodies have one or two parts.
 pub(crate) type Body = SmallVec<[Bytes; 2]>;
 
-/// A frame that waits to be written.
+/// A frame waiting to be written.
 #[derive(Debug)]
 pub(crate) struct Outgoing {
     header: Header,
@@ -98,10 +98,10 @@ impl Outgoing {
         self.header.kind
     }
 
-    /// The frame's first bytes, and its body.
+    /// Returns the encoded length and header, and the body.
     ///
     /// # Panics
-    /// If the body has 4 GiB or more. Whoever builds frames keeps them below the frame limit.
+    /// Panics if the body is 4 GiB or larger. Callers enforce the much lower frame limit.
     pub(crate) fn into_parts(self) -> ([u8; LENGTH + HEADER], Body) {
         let length = HEADER + body_bytes(&self.body);
         let length =
@@ -110,12 +110,12 @@ impl Outgoing {
     }
 }
 
-/// The size of a body in parts.
+/// Returns the total size of a body's parts.
 pub(crate) fn body_bytes(body: &[Bytes]) -> usize {
     body.iter().map(Bytes::len).sum()
 }
 
-/// The largest body that fits a frame of `frame_bytes_max`.
+/// Returns the maximum body size for a frame of `frame_bytes_max`.
 pub(crate) fn body_bytes_max(frame_bytes_max: usize) -> usize {
     frame_bytes_max - HEADER
 }

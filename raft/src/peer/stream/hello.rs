@@ -1,6 +1,7 @@
-//! The first exchange on a connection: do these two mean each other?
+//! The hello exchange, which verifies that both ends reached the intended node.
 //!
-//! Whoever dials says who it is and whom it wants; the other agrees, or says why not and closes.
+//! The dialler sends its own id and the id that it expects. The acceptor either welcomes it, or sends a
+//! rejection and closes the connection.
 
 use std::time::Duration;
 
@@ -16,11 +17,12 @@ use crate::peer::acquaintances::Unacquainted;
 use crate::peer::{Options, tls};
 use crate::types::NodeId;
 
-/// What marks a stream as ours.
+/// Identifies the peer protocol.
 const MAGIC: [u8; 8] = *b"flashpee";
-/// The version of everything that follows the hello. A later version may speak an earlier one to those who know no other.
+/// Version of the protocol after the hello. A newer release may fall back to an older version for older
+/// peers.
 const PROTOCOL: u16 = 1;
-/// The largest frame of the hello, in bytes.
+/// Maximum size of a hello frame, in bytes.
 const HELLO_BYTES_MAX: usize = 1024;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -30,36 +32,36 @@ pub(crate) struct Hello {
     pub(crate) cluster: String,
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
-    /// The data directory that `from` is known by.
+    /// Data directory instance id of `from`.
     pub(crate) instance: u128,
 }
 
-/// What is said instead of a welcome.
+/// Response to a hello that is not accepted.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Dismissal {
     pub(crate) reason: String,
-    /// Whether the one that is turned away is known by another data directory, or is retired: it is to end.
+    /// Whether the dialler must exit, because it is retired or registered with a different data directory.
     pub(crate) stranger: bool,
 }
 
-/// Why two ends of a connection do not talk.
+/// Error in the hello exchange.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HelloError {
-    #[error("the hello was not exchanged within {0:?}")]
+    #[error("the hello timed out after {0:?}")]
     Silent(Duration),
     #[error(transparent)]
     Read(#[from] ReadError),
-    #[error("writing the hello failed: {0}")]
+    #[error("failed to write the hello: {0}")]
     Write(#[from] std::io::Error),
-    #[error("the other side closed the connection instead of a hello")]
+    #[error("the peer closed the connection before the hello")]
     Closed,
-    #[error("the other side does not speak this protocol: {0}")]
+    #[error("the peer uses a different protocol: {0}")]
     Foreign(String),
-    #[error("turned away by the other side: {0}")]
+    #[error("rejected by the peer: {0}")]
     TurnedAway(String),
     #[error("{0}")]
     Mismatch(String),
-    #[error("it says that it is node {from} of cluster {cluster:?}, and its certificate does not")]
+    #[error("the peer claims to be node {from} of cluster {cluster:?}, but its certificate does not match")]
     Impostor { from: NodeId, cluster: String },
     #[error(transparent)]
     Unproven(#[from] tls::Unproven),
@@ -67,7 +69,7 @@ pub(crate) enum HelloError {
     Unacquainted(#[from] Unacquainted),
 }
 
-/// What is known once both sides agreed.
+/// A connection that has completed the hello.
 #[derive(Debug)]
 pub(crate) struct Greeted<R, W> {
     /// The node at the other end.
@@ -76,7 +78,7 @@ pub(crate) struct Greeted<R, W> {
     pub(crate) writer: W,
 }
 
-/// Says hello to `to`, over a stream that this node opened.
+/// Performs the hello with node `to` on an outgoing connection.
 pub(crate) async fn greet<R, W>(
     mut reader: FrameReader<R>,
     mut writer: W,
@@ -101,7 +103,7 @@ where
     let welcome = match answer.header.kind {
         Kind::Welcome => welcomed(&answer, &hello)?,
         Kind::TurnedAway => return Err(turned_away(&answer, options)),
-        kind => return Err(HelloError::Foreign(format!("its first frame is a {kind:?}"))),
+        kind => return Err(HelloError::Foreign(format!("unexpected first frame {kind:?}"))),
     };
     options.acquaintances.meet(welcome.from, welcome.instance).await?;
     let node = welcome.from;
@@ -109,8 +111,9 @@ where
     Ok(Greeted { node, reader, writer })
 }
 
-/// Hears the hello on a stream that another node opened, and agrees or turns it away. Who has shown a certificate must be the
-/// node that this names: anybody else gets no answer.
+/// Reads the hello on an incoming connection, then welcomes or rejects the peer.
+///
+/// A peer whose certificate does not name the node id that it claims gets no response.
 pub(crate) async fn admit<R, W>(
     mut reader: FrameReader<R>,
     mut writer: W,
@@ -150,16 +153,16 @@ async fn agree(hello: &Hello, options: &Options) -> Result<(), HelloError> {
 
 fn heard(frame: &Frame) -> Result<Hello, HelloError> {
     if frame.header.kind != Kind::Hello {
-        return Err(HelloError::Foreign(format!("its first frame is a {:?}", frame.header.kind)));
+        return Err(HelloError::Foreign(format!("unexpected first frame {:?}", frame.header.kind)));
     }
     let hello: Hello = codec::decode(&frame.body).map_err(|error| HelloError::Foreign(error.to_string()))?;
     match hello.magic {
         MAGIC => Ok(hello),
-        magic => Err(HelloError::Foreign(format!("its hello begins with {}", magic.escape_ascii()))),
+        magic => Err(HelloError::Foreign(format!("unexpected magic bytes {}", magic.escape_ascii()))),
     }
 }
 
-/// What keeps the two apart, in words that name both.
+/// Describes a protocol, cluster or node id mismatch. Both sides log the message, so it names both nodes.
 fn mismatch(hello: &Hello, options: &Options) -> Option<String> {
     let Options { cluster, node, .. } = options;
     let Hello { from, to, protocol, .. } = hello;
@@ -189,10 +192,10 @@ fn welcomed(answer: &Frame, hello: &Hello) -> Result<Hello, HelloError> {
     if welcome == expected {
         return Ok(welcome);
     }
-    Err(HelloError::Mismatch(format!("said {hello:?} and was answered {welcome:?}")))
+    Err(HelloError::Mismatch(format!("sent {hello:?} but received {welcome:?}")))
 }
 
-/// Why this node was turned away. To be a stranger to one of the others is the end of it.
+/// Converts a rejection into an error, and evicts this node if the rejection is permanent.
 fn turned_away(answer: &Frame, options: &Options) -> HelloError {
     match codec::decode::<Dismissal>(&answer.body) {
         Ok(Dismissal { reason, stranger }) => {
@@ -201,7 +204,7 @@ fn turned_away(answer: &Frame, options: &Options) -> HelloError {
             }
             HelloError::TurnedAway(reason)
         }
-        Err(error) => HelloError::TurnedAway(format!("for a reason that cannot be read: {error}")),
+        Err(error) => HelloError::TurnedAway(format!("the reason cannot be decoded: {error}")),
     }
 }
 

@@ -1,49 +1,49 @@
-//! What a frame is.
+//! Frame kinds.
 
-/// What a frame is. The numbers are the wire format: they are never reused.
+/// Type of a frame. The numbers are part of the wire format and must never be reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Kind {
-    /// The first frame of whoever dials.
+    /// The dialler's first frame.
     Hello = 1,
-    /// The answer to a hello that is welcome.
+    /// Accepts a hello.
     Welcome = 2,
-    /// The answer to a hello that is not, before the connection is closed.
+    /// Rejects a hello before the connection is closed.
     TurnedAway = 3,
-    /// Are you there?
+    /// Keepalive request.
     Ping = 4,
-    /// I am.
+    /// Keepalive response.
     Pong = 5,
-    /// Append entries, in order with the others of the same shard.
+    /// Appends entries, in order with other appends of the same shard.
     Append = 16,
-    /// Append nothing: a leader's sign of life, which overtakes appends.
+    /// An empty append from the leader. Overtakes queued appends.
     Heartbeat = 17,
-    /// Ask for a vote.
+    /// Requests a vote.
     Vote = 18,
-    /// Ask whether a vote would be given.
+    /// Checks whether a vote would be granted.
     PreVote = 19,
-    /// Hand leadership over.
+    /// Transfers leadership.
     TransferLeader = 20,
-    /// A snapshot is coming.
+    /// Starts a snapshot transfer.
     SnapshotBegin = 21,
-    /// A piece of a snapshot.
+    /// One chunk of a snapshot.
     SnapshotChunk = 22,
-    /// The snapshot is complete: install it.
+    /// Completes a snapshot transfer and installs the snapshot.
     SnapshotEnd = 23,
-    /// The snapshot is not needed any more. Has no answer.
+    /// Cancels a snapshot transfer. Has no response.
     SnapshotCancel = 24,
-    /// Ask whom the vote is for. Is answered at once, from memory.
+    /// Requests the node's current vote. Served immediately from memory.
     ShowVote = 25,
-    /// A call that another module defines.
+    /// An application-level call.
     Call = 32,
-    /// The answer to a request.
+    /// A successful response.
     Answer = 64,
-    /// The answer to a request that was not carried out, or not to the end.
+    /// Response to a request that was not executed, or not completed.
     Refusal = 65,
 }
 
 impl Kind {
-    /// The kind with this number, if there is one.
+    /// Returns `None` for an unknown number.
     pub(crate) fn from_byte(byte: u8) -> Option<Self> {
         Some(match byte {
             1 => Self::Hello,

@@ -1,4 +1,4 @@
-//! Frames on a byte stream: the format, reading and writing, the hello, and what may be in flight.
+//! Framing on a byte stream: format, reading, writing, the hello exchange and in-flight limits.
 
 mod budget;
 mod frame;
@@ -7,7 +7,7 @@ mod kind;
 mod outbox;
 mod read;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+#[allow(clippy::unwrap_used, reason = "tests may panic")]
 mod tests;
 mod write;
 

@@ -1,38 +1,38 @@
-//! What waits to be written to a connection.
+//! Two-priority queue of frames waiting to be written to a connection.
 
 use tokio::sync::mpsc::{self, error::TrySendError};
 
 use super::Outgoing;
 
-/// Which queue a frame waits in. Urgent frames go first.
+/// Priority of a frame. Urgent frames are written first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Class {
-    /// Small, and late is as bad as never: votes, heartbeats, their answers, pings.
+    /// Small, latency-critical frames: votes, heartbeats, their responses, and pings.
     Urgent,
-    /// All else. In order.
+    /// All other frames, in order.
     Bulk,
 }
 
-/// The connection is gone; the frame was not sent.
+/// The connection is closed and the frame was not sent.
 #[derive(Debug, thiserror::Error)]
 #[error("the connection is closed")]
 pub(crate) struct Closed;
 
-/// Puts frames where the connection's writer finds them.
+/// Sending half of the queue.
 #[derive(Debug)]
 pub(crate) struct Outbox {
     urgent: mpsc::Sender<Outgoing>,
     bulk: mpsc::Sender<Outgoing>,
 }
 
-/// Where the writer takes frames from.
+/// Receiving half of the queue, owned by the connection's writer.
 #[derive(Debug)]
 pub(crate) struct Queued {
     urgent: mpsc::Receiver<Outgoing>,
     bulk: mpsc::Receiver<Outgoing>,
 }
 
-/// An outbox for at most so many frames of each class. Their bytes are bounded by the budgets of those who send.
+/// Creates a queue with the given capacities in frames. The senders' budgets bound the bytes.
 pub(crate) fn outbox(urgent_max: usize, bulk_max: usize) -> (Outbox, Queued) {
     let (urgent, urgent_queued) = mpsc::channel(urgent_max);
     let (bulk, bulk_queued) = mpsc::channel(bulk_max);
@@ -47,24 +47,25 @@ impl Outbox {
         }
     }
 
-    /// Waits for room. Cancel safe: a frame is queued or dropped.
+    /// Queues a frame, waiting for capacity. Cancel safe: the frame is either queued or dropped.
     pub(crate) async fn send(&self, class: Class, frame: Outgoing) -> Result<(), Closed> {
         self.queue(class).send(frame).await.map_err(|_| Closed)
     }
 
-    /// Queues the frame if there is room at once, and gives it back if there is not. This overtakes nobody who waits for room.
+    /// Queues a frame without waiting, or returns it if the queue is full or closed. Never overtakes a
+    /// waiting sender.
     pub(crate) fn send_now(&self, class: Class, frame: Outgoing) -> Result<(), Outgoing> {
         self.queue(class).try_send(frame).map_err(TrySendError::into_inner)
     }
 
-    /// Queues the frame if there is room at once, and drops it if there is not.
+    /// Queues a frame without waiting, or drops it. Returns whether it was queued.
     pub(crate) fn offer(&self, class: Class, frame: Outgoing) -> bool {
         self.send_now(class, frame).is_ok()
     }
 }
 
 impl Queued {
-    /// The next frame, as soon as there is one; `None` when nobody can send any more.
+    /// Waits for the next frame. Returns `None` once the queue is empty and the sender is dropped.
     pub(super) async fn next(&mut self) -> Option<Outgoing> {
         tokio::select! {
             biased;
@@ -74,7 +75,7 @@ impl Queued {
         }
     }
 
-    /// The next frame if one is there.
+    /// Returns the next frame without waiting.
     pub(super) fn next_now(&mut self) -> Option<Outgoing> {
         self.urgent.try_recv().or_else(|_| self.bulk.try_recv()).ok()
     }

@@ -1,4 +1,4 @@
-//! Takes frames off a byte stream.
+//! Reads frames from a byte stream.
 
 use std::io;
 use std::sync::Arc;
@@ -9,34 +9,34 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use super::frame::{Frame, HEADER, Header, LENGTH};
 use crate::peer::counters::{Counters, Direction};
 
-/// What is read at a time, at least, in bytes.
+/// Minimum growth of the read buffer, in bytes.
 const READ_BYTES: usize = 64 << 10;
 
-/// Why there is no further frame.
+/// Error reading a frame.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReadError {
-    #[error("reading failed: {0}")]
+    #[error("read failed: {0}")]
     Io(#[from] io::Error),
-    #[error("the stream ended inside a frame")]
+    #[error("the stream ended in the middle of a frame")]
     Truncated,
-    #[error("a frame of {bytes} bytes was announced, {bytes_max} are allowed")]
+    #[error("frame length {bytes} exceeds the limit of {bytes_max} bytes")]
     TooLarge { bytes: usize, bytes_max: usize },
-    #[error("it speaks HTTP: this is where clients reach a node, and not where nodes do")]
+    #[error("received HTTP: this is a client address, not a peer address")]
     Http,
-    #[error("a frame of {bytes} bytes was announced, which is too short to be one")]
+    #[error("frame length {bytes} is shorter than a header")]
     TooShort { bytes: usize },
-    #[error("a frame of the unknown kind {kind}")]
+    #[error("unknown frame kind {kind}")]
     UnknownKind { kind: u8 },
 }
 
 impl ReadError {
-    /// Whether the other side sent what it should not, as opposed to the connection breaking.
+    /// Returns whether the peer violated the protocol, as opposed to the connection breaking.
     pub(crate) fn is_malformed(&self) -> bool {
         !matches!(self, Self::Io(_) | Self::Truncated)
     }
 }
 
-/// Reads frames. Memory grows with what has arrived, never with what was announced.
+/// Frame reader. Its buffer grows with the bytes received, never with the declared frame length.
 #[derive(Debug)]
 pub(crate) struct FrameReader<R> {
     io: R,
@@ -50,15 +50,15 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Self { io, buffer: BytesMut::new(), bytes_max, counters }
     }
 
-    /// Frames of at most `bytes` are taken from now on.
+    /// Sets the maximum size of subsequent frames.
     pub(crate) fn limit(&mut self, bytes: usize) {
         self.bytes_max = bytes;
     }
 
-    /// The next frame, or `None` at a clean end. Cancel safe.
+    /// Returns the next frame, or `None` at a clean end of stream. Cancel safe.
     ///
     /// # Errors
-    /// After an error the stream has no frame boundaries any more: it is to be closed.
+    /// After an error, frame boundaries are lost and the stream must be closed.
     pub(crate) async fn next(&mut self) -> Result<Option<Frame>, ReadError> {
         loop {
             let missing = match self.missing()? {
@@ -74,15 +74,15 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// The next frame if all of it was read already.
+    /// Returns the next frame if it is already fully buffered.
     ///
     /// # Errors
-    /// As those of [`FrameReader::next`].
+    /// See [`FrameReader::next`].
     pub(crate) fn next_now(&mut self) -> Result<Option<Frame>, ReadError> {
         (self.missing()? == 0).then(|| self.take()).transpose()
     }
 
-    /// How many bytes of the frame at the front have not arrived.
+    /// Returns the number of bytes still missing from the first buffered frame.
     fn missing(&self) -> Result<usize, ReadError> {
         let Some(length) = self.buffer.first_chunk::<LENGTH>() else {
             return Ok(LENGTH + HEADER - self.buffer.len());
@@ -100,11 +100,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Ok((LENGTH + bytes).saturating_sub(self.buffer.len()))
     }
 
-    /// Takes the frame at the front, all of which has arrived.
+    /// Removes the first frame, which must be fully buffered.
     fn take(&mut self) -> Result<Frame, ReadError> {
         let bytes = usize::try_from(self.buffer.get_u32_le()).unwrap_or(usize::MAX);
         let mut body = self.buffer.split_to(bytes);
-        let head = body.first_chunk::<HEADER>().expect("a frame shorter than its header was turned away");
+        let head = body.first_chunk::<HEADER>().expect("frames shorter than a header are rejected earlier");
         let Some(header) = Header::decode(head) else {
             return Err(ReadError::UnknownKind { kind: head[0] });
         };
@@ -113,7 +113,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Ok(Frame { header, body: body.freeze() })
     }
 
-    /// Doubling what is there follows a large frame in few steps and believes no announcement.
+    /// Grows the buffer by at most doubling it, which reaches a large frame in few steps without trusting its
+    /// declared length.
     fn make_room(&mut self, missing: usize) {
         let spare = self.buffer.capacity() - self.buffer.len();
         if spare < missing.min(READ_BYTES / 16) || spare == 0 {
@@ -121,7 +122,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// Bytes that are allocated for what has arrived.
+    /// Returns the capacity of the read buffer.
     #[cfg(test)]
     pub(super) fn memory(&self) -> usize {
         self.buffer.capacity()

@@ -1,4 +1,4 @@
-//! Frames over streams in memory.
+//! Framing tests over in-memory streams.
 
 use std::io;
 use std::pin::Pin;
@@ -21,7 +21,7 @@ fn frame(request: u64, body: &[u8]) -> Outgoing {
     Outgoing::new(header, smallvec![Bytes::copy_from_slice(body)])
 }
 
-/// What `write_frames` makes of these frames, once nobody can send any more.
+/// Writes `frames` with `write_frames`, and returns the output and the number of write calls.
 async fn written(frames: impl IntoIterator<Item = (Class, Outgoing)>) -> (Vec<u8>, usize) {
     let (outbox, queued) = outbox(100, 100);
     for (class, frame) in frames {
@@ -34,7 +34,7 @@ async fn written(frames: impl IntoIterator<Item = (Class, Outgoing)>) -> (Vec<u8
     (state.bytes.clone(), state.calls)
 }
 
-/// Takes everything, and counts the calls.
+/// A writer that accepts everything and counts write calls.
 #[derive(Debug, Clone, Default)]
 struct Sink {
     state: Arc<Mutex<Written>>,
@@ -160,7 +160,7 @@ async fn memory_follows_what_has_arrived_and_not_what_was_announced() {
         far.write_all(&vec![16; arrived]).await.unwrap();
         assert!(timeout(Duration::from_millis(20), reader.next()).await.is_err());
         let memory = reader.memory();
-        assert!(memory <= (arrived * 4).max(200_000), "{memory} bytes for {arrived} that have arrived");
+        assert!(memory <= (arrived * 4).max(200_000), "{memory} bytes allocated for {arrived} received");
     }
 }
 
@@ -174,7 +174,7 @@ async fn a_budget_gives_room_back_and_refuses_what_is_too_much() {
     assert!(budget.take(0, Instant::now() + Duration::from_millis(20)).await.is_none());
     drop((first, second));
     let whole = budget.take(5_000, Instant::now() + Duration::from_secs(5)).await;
-    assert!(whole.is_some(), "what exceeds the budget takes all of it");
+    assert!(whole.is_some(), "an oversized request takes the whole budget");
     assert!(budget.take_now(1).is_none());
 }
 
@@ -208,14 +208,16 @@ async fn a_hello_is_agreed_on_or_both_sides_know_why_not() {
         (options(2), 2, "node 2 dialled itself"),
     ];
     let far = options(2);
-    far.acquaintances.meet(1, 77).await.expect("it was new then");
+    far.acquaintances.meet(1, 77).await.expect("first registration");
     let near = options(1);
     let words = near.acquaintances.clone();
     let cases = cases.map(|(near, to, why)| (near, to, options(2), why));
-    let stranger = (near, 2, far, "node 1 is known by another data directory");
+    let stranger = (near, 2, far, "node 1 is registered with a different data directory");
     for (near, to, far, why) in cases.into_iter().chain([stranger]) {
-        let (Err(near), Err(far)) = hello(near, to, far).await else { panic!("agreed on {why}") };
+        let (Err(near), Err(far)) = hello(near, to, far).await else {
+            panic!("hello succeeded despite: {why}")
+        };
         assert!(near.contains(why) && far.contains(why), "{near}; {far}");
     }
-    assert!(words.disowned().await.contains("bring its old directory back"));
+    assert!(words.disowned().await.contains("restore access to its original directory"));
 }

@@ -1,4 +1,4 @@
-//! Writes what waits in an outbox, several frames with one system call.
+//! Writes queued frames, batching several into one system call.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -13,15 +13,15 @@ use super::Outgoing;
 use super::outbox::Queued;
 use crate::peer::counters::{Counters, Direction};
 
-/// No further frame is taken into a batch that has so many bytes: an urgent one waits for one batch at most.
+/// Size at which a batch stops growing. An urgent frame waits for at most one batch.
 const BATCH_BYTES: usize = 256 << 10;
-/// Parts below this are copied together; larger ones are handed to the kernel where they are.
+/// Parts smaller than this are copied into one buffer. Larger ones are written in place.
 const COPY_BELOW: usize = 4 << 10;
 
-/// Writes until nobody can send any more.
+/// Writes frames until the send queue is closed and empty.
 ///
 /// # Errors
-/// When writing fails, or a batch takes longer than `write_timeout`.
+/// Fails if a write fails or a batch takes longer than `write_timeout`.
 pub(crate) async fn write_frames<W: AsyncWrite + Unpin>(
     mut io: W,
     mut queued: Queued,
@@ -49,7 +49,7 @@ pub(crate) async fn write_frames<W: AsyncWrite + Unpin>(
     io.shutdown().await
 }
 
-/// Frames on their way to the kernel.
+/// Frames for one vectored write.
 #[derive(Debug, Default)]
 struct Batch {
     parts: VecDeque<Bytes>,

@@ -1,4 +1,4 @@
-//! What a node shows to others, and whose word it takes for who they are.
+//! A node's certificate, private key and trusted CAs.
 
 use std::sync::Arc;
 
@@ -12,41 +12,41 @@ use rustls::sign::CertifiedKey;
 use super::name::{name, names};
 use crate::types::NodeId;
 
-/// A node's certificate with its key, and the authorities that vouch for the others.
+/// A node's certificate and key, and the CAs that it trusts for peers.
 #[derive(Clone, Debug)]
 pub struct Credentials {
     pub(super) own: Arc<CertifiedKey>,
     pub(super) authorities: Arc<RootCertStore>,
-    /// What checks who dials: made once, since strangers can ask for it.
+    /// Verifier for client certificates. Built once, because unauthenticated hosts can trigger handshakes.
     pub(super) callers: Arc<dyn ClientCertVerifier>,
 }
 
-/// Why a node could not prove with this who it is, or not find out who others are.
+/// Error building [`Credentials`].
 #[derive(Debug, thiserror::Error)]
 pub enum Unfit {
-    /// The certificate cannot be read, or the key is another one's.
-    #[error("the certificate and its key cannot be used: {0}")]
+    /// The certificate is invalid or does not match the key.
+    #[error("invalid certificate or key: {0}")]
     Key(rustls::Error),
-    /// It is another node's certificate, or none of a node.
-    #[error("the certificate does not name this node: {wanted} must be among its alternative names")]
+    /// The certificate does not name this node.
+    #[error("the certificate does not name this node: its subject alternative names must include {wanted}")]
     Unnamed {
-        /// The name that it takes.
+        /// The required subject alternative name.
         wanted: String,
     },
-    /// An authority cannot be read.
-    #[error("a certificate of the CA cannot be used: {0}")]
+    /// A CA certificate is invalid.
+    #[error("invalid CA certificate: {0}")]
     Authority(rustls::Error),
-    /// There is no authority.
-    #[error("there is no certificate of a CA")]
+    /// No CA certificate was provided.
+    #[error("no CA certificate found")]
     NoAuthority,
 }
 
 impl Credentials {
-    /// What `node` of `cluster` shows: `chain`, its own certificate first, and `key`. It believes those for whom one of
-    /// `authorities` vouches.
+    /// Builds the credentials of `node` in `cluster`. `chain` starts with the node's own certificate, and
+    /// `authorities` are the trusted CAs.
     ///
     /// # Errors
-    /// [`Unfit`] tells what does not fit together.
+    /// See [`CredentialsError`].
     pub fn new(
         cluster: &str,
         node: NodeId,
@@ -68,8 +68,8 @@ impl Credentials {
     }
 }
 
-/// What does the arithmetic. It is handed to whoever needs it: a library that installed one for the whole process would
-/// decide for others.
+/// Returns the crypto provider. It is passed explicitly, because a library should not install a process-wide
+/// default.
 pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

@@ -1,4 +1,4 @@
-//! What a node that is dialled must show.
+//! Verifies the certificate of a dialled node.
 
 use std::sync::Arc;
 
@@ -12,7 +12,8 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, Sign
 use super::name::names;
 use crate::types::NodeId;
 
-/// A certificate that names this one node, for which an authority vouches. Names of hosts do not count: a node may move.
+/// Requires a certificate from a trusted CA that names one specific node. Host names are ignored, because a
+/// node may move.
 #[derive(Debug)]
 pub(super) struct Expected {
     pub(super) cluster: String,
@@ -52,7 +53,7 @@ impl ServerCertVerifier for Expected {
         _cert: &CertificateDer<'_>,
         _dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Err(Error::General("nodes speak TLS 1.3 alone".to_owned()))
+        Err(Error::General("peer connections require TLS 1.3".to_owned()))
     }
 
     fn verify_tls13_signature(

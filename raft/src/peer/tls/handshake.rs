@@ -1,4 +1,4 @@
-//! Both ends of the handshake between two nodes.
+//! Client and server sides of the TLS handshake between nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,41 +21,41 @@ use super::{Credentials, Unproven};
 use crate::peer::Stream;
 use crate::types::NodeId;
 
-/// What both sides must mean to speak. A node's certificate may also serve its clients; nobody can lead a connection of one
-/// kind to a listener of the other.
+/// ALPN protocol id. A node may use the same certificate for HTTP clients, so this prevents redirecting a
+/// connection between the two listeners.
 const PROTOCOL: &[u8] = b"flashsale-peer";
-/// How long whoever is not believed may take to hear so, and how many bytes it may still say.
+/// Time and byte limits for draining a connection after a failed handshake.
 const LEAVE_WITHIN: Duration = Duration::from_millis(100);
 const LAST_WORDS: u64 = 4_096;
 
-/// Proves to other nodes which one this is, and has them prove which they are. A clone does the same.
+/// Mutual TLS for peer connections.
 ///
-/// Credentials are looked at for each connection, so new ones count from the next on; connections that are there stay.
-/// Nothing is resumed: a node dials another once in a long while, and a ticket would let it in by credentials that may not be
-/// believed any more.
+/// Credentials are read for each new connection, so a rotation does not affect existing ones. Session
+/// resumption is disabled: nodes reconnect rarely, and a ticket could admit a peer whose credentials are no
+/// longer trusted.
 #[derive(Clone, Debug)]
 pub struct Tls {
     credentials: watch::Receiver<Arc<Credentials>>,
 }
 
 impl Tls {
-    /// With the newest of `credentials`, at any time.
+    /// Creates a handle that always uses the latest value of `credentials`.
     pub fn new(credentials: watch::Receiver<Arc<Credentials>>) -> Tls {
         Tls { credentials }
     }
 
-    /// Encrypts a stream that this node opened, if `node` of `cluster` is at its other end. Else that end gets nothing but the
-    /// beginning of a handshake. Takes as long as it takes: the caller has a deadline.
+    /// Performs the client handshake and verifies that the peer is `node` of `cluster`. An unverified peer
+    /// receives only the start of the handshake. The caller must apply a timeout.
     pub(crate) async fn call(&self, stream: Stream, cluster: &str, node: NodeId) -> Result<Stream, Unproven> {
         let config = TlsConnector::from(Arc::new(self.calling(cluster, node)));
-        // The name that a handshake has a place for. Not sent: `Expected` knows better whom it wants.
-        let name = ServerName::try_from("node").expect("it has the form of a host's name");
+        // rustls requires a server name. It is not sent, and `NodeCertVerifier` ignores it.
+        let name = ServerName::try_from("node").expect("valid DNS name");
         let Stream { reader, writer } = stream;
         Ok(halves(config.connect(name, join(reader, writer)).await?))
     }
 
-    /// Encrypts a stream that another opened, if an authority vouches for its certificate, which is given too. Else that end
-    /// gets nothing but a handshake. Takes as long as it takes: the caller has a deadline.
+    /// Performs the server handshake and returns the stream with the peer's CA-verified certificate. An
+    /// unverified peer receives only handshake messages. The caller must apply a timeout.
     pub(crate) async fn answer(&self, stream: Stream) -> Result<(Stream, CertificateDer<'static>), Unproven> {
         let config = TlsAcceptor::from(Arc::new(self.answering()));
         let Stream { reader, writer } = stream;
@@ -79,7 +79,7 @@ impl Tls {
         let expected = Expected { cluster, node, authorities, provider: Arc::clone(&provider) };
         let mut config = ClientConfig::builder_with_details(provider, Arc::new(WallClock))
             .with_protocol_versions(&[&TLS13])
-            .expect("ring has what TLS 1.3 takes")
+            .expect("ring supports TLS 1.3")
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(expected))
             .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(own))));
@@ -94,7 +94,7 @@ impl Tls {
         let Credentials { own, callers, .. } = &*credentials;
         let mut config = ServerConfig::builder_with_details(provider(), Arc::new(WallClock))
             .with_protocol_versions(&[&TLS13])
-            .expect("ring has what TLS 1.3 takes")
+            .expect("ring supports TLS 1.3")
             .with_client_cert_verifier(Arc::clone(callers))
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(own))));
         config.alpn_protocols = vec![PROTOCOL.to_vec()];
@@ -104,24 +104,23 @@ impl Tls {
     }
 }
 
-/// Waits a moment for the other side to close, or to fall silent: a stream that is closed on what it still says is reset, and what
-/// it was told, which is why it is not believed, may be lost with it.
+/// Briefly drains the stream before closing it. Closing with unread data resets the connection, which could
+/// discard the alert that explains the rejection to the peer.
 async fn take_leave(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
     let last_words = async {
         stream.shutdown().await?;
         copy(&mut stream.take(LAST_WORDS), &mut sink()).await
     };
-    // Whether it does is up to the other side.
+    // Best effort: the peer may never close its side.
     drop(timeout(LEAVE_WITHIN, last_words).await);
 }
 
-/// The two directions, which are used apart.
 fn halves(encrypted: impl AsyncRead + AsyncWrite + Send + 'static) -> Stream {
     let (reader, writer) = split(encrypted);
     Stream { reader: Box::new(reader), writer: Box::new(writer) }
 }
 
-/// What certificates are valid by: the clock that all of a node reads.
+/// Time source for certificate validity: the node's shared wall clock.
 #[derive(Debug)]
 struct WallClock;
 

@@ -1,10 +1,10 @@
-//! Mutual TLS between nodes: each proves which node it is before a byte of ours passes (ADR 16).
+//! Mutual TLS between nodes. Both ends are authenticated before any protocol data is exchanged (ADR 16).
 //!
-//! - [`Credentials`]: what a node shows to others, and whose word it takes for who they are.
-//! - [`Tls`]: both ends of the handshake, over whatever carries the bytes.
-//! - `name.rs`: how a certificate names a node.
-//! - `expected.rs`: what a node that is dialled must show.
-//! - `unproven.rs`: why a handshake came to nothing, in words that stay the same from one attempt to the next.
+//! - [`Credentials`]: a node's certificate, key and trusted CAs.
+//! - [`Tls`]: the client and server handshakes, over any transport.
+//! - `name.rs`: the node identity in a certificate.
+//! - `verifier.rs`: verification of a dialled node's certificate.
+//! - `error.rs`: handshake errors, with messages that are stable across attempts.
 
 mod credentials;
 mod expected;

@@ -1,17 +1,17 @@
-//! How a certificate names a node.
+//! The node identity in a certificate.
 
 use rustls::pki_types::CertificateDer;
 use webpki::EndEntityCert;
 
 use crate::types::NodeId;
 
-/// The name of a node of `cluster`: a URI, which stands among the subject's alternative names. Names of hosts may stand beside
-/// it, and say nothing to other nodes; there are no wildcards.
+/// Returns the URI that identifies `node` of `cluster` as a subject alternative name. Peers ignore DNS names
+/// in the certificate, and wildcards are not supported.
 pub fn name(cluster: &str, node: NodeId) -> String {
     format!("flashsale://{cluster}/node/{node}")
 }
 
-/// Whether a certificate names `node` of `cluster`. Whether anybody vouches for it is another question.
+/// Returns whether `certificate` names `node` of `cluster`. Does not verify the certificate chain.
 pub fn names(certificate: &CertificateDer<'_>, cluster: &str, node: NodeId) -> bool {
     let wanted = name(cluster, node);
     EndEntityCert::try_from(certificate)

@@ -1,27 +1,27 @@
-//! Why a handshake came to nothing.
+//! TLS handshake errors.
 
 use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
-/// Why a handshake came to nothing. The words of one reason stay the same, so that the log has them once for an outage.
+/// Error in a TLS handshake. Messages are stable across attempts, so that an outage is logged only once.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unproven {
-    #[error("it shows no certificate")]
+    #[error("the peer presented no certificate")]
     Nothing,
-    #[error("its certificate has expired, or its clock or this one is wrong")]
+    #[error("the peer's certificate has expired, or the clock of either node is wrong")]
     Expired,
-    #[error("its certificate is not valid yet, or its clock or this one is wrong")]
+    #[error("the peer's certificate is not valid yet, or the clock of either node is wrong")]
     Early,
-    #[error("no CA that is known here vouches for its certificate")]
+    #[error("the peer's certificate is not signed by a trusted CA")]
     Stranger,
-    #[error("its certificate names another node, or none")]
+    #[error("the peer's certificate names another node, or none")]
     Misnamed,
-    #[error("it does not take this node's certificate ({0:?})")]
+    #[error("the peer rejected this node's certificate ({0:?})")]
     Refused(AlertDescription),
-    #[error("it does not speak TLS")]
+    #[error("the peer does not use TLS")]
     Plain,
-    #[error("it closed the connection in the midst of the TLS handshake; perhaps it speaks no TLS")]
+    #[error("the peer closed the connection during the TLS handshake; it may not use TLS")]
     Closed,
     #[error("the TLS handshake failed: {0}")]
     Failed(io::Error),
@@ -51,8 +51,8 @@ impl From<io::Error> for Unproven {
 }
 
 impl Unproven {
-    /// That the other side does not take this node's certificate, if that is what `error` says. In TLS 1.3 whoever dials
-    /// learns of it only when it reads.
+    /// Returns the peer's rejection of this node's certificate if `error` is a TLS alert. In TLS 1.3, the
+    /// client learns of it only on its first read.
     pub(crate) fn refused(error: &io::Error) -> Option<Unproven> {
         match error.get_ref()?.downcast_ref::<Error>()? {
             Error::AlertReceived(alert) => Some(Unproven::Refused(*alert)),

@@ -1,7 +1,7 @@
-//! Appends: a head by codec, then the entries' payloads as they are.
+//! Append encoding: a codec-encoded header followed by the raw entry payloads.
 //!
 //! ```text
-//! u32 length of the head, little endian | head | payload | payload | ...
+//! u32 header length, little endian | header | payload | payload | ...
 //! ```
 
 use bincode::{Decode, Encode};
@@ -15,20 +15,20 @@ use crate::mirror::{LogId, Membership, Vote};
 use crate::peer::stream::Body;
 use crate::types::{self, Payload, Types};
 
-/// The largest head, in bytes. It keeps what a decoder can be told to allocate in proportion.
+/// Maximum header size in bytes. Bounds how much a peer can make the decoder allocate.
 const HEAD_BYTES_MAX: usize = 128 << 10;
-/// The largest encoding of what a head says of one entry, a membership apart, in bytes.
+/// Maximum encoded size of one entry's header in bytes, excluding a membership.
 const ENTRY_HEAD_BYTES: usize = 33;
-/// The largest encoding of what a head says beside entries, in bytes.
+/// Maximum encoded size of the header without its entries, in bytes.
 const HEAD_BYTES: usize = 128;
-/// Payloads below this are copied when they arrive. A slice would keep the whole buffer that was read, 64 KiB or
-/// more, for as long as the log keeps a few bytes in memory.
+/// Received payloads smaller than this are copied. A slice would keep the whole read buffer, 64 KiB or more,
+/// alive for as long as the log caches the entry.
 const COPY_BELOW: usize = 1 << 10;
 
-/// What an append says beside its payloads.
+/// All fields of an append except the payloads.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct AppendHead {
-    /// The replication stream, numbered by the leader's node. After a failure nothing more of its stream is taken.
+    /// Replication stream id, assigned by the leader. After a failure, the rest of the stream is refused.
     pub(crate) stream: u64,
     pub(crate) vote: Vote,
     pub(crate) prev: Option<LogId>,
@@ -45,23 +45,23 @@ struct EntryHead {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 enum Content {
     Blank,
-    /// So many bytes of payload.
+    /// Payload length in bytes.
     Batch(u32),
     Membership(Box<Membership>),
 }
 
-/// What came of an append.
+/// Response to an append.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum AppendAnswer {
-    /// The log matches, durably, up to here.
+    /// The follower's log durably matches up to this log id.
     Matches(Option<LogId>),
-    /// The log has something else at the place before the entries.
+    /// The follower's log does not contain the previous log id.
     Conflict(LogId),
-    /// There is a newer leader or candidate.
+    /// The follower has seen a newer leader or candidate.
     HigherVote(Vote),
 }
 
-/// How many of the entries fit a body of `bytes_max` bytes. 0 if not even the first of them does.
+/// Returns how many of `entries` fit in a body of `bytes_max` bytes, which may be zero.
 pub(crate) fn entries_that_fit(entries: &[types::Entry], bytes_max: usize) -> usize {
     let mut head = HEAD_BYTES;
     let mut payloads = 0;
@@ -77,7 +77,7 @@ pub(crate) fn entries_that_fit(entries: &[types::Entry], bytes_max: usize) -> us
     entries.iter().map(fits).take_while(|&fits| fits).count()
 }
 
-/// An append as the body of a frame. Payloads are neither encoded nor copied.
+/// Encodes an append as a frame body without encoding or copying the payloads.
 pub(crate) fn encode_append(stream: u64, append: AppendEntriesRequest<Types>) -> Body {
     let mut body = Body::with_capacity(1 + append.entries.len());
     body.push(Bytes::new());
@@ -87,7 +87,8 @@ pub(crate) fn encode_append(stream: u64, append: AppendEntriesRequest<Types>) ->
             EntryPayload::Blank => Content::Blank,
             EntryPayload::Membership(membership) => Content::Membership(Box::new((&membership).into())),
             EntryPayload::Normal(Payload { bytes, .. }) => {
-                let length = u32::try_from(bytes.len()).expect("what does not fit a frame was left out");
+                let length =
+                    u32::try_from(bytes.len()).expect("oversized entries are trimmed before encoding");
                 body.push(bytes);
                 Content::Batch(length)
             }
@@ -106,14 +107,14 @@ pub(crate) fn encode_append(stream: u64, append: AppendEntriesRequest<Types>) ->
 }
 
 fn prefixed(head: &[u8]) -> Bytes {
-    let length = u32::try_from(head.len()).expect("a head has a few bytes an entry");
+    let length = u32::try_from(head.len()).expect("the header has only a few bytes per entry");
     let mut bytes = Vec::with_capacity(4 + head.len());
     bytes.extend_from_slice(&length.to_le_bytes());
     bytes.extend_from_slice(head);
     bytes.into()
 }
 
-/// The number of the replication stream, and the append, that a body of node `from` is.
+/// Decodes an append from node `from`, and returns its replication stream id and the request.
 pub(crate) fn decode_append(
     mut body: Bytes,
     from: types::NodeId,
@@ -165,7 +166,7 @@ fn payload(
     })
 }
 
-/// What openraft takes for granted.
+/// Checks the invariants that openraft assumes.
 fn check(head: &AppendHead, from: types::NodeId) -> Result<(), Malformed> {
     check_sender(&head.vote, from)?;
     if !head.vote.committed {

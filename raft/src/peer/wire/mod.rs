@@ -1,13 +1,14 @@
-//! openraft's messages as bytes.
+//! Wire encoding of openraft's messages.
 //!
-//! openraft's types are mirrored by types of ours ([`crate::mirror`]), so that the wire format is ours to keep.
-//! Bodies are encoded by [`engine::codec`], behind its format byte. What arrives is checked for what openraft takes
-//! for granted (it panics otherwise): entries follow each other, and no entry is newer than the vote it comes with.
+//! Messages use stable copies of openraft's types ([`crate::mirror`]), so that the wire format does not
+//! change with openraft. Bodies are encoded by [`engine::codec`], including its format byte. Decoding checks
+//! the invariants that openraft assumes and would otherwise panic on: entries are contiguous, and no entry is
+//! newer than the accompanying vote.
 
 mod append;
 mod snapshot;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+#[allow(clippy::unwrap_used, reason = "tests may panic")]
 mod tests;
 mod transfer;
 mod vote;
@@ -25,40 +26,40 @@ pub(crate) use snapshot::{SnapshotBegin, SnapshotChunk, SnapshotInstalled, decod
 pub(crate) use transfer::{TransferAnswer, TransferLeader};
 pub(crate) use vote::{VoteAnswer, VoteRequest, VoteShown};
 
-/// Why the body of a frame is not the message that its kind promises.
+/// Error decoding or validating a frame body.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Malformed {
     #[error(transparent)]
     Codec(#[from] codec::Error),
-    #[error("a body of {bytes} bytes is shorter than it says")]
+    #[error("a body of {bytes} bytes is shorter than its declared length")]
     Short { bytes: usize },
-    #[error("{left} bytes are left over behind the message")]
+    #[error("{left} trailing bytes after the message")]
     Trailing { left: usize },
     #[error(transparent)]
     Membership(#[from] Contradictory),
-    #[error("an append whose entries do not follow each other, at index {index}")]
+    #[error("append entries are not contiguous at index {index}")]
     Gap { index: u64 },
-    #[error("log ids that are newer than the vote they come with")]
+    #[error("a log id is newer than the accompanying vote")]
     AheadOfVote,
-    #[error("an append or a snapshot with a vote that no quorum granted")]
+    #[error("append or snapshot with an uncommitted vote")]
     Uncommitted,
-    #[error("a message of node {claimed} that node {from} sent")]
+    #[error("node {from} sent a message on behalf of node {claimed}")]
     NotTheSender { claimed: u64, from: u64 },
-    #[error("a heartbeat that carries entries")]
+    #[error("a heartbeat contains entries")]
     LoadedHeartbeat,
 }
 
-/// A message as the body of a frame.
+/// Encodes a message as a frame body.
 pub(crate) fn encode<T: Encode>(message: &T) -> Body {
     smallvec![Bytes::from(codec::encode(message))]
 }
 
-/// The message that a body is.
+/// Decodes a frame body.
 pub(crate) fn decode<T: Decode<()>>(body: &[u8]) -> Result<T, Malformed> {
     Ok(codec::decode(body)?)
 }
 
-/// Nodes speak for themselves only.
+/// Checks that `vote` belongs to the sending node.
 pub(crate) fn check_sender(vote: &Vote, from: u64) -> Result<(), Malformed> {
     match vote.node {
         claimed if claimed == from => Ok(()),

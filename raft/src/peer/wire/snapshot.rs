@@ -1,4 +1,4 @@
-//! Snapshots: a beginning that says whose and of what, pieces, and an end.
+//! Snapshot transfer messages: begin, chunks and end.
 
 use bincode::{Decode, Encode};
 use bytes::{Buf, BufMut, Bytes};
@@ -9,7 +9,7 @@ use crate::mirror::{self, Vote};
 use crate::peer::stream::Body;
 use crate::types::{NodeId, SnapshotMeta};
 
-/// What a snapshot's transfer begins with. Its request number names the transfer from then on.
+/// First message of a snapshot transfer. Its request id identifies the transfer.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct SnapshotBegin {
     pub(crate) vote: Vote,
@@ -21,7 +21,7 @@ impl SnapshotBegin {
         Self { vote: vote.into(), meta: meta.into() }
     }
 
-    /// The leader's vote and what it says of the snapshot, if node `from` may say so.
+    /// Validates a message from node `from`, and returns the leader's vote and the snapshot metadata.
     pub(crate) fn check(self, from: NodeId) -> Result<(crate::types::Vote, SnapshotMeta), Malformed> {
         check_sender(&self.vote, from)?;
         if !self.vote.committed {
@@ -34,7 +34,7 @@ impl SnapshotBegin {
     }
 }
 
-/// A piece: `u64` transfer, `u64` offset, both little endian, and the bytes.
+/// A chunk, encoded as a `u64` transfer id and a `u64` offset, both little endian, followed by the data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SnapshotChunk {
     pub(crate) transfer: u64,
@@ -56,7 +56,8 @@ pub(crate) fn decode_chunk(mut body: Bytes) -> Result<SnapshotChunk, Malformed> 
     Ok(SnapshotChunk { transfer, offset, bytes: body })
 }
 
-/// The answer to the end of a snapshot: the vote of the node, which has installed it unless its vote is higher.
+/// Response to the end of a transfer. The node has installed the snapshot unless this vote is higher than the
+/// sender's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct SnapshotInstalled {
     pub(crate) vote: Vote,

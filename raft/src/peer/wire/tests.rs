@@ -1,4 +1,4 @@
-//! Every message makes the round trip, and no bytes make a decoder panic.
+//! Round-trip and malformed-input tests for the wire messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,7 +64,7 @@ fn appends_make_the_round_trip() {
 fn large_payloads_are_copied_neither_on_the_way_out_nor_on_the_way_in() {
     let append = append();
     let EntryPayload::Normal(Payload { bytes: payload, .. }) = append.entries[3].payload.clone() else {
-        panic!("the sample has a payload there")
+        panic!("the sample entry has a payload")
     };
     let body = encode_append(1, append);
     assert!(body.iter().any(|part| part.as_ptr() == payload.as_ptr()));
@@ -72,13 +72,13 @@ fn large_payloads_are_copied_neither_on_the_way_out_nor_on_the_way_in() {
     let within = bytes.as_ptr_range();
     let (_, decoded) = decode_append(bytes, 1).unwrap();
     let EntryPayload::Normal(Payload { bytes: large, .. }) = &decoded.entries[3].payload else {
-        panic!("the sample has a payload there")
+        panic!("the sample entry has a payload")
     };
     let EntryPayload::Normal(Payload { bytes: small, .. }) = &decoded.entries[1].payload else {
-        panic!("the sample has a payload there")
+        panic!("the sample entry has a payload")
     };
-    assert!(within.contains(&large.as_ptr()), "a large payload is a slice of what was read");
-    assert!(!within.contains(&small.as_ptr()), "a small one does not keep the rest in memory");
+    assert!(within.contains(&large.as_ptr()), "a large payload shares the read buffer");
+    assert!(!within.contains(&small.as_ptr()), "a small payload does not retain the read buffer");
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn the_size_that_is_foretold_is_never_exceeded() {
     let append = append();
     let bytes = body_len(&append);
     let fitting = (0..20_000).find(|&most| entries_that_fit(&append.entries, most) == 5).unwrap();
-    assert!(bytes <= fitting && fitting < bytes + 1_000, "{bytes} bytes, foretold {fitting}");
+    assert!(bytes <= fitting && fitting < bytes + 1_000, "{bytes} bytes, estimated {fitting}");
     for most in 0..fitting {
         let mut part = append.clone();
         part.entries.truncate(entries_that_fit(&append.entries, most));
@@ -105,7 +105,7 @@ fn the_size_that_is_foretold_is_never_exceeded() {
     assert!(fitting > 1_000 && fitting < blanks.len());
     assert!(
         decode_append(joined(encode_append(u64::MAX, many)), u64::MAX).is_ok(),
-        "a head within its limit decodes"
+        "a header within the limit decodes"
     );
 }
 
@@ -206,7 +206,7 @@ fn snapshots_are_checked_too() {
     assert!(matches!(check(granted(3, 1), 1), Err(Malformed::AheadOfVote)));
 }
 
-/// Runs every decoder on bytes; what they make of them does not matter.
+/// Runs every decoder on `bytes` and ignores the results.
 fn decode_all(bytes: &Bytes) {
     drop(decode_append(bytes.clone(), 1));
     drop(decode_chunk(bytes.clone()));

@@ -1,4 +1,4 @@
-//! Transfer of leadership.
+//! Leadership transfer messages.
 
 use bincode::{Decode, Encode};
 use openraft::raft::{TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse};
@@ -6,7 +6,7 @@ use openraft::raft::{TransferLeaderError, TransferLeaderRequest, TransferLeaderR
 use crate::mirror::{LogId, Vote};
 use crate::types::{NodeId, Types};
 
-/// Tells a node that leadership goes to `to`, which needs the log up to `last` for it.
+/// Announces a leadership transfer to `to`, which needs the log up to `last`.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct TransferLeader {
     pub(crate) from: Vote,
@@ -30,7 +30,7 @@ impl From<TransferLeader> for TransferLeaderRequest<Types> {
     }
 }
 
-/// What the node made of it.
+/// Response to a leadership transfer.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum TransferAnswer {
     Accepted,

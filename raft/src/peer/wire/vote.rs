@@ -1,11 +1,11 @@
-//! Votes, pre-votes, and votes that are shown.
+//! Vote, pre-vote and current-vote messages.
 
 use bincode::{Decode, Encode};
 
 use crate::mirror::{LogId, Vote};
 use crate::types::Types;
 
-/// Asks for a vote, or whether one would be given.
+/// A vote or pre-vote request.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct VoteRequest {
     pub(crate) vote: Vote,
@@ -33,11 +33,11 @@ impl From<VoteRequest> for openraft::raft::VoteRequest<Types> {
     }
 }
 
-/// Whom a node votes for: nobody if it never voted.
+/// A node's current vote, or `None` if it has never voted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct VoteShown(pub(crate) Option<Vote>);
 
-/// The answer to a request for a vote, or for what it would be.
+/// Response to a vote or pre-vote request.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct VoteAnswer {
     vote: Vote,
