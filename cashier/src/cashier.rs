@@ -24,8 +24,7 @@ pub struct Cashier {
 }
 
 impl Cashier {
-    /// Starts executing the payment tasks of the shards that `node` leads. Must be called within a tokio
-    /// runtime.
+    /// Starts executing payment tasks for the shards that `node` leads. Requires a tokio runtime.
     pub fn employ(till: Till, node: &Arc<Node>) -> Cashier {
         let clock = {
             let node = Arc::downgrade(node);

@@ -62,8 +62,7 @@ impl Histogram {
         self.0.sum.load(Ordering::Relaxed)
     }
 
-    /// Returns the current counts. A concurrently recorded value may be included in only one of the buckets
-    /// and the sum.
+    /// Returns the current counts. Under concurrent updates, the buckets and the sum may disagree.
     pub fn read(&self) -> Reading {
         let Inner { scale, counts, sum } = &*self.0;
         let counts = counts.iter().map(|count| count.load(Ordering::Relaxed)).collect();

@@ -1,7 +1,6 @@
 //! Bucket bounds and units of a histogram.
 
-/// Bucket layout of a histogram. Values are integers. Durations are recorded in microseconds and exported in
-/// seconds.
+/// Bucket layout for integer values. Durations are recorded in microseconds and exported in seconds.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Scale {
     bounds: &'static [u64],
@@ -17,8 +16,7 @@ impl Scale {
         2_500_000, 5_000_000, 10_000_000,
     ]);
 
-    /// Creates a scale for durations from ascending upper bounds in microseconds. Larger values go in an
-    /// overflow bucket.
+    /// Creates a duration scale from ascending upper bounds in microseconds, plus an overflow bucket.
     pub const fn micros(bounds: &'static [u64]) -> Scale {
         Scale { bounds, per_unit: 1e6 }
     }

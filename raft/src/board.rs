@@ -9,8 +9,7 @@ use engine::{ProductFilter, ProductId, ProductStatus, ShardId, Sku, Tally};
 
 use crate::changes::Changes;
 
-/// Cache of product views by id. A read is one lookup under a read lock; writers hold the lock only to swap
-/// `Arc`s.
+/// Product views by id. A read is one lookup under a read lock; writers lock only to swap `Arc`s.
 #[derive(Debug, Default)]
 pub struct Board {
     products: RwLock<BTreeMap<ProductId, (ShardId, Arc<ProductView>)>>,
@@ -93,8 +92,7 @@ impl Board {
         &self.changes
     }
 
-    /// Returns the product's sales statistics, or `None` if this node has seen no reservation or order for
-    /// it.
+    /// Returns the product's sales statistics, or `None` before its first reservation or order.
     pub fn tally(&self, product: &ProductId) -> Option<Tally> {
         self.tallies.read().unwrap_or_else(PoisonError::into_inner).get(product).cloned()
     }

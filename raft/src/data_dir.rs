@@ -18,8 +18,7 @@ const LOCK: &str = "lock";
 /// Marks that the log was created. A node that has lost its log must not start a new one, because it may have
 /// acknowledged entries.
 const BEGUN: &str = "log-begun";
-/// Marks that this node's state diverged, and holds the reason. The directory should be kept for
-/// investigation.
+/// Marks that this node's state diverged, and holds the reason.
 const DIVERGED: &str = "diverged";
 /// Maximum number of bytes read from the divergence marker.
 const SAID_BYTES_MAX: u64 = 4 << 10;

@@ -5,8 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Window length. A sample counts for between one and two windows.
 const SPAN_US: u64 = 500_000;
 
-/// Minimums of two consecutive windows. Each slot packs the window number (high 32 bits) and the value (low
-/// 32 bits).
+/// Minimums of two consecutive windows, each packed as window number (high 32 bits) and value.
 #[derive(Debug, Default)]
 pub(crate) struct Lately([AtomicU64; 2]);
 

@@ -52,8 +52,7 @@ impl Leisure {
         Leisure { haste: haste.clone(), since: Instant::now() }
     }
 
-    /// Sleeps in proportion to the work done since the last pause, unless bypassed. Call this between units
-    /// of work.
+    /// Sleeps in proportion to the preceding work, unless bypassed. Call this between units of work.
     pub(crate) fn rest(&mut self) {
         // The simulation runs on virtual time.
         #[cfg(feature = "simulation")]

@@ -1,5 +1,4 @@
-//! Terminates the process when a node cannot safely continue. Everything that it acknowledged is already on
-//! disk.
+//! Terminates the process when a node cannot safely continue. Acknowledged data is already on disk.
 
 use std::panic::AssertUnwindSafe;
 

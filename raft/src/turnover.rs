@@ -198,8 +198,7 @@ mod tests {
         assert_eq!(over.going(3, 5), Err(Untimely::Over { old: 3, by: 4, new: 5 }));
     }
 
-    /// Two replacements started concurrently through different nodes can each be recorded before the other is
-    /// seen.
+    /// Concurrent replacements through different nodes can each be recorded before the other is seen.
     #[test]
     fn of_two_that_began_at_once_one_is_put_in_the_place_of_the_other() {
         let torn = turnover(&[(3, 4)], &[]).and(&turnover(&[(3, 5)], &[]));

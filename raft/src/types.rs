@@ -11,8 +11,7 @@ use crate::entry::{self, Numbered};
 pub type NodeId = u64;
 
 openraft::declare_raft_types!(
-    /// Types of a shard's Raft group. Leader ids are `(term, node)`, so a log id identifies the entry's
-    /// proposer.
+    /// Types of a shard's Raft group. Leader ids are `(term, node)`, so a log id names its proposer.
     pub Types:
         D = Payload,
         R = (),

@@ -36,8 +36,7 @@ fn is_next() -> bool {
     one_in != 0 && passed.is_multiple_of(one_in)
 }
 
-/// Returns whether an id with these random bits is sampled. Nodes with the same interval reach the same
-/// decision.
+/// Returns whether an id with these random bits is sampled. Nodes with the same interval agree.
 fn is_chosen(random: u64) -> bool {
     let one_in = ONE_IN.load(Ordering::Relaxed);
     one_in != 0 && random.is_multiple_of(one_in)

@@ -1,5 +1,4 @@
-//! The wall clock. A separate crate, so that a node reads it in one place and tests can offset it for the
-//! whole node.
+//! A node's single source of wall clock time, so that tests can offset it for the whole node.
 
 #[cfg(feature = "offset")]
 mod offset;

@@ -27,8 +27,7 @@ impl Endpoint {
 /// Timeout and retry settings for deliveries.
 #[derive(Clone, Copy, Debug)]
 pub struct Patience {
-    /// Response timeout. After it, the delivery counts as failed, although the endpoint may have processed
-    /// it.
+    /// Response timeout. A timed-out delivery counts as failed even if the endpoint processed it.
     pub answer: Duration,
     /// Delay before the first retry. It doubles with each failure.
     pub first_pause: Duration,

@@ -21,8 +21,7 @@ pub struct SigningKey(Hmac<Sha256>);
 pub struct NoSigningKey;
 
 impl SigningKey {
-    /// Returns the signature in the format of the `webhook-signature` header. `timestamp` is in seconds since
-    /// the Unix epoch.
+    /// Returns a signature for the `webhook-signature` header. `timestamp` is in Unix seconds.
     pub(crate) fn sign(&self, id: &str, timestamp: u64, body: &[u8]) -> String {
         let mac = self.0.clone().chain_update(format!("{id}.{timestamp}.")).chain_update(body);
         format!("v1,{}", STANDARD.encode(mac.finalize().into_bytes()))

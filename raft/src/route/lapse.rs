@@ -67,8 +67,7 @@ impl Lapses {
             *ran += passed;
         } else {
             lapses.push_back((looked_at, *ran));
-            // Count some running time. Otherwise a process whose every tick is late would never leave its
-            // first pause.
+            // Count some running time, or a process whose ticks are all late would stay paused forever.
             *ran += LOOK_EVERY_MS;
         }
         // Every tick adds running time, so the queue is bounded by the number of ticks in `DRAIN_MS`.

@@ -57,8 +57,7 @@ pub struct Standings {
     shard: ShardId,
     local: watch::Receiver<Option<Standing>>,
     remote: Mutex<Option<Known>>,
-    /// Target and time of the last failed fetch. Locked during a fetch, so that concurrent callers share its
-    /// result.
+    /// Target and time of the last failed fetch. Locked during a fetch, so callers share its result.
     asking: tokio::sync::Mutex<Option<(NodeId, Instant)>>,
     peers: Peers,
 }

@@ -1,5 +1,4 @@
-//! The actix actor that drives a shard's core: it drains the inbox, runs the core and performs the resulting
-//! actions.
+//! The actix actor that drains a shard's inbox, runs its core and performs the resulting actions.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -98,8 +97,7 @@ impl ShardActor {
             self.on_work(ctx, at, work);
         }
         if self.admit(REQUESTS_AT_ONCE) && !self.goes_on {
-            // Yield instead of sending a message: actix drains the mailbox before it runs other tasks on this
-            // thread.
+            // Not a message: actix drains the mailbox before it runs other tasks on this thread.
             self.goes_on = true;
             ctx.spawn(wrap_future(tokio::task::yield_now()).map(|(), actor: &mut ShardActor, ctx| {
                 actor.goes_on = false;
@@ -161,8 +159,7 @@ impl ShardActor {
         if !self.around.pace.log(bytes) {
             return;
         }
-        // The handle is unset during log replay at startup. In that case the next entry triggers the
-        // snapshot.
+        // The handle is unset during log replay at startup; a later entry then triggers the snapshot.
         if let Some(raft) = self.around.raft.get().cloned() {
             self.around.pace.begin_anew();
             let snapshot = async move { raft.trigger().snapshot().await };
@@ -192,8 +189,7 @@ impl ShardActor {
         self.around.stats.clock_spread(self.core.clock_spread());
     }
 
-    /// Starts the fast timer if the core needs it. Running it on every replica would keep an idle machine
-    /// busy.
+    /// Starts the fast timer only when needed, so that idle replicas do not keep the CPU busy.
     fn keep_time(&mut self, ctx: &mut Context<ShardActor>, at: Moment) {
         if self.ticks.is_none() && self.core.needs_time(at) {
             self.ticks = Some(ctx.run_interval(TICK, ShardActor::tick));

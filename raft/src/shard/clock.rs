@@ -45,8 +45,7 @@ pub(super) fn micros() -> u64 {
 /// The times that a node reports to its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct NodeTime {
-    /// The node's estimate of log time, from its own term or a recent leader response. Used to anchor a new
-    /// clock.
+    /// Estimate of log time from the node's own term or a recent leader response. Anchors a new clock.
     pub led: Option<LedTime>,
     /// The node's wall clock. Used for steering, and as the anchor if no node knows log time. Estimates of
     /// log time always lag slightly, so steering toward them would drift without bound.

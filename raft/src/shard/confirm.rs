@@ -59,8 +59,7 @@ impl<R> Confirm<R> {
         Some(self.round)
     }
 
-    /// Finishes `round` and returns the replies that can be sent. If the round failed, its replies wait for
-    /// the next one.
+    /// Finishes `round` and returns its replies. If it failed, they wait for the next round instead.
     pub(super) fn end(&mut self, round: u64, led: bool) -> Vec<Decision<R>> {
         if round != self.round {
             return Vec::new();

@@ -20,8 +20,7 @@ use super::stats::Stage;
 use crate::entry;
 use crate::types::LogId;
 
-/// Interval at which a leader steers its clock and a follower polls it, and the retry interval until the time
-/// is known.
+/// Interval between clock polls by leaders and followers, and the retry interval until one succeeds.
 const STEER_EVERY: u64 = 5_000;
 const ANCHOR_EVERY: u64 = 100;
 /// Interval between checks for expired requests.
@@ -88,8 +87,7 @@ impl<R> Core<R> {
         Core { batch_max: (bytes / entry::COMMAND_BYTES_MAX).clamp(1, COMMANDS_PER_BATCH), ..self }
     }
 
-    /// Handles `message` and appends the resulting actions to `actions`. Call [`Core::flush`] after the last
-    /// pending message.
+    /// Handles `message`, appending to `actions`. Call [`Core::flush`] after the last pending message.
     pub fn on_message(&mut self, at: Moment, message: Message<R>, actions: &mut Vec<Action<R>>) {
         let mut ctx = Context { at, actions };
         match message {
@@ -242,8 +240,7 @@ impl<R> Core<R> {
         }
     }
 
-    /// Polls the leader's log time unless the estimate is fresh. A new leader anchors its clock on these
-    /// estimates.
+    /// Polls the leader's log time if the estimate is stale. The next leader's clock starts from it.
     fn listen(&mut self, ctx: &mut Context<'_, R>) {
         let Some(leader) = self.follows else { return };
         let asked_lately = ctx.at.boot < self.estimated_at + ANCHOR_EVERY;
@@ -311,8 +308,7 @@ impl<R> Core<R> {
         Some(Standing { leadership: lead.leadership, clock: lead.clock.clone()?, secret })
     }
 
-    /// Returns the spread of the nodes' wall clocks at the last steering, or zero if this node is not the
-    /// leader.
+    /// Returns the last measured spread of the nodes' wall clocks, or zero on a follower.
     pub fn clock_spread(&self) -> Span {
         self.lead.as_ref().map_or(Span(0), |lead| lead.spread)
     }

@@ -8,8 +8,7 @@ use engine::{AccountName, Answer, Command, LogTime, Query, Shard, Span};
 
 /// Admission control backed by this node's queue of provider calls.
 pub trait Gate: Send + Sync {
-    /// Reserves capacity and returns `true` if a payment on `account` that starts now can be served within
-    /// `timeout`.
+    /// Tries to reserve capacity to serve a new payment on `account` within `timeout`.
     fn admits(&self, account: &AccountName, within: Span) -> bool;
 
     /// Releases the capacity reserved for a payment whose command had no effect.

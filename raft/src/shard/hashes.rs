@@ -8,8 +8,7 @@ const NEWEST_KEPT: usize = 1_024;
 const MARK_EVERY: u64 = 64;
 const MARKS_KEPT: usize = 1_024;
 
-/// State hashes by log index: every recent one, plus checkpoints reaching 65,536 entries back. Uses at most
-/// 32 KiB.
+/// State hashes by log index: all recent ones, plus checkpoints 65,536 entries back. At most 32 KiB.
 #[derive(Clone, Debug, Default)]
 pub struct Hashes {
     /// `(index, hash)` pairs, oldest first in both queues.

@@ -1,5 +1,4 @@
-//! A shard actor's inbox: a priority queue for internal work, which is never dropped, and a bounded queue for
-//! client requests.
+//! A shard actor's inbox. Internal work has priority and is never dropped; client requests are bounded.
 
 use std::collections::VecDeque;
 use std::iter;
@@ -16,8 +15,7 @@ use super::reply::ReplyTo;
 use super::request::Request;
 use crate::types::LogId;
 
-/// Capacity of the request queue. Further requests are shed immediately. Draining a full queue takes tens of
-/// milliseconds.
+/// Queue length beyond which requests are shed. Draining a full queue takes tens of milliseconds.
 const REQUESTS_MAX: usize = 100_000;
 /// Number of requests after which the actor yields its thread, so that load does not delay heartbeats.
 pub(super) const REQUESTS_AT_ONCE: usize = 4_096;
@@ -178,8 +176,7 @@ impl Inbox {
         std::mem::take(&mut *locked(&self.work))
     }
 
-    /// Takes the oldest groups until they total at least `limit` requests. Also returns whether more are
-    /// queued.
+    /// Takes the oldest groups until they total `limit` requests. Also returns whether more are queued.
     pub(super) fn take_requests(&self, most: usize) -> (Vec<Arrivals>, bool) {
         let mut waiting = locked(&self.requests);
         let (mut lots, mut count) = (Vec::new(), 0);

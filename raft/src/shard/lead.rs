@@ -58,8 +58,7 @@ pub(super) struct Lead<R> {
 }
 
 impl<R> Lead<R> {
-    /// Creates the state for a new term. Batches are numbered from `nonce` and have a weight of at most
-    /// `batch_max`.
+    /// Creates the state for a new term. Batches are numbered from `nonce` and weigh at most `batch_max`.
     pub(super) fn new(
         leadership: Leadership,
         ready: bool,
@@ -140,8 +139,7 @@ impl<R> Lead<R> {
         self.clock = Some(clock);
     }
 
-    /// Sends `reply` after the next successful leadership check, or immediately if the request is already
-    /// confirmed.
+    /// Sends `reply` after the next successful leadership check, or now if already confirmed.
     pub(super) fn confirm(&mut self, ctx: &mut Context<'_, R>, waiter: Waiter<R>, reply: Reply) {
         #[cfg(feature = "planted")]
         if engine::planted::has(engine::planted::Bug::NoConfirmation) {
@@ -167,8 +165,7 @@ impl<R> Lead<R> {
         self.settle(ctx, key, waiters, &Reply::Refused(refusal.clone()));
     }
 
-    /// Fences earlier sends of `key` and sends the negative `reply` to `waiters` once leadership is
-    /// confirmed.
+    /// Fences earlier sends of `key` and sends `reply` to `waiters` once leadership is confirmed.
     pub(super) fn settle(
         &mut self,
         ctx: &mut Context<'_, R>,
@@ -211,8 +208,7 @@ impl<R> Lead<R> {
         }
     }
 
-    /// Queues or refuses parked attempts in order, stopping at each product's first attempt that must still
-    /// wait.
+    /// Queues or refuses each product's parked attempts in order, until one must still wait.
     pub(super) fn unpark(&mut self, engine: &Shard, ctx: &mut Context<'_, R>) {
         let mut refused = Vec::new();
         for product in self.parked.products() {
@@ -299,8 +295,7 @@ impl<R> Lead<R> {
         ctx.actions.push(Action::Propose { nonce, leadership: self.leadership, entry, commands });
     }
 
-    /// Replies to all waiters whose deadline has passed, and drops expired commands that were not proposed
-    /// yet.
+    /// Replies to expired waiters and drops expired commands that were not proposed yet.
     pub(super) fn expire(&mut self, ctx: &mut Context<'_, R>) {
         let Some(now) = self.now(ctx.at) else { return };
         let mut late = self.take_collected(|item| item.proposal.not_after < now);

@@ -1,5 +1,4 @@
-//! openraft state machine that passes committed entries to the shard's actor and waits until they are
-//! applied.
+//! openraft state machine that has the shard's actor apply committed entries, and waits for it.
 
 use std::io;
 use std::sync::Arc;
@@ -239,8 +238,7 @@ impl Builder {
         }
     }
 
-    /// Builds the first snapshot, retrying while the disk is full. Pages modified in the meantime are held in
-    /// memory twice.
+    /// Builds the first snapshot, retrying on a full disk. Modified pages are held twice until then.
     async fn build_first(&self, capture: Capture) -> Result<Snapshot, io::Error> {
         let mut pause = FULL_PAUSE;
         loop {

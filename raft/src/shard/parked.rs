@@ -9,8 +9,7 @@ use super::flights::Item;
 /// Maximum number of parked attempts per shard.
 pub(super) const PARKED_MAX: usize = 100_000;
 
-/// A FIFO queue of parked attempts per product, with a deadline index for expiry. Only the head of a queue is
-/// reevaluated.
+/// Per-product FIFO queues of parked attempts, with a deadline index. Only heads are reevaluated.
 #[derive(Debug)]
 pub(super) struct Parked<R> {
     /// Each queue is keyed by ticket, which increases with arrival order.

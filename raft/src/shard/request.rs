@@ -82,8 +82,7 @@ pub struct Request {
     pub ask: Ask<Fingerprint>,
     /// The leader term that the request is addressed to.
     pub leadership: Leadership,
-    /// Lower bound on when the caller first made the request, in the leader's log time. Retries do not
-    /// advance it.
+    /// Lower bound, in log time, on when the caller first made the request. Retries do not reset it.
     pub sent_at: LogTime,
     /// The sender's deadline in log time. The request must not take effect after it.
     pub not_after: LogTime,

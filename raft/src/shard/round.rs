@@ -64,8 +64,7 @@ impl Rounds {
         is_for(self.vote(), leadership)
     }
 
-    /// Runs one round. Returns `true` if this node was the leader in `leader_term` at or after the start of
-    /// the call.
+    /// Runs one round. Returns `true` if this node led `leader_term` at or after the start of the call.
     pub async fn confirm(&self, leadership: Leadership) -> bool {
         let Some(members) = self.members(leadership) else { return false };
         let asks_all = self.begun.fetch_add(1, Ordering::Relaxed).is_multiple_of(ALL_EVERY);

@@ -37,8 +37,7 @@ pub struct Told {
     pub secret: Secret,
 }
 
-/// Key for a shard's hashes of client-chosen values. Knowing it allows forcing collisions, so `Debug` redacts
-/// it.
+/// Key for hashing client-chosen values. Knowing it allows forcing collisions, so `Debug` redacts it.
 #[derive(Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Secret(pub [u8; 16]);
 
