@@ -1,7 +1,5 @@
-//! Compares a replica's state hashes with those of its peers.
-//!
-//! Equal logs must produce equal states. A replica that diverges, through memory corruption or a bug, must
-//! stop selling.
+//! Compares a replica's state hashes with those of its peers. Equal logs must produce equal states, so a
+//! replica that diverges, through memory corruption or a bug, must stop selling.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

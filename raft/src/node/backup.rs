@@ -56,8 +56,7 @@ impl Node {
             if Instant::now() >= deadline {
                 return Err(NoSnapshot::Late);
             }
-            // Trigger again if needed: a snapshot that was already in progress may not cover the required
-            // index.
+            // Trigger repeatedly: a snapshot already in progress may not cover the required index.
             let is_due = asked.is_none_or(|asked| asked.elapsed() >= ASK_EVERY);
             if is_due && replica.stats.applied_index() >= needed {
                 let asking = replica.raft.trigger().snapshot().await;

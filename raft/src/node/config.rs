@@ -15,10 +15,8 @@ pub struct Config {
     pub node: NodeId,
     /// HTTP address for clients. Advertised to peers that do not have it in their configuration.
     pub http: String,
-    /// Peer address of every node, including this one.
-    ///
-    /// These nodes bootstrap a new cluster; after that, the log defines membership. An address listed here
-    /// still overrides the one in the log, so that a node can move.
+    /// Peer address of every node, including this one. These nodes bootstrap a new cluster; after that, the
+    /// log defines membership. An address listed here overrides the logged one, so that a node can move.
     pub members: BTreeMap<NodeId, String>,
     /// Number of shards. Fixed when the cluster is created.
     pub shards: u16,
@@ -47,8 +45,7 @@ pub struct Timing {
     pub heartbeat: Duration,
     /// Lower bound of the randomized election timeout.
     pub election_min: Duration,
-    /// Upper bound of the randomized election timeout, and how long a quorum acknowledgement stays valid for
-    /// the leader.
+    /// Upper bound of the randomized election timeout. Also the leader's lease duration.
     pub election_max: Duration,
 }
 
@@ -75,8 +72,7 @@ impl Config {
             election_timeout_min: millis(self.timing.election_min),
             election_timeout_max: millis(self.timing.election_max),
             enable_pre_vote: Some(true),
-            // A leader that loses its quorum stops sending heartbeats, so that the followers it still reaches
-            // can elect another.
+            // A leader without a quorum stops heartbeats, so that its followers can elect another.
             quorum_loss_probe_interval: Some(2 * millis(self.timing.election_max) + 1),
             // A restarted leader must be elected again because its lease is lost.
             enable_leader_restore: Some(false),

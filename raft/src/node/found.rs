@@ -71,8 +71,7 @@ async fn found(config: &Config, replicas: &[Replica], peers: &Peers) {
             }
         }
         let all_there = there == without.len();
-        // Delay the log message: in a new cluster, this node joins the groups that its peers bootstrap a
-        // moment later.
+        // Log only after a delay: in a new cluster, this node soon joins groups bootstrapped by peers.
         if told != Some(all_there) && began.elapsed() >= FOUND_AFTER {
             told = Some(all_there);
             tell(config, &answers, all_there);
@@ -113,8 +112,7 @@ async fn ask(config: &Config, peers: &Peers) -> Vec<About> {
     futures_util::future::join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// Derives a group's state from the peers' `statuses`, given that this node does not have the group.
-/// `members` is the cluster size.
+/// Derives the state of a group that this node lacks from `statuses`. `members` is the cluster size.
 fn group(answers: &[About], shard: usize, members: usize) -> Group {
     let said = || answers.iter().filter_map(|about| about.shards.get(shard));
     if said().any(|about| about.members.is_some()) {

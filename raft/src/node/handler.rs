@@ -124,11 +124,8 @@ impl Handler for Answering {
     }
 }
 
-/// Persists a replacement update and disconnects from the nodes that it retires. Evicts this node if it is
-/// one of them.
-///
-/// Returns `Some(reason)`, and persists nothing, if the replacement being started conflicts with the recorded
-/// history.
+/// Persists a replacement update, disconnects from the nodes that it retires and evicts this node if it is
+/// one of them. Returns `Some(reason)`, and persists nothing, if the update conflicts with the history.
 pub(super) async fn turnover(
     own: NodeId,
     acquaintances: &Acquaintances,

@@ -7,10 +7,8 @@ use sha2::Sha256;
 use super::{Node, about};
 
 impl Node {
-    /// Derives the key for `purpose` from the shard's secret, or returns `None` if the local replica is not
-    /// initialized.
-    ///
-    /// The key is the same on every node, never changes and does not reveal the secret.
+    /// Derives the key for `purpose` from the shard's secret, without revealing the secret. The key is the
+    /// same on every node and never changes. Returns `None` if the local replica is not initialized.
     pub async fn key(&self, shard: ShardId, purpose: &str) -> Option<[u8; 32]> {
         let replica = self.replicas.get(usize::from(shard.0))?;
         about::origin(replica).await.map(|secret| derive(&secret, purpose))

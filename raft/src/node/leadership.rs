@@ -64,10 +64,8 @@ fn ended_by_itself(replica: &Replica, stop: &CancellationToken) {
     process::fail(&format!("the Raft group of shard {shard} stopped unexpectedly, exiting: {state:?}"));
 }
 
-/// Transfers a shard to its preferred leader whenever that node is healthy, until `stop` is cancelled.
-///
-/// The preferred leader is derived from the logged membership, so nodes with different configurations agree
-/// on it.
+/// Transfers a shard to its preferred leader whenever that node is healthy, until `stop` is cancelled. The
+/// choice depends on the logged membership, so nodes with different configurations agree on it.
 pub(super) async fn spread(replica: Arc<[Replica]>, shard: usize, peers: Peers, stop: CancellationToken) {
     let replica = &replica[shard];
     let raft = &replica.raft;
@@ -114,8 +112,7 @@ pub struct GroupStanding {
     pub leads: bool,
 }
 
-/// Returns this node's status in a group. It counts as leader only if a quorum acknowledged it within
-/// `acked_within`.
+/// Returns this node's status in a group. Leadership requires a quorum ack within `acked_within`.
 pub(super) fn standing(raft: &Raft, acked_within: Duration) -> GroupStanding {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -145,7 +142,6 @@ pub(super) fn lags(raft: &Raft) -> Vec<(NodeId, u64)> {
 }
 
 /// Starts transferring every shard that this node leads to the most up-to-date of `nodes`, without waiting.
-///
 /// Skips nodes that lag far behind, because the shard would be unavailable until they caught up.
 pub(super) async fn offer(replicas: &[Replica], nodes: &BTreeSet<NodeId>) {
     for replica in replicas.iter().filter(|replica| replica.raft.is_leader()) {

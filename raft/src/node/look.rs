@@ -8,9 +8,8 @@ use super::Node;
 use crate::shard::standing::Standing;
 
 impl Node {
-    /// Runs `f` on a shard's state. The shard is blocked meanwhile, so `f` must be fast.
-    ///
-    /// Returns `None` if the shard does not exist or the node is shutting down.
+    /// Runs `f` on a shard's state. The shard is blocked meanwhile, so `f` must be fast. Returns `None` if
+    /// the shard does not exist or the node is shutting down.
     pub async fn look<T: Send + 'static>(
         &self,
         shard: ShardId,
@@ -20,8 +19,7 @@ impl Node {
         replica.inbox.look(|core| look(core.engine())).await
     }
 
-    /// Returns a snapshot of the local replica's state, or `None` if the shard does not exist or the node is
-    /// shutting down.
+    /// Returns a snapshot of the local replica's state, or `None` for an unknown shard or during shutdown.
     pub async fn capture(&self, shard: ShardId) -> Option<Capture> {
         self.look(shard, engine::Shard::capture).await
     }

@@ -1,7 +1,5 @@
-//! Pagination of audit results that do not fit in one frame.
-//!
-//! The replica caches the full result while a peer fetches the pages, so the audit runs once and all pages
-//! reflect the same state.
+//! Paginates audit results that do not fit in one frame. The replica caches the full result while a peer
+//! fetches the pages, so the audit runs once and all pages reflect the same state.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -57,8 +55,7 @@ struct Kept {
 }
 
 impl Recounts {
-    /// Truncates `products` to the first page. If there are more pages, caches the full list and returns its
-    /// continuation.
+    /// Truncates `products` to the first page. If more pages follow, caches the full list.
     pub(super) fn first(&self, products: &mut Vec<ProductAudit>) -> Option<Rest> {
         let fitting = fitting(products);
         if products.len() == fitting {
@@ -98,8 +95,7 @@ impl Recounts {
     }
 }
 
-/// Returns how many of `products` fit in one page. At least one does, because the number of currencies is
-/// bounded.
+/// Returns how many of `products` fit in one page. One always fits, as currencies are bounded.
 fn fitting(products: &[ProductAudit]) -> usize {
     let rows = products.iter().scan(0, |rows, product| {
         *rows += 1 + product.payments.takings.len();

@@ -128,8 +128,7 @@ impl Node {
         Ok(Progress { done: swapped && waiting.is_none(), shards, waiting })
     }
 
-    /// Checks that the new node is reachable and belongs to this cluster, and returns its existing state for
-    /// each shard.
+    /// Checks that the new node is reachable and in this cluster, and returns its state of each shard.
     async fn look_at_newcomer(
         &self,
         replacement: &Replacement,

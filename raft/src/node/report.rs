@@ -102,8 +102,7 @@ pub(super) fn answer_page(replica: &Replica, body: &[u8]) -> Result<Bytes, Refus
     Ok(codec::encode(&page).into())
 }
 
-/// Fetches the report of `shard` from `node`, including all audit pages. Returns `None` if it is not complete
-/// by `deadline`.
+/// Fetches the report of `shard` from `node`, with all audit pages. Returns `None` on error or timeout.
 pub(super) async fn ask(
     peers: &Peers,
     node: NodeId,

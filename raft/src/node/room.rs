@@ -40,8 +40,7 @@ pub(super) struct Room {
 }
 
 impl Room {
-    /// Publishes each shortage and transfers this node's shards away while it lasts, until `stop` is
-    /// cancelled.
+    /// Publishes each shortage and transfers shards away while it lasts, until `stop` is cancelled.
     ///
     /// The node keeps leading if no caught-up peer has disk space. It also still takes part in elections,
     /// because it may be the only node with all acknowledged entries.
@@ -69,8 +68,7 @@ impl Room {
         }
     }
 
-    /// Waits until a shortage has lasted for `SHORTAGE_DEBOUNCE` and returns its cause, or `None` if the log
-    /// is closed.
+    /// Waits until a shortage outlasts the debounce and returns its cause, or `None` if the log closes.
     async fn is_short(&mut self) -> Option<Arc<str>> {
         loop {
             let why = self.log.wait_for(Option::is_some).await.ok()?.clone();

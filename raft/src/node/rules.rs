@@ -27,9 +27,8 @@ const RETRY_MIN: Duration = Duration::from_millis(25);
 const RETRY_MAX: Duration = Duration::from_secs(2);
 const TOLD_WITHIN: Duration = Duration::from_secs(1);
 
-/// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled.
-///
-/// `supported` is this node's newest rules version. No requests are sent for a shard that already runs it.
+/// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled. `supported` is
+/// this node's newest rules version. No requests are sent for a shard that already runs it.
 pub(super) async fn watch(replicas: Arc<[Replica]>, peers: Peers, known: u16, stop: CancellationToken) {
     let upgrades = replicas.iter().map(|replica| upgrade(replica, &peers, known));
     stop.run_until_cancelled(join_all(upgrades)).await;
@@ -86,8 +85,7 @@ async fn activate(replica: &Replica, version: u16) {
         ask: Ask::Command(Command::ActivateRules(ActivateRules { version }), None),
         leadership: standing.leadership,
         sent_at: standing.clock.now(Moment::now()),
-        // A node that does not support this version exits when it reaches the entry, so the entry must not
-        // expire without effect.
+        // Older releases exit when they reach this entry, so it must never expire without effect.
         not_after: LogTime::NEVER,
     };
     let (reply, told) = ReplyTo::caller();

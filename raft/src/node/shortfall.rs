@@ -40,8 +40,7 @@ impl Shortfall {
     }
 }
 
-/// Checks every shard led by another node until `stop` is cancelled. Makes one small call per shard each
-/// second.
+/// Checks every shard led by another node until `stop`, with one small call per shard each second.
 pub(super) async fn watch(
     replicas: Arc<[Replica]>,
     peers: Peers,
@@ -68,10 +67,8 @@ pub(super) async fn watch(
     }
 }
 
-/// Asks the leader for this node's match index, then compares it with the local log.
-///
-/// Reads the Raft state directly, because the metrics may lag behind what was acknowledged. Within one leader
-/// term, the log is never truncated below the match index.
+/// Compares the leader's match index for this node with the local log. Within one leader term, the log is
+/// never truncated below that index. Reads the Raft state directly, because the metrics may lag.
 async fn look(replica: &Replica, peers: &Peers) -> Option<Shortfall> {
     let leader = (*replica.leader.borrow()).filter(|leader| leader != replica.raft.node_id())?;
     let deadline = Instant::now() + TOLD_WITHIN;

@@ -41,8 +41,7 @@ use crate::types::NodeId;
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Timeout for a peer's report with an audit.
 const REPORT_WITHIN: Duration = Duration::from_secs(10);
-/// Timeout for a report without an audit. Well below a client's timeout, so that a hung peer shows as
-/// unreachable.
+/// Timeout for a report without an audit. Well below a client's, so a hung peer shows as unreachable.
 const STATUS_WITHIN: Duration = Duration::from_secs(2);
 
 /// A running node.
@@ -60,8 +59,7 @@ pub struct Node {
     pub(super) snapshots: SnapshotStore,
     tasks: TaskTracker,
     stop: CancellationToken,
-    /// Cancelled before `stop`. From then on, this node neither balances leaders nor accepts leadership
-    /// transfers.
+    /// Cancelled before `stop`. Disables leader balancing and incoming leadership transfers.
     leaving: CancellationToken,
     // Holds the directory lock for the lifetime of the node.
     data: DataDir,
@@ -289,10 +287,8 @@ impl Node {
         self.log.stats()
     }
 
-    /// Returns the reason the next log segment cannot be allocated, or `None` if there is enough disk space.
-    ///
-    /// During a shortage the node transfers leadership where possible, and it exits when the current segment
-    /// is full.
+    /// Returns the reason the next log segment cannot be allocated, if any. During a shortage the node
+    /// transfers leadership where possible, and it exits when the current segment is full.
     pub fn shortage(&self) -> Option<Arc<str>> {
         self.shortage.borrow().clone()
     }

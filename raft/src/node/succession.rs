@@ -26,18 +26,15 @@ use crate::peer::Absentees;
 use crate::shard::machine::Raft;
 use crate::types::{NodeId, Types, Vote};
 
-/// Heartbeat intervals of silence after which the leader may be considered dead. openraft sends heartbeats up
-/// to 20% late.
+/// Heartbeat intervals of silence before the leader may count as dead. Heartbeats can be up to 20% late.
 const HEARTBEATS: u32 = 2;
-/// Delay before the first candidate starts an election, so that the other followers have released the lease
-/// and will vote.
+/// Delay before the first election, so that the other followers have released the lease and will vote.
 const NOTICED_WITHIN: Duration = Duration::from_millis(10);
 /// Delay between successive candidates. An earlier candidate may lose because its log is behind.
 const TURN: Duration = Duration::from_millis(50);
 
-/// Monitors one shard's leader until `stop` is cancelled.
-///
-/// A `draining` node does not start elections, but still releases the lease because the others need its vote.
+/// Monitors one shard's leader until `stop` is cancelled. A `draining` node does not start elections, but
+/// still releases the lease because the others need its vote.
 pub(super) async fn watch(
     replicas: Arc<[Replica]>,
     shard: usize,
@@ -89,8 +86,7 @@ impl Word {
     }
 }
 
-/// Returns the last contact with the leader, or `None` if there is no leader or no contact since this node
-/// started.
+/// Returns the last contact with the leader, or `None` without a leader or any contact since startup.
 async fn last_word(raft: &Raft) -> Result<Option<Word>, Fatal<Types>> {
     let word = raft.with_raft_state(|state| Some((*state.vote_ref(), state.vote_last_modified()?))).await?;
     Ok(word.filter(|(vote, _)| vote.committed).map(|(vote, heard)| Word { vote, heard }))
@@ -99,8 +95,7 @@ async fn last_word(raft: &Raft) -> Result<Option<Word>, Fatal<Types>> {
 /// Returns how much longer the leader must stay silent to be considered dead, or `None` if it has been heard
 /// from since the refused connection.
 fn doubt(silent: Duration, missed: Duration, heartbeat: Duration) -> Option<Duration> {
-    // Always wait one heartbeat after the refusal: messages that arrived while this process was paused may
-    // still be unread.
+    // Always wait one heartbeat after the refusal: after a process pause, messages may still be unread.
     let left = (HEARTBEATS * heartbeat).saturating_sub(silent).max(heartbeat.saturating_sub(missed));
     (missed < silent).then_some(left)
 }
@@ -110,8 +105,7 @@ fn doubt(silent: Duration, missed: Duration, heartbeat: Duration) -> Option<Dura
 async fn succeed(replica: &Replica, word: Word, leaving: &CancellationToken) -> Result<(), Fatal<Types>> {
     let (raft, gone) = (&replica.raft, word.leader());
     let election = Duration::from_millis(raft.config().election_timeout_max);
-    // A transfer from the leader to itself ends the lease during which this node would vote for no other
-    // candidate.
+    // A transfer from the leader to itself ends the lease that stops this node voting for others.
     if raft.handle_transfer_leader(TransferLeaderRequest::new(word.vote, gone, None)).await?.is_err() {
         return Ok(());
     }

@@ -1,8 +1,7 @@
 //! Replaces one member of a shard's Raft group, one step at a time, on the shard's leader.
 //!
 //! The new node is added as a learner, catches up and replaces the old voter through joint consensus. Each
-//! step depends only on the logged membership and the request, so any leader can take the next one at any
-//! time.
+//! step depends only on the logged membership and the request, so any leader can resume at any time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -128,11 +127,8 @@ fn no_leader(node: NodeId) -> String {
     format!("node {node} is no longer the leader")
 }
 
-/// Checks that the new node has no history other than the group's, which `origin` identifies. Returns the
-/// stage to report if the node cannot be added.
-///
-/// The node may already have part of this group's history, if an entry that added it was lost in a leader
-/// change.
+/// Returns the stage to report if the new node's history cannot be shown to match the group's `origin`. The
+/// node may already have part of this history, if an entry that added it was lost in a leader change.
 pub(super) fn objection(new: NodeId, past: Option<Past>, origin: Option<[u8; 16]>) -> Option<Stage> {
     let Some(past) = past else {
         return Some(Stage::Waiting(format!("the state of node {new} was not queried")));
@@ -219,8 +215,7 @@ fn next(
     }
     let mut goal = voters;
     goal.remove(&old);
-    // A cluster of five or seven can permanently lose several nodes, so a replacement cannot wait for every
-    // voter.
+    // A cluster of five or seven can permanently lose several nodes, so do not wait for every voter.
     if !members.is_majority(&(&(&goal & reaching) & connected)) {
         if let Some(missing) = goal.difference(reaching).next() {
             return Next::Is(Stage::Waiting(format!("node {missing} cannot reach node {new} yet")));

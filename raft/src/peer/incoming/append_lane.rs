@@ -101,8 +101,7 @@ enum End {
 }
 
 impl Pipeline {
-    /// Submits an append to openraft. The channel has capacity because at most `QUEUE_MAX` appends are in
-    /// flight.
+    /// Submits an append to openraft. The channel has capacity, as at most `QUEUE_MAX` are in flight.
     fn feed(&mut self, appending: Appending) {
         let Appending { append, reply, .. } = appending;
         match self.input.try_send(append) {

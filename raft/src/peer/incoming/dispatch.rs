@@ -52,8 +52,7 @@ impl<H: Handler> Session<H> {
         }
     }
 
-    /// Reserves budget for a request and returns its responder. Refuses the request and returns `None` if the
-    /// budget is exhausted.
+    /// Reserves budget for a request and returns its responder, or refuses it if the budget is exhausted.
     fn admit(&self, header: Header, budget: &Budget, class: Class, bytes: usize) -> Option<Reply> {
         let permit = budget.take_now(bytes);
         let has_room = permit.is_some();

@@ -19,14 +19,11 @@ pub trait Handler: Send + Sync + 'static {
     /// Assembles a received snapshot for the state machine.
     type Sink: SnapshotSink<Snapshot = <Self::Machine as RaftStateMachine<Types>>::SnapshotData>;
 
-    /// Returns the Raft group of `shard`, if this node hosts it. Must be cheap: it is called for every Raft
-    /// request.
+    /// Returns the Raft group of `shard`, if hosted here. Must be cheap: it runs for every Raft request.
     fn raft(&self, shard: u16) -> Option<Raft<Types, Self::Machine>>;
 
-    /// Returns this node's latest vote in `shard`, which it may not have sent to any peer yet. The outer
-    /// `None` means that the shard is not hosted here.
-    ///
-    /// Must be cheap: it runs on the connection's reader.
+    /// Returns this node's latest vote in `shard`, even if no peer has seen it yet. The outer `None` means
+    /// that the shard is not hosted here. Must be cheap: it runs on the connection's reader.
     fn vote(&self, shard: u16) -> Option<Option<Vote>>;
 
     /// Creates the sink for an incoming snapshot of `shard`. An aborted transfer drops the sink.

@@ -58,8 +58,7 @@ impl Drop for Newcomer {
     }
 }
 
-/// Maps an address to its source. IPv6 addresses are grouped by /64, because one host controls the whole
-/// prefix.
+/// Maps an address to its source. IPv6 addresses are grouped by /64, which one host typically controls.
 fn place(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),

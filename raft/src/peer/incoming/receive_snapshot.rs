@@ -52,8 +52,7 @@ pub(super) struct IncomingSnapshot {
 }
 
 impl IncomingSnapshot {
-    /// Returns the transfer and the future that runs it. `responder` belongs to the request that starts the
-    /// transfer.
+    /// Returns the transfer and the future that runs it. `responder` belongs to the initial request.
     pub(super) fn new<H: Handler>(
         handler: Arc<H>,
         announced: Announced,

@@ -18,8 +18,7 @@ pub(super) struct WayBack {
     pub(super) counters: Arc<Counters>,
 }
 
-/// Sends the response to one request. Dropping it refuses the request, so that the caller need not wait for a
-/// timeout.
+/// Sends the response to one request. Dropping it refuses the request, sparing the caller a timeout.
 #[derive(Debug)]
 pub(super) struct Reply {
     way_back: Arc<WayBack>,

@@ -87,10 +87,8 @@ impl ServerHandle {
         &self.counters
     }
 
-    /// Closes the listener and all connections, and waits for their tasks.
-    ///
-    /// In-flight requests are dropped and responses to inline calls are discarded. Their callers see a lost
-    /// connection.
+    /// Closes the listener and all connections, and waits for their tasks. In-flight requests are dropped and
+    /// responses to inline calls are discarded, so their callers see a lost connection.
     pub async fn shutdown(self) {
         self.stop.cancel();
         if let Err(error) = self.accepting.await {

@@ -66,8 +66,7 @@ pub(super) struct Session<H> {
     /// All tasks of this connection except snapshot transfers. Aborted when the connection closes. Inline
     /// calls have no task.
     pub(super) tasks: JoinSet<()>,
-    /// Snapshot transfer tasks. Signalled through `closed` instead of aborted, because a disk write cannot be
-    /// cancelled.
+    /// Snapshot transfer tasks. Stopped through `closed`, because a disk write cannot be aborted.
     pub(super) receiving: TaskTracker,
     pub(super) ended: CancellationToken,
 }
@@ -151,8 +150,7 @@ impl<H: Handler> Session<H> {
                 },
                 Some(ended) = self.tasks.join_next() => self.reap(ended),
                 _ = ticks.tick() => {
-                    // Use twice the dialler's timeout: the dialler sends the pings, so it should notice
-                    // first.
+                    // Use twice the dialler's timeout: it sends the pings, so it should notice first.
                     if silent_intervals > 2 * self.options.silent_intervals_max {
                         return End::Silent;
                     }

@@ -11,8 +11,7 @@ pub(super) fn read_answer<A: Decode<()>>(node: NodeId, body: &[u8]) -> Result<A,
     wire::decode(body).map_err(|error| Error::Unreadable { node, why: error.to_string().into() })
 }
 
-/// Converts a transport error. openraft backs off after `Unreachable` and retries immediately after other
-/// errors.
+/// Converts a transport error. openraft backs off after `Unreachable` and otherwise retries immediately.
 pub(super) fn rpc_error(node: NodeId, target: NodeId, action: RPCTypes, error: &Error) -> RPCError<Types> {
     match error {
         Error::Timeout { after, .. } => {

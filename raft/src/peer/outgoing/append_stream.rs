@@ -18,8 +18,7 @@ use crate::peer::stream::body_bytes;
 use crate::peer::{Error, Kind, Options, Peers, wire};
 use crate::types::{LogId, Types};
 
-/// Opens a replication stream. Waits up to `backoff_max` for a follower that is down, because openraft would
-/// retry immediately.
+/// Opens a stream. Waits up to `backoff_max` if the follower is down, as openraft would retry at once.
 pub(super) async fn open<'s, I, E>(
     peers: &Peers,
     to: Follower,
@@ -93,8 +92,7 @@ async fn rested(until: Option<Instant>) {
     }
 }
 
-/// Returns the deferred append when its delay expires, or immediately if no more appends can arrive to
-/// replace it.
+/// Returns the deferred append when its delay expires, or immediately if the input has ended.
 async fn no_longer_held(
     held: &mut Option<(AppendEntriesRequest<Types>, Instant)>,
     is_more: bool,

@@ -18,8 +18,7 @@ pub(super) const KEPT_BACK: Duration = Duration::from_millis(5);
 /// Returns whether `append` only carries a commit index, follows `sent_up_to` and can be delayed.
 ///
 /// openraft counts the response to the previous append, sent at `in_flight_since`, as acknowledging this one
-/// too, and as proof of leadership at the time it issued this one. The resulting error is at most
-/// `COALESCE_DELAY`.
+/// too, and as proof of leadership when it issued this one. That is off by at most `COALESCE_DELAY`.
 pub(super) fn may_wait(
     append: &AppendEntriesRequest<Types>,
     sent_up_to: Option<LogId>,

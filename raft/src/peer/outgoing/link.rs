@@ -53,8 +53,7 @@ pub(super) struct Sent {
 }
 
 impl Link {
-    /// Runs the connection until it closes and returns the reason. Calls `on_ready` as soon as the link is
-    /// usable.
+    /// Runs the connection until it closes and returns the reason. Calls `on_ready` once it is usable.
     pub(super) async fn run<R, W>(
         greeted: Greeted<R, W>,
         options: &Options,

@@ -7,8 +7,7 @@ use tokio::time::Instant;
 use crate::peer::log_limit::LogLimit;
 use crate::types::NodeId;
 
-/// Minimum interval between messages about a changed failure reason. Alternating reasons would otherwise
-/// flood the log.
+/// Minimum interval between messages about a changed reason, so that alternating ones cannot flood the log.
 const REASONS_EVERY: Duration = Duration::from_secs(60);
 
 /// The last logged reachability of a peer.

@@ -16,11 +16,8 @@ use crate::peer::counters::count;
 use crate::peer::{Counters, Error, Options};
 use crate::types::NodeId;
 
-/// Initial backoff between the starts of consecutive connection attempts. Doubles up to
-/// `Options::backoff_max`.
-///
-/// A connection that outlasted the backoff is redialled as soon as it breaks, which immediately reveals
-/// whether the peer still listens.
+/// Initial backoff between the starts of connection attempts. Doubles up to `Options::backoff_max`. A
+/// connection that outlasted it is redialled at once, which reveals whether the peer still listens.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 /// A connection that closes sooner than this counts as a failed attempt.
 const STABLE_AFTER: Duration = Duration::from_secs(1);
@@ -158,8 +155,7 @@ impl Peer {
         }
     }
 
-    /// Dials once and, on success, runs the connection until it closes. Returns the reason for the failure or
-    /// close.
+    /// Dials once and runs the connection until it closes. Returns the reason it failed or closed.
     async fn connect_and_serve(
         &self,
         options: &Options,

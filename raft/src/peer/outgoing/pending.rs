@@ -21,8 +21,7 @@ pub(super) struct Pending {
 
 #[derive(Debug)]
 enum State {
-    /// Uses a fixed hasher: on close, waiters wake in table order, which must be deterministic for a
-    /// simulation seed.
+    /// Uses a fixed hasher: on close, waiters wake in table order, which simulations must reproduce.
     Open {
         next: u64,
         waiting: HashMap<u64, Waiting, FixedState>,
@@ -33,8 +32,7 @@ enum State {
 #[derive(Debug)]
 struct Waiting {
     answer: oneshot::Sender<Answer>,
-    /// Released when the response arrives or the request is cancelled, not when the caller reads the
-    /// response.
+    /// Released when the response arrives or the request is cancelled, not when the caller reads it.
     _permit: Option<Permit>,
 }
 

@@ -19,8 +19,7 @@ use crate::types::NodeId;
 
 /// Identifies the peer protocol.
 const MAGIC: [u8; 8] = *b"flashpee";
-/// Version of the protocol after the hello. A newer release may fall back to an older version for older
-/// peers.
+/// Version of the protocol after the hello. A newer release may fall back to it for older peers.
 const PROTOCOL: u16 = 1;
 /// Maximum size of a hello frame, in bytes.
 const HELLO_BYTES_MAX: usize = 1024;
@@ -111,9 +110,8 @@ where
     Ok(Greeted { node, reader, writer })
 }
 
-/// Reads the hello on an incoming connection, then welcomes or rejects the peer.
-///
-/// A peer whose certificate does not name the node id that it claims gets no response.
+/// Reads the hello on an incoming connection, then welcomes or rejects the peer. A peer whose certificate
+/// does not name the node id that it claims gets no response.
 pub(crate) async fn admit<R, W>(
     mut reader: FrameReader<R>,
     mut writer: W,

@@ -52,8 +52,7 @@ impl Outbox {
         self.queue(class).send(frame).await.map_err(|_| Closed)
     }
 
-    /// Queues a frame without waiting, or returns it if the queue is full or closed. Never overtakes a
-    /// waiting sender.
+    /// Queues a frame without waiting, or returns it if there is no capacity. Never overtakes a waiter.
     pub(crate) fn send_now(&self, class: Class, frame: Outgoing) -> Result<(), Outgoing> {
         self.queue(class).try_send(frame).map_err(TrySendError::into_inner)
     }

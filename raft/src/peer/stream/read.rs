@@ -113,8 +113,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Ok(Frame { header, body: body.freeze() })
     }
 
-    /// Grows the buffer by at most doubling it, which reaches a large frame in few steps without trusting its
-    /// declared length.
+    /// Doubles the buffer, which reaches a large frame in few steps without trusting its declared length.
     fn make_room(&mut self, missing: usize) {
         let spare = self.buffer.capacity() - self.buffer.len();
         if spare < missing.min(READ_BYTES / 16) || spare == 0 {

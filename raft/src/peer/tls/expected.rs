@@ -12,8 +12,7 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, Sign
 use super::name::names;
 use crate::types::NodeId;
 
-/// Requires a certificate from a trusted CA that names one specific node. Host names are ignored, because a
-/// node may move.
+/// Requires a trusted certificate that names one node. Ignores host names, because a node may move.
 #[derive(Debug)]
 pub(super) struct Expected {
     pub(super) cluster: String,

@@ -56,8 +56,7 @@ pub(crate) fn decode_chunk(mut body: Bytes) -> Result<SnapshotChunk, Malformed> 
     Ok(SnapshotChunk { transfer, offset, bytes: body })
 }
 
-/// Response to the end of a transfer. The node has installed the snapshot unless this vote is higher than the
-/// sender's.
+/// Response to the end of a transfer. The snapshot was installed unless this vote exceeds the sender's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct SnapshotInstalled {
     pub(crate) vote: Vote,
