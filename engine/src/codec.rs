@@ -1,8 +1,9 @@
-//! The one place that knows how persistent and transmitted values look as bytes.
+//! The binary encoding of all stored and transmitted values.
 //!
-//! A value is one format byte followed by its bincode 2 encoding (little endian, variable-length integers). Released
-//! bytes stay readable: new enum variants go at the end, and new struct fields are wrapped in [`Extension`]. Any other
-//! layout change needs a new format byte and a decoder for the old one. `tests/samples` has bytes of every format.
+//! A value is one format byte followed by its bincode 2 encoding (little endian, variable-length integers).
+//! Released bytes stay readable: new enum variants go at the end, and new struct fields are wrapped in
+//! [`Extension`]. Any other layout change needs a new format byte and a decoder for the old one.
+//! `tests/samples` has bytes of every format.
 
 use std::ops::Deref;
 
@@ -16,32 +17,32 @@ use bincode::error::{DecodeError, EncodeError};
 /// The format that [`encode`] writes.
 pub const FORMAT: u8 = 1;
 
-/// Why bytes are not a value.
+/// A decoding error.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum Error {
-    /// There was not even a format byte.
+    /// The input is empty.
     #[error("no bytes to decode")]
     Empty,
-    /// The bytes were written by a newer version of this software, or are not ours.
-    #[error("format {found} is not known here; this version reads format {FORMAT}")]
+    /// The format byte is unknown: the input comes from a newer version or another program.
+    #[error("unknown format {found}; this version reads format {FORMAT}")]
     UnknownFormat {
         /// The format byte that was found.
         found: u8,
     },
-    /// The bytes stop early, or hold what the type does not allow.
-    #[error("{bytes} bytes do not decode: {reason}")]
+    /// The input is truncated or holds an invalid value.
+    #[error("failed to decode {bytes} bytes: {reason}")]
     Malformed {
-        /// How many bytes there were.
+        /// The input length.
         bytes: usize,
-        /// What the decoder said.
+        /// The decoder's error message.
         reason: String,
     },
-    /// The value was read and bytes were left over.
-    #[error("{left} of {bytes} bytes are left over behind the value")]
+    /// The input continues after the value.
+    #[error("{left} trailing bytes after the value, in an input of {bytes} bytes")]
     Trailing {
-        /// How many bytes there were.
+        /// The input length.
         bytes: usize,
-        /// How many were not used.
+        /// The number of unread bytes.
         left: usize,
     },
 }
@@ -89,15 +90,15 @@ impl<'de, C, T: Decode<C> + Default> BorrowDecode<'de, C> for Extension<T> {
     }
 }
 
-/// What most messages fit into, which else would be moved time and again while they grow.
+/// Large enough for most messages, which avoids repeated reallocation.
 const FIRST_BYTES: usize = 256;
 
-/// Encodes `value` behind the format byte. Cost: one allocation, and more for what has more than 256 bytes.
+/// Encodes `value` after the format byte. Allocates once for results of up to 256 bytes.
 pub fn encode<T: Encode>(value: &T) -> Vec<u8> {
     encode_with_room(value, FIRST_BYTES)
 }
 
-/// The same for what has about `room` bytes.
+/// Like [`encode`], with a buffer preallocated to `capacity` bytes.
 pub fn encode_with_room<T: Encode>(value: &T, room: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(room);
     bytes.push(FORMAT);
@@ -107,19 +108,19 @@ pub fn encode_with_room<T: Encode>(value: &T, room: usize) -> Vec<u8> {
 
 /// Appends the bare encoding of `value`, without a format byte, for callers that frame values themselves.
 pub fn encode_into<T: Encode>(value: &T, bytes: &mut Vec<u8>) {
-    bincode::encode_into_writer(value, Appended(bytes), config::standard()).expect(
-        "encoding into memory fails only for types that cannot be encoded at all, and none of ours is such",
-    );
+    bincode::encode_into_writer(value, Appended(bytes), config::standard())
+        .expect("encoding to memory cannot fail for these types");
 }
 
-/// The number of bytes that [`encode_into`] would write. Allocates nothing.
+/// Returns the number of bytes that [`encode_into`] would write, without allocating.
 pub fn encoded_len<T: Encode>(value: &T) -> usize {
     let mut size = SizeWriter::default();
     bincode::encode_into_writer(value, &mut size, config::standard()).expect("counting bytes cannot fail");
     size.bytes_written
 }
 
-/// bincode's own way into a `Vec` goes by `io::Write`, and looks for errors that cannot be.
+/// Appends to a `Vec` directly. bincode's own writer goes through `io::Write` and checks for errors that
+/// cannot occur.
 struct Appended<'a>(&'a mut Vec<u8>);
 
 impl Writer for Appended<'_> {
@@ -130,10 +131,11 @@ impl Writer for Appended<'_> {
     }
 }
 
-/// Decodes what [`encode`] wrote, all of it.
+/// Decodes the output of [`encode`], consuming the whole input.
 ///
 /// # Errors
-/// Any bytes give a value or an [`Error`]. What is allocated at once is at most 128 times as long as the input, or 32 KiB.
+/// Returns an [`Error`] for any invalid input. A single allocation is limited to 128 times the input length
+/// or 32 KiB, whichever is larger.
 pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
     match bytes.split_first() {
         None => Err(Error::Empty),
@@ -142,10 +144,10 @@ pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
     }
 }
 
-/// Decodes what [`encode_into`] wrote, all of it.
+/// Decodes the output of [`encode_into`], consuming the whole input.
 ///
 /// # Errors
-/// As [`decode`].
+/// Same as [`decode`].
 pub fn decode_bare<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
     let (value, used) = decode_limited(bytes)?;
     match bytes.len() - used {
@@ -154,10 +156,12 @@ pub fn decode_bare<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
     }
 }
 
-/// bincode's limit on what one call may claim is a constant of the type, so there is one configuration a size class: a
-/// decoder that is told of a billion items by twenty bytes gives up before it allocates. Each limit is 32 times what is the
-/// longest input of its class, the last one's of 16 MiB, which nothing of ours has: a list of small commands takes so much
-/// more than its bytes.
+/// Decodes with an allocation limit, so that a short input that claims a billion items fails before
+/// allocating.
+///
+/// bincode's limit is a const parameter, so each size class has its own configuration. The limit is 32 times
+/// the longest input of the class, because a list of small commands needs that much more memory than its
+/// encoding. The last class assumes 16 MiB, which no real input reaches.
 fn decode_limited<T: Decode<()>>(bytes: &[u8]) -> Result<(T, usize), Error> {
     let decoded = match bytes.len() {
         0..0x400 => bincode::decode_from_slice(bytes, limited::<0x8000>()),
@@ -218,7 +222,7 @@ mod tests {
             let mut announced = Vec::new();
             encode_into(&(128 * length as u64), &mut announced);
             bytes[..announced.len()].copy_from_slice(&announced);
-            let error = decode_bare::<Vec<u8>>(&bytes).expect_err("there is not as much");
+            let error = decode_bare::<Vec<u8>>(&bytes).expect_err("the claimed length exceeds the input");
             assert!(error.to_string().contains("LimitExceeded"), "{length}: {error}");
         }
     }

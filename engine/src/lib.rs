@@ -1,8 +1,8 @@
-//! The deterministic core of flashsale: products, holds, limits, idempotency, payment sagas and orders as one pure state
-//! machine.
+//! The deterministic core of flashsale: products, holds, limits, idempotency, payment sagas and orders as one
+//! pure state machine.
 //!
-//! No clock, no randomness, no IO, no threads, and no hash order in anything that is applied, hashed or encoded: the
-//! same batches give the same state on every replica. `engine/clippy.toml` holds that line.
+//! Nothing that is applied, hashed or encoded depends on a clock, randomness, IO, threads or hash map order,
+//! so the same batches produce the same state on every replica. `engine/clippy.toml` enforces this.
 
 pub mod codec;
 pub mod lanes;

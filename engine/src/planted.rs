@@ -1,38 +1,39 @@
-//! Bugs that are planted on purpose, one at a time, to see that simulation and tests find them. Never part of the product.
+//! Deliberate bugs, injected one at a time to verify that the simulation and tests detect them. The shipped
+//! binary does not include them.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// A bug.
+/// An injectable bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Bug {
-    /// The log tells that entries are durable before they are synced.
+    /// The log reports entries as durable before syncing them.
     AckBeforeSync = 1,
-    /// A vote is not written down.
+    /// A vote is not persisted.
     VoteForgotten,
-    /// A leader answers before its term's first entry is applied.
+    /// A leader responds before the first entry of its term is applied.
     AnswerBeforeBlank,
-    /// A leader refuses without a round that confirms that it still leads.
+    /// A leader refuses requests without confirming its leadership with a quorum.
     NoConfirmation,
-    /// A leader proposes by its wall clock.
+    /// A leader uses its wall clock as log time.
     WallClock,
-    /// An earlier send of a key that was refused is taken all the same.
+    /// A delayed duplicate of a refused request is accepted.
     LateTwin,
-    /// The units of a hold that is cancelled are given back twice.
+    /// A cancelled hold releases its units twice.
     UnitsTwice,
-    /// What is remembered of idempotency keys is left out of snapshots.
+    /// Snapshots omit the idempotency records.
     KeysNotInSnapshot,
-    /// Of attempts that are proposed together, the newest comes first.
+    /// Attempts within a batch are proposed newest first.
     NewestFirst,
-    /// Each call to the payment provider brings a key of its own, also if it is made again.
+    /// Every provider call uses a new idempotency key, including retries.
     FreshKeys,
-    /// A card is charged as the intent is made, and not by a capture that can only be of the one that was recorded; and each
-    /// time that it is made again, since no answer came, it is made under another key.
+    /// Creating an intent charges the card immediately, instead of capturing the recorded intent later, and
+    /// each retry after a timeout uses a new idempotency key.
     ChargedAtOnce,
 }
 
 impl Bug {
-    /// All of them.
+    /// All bugs.
     pub const ALL: [Bug; 11] = [
         Bug::AckBeforeSync,
         Bug::VoteForgotten,
@@ -47,7 +48,7 @@ impl Bug {
         Bug::ChargedAtOnce,
     ];
 
-    /// Its name on a command line.
+    /// Returns the bug's command-line name.
     pub fn name(self) -> &'static str {
         match self {
             Bug::AckBeforeSync => "ack-before-sync",
@@ -64,7 +65,7 @@ impl Bug {
         }
     }
 
-    /// The bug of this name.
+    /// Looks up a bug by its command-line name.
     pub fn named(name: &str) -> Option<Bug> {
         Bug::ALL.into_iter().find(|bug| bug.name() == name)
     }
@@ -72,12 +73,12 @@ impl Bug {
 
 static PLANTED: AtomicU8 = AtomicU8::new(0);
 
-/// Plants a bug in this process, instead of any other.
+/// Activates `bug` in this process, replacing any other.
 pub fn plant(bug: Bug) {
     PLANTED.store(bug as u8, Ordering::Relaxed);
 }
 
-/// Whether this bug is planted in this process.
+/// Returns whether `bug` is active in this process.
 pub fn has(bug: Bug) -> bool {
     PLANTED.load(Ordering::Relaxed) == bug as u8
 }

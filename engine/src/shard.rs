@@ -1,4 +1,4 @@
-//! The state of one shard, and everything that is done to it.
+//! The state machine of one shard.
 
 mod admission;
 mod advance;
@@ -40,16 +40,16 @@ use crate::vocabulary::text::ProductId;
 use crate::vocabulary::time::LogTime;
 use crate::vocabulary::view::ProductView;
 
-/// The state of one shard: products with their stock, holds, payment sagas, orders, refunds, limits and idempotency
-/// memory.
+/// The state of one shard: products and their stock, holds, payment sagas, orders, refunds, limits and
+/// idempotency records.
 ///
-/// It changes only by [`Shard::apply`], and equal batches make equal states, told by [`Shard::hash`]. A hold costs
-/// about 200 bytes with its indexes, its timer and its buyer, a remembered answer about 64.
+/// Only [`Shard::apply`] changes it. Equal batches produce equal states, which [`Shard::hash`] can verify. A
+/// hold takes about 200 bytes including its indexes, timer and buyer, and an idempotency record about 64.
 pub struct Shard {
     pub(crate) id: ShardId,
     pub(crate) now: LogTime,
     pub(crate) rules: u16,
-    /// The newest rules that whoever applies here knows. Not part of the replicated state.
+    /// The newest rules version that this replica supports. Not replicated.
     pub(crate) known_rules: u16,
     pub(crate) secret: Option<[u8; 16]>,
     pub(crate) sequence: u64,
@@ -64,12 +64,12 @@ pub struct Shard {
     pub(crate) agenda: Agenda,
     pub(crate) outbox: Outbox,
     pub(crate) tallies: Tallies,
-    /// The sum over all objects but the products that changed and are not settled yet.
+    /// The sum of all object digests. Changed products are included once their digests are flushed.
     pub(crate) digest: Digest,
 }
 
 impl Shard {
-    /// An empty shard, which refuses everything until it is founded.
+    /// Creates an empty shard, which refuses all commands until it is initialized.
     pub fn new(id: ShardId) -> Shard {
         Shard {
             id,
@@ -93,75 +93,76 @@ impl Shard {
         }
     }
 
-    /// The same by a software that knows the rules up to version `known`, and not up to [`RULES`]: so that tests can play an
-    /// upgrade before there is anything to upgrade to.
+    /// Sets the newest supported rules version to `version` instead of [`RULES`], so that tests can simulate
+    /// upgrades.
     #[must_use]
     pub fn knowing(self, known: u16) -> Shard {
         Shard { known_rules: known, ..self }
     }
 
-    /// Which shard this is.
+    /// Returns the shard's id.
     pub fn id(&self) -> ShardId {
         self.id
     }
 
-    /// The log time of the last batch.
+    /// Returns the log time of the last batch.
     pub fn now(&self) -> LogTime {
         self.now
     }
 
-    /// The version of the rules in force.
+    /// Returns the active rules version.
     pub fn rules(&self) -> u16 {
         self.rules
     }
 
-    /// What keys the hashes of all that outsiders choose; none before the shard is founded.
+    /// Returns the key for hashes of client-controlled input, or `None` before initialization.
     pub fn secret(&self) -> Option<&[u8; 16]> {
         self.secret.as_ref()
     }
 
-    /// How many events there have been.
+    /// Returns the sequence of the newest event.
     pub fn event_sequence(&self) -> u64 {
         self.sequence
     }
 
-    /// The state hash: a function of the content alone. Cost: O(1); it is kept up as the state changes.
+    /// Returns the state hash, which depends only on the state's content. It is maintained incrementally, so
+    /// this is O(1).
     pub fn hash(&self) -> u64 {
         scalars(self.now, self.rules, self.secret, self.sequence).wrapping_add(self.digest.sum())
     }
 
-    /// The state hash, from every object anew: for tests and audits. Cost: O(everything).
+    /// Recomputes the state hash from every object, for tests and audits. Cost: O(state size).
     pub fn recomputed_hash(&self) -> u64 {
         self.capture().recomputed_hash()
     }
 
-    /// All products, in the order of their ids.
+    /// Iterates over all products in id order.
     pub fn products(&self) -> impl Iterator<Item = ProductView> {
         self.products.in_order().map(|product| product.view(self.now))
     }
 
-    /// One product.
+    /// Looks up a product by id.
     pub fn product(&self, id: &ProductId) -> Option<ProductView> {
         let slot = self.products.find(self.secret.as_ref()?, id)?;
         Some(self.products.at(slot).view(self.now))
     }
 
-    /// The products that changed since this was last asked, each once; all of them after a load. This is not part of
-    /// the replicated state: ask after each apply, or it remembers up to one word per product.
+    /// Returns each product that changed since the last call, or all products after a snapshot load. The
+    /// change set is not replicated. Call this after each apply, or the set grows to one word per product.
     pub fn touched(&mut self) -> Vec<ProductView> {
         let slots = self.products.take_touched();
         slots.into_iter().map(|slot| self.products.at(slot).view(self.now)).collect()
     }
 
-    /// How the sales of those products have gone whose reservations or orders changed since this was last asked; all that
-    /// have any after a load. Like [`Shard::touched`] no part of the replicated state.
+    /// Returns the sales statistics of products whose reservations or orders changed since the last call.
+    /// After a snapshot load, returns those of every product that has any. The change set is not replicated.
     pub fn take_changed_tallies(&mut self) -> Vec<(ProductId, Tally)> {
         let changed = self.tallies.take_changed();
         changed.into_iter().map(|(slot, tally)| (self.products.at(slot).id.clone(), tally)).collect()
     }
 }
 
-/// The part of the state hash that stands for what is not an object.
+/// Returns the contribution of the shard's scalar fields to the state hash.
 pub(crate) fn scalars(now: LogTime, rules: u16, secret: Option<[u8; 16]>, sequence: u64) -> u64 {
     let mix = Mix::new(Kind::Scalars).word(now.0).word(u64::from(rules)).word(sequence);
     secret.map_or(mix, |secret| mix.id(secret)).end()

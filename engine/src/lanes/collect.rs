@@ -1,32 +1,35 @@
-//! What all lanes come to together, from one view of each.
+//! Totals across all lanes, and the sold-out check.
 
 use crate::vocabulary::lane::LaneView;
 
-/// What two collects over all lanes say of an attempt.
+/// The result of [`check_sold_out`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// There was a moment between the two when fewer units were available than are wanted.
+    /// At some instant between the two reads, fewer units were available than requested.
     SoldOut {
-        /// At most as many were.
+        /// An upper bound on the units available at that instant.
         available: u64,
-        /// Whether any can come back: something is held.
+        /// Whether any units are held and could become available again.
         may_return: bool,
     },
-    /// There may be enough.
+    /// Enough units may be available.
     Enough,
-    /// Units became available somewhere in between: nothing can be said.
+    /// A lane gained units between the two reads, so the check is inconclusive.
     Changed,
 }
 
-/// Judges whether a product is sold out for `quantity` units, by two views of every lane: `first` was collected whole
-/// before the first of `second` was.
+/// Checks whether a product is sold out for `quantity` units, given two reads of every lane. All of `first`
+/// must have been read before any of `second`.
 ///
-/// Take the moment between the collects. Where a lane's `gained` is the same in both its views, what is available there
-/// only became less from the one to the other, so at that moment it was at most what the first told. Units that were on
-/// their way at that moment either were available in the first view of the lane that they left, or had left it, and then
-/// that view tells of them and the first view of the lane that they go to does not. So the sum of the first collect is
-/// at least what was available at that moment, and if it is below `quantity` a refusal is true of it. (Two equal sums
-/// alone would not do: a unit that comes free here just before one is taken there is seen by neither.)
+/// Consider an instant between the two reads. If a lane's `gain_count` is the same in both, its available
+/// stock can only have decreased, so at that instant it was at most the first value. Units in transit at that
+/// instant were either available in the first view of their source, or had already left. In the second case
+/// that view records them as in transit, and the first view of the destination does not include them. So the
+/// sum of the first read is an upper bound at that instant, and if it is below `quantity`, a refusal is
+/// linearizable.
+///
+/// Two equal sums would not be enough: both reads can miss a unit that is released in one lane just before
+/// one is reserved in another.
 pub fn judge(first: &[LaneView], second: &[LaneView], quantity: u32) -> Verdict {
     let most = available(first);
     if most >= u64::from(quantity) {
@@ -39,19 +42,20 @@ pub fn judge(first: &[LaneView], second: &[LaneView], quantity: u32) -> Verdict 
     Verdict::SoldOut { available: most, may_return: second.iter().any(|lane| lane.stock.held > 0) }
 }
 
-/// The units that are available over all lanes, those on their way among them.
+/// Returns the units available across all lanes, including units in transit.
 pub fn available(lanes: &[LaneView]) -> u64 {
     let there = lanes.iter().map(|lane| lane.stock.available);
     there.fold(0, u64::saturating_add).saturating_add(in_transit(lanes))
 }
 
-/// All units over all lanes: of views of one moment, what the product started with and was adjusted by, always.
+/// Returns the total units across all lanes. For views taken at one instant, this always equals the initial
+/// stock plus adjustments.
 pub fn conserved(lanes: &[LaneView]) -> u64 {
     let there = lanes.iter().map(|lane| lane.stock.total);
     there.fold(0, u64::saturating_add).saturating_add(in_transit(lanes))
 }
 
-/// Units that left a lane and have not arrived where they go, by what both say.
+/// Returns the units that a source has sent and the destination has not yet received.
 fn in_transit(lanes: &[LaneView]) -> u64 {
     let from = |from: &LaneView| {
         let arrived = |to: &LaneView| {

@@ -1,16 +1,17 @@
-//! Which lane a buyer deals with.
+//! Assignment of buyers to lanes.
 
 use crate::state::keyed;
 use crate::vocabulary::text::{BuyerId, ProductId};
 
-/// The one lane that a buyer deals with for a product, of so many: the same at every node and for ever, so it hangs on
-/// no shard's secret. Nobody gains by choosing an id: units go where they are wanted.
+/// Returns the lane that serves `buyer` for `product`. The result must be the same on every node and never
+/// change, so it does not use a shard's secret. A buyer gains nothing by choosing an id, because units move
+/// to the lane that needs them.
 pub fn home(product: &ProductId, buyer: &BuyerId, lanes: u16) -> u16 {
     let hash = keyed::of_text(&seed(product), buyer);
     u16::try_from(hash % u64::from(lanes.max(1))).unwrap_or(0)
 }
 
-/// Another buyer for each product, so that no lane's buyers are the same everywhere.
+/// Returns a per-product seed, so that buyers are distributed differently for each product.
 fn seed(product: &ProductId) -> [u8; 16] {
     let mut seed = [0; 16];
     seed[..8].copy_from_slice(&keyed::of_text(&[0; 16], product).to_le_bytes());
@@ -22,8 +23,8 @@ mod tests {
     use super::*;
 
     fn homes(product: &str, lanes: u16) -> Vec<u16> {
-        let product = product.parse().expect("an id");
-        let buyer = |number: u32| format!("buyer-{number}").parse().expect("an id");
+        let product = product.parse().expect("valid id");
+        let buyer = |number: u32| format!("buyer-{number}").parse().expect("valid id");
         (0..1_600).map(|number| home(&product, &buyer(number), lanes)).collect()
     }
 
@@ -32,7 +33,7 @@ mod tests {
         assert_eq!(homes("shoe.42", 16)[..12], HOMES);
     }
 
-    /// As they were when lanes were made. Other homes would mean other limits for buyers who hold something.
+    /// The released assignment. Changing it would reset the limits of buyers with existing holds.
     const HOMES: [u16; 12] = [2, 10, 2, 3, 3, 3, 9, 7, 4, 15, 12, 11];
 
     #[test]
@@ -43,6 +44,6 @@ mod tests {
             assert!((60..=150).contains(&count), "{count} of 1,600 buyers at lane {lane} of 16");
         }
         let same = one.iter().zip(&other).filter(|(one, other)| one == other).count();
-        assert!(same < 200, "{same} of 1,600 at home in the same lane of both");
+        assert!(same < 200, "{same} of 1,600 buyers have the same lane for both products");
     }
 }

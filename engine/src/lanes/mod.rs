@@ -1,9 +1,8 @@
-//! Lanes across shards: whose is a buyer's, whether a product is sold out on all of them, and how units get to where they
-//! are wanted.
+//! Cross-shard lane logic: assigning buyers to lanes, the sold-out check, and rebalancing.
 //!
-//! All of it is pure. A lane's own state and the steps of a transfer are the shard's ([`crate::vocabulary::lane`]); here is
-//! what holds several lanes against each other. [`Seeker`] is the driver: it says what to read and propose next, and is
-//! told what came of it; who drives it may die at any moment, and another begins anew.
+//! This module is pure. Each shard owns its lane's state and transfer steps ([`crate::types::lane`]).
+//! [`Rebalancer`] tells its caller what to read or propose next and consumes the results. The caller may
+//! crash at any point, and a new rebalancer can start from scratch.
 
 mod collect;
 mod home;

@@ -1,4 +1,4 @@
-//! The driver: finds units for an attempt whose lane has run dry, or that there are none.
+//! Moves units to a lane that has run out, or proves that the product is sold out.
 
 use super::collect::{self, Verdict};
 use crate::vocabulary::command::Command;
@@ -6,29 +6,31 @@ use crate::vocabulary::lane::{LaneView, Transfer};
 use crate::vocabulary::outcome::Outcome;
 use crate::vocabulary::text::ProductId;
 
-/// What is to be done next.
+/// The next action for the caller of a [`Rebalancer`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// Read this lane, linearizably, and tell: [`Seeker::read`].
+    /// Read this lane linearizably and pass the view to [`Rebalancer::on_read`].
     Read(u16),
-    /// Propose this at this lane, as often as it takes until its outcome is known, and tell: [`Seeker::done`].
+    /// Propose the command at this lane, retry until the outcome is known, and pass it to
+    /// [`Rebalancer::on_outcome`].
     Propose(u16, Command),
-    /// There is room at home now, or was: attempt again.
+    /// The home lane had enough units when it was last read: retry the attempt.
     Room,
-    /// Refuse: there was a moment since the seeker began when fewer units were available over all lanes than are wanted.
-    /// It is true for all who wanted at least as much when it began.
+    /// Refuse the attempt: at some instant since the rebalancer started, all lanes together had too few
+    /// units. This holds for every attempt of at least this quantity that was waiting at the start.
     SoldOut {
-        /// At most as many were available.
+        /// An upper bound on the units available at that instant.
         available: u64,
-        /// Whether any can come back.
+        /// Whether any units could become available again.
         may_return: bool,
     },
 }
 
-/// Looks for units for those who wait at one lane. One serves all who want as much, or more.
+/// Finds units for the attempts waiting at one lane. One rebalancer serves all attempts of at least its
+/// quantity.
 ///
-/// Any number of seekers do no harm to each other's answers, but two of different lanes could take the same units from
-/// each other again and again: let one at a time look for a product, say where its lane 0 is led.
+/// Concurrent rebalancers are safe, but two for different lanes could livelock by taking the same units from
+/// each other. Run one at a time per product, for example on the leader of its lane 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seeker {
     product: ProductId,
@@ -40,11 +42,11 @@ pub struct Seeker {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Phase {
-    /// Reads all lanes, after it had read them before or not.
+    /// Reading all lanes. `previous` holds the preceding round of reads, if any.
     Collect { before: Option<Vec<LaneView>>, read: Vec<LaneView> },
-    /// Sees a transfer to its end.
+    /// Driving a transfer to completion.
     Move(Transfer, Step),
-    /// Knows.
+    /// The result is known.
     Over(Verdict),
 }
 
@@ -56,16 +58,16 @@ enum Step {
 }
 
 impl Seeker {
-    /// Looks for `quantity` units of a product for its lane `home`, of `lanes`.
+    /// Creates a rebalancer that looks for `quantity` units for lane `home`.
     ///
     /// # Panics
-    /// If the buyer's home is not one of the product's lanes.
+    /// Panics if `home` is not less than `lanes`.
     pub fn new(product: ProductId, lanes: u16, home: u16, quantity: u32) -> Seeker {
-        assert!(home < lanes, "lane {home} is none of {lanes}");
+        assert!(home < lanes, "lane {home} is out of range for {lanes} lanes");
         Seeker { product, home, lanes, quantity, phase: Phase::anew(None) }
     }
 
-    /// What is to be done next. Nothing changes by asking.
+    /// Returns the next action without changing any state.
     pub fn next(&self) -> Next {
         match &self.phase {
             Phase::Collect { read, .. } => Next::Read(u16::try_from(read.len()).unwrap_or(u16::MAX)),
@@ -84,7 +86,7 @@ impl Seeker {
         }
     }
 
-    /// A lane was read as [`Seeker::next`] asked. Ignored if it did not ask.
+    /// Handles the result of a [`RebalanceAction::Read`]. Ignores a view that was not requested.
     pub fn read(&mut self, view: LaneView) {
         if self.next() != Next::Read(view.lane) {
             return;
@@ -97,14 +99,15 @@ impl Seeker {
         }
     }
 
-    /// What was proposed as [`Seeker::next`] asked came to this. Ignored if it did not ask.
+    /// Handles the outcome of a [`RebalanceAction::Propose`]. Does nothing if no proposal is pending.
     pub fn done(&mut self, outcome: &Outcome) {
         let Phase::Move(transfer, step) = &self.phase else { return };
         let is_done = matches!(outcome, Outcome::Done(_) | Outcome::Replayed(_));
         self.phase = match step {
             Step::Send if is_done => Phase::Move(transfer.clone(), Step::Receive),
             Step::Receive if is_done => Phase::Move(transfer.clone(), Step::Settle),
-            // Others took the units, or sent the same transfer before: all is looked at anew.
+            // The transfer is settled, or another rebalancer took the units or sent it first. Read all lanes
+            // again.
             _ => Phase::anew(None),
         };
     }
@@ -120,17 +123,18 @@ impl Seeker {
         }
         match before.map(|before| collect::judge(&before, &read, self.quantity)) {
             Some(verdict @ Verdict::SoldOut { .. }) => Phase::Over(verdict),
-            // Of the next pair of collects this is the first.
+            // This round becomes the first of the next pair of reads.
             _ => Phase::anew(Some(read)),
         }
     }
 
-    /// There is enough, elsewhere or on its way. What is on its way arrives first, wherever it goes; otherwise the richest
-    /// lane gives what is needed, or half of what it has, so that those who come next find it here.
+    /// Chooses a transfer when other lanes or transfers have enough units. In-transit transfers complete
+    /// first, whatever their destination. Otherwise the lane with the most units sends what is needed or half
+    /// its stock, whichever is more, so that later attempts also find units.
     fn bring(&self, need: u64, read: &[LaneView]) -> Phase {
         let under_way = read.iter().flat_map(|from| (0..).zip(&from.neighbours).map(move |way| (from, way)));
         let first = under_way.filter(|(_, (_, neighbour))| neighbour.on_the_way > 0);
-        // Towards home first: nothing new can be sent on a way that is taken.
+        // Prefer transfers to the home lane: each one blocks further transfers from its source.
         if let Some((from, (to, neighbour))) = first.min_by_key(|(_, (to, _))| *to != self.home) {
             let (number, units) = (neighbour.sent, neighbour.on_the_way);
             return Phase::Move(self.transfer(from.lane, to, number, units), Step::Receive);

@@ -1,18 +1,18 @@
-//! What stands in an index.
+//! List index entries.
 
 use super::place::Place;
 use crate::state::Slot;
 
-/// Records that are listed together: those of one status of one product, buyer or reference.
+/// The key of a run of entries: one status of one product, buyer or reference.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Group(u32);
 
-/// How many bits of a group tell the status.
+/// Number of low bits of a [`Bucket`] that hold the status.
 const STATUS_BITS: u32 = 3;
 
 impl Group {
-    /// The highest bits of `owner` do not count: a shard has fewer products, and buyers, who go by a hash, are told apart when
-    /// their records are read.
+    /// Drops the highest bits of `owner`. Product slots never need them, and hash collisions are filtered out
+    /// when the records are read.
     pub(super) fn new(owner: u32, status: u8) -> Group {
         Group(owner << STATUS_BITS | u32::from(status))
     }
@@ -21,14 +21,14 @@ impl Group {
         self.0 >> STATUS_BITS
     }
 
-    /// Those of one status, or of all.
+    /// Returns the owner's bucket for `status`, or its buckets for all statuses.
     pub(super) fn of(owner: u32, status: Option<u8>) -> impl Iterator<Item = Group> {
         let statuses = status.map_or(0..1 << STATUS_BITS, |status| status..status + 1);
         statuses.map(move |status| Group::new(owner, status))
     }
 }
 
-/// Where a record is listed, and where it lies.
+/// A record's position in an index, and its slot.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
     pub(super) group: Group,

@@ -1,25 +1,25 @@
-//! Which records a list has.
+//! List filters.
 
 use super::record::Record;
 use crate::snapshot::Capture;
 use crate::vocabulary::text::{BuyerId, GroupId, ProductId, Reference};
 
-/// Which records a list has, of whose status `S` tells; what is `None` does not matter.
+/// Selects records for a list. `S` is the status type, and `None` matches every record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Filter<S> {
-    /// Only this product's.
+    /// Only records of this product.
     pub product: Option<ProductId>,
-    /// Only products of this group.
+    /// Only records of products in this group.
     pub group: Option<GroupId>,
     /// Only records with exactly this reference.
     pub reference: Option<Reference>,
-    /// Only this buyer's.
+    /// Only records of this buyer.
     pub buyer: Option<BuyerId>,
-    /// Only in this status.
+    /// Only records with this status.
     pub status: Option<S>,
 }
 
-// Derived, it would ask statuses to have a default.
+// Not derived, because that would require `S: Default`.
 impl<S> Default for Filter<S> {
     fn default() -> Filter<S> {
         Filter { product: None, group: None, reference: None, buyer: None, status: None }
@@ -27,7 +27,7 @@ impl<S> Default for Filter<S> {
 }
 
 impl<S: Copy> Filter<S> {
-    /// Whether a record of the right status matches the other conditions.
+    /// Returns whether `record` matches every condition except the status, which the index already covers.
     pub(super) fn takes<T: Record>(&self, state: &Capture, record: &T) -> bool {
         let line = record.line();
         self.product.as_ref().is_none_or(|product| state.products.at(line.product).id == *product)

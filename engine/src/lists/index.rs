@@ -1,4 +1,4 @@
-//! The records of one kind, in the order of their lists.
+//! Sorted indexes over the records of one kind.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -19,7 +19,6 @@ pub(super) struct Index {
 }
 
 impl Index {
-    /// Puts the records of a state in order.
     pub(super) fn of<T: Record>(state: &Capture) -> Index {
         let numbered = || T::all(state).numbered();
         Index {
@@ -31,7 +30,7 @@ impl Index {
         }
     }
 
-    /// Takes in what differs between two states, of which it has the older.
+    /// Updates the index from snapshot `old`, which it must currently reflect, to `new`.
     pub(super) fn renew<T: Record>(&mut self, old: &Capture, new: &Capture) {
         for (slot, before, after) in T::all(new).changes(T::all(old)) {
             let entries = |of: fn(&Capture, Slot, &T) -> Entry| {
@@ -44,8 +43,8 @@ impl Index {
         }
     }
 
-    /// The groups that together have all that the filter wants, each from behind `after`. Those of a buyer may have others'
-    /// records as well.
+    /// Returns sorted scans, each starting after `after`, that together cover all matches of `filter`. Hash
+    /// collisions may add records that do not match.
     pub(super) fn groups<'a, T: Record>(
         &'a self,
         lists: &ShardLists,
@@ -70,7 +69,7 @@ impl Index {
         groups.map(move |group| walk(entries, group, after))
     }
 
-    /// The products that have records. In a large catalog most have none.
+    /// Returns the products that have records. In a large catalog most have none.
     fn products(&self) -> Vec<Slot> {
         let first_from = |product| {
             let start = Entry { group: Group::new(product, 0), place: Place::FIRST, slot: 0 };
@@ -113,7 +112,7 @@ fn walk(entries: &BTreeSet<Entry>, group: Group, after: Option<Place>) -> impl I
     entries.range((from, Bound::Unbounded)).copied().take_while(move |entry| entry.group == group)
 }
 
-/// As much of a hash as tells buyers apart here.
+/// Truncates a hash to 32 bits.
 fn short(hash: u64) -> u32 {
     (hash >> 32) as u32
 }

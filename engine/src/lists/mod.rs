@@ -1,7 +1,7 @@
-//! Lists of reservations and of orders, newest first, read off captured states.
+//! Lists of reservations and orders, newest first, built from state snapshots.
 //!
-//! While a shard works, nothing is kept for them. Whoever wants lists captures the shard, and has its records put in order:
-//! all of them once, and from then on those whose pages changed since (ADR 22).
+//! The shard maintains no list indexes during apply. A reader takes a snapshot and indexes it: all records
+//! the first time, and afterwards only the pages that changed (ADR 22).
 
 mod entry;
 mod filter;

@@ -1,4 +1,4 @@
-//! Reading a page.
+//! Paginated reads.
 
 use itertools::Itertools;
 
@@ -15,15 +15,17 @@ use crate::vocabulary::view::{OrderStatus, OrderView, ReservationStatus, Reserva
 pub struct Page<T> {
     /// The items.
     pub items: Vec<T>,
-    /// Whether there are more behind them; then the last one's place is where to go on.
+    /// Whether more items follow. The last item's cursor starts the next page.
     pub has_more: bool,
 }
 
-/// Reservations of some shards together, newest first, from behind `after`, at most `limit`. As places never change, pages
-/// neither repeat nor miss what was there when the first of them was read, unless its status is asked for and changes.
+/// Returns up to `limit` reservations from `shards`, newest first, starting after `after`. Cursors never
+/// change, so pagination neither repeats nor skips a record that existed at the first page, unless the filter
+/// has a status and the record's status changes.
 ///
-/// Cost: a look-up for each status of the product or buyer, and one for each item. Without either it is one for each status of
-/// all products that have records, and with both the buyer's other products are passed over.
+/// Cost: one lookup per status of the filtered product or buyer, plus one per item. Without either filter,
+/// one per status of every product that has records. With both, the buyer's records of other products are
+/// scanned and skipped.
 pub fn reservations<'a>(
     shards: impl IntoIterator<Item = &'a ShardLists>,
     filter: &Filter<ReservationStatus>,
@@ -33,7 +35,7 @@ pub fn reservations<'a>(
     read::<Reservation>(shards, filter, after, limit)
 }
 
-/// Orders, likewise.
+/// Like [`reservations`], for orders.
 pub fn orders<'a>(
     shards: impl IntoIterator<Item = &'a ShardLists>,
     filter: &Filter<OrderStatus>,

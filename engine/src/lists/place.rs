@@ -1,4 +1,4 @@
-//! Where records stand in lists.
+//! Pagination cursors.
 
 use std::cmp::Reverse;
 
@@ -6,8 +6,8 @@ use crate::shard::Shard;
 use crate::vocabulary::id::{OrderId, ReservationId};
 use crate::vocabulary::time::LogTime;
 
-/// A record's place in every list that has it: newest first, and among those of one moment by the random bits of their ids.
-/// It never changes, and is the same on every replica.
+/// A record's position in every list: newest first, with ties broken by the random bits of the id. It never
+/// changes and is the same on every replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     created_at: Reverse<LogTime>,
@@ -15,7 +15,7 @@ pub struct Place {
 }
 
 impl Place {
-    /// None stands before it.
+    /// The smallest cursor.
     pub(super) const FIRST: Place = Place { created_at: Reverse(LogTime(u64::MAX)), random: 0 };
 
     pub(super) fn new(created_at: LogTime, random: u64) -> Place {
@@ -24,14 +24,14 @@ impl Place {
 }
 
 impl Shard {
-    /// Where a reservation stands in lists. One that is forgotten stood about where its id says: the millisecond is that of the
-    /// gateway which made it, and log time runs close to it. Cost: O(1).
+    /// Returns a reservation's cursor in O(1). For a purged reservation it is approximated from the id's
+    /// timestamp, which comes from the gateway's clock and is close to log time.
     pub fn place_of_reservation(&self, id: ReservationId) -> Place {
         let found = self.reservations.find(id).map(|slot| self.reservations.at(slot).created_at);
         Place::new(found.unwrap_or(LogTime(id.millis())), id.random())
     }
 
-    /// Where an order stands in lists.
+    /// Returns an order's cursor.
     pub fn place_of_order(&self, id: OrderId) -> Place {
         let found = self.orders.find(id).map(|slot| self.orders.at(slot).created_at);
         Place::new(found.unwrap_or(LogTime(id.millis())), id.random())

@@ -1,4 +1,4 @@
-//! What reservations and orders have in common for a list.
+//! The interface that lists need from reservations and orders.
 
 use super::index::Index;
 use super::place::Place;
@@ -11,25 +11,25 @@ use crate::state::reservation::Reservation;
 use crate::vocabulary::text::Reference;
 use crate::vocabulary::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 
-/// What lists go by.
+/// The fields by which a record is indexed.
 pub(super) struct Line {
     pub(super) product: Slot,
     pub(super) buyer: Slot,
-    /// The status, by its number.
+    /// The status discriminant.
     pub(super) status: u8,
     pub(super) place: Place,
 }
 
-/// A record that is listed.
+/// A record that can be listed.
 pub(super) trait Record: Clone {
-    /// Where it is in its life.
+    /// The record's status type.
     type Status: Copy;
-    /// How it looks.
+    /// The record's public view.
     type View;
 
-    /// All of them, in a captured state.
+    /// Returns all records of this kind in a snapshot.
     fn all(state: &Capture) -> &Frozen<Self>;
-    /// And in order.
+    /// Returns the index over records of this kind.
     fn index(lists: &ShardLists) -> &Index;
     fn code(status: Self::Status) -> u8;
     fn line(&self) -> Line;

@@ -12,7 +12,7 @@ use crate::state::saga::Saga;
 use crate::vocabulary::id::ReservationId;
 use crate::vocabulary::text::ProductId;
 
-/// The reservations and orders of one shard, as they were at one moment, in the order of their lists.
+/// A snapshot of one shard's reservations and orders, with list indexes.
 pub struct ShardLists {
     state: Capture,
     pub(super) reservations: Index,
@@ -22,8 +22,8 @@ pub struct ShardLists {
 }
 
 impl ShardLists {
-    /// Puts in order what a shard had when it was captured. Cost: up to a microsecond for each reservation and order, and 50 to
-    /// 100 bytes; and each page that the shard changes from now on is copied once, until the lists are renewed or dropped.
+    /// Indexes a snapshot. Cost: up to a microsecond and 50 to 100 bytes per reservation or order. Until the
+    /// lists are updated or dropped, the shard also copies each page once when it first changes it.
     pub fn of(state: Capture) -> ShardLists {
         let state = state.for_lists();
         let reservations = Index::of::<Reservation>(&state);
@@ -33,7 +33,7 @@ impl ShardLists {
         ShardLists { state, reservations, orders, products, sagas }
     }
 
-    /// Makes them those of a later capture. Cost: some microseconds for each record that changed in between.
+    /// Updates the lists to a later snapshot. Cost: a few microseconds per changed record.
     pub fn renew(&mut self, state: Capture) {
         let (old, new) = (&self.state, state.for_lists());
         self.reservations.renew::<Reservation>(old, &new);
@@ -43,7 +43,6 @@ impl ShardLists {
         self.state = new;
     }
 
-    /// The state that they show.
     pub(super) fn state(&self) -> &Capture {
         &self.state
     }
@@ -57,7 +56,8 @@ impl ShardLists {
     }
 }
 
-/// Takes in where records lie that came or moved. What went is forgotten, unless it lies elsewhere by now.
+/// Updates an id-to-slot map from `old` to `new`. An id that left its slot is removed unless it already maps
+/// to another slot.
 fn renew<K: Ord + Clone, T>(
     places: &mut BTreeMap<K, Slot>,
     old: &Frozen<T>,

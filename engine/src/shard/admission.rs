@@ -1,4 +1,4 @@
-//! What the leader asks before it proposes: the same rules that apply goes by, changing nothing.
+//! Read-only checks that the leader runs before proposing. They share their rules with apply.
 
 use super::Shard;
 use super::commands::attempt;
@@ -13,20 +13,20 @@ use crate::vocabulary::refusal::Refusal;
 use crate::vocabulary::time::LogTime;
 
 impl Shard {
-    /// What is remembered of a key: what was done under it, or that it came with another request. In the order of
-    /// refusals [`Refusal::KeyReused`] comes behind invalid fields and unknown things; a leader that is asked gives it at
-    /// once, which is as true.
+    /// Looks up an idempotency key. Returns the original result, or [`Refusal::KeyReused`] if the key was
+    /// used for a different request. In apply, that refusal ranks below invalid fields and unknown objects.
+    /// The leader may return it immediately, because it is equally valid.
     pub fn recall(&self, key: &Fingerprint) -> Option<Result<Done, Refusal>> {
         let record = self.memory.find(&key.scope)?;
         let same = record.key.request == key.request;
         Some(if same { Ok(self.done_again(record)) } else { Err(Refusal::KeyReused) })
     }
 
-    /// What the state as it is now would allow a reservation; `has_key` if it comes with an idempotency key, of which
-    /// nothing is remembered.
+    /// Checks a reservation attempt against the applied state and returns the remaining stock and quota.
+    /// `has_key` means that the attempt has an idempotency key that is not recorded yet.
     ///
     /// # Errors
-    /// The refusal that it would get, even if everything in flight came to nothing.
+    /// Returns the refusal that the attempt would get even if all in-flight proposals failed.
     pub fn consider<'a>(&self, attempt: impl Into<Attempt<'a>>, has_key: bool) -> Result<Room, Refusal> {
         let attempt = attempt.into();
         let secret = self.secret.as_ref().ok_or(Refusal::NotReady)?;
@@ -36,21 +36,21 @@ impl Shard {
         attempt::admit(self, &attempt, product, buyer)
     }
 
-    /// Refuses a key for whose answer there is no room with this buyer.
+    /// Refuses a new key if the buyer has reached the limit on idempotency records.
     pub(super) fn key_fits_buyer(&self, has_key: bool, buyer: Option<Slot>) -> Result<(), Refusal> {
         let keys = buyer.map_or(0, |buyer| self.buyers.keys(buyer));
         if has_key && keys >= KEYS_PER_BUYER { Err(Refusal::TooManyKeys) } else { Ok(()) }
     }
 
-    /// When something next ends, opens or closes by itself. An idle shard has none: what is merely kept for a while is
-    /// forgotten with the first batch afterwards.
+    /// Returns the next time at which a hold or payment times out, or a sale opens or closes. Retention sets
+    /// no deadline, so an idle shard has none: expired records are purged by the next batch.
     pub fn next_deadline(&self) -> Option<LogTime> {
         let (hold, window) = (self.timers.first(), self.products.next_window());
         hold.into_iter().chain(window).min()
     }
 
-    /// The latest moment, not after `now`, to which time can move so that about `max` things of each kind fall due: one
-    /// instant's worth at least. Cost: O(max) if much is due, O(1) if nothing is.
+    /// Returns the latest time up to `now` to which the shard can advance while about `max` timers of each
+    /// kind fire. At least one instant is always included. Cost: O(max), or O(1) if nothing is due.
     pub fn due_cap(&self, now: LogTime, max: usize) -> LogTime {
         let is_due = |&(at, _): &(LogTime, usize)| at <= now;
         let holds = cap(self.timers.instants().take_while(is_due), max);
@@ -82,7 +82,7 @@ impl Shard {
     }
 }
 
-/// The instant with which `max` things have fallen due.
+/// Returns the instant at which the cumulative count reaches `max`.
 fn cap(instants: impl Iterator<Item = (LogTime, usize)>, max: usize) -> Option<LogTime> {
     let mut due = 0_usize;
     let mut instants = instants.take(max.max(1));

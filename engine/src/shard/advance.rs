@@ -1,4 +1,4 @@
-//! Time moves on: what is due ends, opens, closes or is forgotten.
+//! Advancing log time: fires timers, opens and closes sales, and purges expired records.
 
 use smallvec::SmallVec;
 
@@ -10,11 +10,11 @@ use crate::vocabulary::event::Event;
 use crate::vocabulary::limits::RETENTION;
 use crate::vocabulary::time::LogTime;
 
-/// The last moment of the year 9999. A batch that claims a later one is applied then, so no deadline overflows.
+/// The end of the year 9999. Later batch times are clamped to it so that deadlines cannot overflow.
 const LATEST: LogTime = LogTime(253_402_300_799_999);
 
 impl Shard {
-    /// Moves log time to `now`, never back, and ends all that is due by then, in the order in which it is due.
+    /// Advances log time to `now`, never backwards, and fires all due timers in time order.
     pub(super) fn advance(&mut self, now: LogTime, events: Option<&mut Vec<Event>>) {
         self.now = self.now.max(now.min(LATEST));
         self.end_rechecks();
@@ -26,7 +26,7 @@ impl Shard {
         }
     }
 
-    /// What was rechecked long enough is no task any more.
+    /// Drops the tasks whose recheck period has ended.
     fn end_rechecks(&mut self) {
         while let Some(reservation) = self.agenda.take_end(self.now) {
             if let Some(saga) = self.sagas.find(reservation) {
@@ -39,7 +39,7 @@ impl Shard {
         }
     }
 
-    /// Records go before reservations, for they name them.
+    /// Purges idempotency records before reservations, because the records refer to them.
     fn forget_what_is_due(&mut self) {
         while let Some(record) = self.memory.take_due(self.now) {
             self.forget(&record);
@@ -57,13 +57,13 @@ impl Shard {
         }
     }
 
-    /// The first few reservations that are to be forgotten by now.
+    /// Returns the first few reservations whose retention has ended.
     fn retained_until_now(&self) -> SmallVec<[Slot; AHEAD]> {
         let is_due = |&slot: &Slot| self.reservations.at(slot).kept_until() <= self.now;
         self.timers.retained().take(AHEAD).take_while(is_due).collect()
     }
 
-    /// A reservation is kept as long as anything may come of its payment: another day, and then it is looked at again.
+    /// Removes a reservation, or retains it for another day if its saga is still open.
     fn forget_reservation(&mut self, slot: Slot) {
         let saga = self.sagas.find(self.reservations.at(slot).id);
         if saga.is_none_or(|saga| !saga.is_open(self.now)) {
@@ -76,7 +76,8 @@ impl Shard {
 }
 
 impl Step<'_> {
-    /// Ends the holds and payments that are due at `at`, in the order of their ids, for slots differ between replicas.
+    /// Times out the holds and payments due at `at`. They are sorted by id because slots differ between
+    /// replicas.
     fn end_holds(&mut self, at: LogTime) {
         let id = |slot: Slot| self.shard.reservations.at(slot).id;
         let mut due = self.shard.timers.at(at).map(|slot| (id(slot), slot)).collect::<Vec<_>>();
@@ -88,7 +89,7 @@ impl Step<'_> {
         self.shard.timers.clear(at);
     }
 
-    /// A hold ends in any case, or a payment turns to its undoing first.
+    /// Expires a hold, or lets the saga handle the timeout if a provider payment is in progress.
     fn end_by_time(&mut self, at: LogTime, slot: Slot) {
         let ends_at = self.shard.ends_at(slot);
         let sound = if ends_at == Some(at) { self.check_hold(slot) } else { Err(Broken) };

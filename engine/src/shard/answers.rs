@@ -1,4 +1,4 @@
-//! Answers: to what was done, as they were first given, and to questions, as things are now.
+//! Responses to commands and queries.
 
 use super::Shard;
 use crate::state::Slot;
@@ -12,7 +12,7 @@ use crate::vocabulary::time::LogTime;
 use crate::vocabulary::view::{PaymentView, RefundStatus, RefundView, ReservationStatus};
 
 impl Shard {
-    /// The answer to what was done, as it was first given, however often things have changed since.
+    /// Builds the original response to a command, regardless of later changes to the object.
     pub fn answer(&self, done: &Done) -> Answer {
         let reservation = |id: &ReservationId, status| self.reservation_answer(*id, status, |_, _| None);
         match done {
@@ -39,7 +39,7 @@ impl Shard {
         }
     }
 
-    /// A reservation as it was then, with what its saga looked like.
+    /// Builds a reservation response with its status and payment at the time of the command.
     fn reservation_answer(
         &self,
         id: ReservationId,
@@ -57,10 +57,11 @@ impl Shard {
         Answer::Refund(Box::new(RefundView { status, error: None, ..self.refund_view(slot) }))
     }
 
-    /// How a thing is now.
+    /// Returns the current state of the queried object.
     ///
     /// # Errors
-    /// [`Refusal::NotReady`] before the shard is founded, [`Refusal::NotFound`] for what is not there or another's.
+    /// Returns [`Refusal::NotReady`] before the shard is initialized, and [`Refusal::NotFound`] if the object
+    /// does not exist or belongs to another buyer.
     pub fn query(&self, query: &Query) -> Result<Answer, Refusal> {
         let secret = self.secret.as_ref().ok_or(Refusal::NotReady)?;
         let answer = match query {
@@ -93,7 +94,7 @@ impl Shard {
         answer.ok_or(Refusal::NotFound)
     }
 
-    /// The reservation with this id, unless it is somebody else's than who is asked for.
+    /// Finds a reservation. If `buyer` is given, it must be the owner.
     pub(crate) fn find_reservation(
         &self,
         id: ReservationId,

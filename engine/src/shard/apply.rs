@@ -1,4 +1,4 @@
-//! Applying a batch: first time moves on, then the proposals in order.
+//! Applying a batch.
 
 use super::Shard;
 use super::commands;
@@ -11,18 +11,18 @@ use crate::vocabulary::outcome::Outcome;
 use crate::vocabulary::refusal::Refusal;
 
 impl Shard {
-    /// Applies a batch. Ends all that is due at its time, then does the proposals in order.
+    /// Applies a batch: fires all timers due at its time, then executes the proposals in order.
     ///
-    /// Pure and total: any batch can be applied, and gives one outcome per proposal and the facts that it brought
-    /// about, appended to `outcomes` and `events`. Cost: O(proposals + what is due), about a microsecond each.
+    /// This is deterministic and accepts any batch. It appends one outcome per proposal to `outcomes`, and
+    /// the resulting events to `events`. Cost: O(proposals + due timers), about a microsecond each.
     ///
-    /// A replica must not be given a batch that [activates](Batch::activates) rules that its software does not know: it
-    /// would refuse what the others do.
+    /// The caller must not pass a batch that [activates](Batch::activated_rules) a rules version that this
+    /// build does not support. The replica would refuse a command that the others execute, and diverge.
     pub fn apply(&mut self, batch: &Batch, outcomes: &mut Vec<Outcome>, events: &mut Vec<Event>) {
         self.apply_telling(batch, outcomes, Some(events));
     }
 
-    /// The same where nobody here wants to know the facts. Those that consumers are to be told of are kept all the same.
+    /// Like [`Shard::apply`], without returning events. The outbox still receives them if it has consumers.
     pub fn apply_quietly(&mut self, batch: &Batch, outcomes: &mut Vec<Outcome>) {
         self.apply_telling(batch, outcomes, None);
     }

@@ -1,4 +1,4 @@
-//! How a hold ends: by time, by its buyer or by payment.
+//! Hold state transitions, and the stock movements that go with them.
 
 use super::step::Step;
 use crate::state::stock::{self, Pool};
@@ -7,7 +7,7 @@ use crate::vocabulary::limits::RETENTION;
 use crate::vocabulary::view::ReservationStatus;
 
 impl Step<'_> {
-    /// Whether a live hold is in exactly one state, and its timer agrees.
+    /// Checks that a live hold has no order and that its timer is armed.
     pub(crate) fn check_hold(&self, slot: Slot) -> Result<(), Broken> {
         let ends_at = self.shard.ends_at(slot).ok_or(Broken)?;
         if self.shard.reservations.at(slot).order != NONE {
@@ -16,18 +16,18 @@ impl Step<'_> {
         self.shard.timers.check(ends_at, slot)
     }
 
-    /// Gives a hold's units back to whoever comes next.
+    /// Makes a hold's units available again.
     pub(crate) fn free_units(&mut self, slot: Slot) -> Result<(), Broken> {
         self.move_units(slot, Pool::Available)
     }
 
-    /// Makes a hold's units sold.
+    /// Marks a hold's units as sold.
     pub(crate) fn sell_units(&mut self, slot: Slot) -> Result<(), Broken> {
         self.move_units(slot, Pool::Sold)
     }
 
-    /// Puts an order's units back on sale; they no longer count against the buyer's limits. That the order has given
-    /// them up is for the caller to note.
+    /// Puts an order's units back on sale and removes them from the buyer's usage. The caller must mark the
+    /// order as restocked.
     pub(crate) fn return_units(&mut self, order: Slot) -> Result<(), Broken> {
         let order = self.shard.orders.at(order);
         let (product, buyer, quantity) = (order.product, order.buyer, order.quantity);
@@ -39,8 +39,8 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Ends a live reservation as expired, in any case. If the books do not allow it, they stay as they are, for
-    /// whoever looks at the frozen product. `sound` tells whether the hold was as it must be.
+    /// Expires a live reservation unconditionally. If `hold_check` failed or the stock is inconsistent,
+    /// freezes the product and leaves its stock unchanged for investigation.
     pub(crate) fn expire(&mut self, slot: Slot, sound: Result<(), Broken>) {
         if sound.and_then(|()| self.free_units(slot)).is_err() {
             self.freeze(self.shard.reservations.at(slot).product);
@@ -48,7 +48,7 @@ impl Step<'_> {
         self.finish(slot, ReservationStatus::Expired);
     }
 
-    /// Gives a live reservation the other live status, and the timer that goes with it.
+    /// Switches a reservation between `Held` and `Paying`, and re-arms its timer.
     pub(crate) fn turn(&mut self, slot: Slot, status: ReservationStatus) {
         let shard = &mut *self.shard;
         if let Some(at) = shard.ends_at(slot) {
@@ -61,8 +61,8 @@ impl Step<'_> {
         self.emit_reservation(slot);
     }
 
-    /// Gives a live reservation its final status, after its units were moved. Paid units go on counting against the
-    /// buyer's limits, others do not.
+    /// Gives a live reservation its final status, after the caller has moved its units. Only paid units keep
+    /// counting against the buyer's limits.
     pub(crate) fn finish(&mut self, slot: Slot, status: ReservationStatus) {
         let shard = &mut *self.shard;
         let reservation = shard.reservations.at(slot);

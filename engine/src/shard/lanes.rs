@@ -1,4 +1,4 @@
-//! Lanes as they look from outside, and what is to be done for their transfers.
+//! Queries for lanes and their pending transfers.
 
 use super::Shard;
 use crate::state::product::Product;
@@ -6,15 +6,16 @@ use crate::vocabulary::lane::{LaneView, Transfer};
 use crate::vocabulary::text::ProductId;
 
 impl Shard {
-    /// The lane of a product that lies here; nothing if there is no such product, or it is whole. Cost: O(lanes).
+    /// Returns this shard's lane of a product, or `None` if the product is unknown or not split into lanes.
+    /// Cost: O(lanes).
     pub fn lane(&self, product: &ProductId) -> Option<LaneView> {
         let slot = self.products.find(self.secret.as_ref()?, product)?;
         let product = self.products.at(slot);
         Some(product.lane.as_ref()?.view(product.stock))
     }
 
-    /// The transfers that left lanes of this shard and are not settled, so that a new leader sees each to its end: what
-    /// is received already is received again without effect. Cost: O(products).
+    /// Returns the unsettled transfers from this shard's lanes, so that a new leader can complete them.
+    /// Receiving a transfer twice has no effect. Cost: O(products).
     pub fn transfers(&self) -> Vec<Transfer> {
         self.products.in_order().flat_map(under_way).collect()
     }

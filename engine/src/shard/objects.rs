@@ -1,4 +1,4 @@
-//! Objects as they come, change and go, each with its share of the state hash.
+//! Adds, updates and removes objects while keeping the state hash, statistics and task index in sync.
 
 use super::Shard;
 use crate::state::memory::{Act, Record, Subject, digest_of_kept};
@@ -13,7 +13,7 @@ use crate::vocabulary::id::ReservationId;
 use crate::vocabulary::time::LogTime;
 
 impl Shard {
-    /// Where a product stands in a buyer's limits.
+    /// Returns the key under which a buyer's usage of `product` is counted.
     pub(crate) fn place(&self, product: Slot) -> Place {
         Place { group: self.products.at(product).group, product }
     }
@@ -34,7 +34,7 @@ impl Shard {
         self.tallies.move_reservation(after.product, Some(status), Some(after.status));
     }
 
-    /// Adds a try to pay a reservation that is held, and gives its number.
+    /// Adds a payment attempt to a held reservation and returns its number.
     pub(crate) fn add_try(&mut self, slot: Slot, one: Try) -> u8 {
         let reservation = self.reservations.at(slot).id;
         if self.sagas.find(reservation).is_some() {
@@ -52,7 +52,7 @@ impl Shard {
         self.schedule_saga(reservation);
     }
 
-    /// Changes a reservation's saga. If that changes when the reservation goes on by itself, its timer follows.
+    /// Updates a reservation's saga, and re-arms the reservation's timer if its deadline changed.
     pub(crate) fn change_saga(&mut self, slot: Slot, change: impl FnOnce(&mut Saga)) {
         let (id, timer) = (self.reservations.at(slot).id, self.ends_at(slot));
         let Some(before) = self.sagas.change(id, change) else { return };
@@ -67,7 +67,7 @@ impl Shard {
         }
     }
 
-    /// What is to be done for a saga is on the agenda, and when that ends by itself.
+    /// Updates the pending task index for a saga, including the times at which its rechecks expire.
     fn schedule_saga(&mut self, reservation: ReservationId) {
         let Some(saga) = self.sagas.find(reservation) else { return };
         self.agenda.note_saga(reservation, saga.is_open(self.now));
@@ -83,18 +83,18 @@ impl Shard {
         end.into_iter().for_each(|until| self.agenda.note_end(reservation, until));
     }
 
-    /// When a live reservation goes on by itself.
+    /// Returns the timer deadline of a live reservation.
     pub(crate) fn ends_at(&self, slot: Slot) -> Option<LogTime> {
         self.end_of(self.reservations.at(slot))
     }
 
-    /// The same of one that need not be here yet.
+    /// Like [`Shard::reservation_deadline`], for a reservation that may not be stored yet.
     pub(crate) fn end_of(&self, reservation: &Reservation) -> Option<LogTime> {
         let release_by = reservation.release_by();
         reservation.ends_at(|| self.sagas.find(reservation.id).map(|saga| saga.ends_at(release_by)))
     }
 
-    /// The reservation is forgotten, and its saga with it.
+    /// Removes a reservation and its saga.
     pub(crate) fn remove_reservation(&mut self, slot: Slot) {
         if let Some(reservation) = self.reservations.remove(slot) {
             if let Some(saga) = self.sagas.remove(reservation.id) {
@@ -150,7 +150,8 @@ impl Shard {
         self.memory.add(record);
     }
 
-    /// Forgets what the oldest record remembered, which was just taken out of the memory.
+    /// Releases everything that an expired idempotency record references. The record must already be out of
+    /// the store.
     pub(crate) fn forget(&mut self, record: &Record) {
         self.digest.subtract(self.record_digest(record));
         if record.act == Act::Kept {

@@ -1,37 +1,40 @@
-//! Room: what is left of stock and limits, and what an attempt would take of it.
+//! Remaining stock and buyer quota, and the share of them that an attempt claims.
 
 use crate::state::{Slot, keyed};
 
-/// What the applied state would still allow, beside what is asked for now.
+/// The stock and quota left in the applied state, before the attempt is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Room {
-    /// Units of the product that are free.
+    /// The available units of the product.
     pub available: u64,
-    /// Units of it that the buyer may still take.
+    /// The units of the product that the buyer may still reserve.
     pub allowance: u64,
-    /// How many units of all products of the group the buyer may still take, if that is limited.
+    /// The units that the buyer may still reserve across the group, if the group is limited.
     pub in_group: Option<u64>,
-    /// What the attempt takes if it succeeds.
+    /// The units that the attempt takes if it succeeds.
     pub claim: Claim,
 }
 
-/// Units that an attempt takes: of a product, for a buyer, and of a group for a buyer. Each is named by a hash; of those that
-/// stand for buyers nobody outside can make two the same. They mean the same for as long as the shard is not loaded anew.
+/// The units that an attempt takes from the product's stock and from the buyer's quotas. Each is identified
+/// by a hash, and clients cannot make the buyer hashes collide. The hashes are valid until the shard is
+/// reloaded from a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
-    /// How many.
+    /// The number of units.
     pub units: u32,
-    /// Of which product.
+    /// The hash of the product.
     pub product: u64,
-    /// Of which product for whom.
+    /// The hash of the product and the buyer.
     pub buyer: u64,
-    /// Of which group for whom, if the product limits that. What other products of the group take is not promised, so an attempt at a
-    /// limited one may only be refused in the log.
+    /// The hash of the group and the buyer, if the product has a group limit. Attempts at the group's
+    /// unlimited products carry no group claim, so an admitted attempt may still be refused when it is
+    /// applied.
     pub group: Option<u64>,
 }
 
 impl Claim {
-    /// `buyer` is the keyed hash of the buyer's id, and `group` the number of one whose units are limited.
+    /// Creates a claim. `buyer` is the keyed hash of the buyer's id, and `group` is set if the product has a
+    /// group limit.
     pub(super) fn new(units: u32, product: Slot, group: Option<u32>, buyer: u64) -> Claim {
         let named = |kind: u64, number: u32| keyed::of_random(kind << 32 | u64::from(number));
         let by_buyer = |of: u64| keyed::of_random(buyer ^ of);

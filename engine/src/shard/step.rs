@@ -1,4 +1,4 @@
-//! One command on its way through the shard.
+//! The context in which a command or timer is applied.
 
 use super::Shard;
 use crate::state::memory::{Act, Record};
@@ -10,36 +10,35 @@ use crate::vocabulary::outcome::Done;
 use crate::vocabulary::refusal::Refusal;
 use crate::vocabulary::time::LogTime;
 
-/// The shard while something happens to it, and where the facts go, if anybody wants them.
+/// The shard being mutated, the optional event sink, and per-command state.
 pub(crate) struct Step<'a> {
     pub(crate) shard: &'a mut Shard,
     pub(crate) events: Option<&'a mut Vec<Event>>,
-    /// The key of the command, if it has one.
+    /// The command's idempotency key.
     pub(crate) key: Option<Fingerprint>,
-    /// Whether another request came with the same key before.
+    /// Whether the key was already used for a different request.
     pub(crate) key_is_taken: bool,
-    /// The keyed hash of the buyer of an attempt, if reading ahead has made it already.
+    /// The keyed hash of the attempt's buyer, if prefetching already computed it.
     pub(crate) buyer_hash: Option<u64>,
-    /// How many facts about reservations there were.
+    /// The number of reservation events emitted so far.
     pub(crate) told_of_reservations: u32,
 }
 
-/// What a command that was done is remembered by.
+/// The object that a command's idempotency record refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum About {
-    /// A reservation: it counts for its buyer.
+    /// A reservation. The record counts against its buyer's key limit.
     Reservation(Slot),
-    /// A refund: it counts for the order's buyer.
+    /// A refund. The record counts against the key limit of the order's buyer.
     Refund(Slot),
-    /// What operators do: the answer is kept whole.
+    /// An operator or internal command. The whole result is stored.
     Operation,
 }
 
-/// What a command comes to: done to something, or not done.
+/// A command handler's result and its target, or a refusal.
 pub(crate) type Effect = Result<(Done, About), Refusal>;
 
 impl<'a> Step<'a> {
-    /// Before anything has happened.
     pub(crate) fn new(shard: &'a mut Shard, events: Option<&'a mut Vec<Event>>) -> Step<'a> {
         Step { shard, events, key: None, key_is_taken: false, buyer_hash: None, told_of_reservations: 0 }
     }
@@ -48,7 +47,7 @@ impl<'a> Step<'a> {
         self.shard.now
     }
 
-    /// Adds a fact to the shard's history. It is not even made where nobody wants to know.
+    /// Emits an event. The payload is built only if the caller or an outbox consumer needs it.
     pub(crate) fn emit(&mut self, fact: impl FnOnce(&Shard) -> Fact) {
         self.shard.sequence += 1;
         let is_kept = self.shard.outbox.has_consumers();
@@ -64,24 +63,24 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Refuses a key for whose answer there is no room with this buyer: asked before anything that a buyer can do without
-    /// end. What ends or completes a hold is not refused for it.
+    /// Refuses a new key if the buyer has reached the key limit. Commands that a buyer can repeat
+    /// indefinitely check this. Commands that end or complete a hold do not.
     pub(crate) fn key_fits_buyer(&self, buyer: Option<Slot>) -> Result<(), Refusal> {
         self.shard.key_fits_buyer(self.key.is_some(), buyer)
     }
 
-    /// The same with the operators.
+    /// Refuses a new key if the operators have reached their shared key limit.
     pub(crate) fn key_fits_operators(&self) -> Result<(), Refusal> {
         let is_full = self.shard.memory.of_operators() >= KEYS_PER_SHARD_OF_OPERATORS;
         if self.key.is_some() && is_full { Err(Refusal::TooManyKeys) } else { Ok(()) }
     }
 
-    /// Refuses a key that came with another request before.
+    /// Refuses a key that was already used for a different request.
     pub(crate) fn key_is_free(&self) -> Result<(), Refusal> {
         if self.key_is_taken { Err(Refusal::KeyReused) } else { Ok(()) }
     }
 
-    /// Takes a product out of sale because an invariant does not hold.
+    /// Takes a product off sale after an invariant violation.
     pub(crate) fn freeze(&mut self, product: Slot) {
         if !self.shard.products.at(product).frozen {
             self.shard.products.change(product).frozen = true;
@@ -89,12 +88,12 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Refuses what would move units of a frozen product.
+    /// Refuses the command if the product is frozen.
     pub(crate) fn not_frozen(&self, product: Slot) -> Result<(), Refusal> {
         if self.shard.products.at(product).frozen { Err(Refusal::SalePaused) } else { Ok(()) }
     }
 
-    /// Freezes the product if an invariant was found broken, and refuses what would have gone on.
+    /// Freezes the product and refuses the command if `result` is an invariant violation.
     pub(crate) fn or_freeze<T>(&mut self, product: Slot, found: Result<T, Broken>) -> Result<T, Refusal> {
         found.map_err(|Broken| {
             self.freeze(product);
@@ -119,8 +118,9 @@ impl<'a> Step<'a> {
         self.emit(|shard| Fact::Refund(Box::new(shard.refund_view(slot))));
     }
 
-    /// Remembers under the command's key what it came to. A buyer for whom too much is remembered already can still end
-    /// a hold, and confirm that it was paid: that is done, and not remembered. Told again, it finds what it did.
+    /// Stores the result under the command's idempotency key. A buyer at the key limit can still end or
+    /// confirm a hold, but the result is not stored. A retry then finds the reservation already in its new
+    /// state.
     pub(crate) fn remember(&mut self, done: &Done, about: About) {
         let Some(key) = self.key else { return };
         let (owner, subject) = match about {
@@ -141,7 +141,7 @@ impl<'a> Step<'a> {
         self.shard.add_record(record);
     }
 
-    /// A reservation that is over stays as long as an answer about it is remembered.
+    /// Retains a final reservation for at least as long as an idempotency record created now.
     pub(crate) fn keep_longer(&mut self, slot: Slot) {
         let kept_until = self.shard.now.after(RETENTION);
         let reservation = self.shard.reservations.at(slot);

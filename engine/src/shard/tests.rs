@@ -1,4 +1,4 @@
-//! What happens when the state is not as it must be, which only a test from within can bring about.
+//! Tests of invariant violations, which need access to the internals to corrupt the state.
 
 mod charges;
 
@@ -23,7 +23,7 @@ const START: LogTime = LogTime(1_000_000);
 const HOLD: Span = Span::from_secs(60);
 
 fn product() -> ProductId {
-    "thing".parse().expect("well formed")
+    "thing".parse().expect("valid id")
 }
 
 fn reservation(number: u64) -> ReservationId {
@@ -35,9 +35,9 @@ fn order(number: u64) -> OrderId {
 }
 
 fn put() -> Command {
-    let price = Money { amount: 100, currency: "usd".parse().expect("well formed") };
+    let price = Money { amount: 100, currency: "usd".parse().expect("valid currency") };
     let description = Description {
-        name: "Thing".parse().expect("well formed"),
+        name: "Thing".parse().expect("valid name"),
         price,
         stock: 10,
         max_per_buyer: 10,
@@ -56,7 +56,7 @@ fn reserve(number: u64) -> Command {
         reservation: reservation(number),
         order: order(number),
         product: product(),
-        buyer: "alice".parse().expect("well formed"),
+        buyer: "alice".parse().expect("valid id"),
         quantity: 2,
         metadata: Default::default(),
         reference: None,
@@ -81,8 +81,8 @@ fn confirm(number: u64) -> Command {
         reservation: reservation(number),
         buyer: None,
         order: order(number),
-        payment: "pay-1".parse().expect("well formed"),
-        paid: Money { amount: 200, currency: "usd".parse().expect("well formed") },
+        payment: "pay-1".parse().expect("valid reference"),
+        paid: Money { amount: 200, currency: "usd".parse().expect("valid currency") },
     })
 }
 
@@ -101,7 +101,7 @@ fn adjust(delta: i64) -> Command {
         id,
         product: product(),
         delta,
-        reason: "why".parse().expect("well formed"),
+        reason: "why".parse().expect("valid reason"),
     })
 }
 
@@ -112,7 +112,7 @@ fn apply(shard: &mut Shard, now: LogTime, commands: Vec<Command>) -> (Vec<Outcom
     (outcomes, events)
 }
 
-/// A shard with ten units: holds 1 and 2, a payment under way 3, an order 4.
+/// Returns a shard with ten units. Reservations 1 and 2 are held, 3 is being paid, and 4 is an order.
 fn shard() -> Shard {
     let mut shard = Shard::new(ShardId(0));
     let found = Command::Found(Found { secret: [1; 16] });
@@ -124,15 +124,15 @@ fn shard() -> Shard {
 }
 
 fn books(shard: &mut Shard) -> &mut Stock {
-    let slot = shard.products.find(&[1; 16], "thing").expect("it is there");
+    let slot = shard.products.find(&[1; 16], "thing").expect("the product exists");
     &mut shard.products.change(slot).stock
 }
 
 fn status(shard: &Shard) -> ProductStatus {
-    shard.product(&product()).expect("it is there").status
+    shard.product(&product()).expect("the product exists").status
 }
 
-/// The command is refused, the product frozen, one event tells so, and the hash is kept up.
+/// Asserts that `command` is refused, the product freezes with one event, and the state hash stays correct.
 fn freezes(mut shard: Shard, command: Command) -> Shard {
     let before = *books(&mut shard);
     let (outcomes, events) = apply(&mut shard, START, vec![command]);
@@ -143,7 +143,7 @@ fn freezes(mut shard: Shard, command: Command) -> Shard {
     let after = *books(&mut shard);
     assert_eq!(Stock { version: 0, ..before }, Stock { version: 0, ..after });
     let (_, events) = apply(&mut shard, START, vec![reserve(9)]);
-    assert!(events.is_empty(), "it is told once");
+    assert!(events.is_empty(), "the freeze emits only one event");
     assert_eq!(shard.hash(), shard.recomputed_hash());
     shard
 }
@@ -179,7 +179,7 @@ fn numbers_never_wrap() {
 fn a_hold_without_its_timer_freezes_the_product() {
     for command in [cancel(1), checkout(1), confirm(1)] {
         let mut shard = shard();
-        let slot = shard.reservations.find(reservation(1)).expect("it is there");
+        let slot = shard.reservations.find(reservation(1)).expect("the reservation exists");
         shard.timers.disarm(START.after(HOLD), slot);
         freezes(shard, command);
     }
@@ -188,7 +188,7 @@ fn a_hold_without_its_timer_freezes_the_product() {
 #[test]
 fn a_hold_that_is_an_order_as_well_freezes_the_product() {
     let mut shard = shard();
-    let slot = shard.reservations.find(reservation(3)).expect("it is there");
+    let slot = shard.reservations.find(reservation(3)).expect("the reservation exists");
     shard.reservations.at_mut(slot).order = 0;
     let shard = freezes(shard, release(3));
     assert_ne!(shard.reservations.at(slot).order, NONE);
@@ -201,10 +201,10 @@ fn holds_of_a_broken_product_end_by_time_and_its_books_stay_as_they_are() {
     let before = *books(&mut shard);
     let (_, events) = apply(&mut shard, START.after(HOLD), vec![]);
     assert_eq!(status(&shard), ProductStatus::Frozen);
-    assert_eq!(events.len(), 3, "one freeze and two ends: {events:?}");
+    assert_eq!(events.len(), 3, "expected one freeze and two expiries: {events:?}");
     assert_eq!(Stock { version: 0, ..before }, Stock { version: 0, ..*books(&mut shard) });
     for number in [1, 2] {
-        let slot = shard.reservations.find(reservation(number)).expect("it is kept");
+        let slot = shard.reservations.find(reservation(number)).expect("the reservation is retained");
         assert_eq!(shard.reservations.at(slot).status, ReservationStatus::Expired);
     }
     assert_eq!(shard.next_deadline(), Some(START.after(HOLD).after(crate::limits::EXTERNAL_GRACE)));
@@ -213,7 +213,7 @@ fn holds_of_a_broken_product_end_by_time_and_its_books_stay_as_they_are() {
 #[test]
 fn a_timer_of_what_is_over_is_dropped() {
     let mut shard = shard();
-    let slot = shard.reservations.find(reservation(1)).expect("it is there");
+    let slot = shard.reservations.find(reservation(1)).expect("the reservation exists");
     shard.reservations.at_mut(slot).status = ReservationStatus::Cancelled;
     apply(&mut shard, START.after(HOLD), vec![]);
     assert_eq!(status(&shard), ProductStatus::Frozen);
@@ -241,24 +241,24 @@ fn a_frozen_product_can_only_be_archived() {
     assert_eq!(status(&shard), ProductStatus::Archived);
 }
 
-/// The shard of the other tests, its product paid by the provider: 1 is authorized next, 2 being cancelled, 3 an order
-/// to be captured, 4 an order with a refund under way.
+/// Returns a shard whose product is paid through the provider. Reservations 1 and 2 await authorization, 3 is
+/// an order awaiting capture, and 4 is an order with a pending refund.
 fn paid_shard() -> Shard {
     let mut shard = Shard::new(ShardId(0));
-    let Command::PutProduct(mut product) = put() else { panic!("it puts") };
+    let Command::PutProduct(mut product) = put() else { panic!("expected PutProduct") };
     product.description.payment = PaymentMode::Provider;
     let mut commands = vec![Command::Found(Found { secret: [1; 16] }), Command::PutProduct(product)];
     for number in 1..=4 {
-        let Command::Reserve(reserve) = reserve(number) else { panic!("it reserves") };
+        let Command::Reserve(reserve) = reserve(number) else { panic!("expected Reserve") };
         let [account, method] = ["main", "visa"];
         let means = Means {
-            account: account.parse().expect("well formed"),
-            method: method.parse().expect("well formed"),
+            account: account.parse().expect("valid account"),
+            method: method.parse().expect("valid method"),
             return_url: None,
         };
         commands.push(Command::Purchase(Box::new(Purchase { reserve, means })));
         commands.push(report(number, Finding::Begun));
-        commands.push(report(number, Finding::Created(format!("pi-{number}").parse().expect("well formed"))));
+        commands.push(report(number, Finding::Created(format!("pi-{number}").parse().expect("valid id"))));
     }
     commands.extend([3, 4].map(|number| report(number, Finding::Authorized { capture_before: None })));
     commands.push(report(4, Finding::Captured));
@@ -272,7 +272,8 @@ fn report(number: u64, finding: Finding) -> Command {
     Command::Report(Report { reservation: reservation(number), attempt: 1, noticed: 0, finding })
 }
 
-/// The product is frozen by what was done, its books are as they were, and what is to be done next is as expected.
+/// Corrupts the stock and applies `command` at `now`. Asserts that the product freezes, the stock is
+/// unchanged, and the tasks of reservation `number` satisfy `expected`.
 fn freezes_and_goes_on(now: LogTime, command: Option<Command>, number: u64, expected: fn(&[Task]) -> bool) {
     let mut shard = paid_shard();
     books(&mut shard).total += 1;
@@ -300,7 +301,7 @@ fn what_is_authorized_of_a_broken_product_is_cancelled() {
 
 #[test]
 fn money_that_moves_is_noted_whatever_the_books_say() {
-    let failed = report(3, Finding::CaptureFailed("expired".parse().expect("well formed")));
+    let failed = report(3, Finding::CaptureFailed("expired".parse().expect("valid code")));
     freezes_and_goes_on(START, Some(failed), 3, |tasks| {
         matches!(tasks, [Task { step: saga::Step::Cancel { .. }, .. }])
     });
@@ -315,14 +316,14 @@ fn money_that_moves_is_noted_whatever_the_books_say() {
 #[test]
 fn a_payment_without_its_timer_is_not_committed() {
     let mut shard = paid_shard();
-    let slot = shard.reservations.find(reservation(1)).expect("it is there");
-    let at = shard.ends_at(slot).expect("it is live");
+    let slot = shard.reservations.find(reservation(1)).expect("the reservation exists");
+    let at = shard.ends_at(slot).expect("the reservation is live");
     shard.timers.disarm(at, slot);
     let authorized = report(1, Finding::Authorized { capture_before: None });
     apply(&mut shard, START, vec![authorized]);
     assert_eq!(status(&shard), ProductStatus::Frozen);
     assert_eq!(shard.reservations.at(slot).order, NONE);
-    assert!(shard.ends_at(slot) > Some(at), "it is being cancelled, and ends all the same");
+    assert!(shard.ends_at(slot) > Some(at), "a cancelling payment still has a deadline");
     apply(&mut shard, START.after(HOLD).after(crate::limits::PROVIDER_GRACE), vec![]);
     assert_eq!(shard.reservations.at(slot).status, ReservationStatus::Expired);
 }
@@ -330,7 +331,7 @@ fn a_payment_without_its_timer_is_not_committed() {
 #[test]
 fn a_saga_of_a_reservation_that_is_over_leaves_its_end_alone() {
     let mut shard = paid_shard();
-    let slot = shard.reservations.find(reservation(3)).expect("it is there");
+    let slot = shard.reservations.find(reservation(3)).expect("the reservation exists");
     let kept_until = shard.reservations.at(slot).kept_until();
     apply(&mut shard, START.after(Span::from_secs(1)), vec![report(3, Finding::Captured)]);
     assert_eq!((shard.ends_at(slot), shard.reservations.at(slot).kept_until()), (None, kept_until));
@@ -345,7 +346,7 @@ fn a_frozen_product_takes_no_payments_and_no_refunds_that_move_units() {
     let authorized = report(1, Finding::Authorized { capture_before: None });
     let (outcomes, _) = apply(&mut shard, START, vec![authorized, report(1, Finding::Cancelled)]);
     assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
-    let slot = shard.reservations.find(reservation(1)).expect("it is there");
+    let slot = shard.reservations.find(reservation(1)).expect("the reservation exists");
     assert_eq!(shard.reservations.at(slot).status, ReservationStatus::Held);
     let refund = Command::Refund(Refund {
         id: RefundId::new(ShardId(0), 0, 9),
@@ -360,7 +361,7 @@ fn a_frozen_product_takes_no_payments_and_no_refunds_that_move_units() {
 #[test]
 fn a_hash_that_was_not_kept_up_is_found_out() {
     let mut shard = shard();
-    let slot = shard.reservations.find(reservation(1)).expect("it is there");
+    let slot = shard.reservations.find(reservation(1)).expect("the reservation exists");
     shard.reservations.at_mut(slot).quantity += 1;
     assert_ne!(shard.hash(), shard.recomputed_hash());
 }

@@ -1,4 +1,4 @@
-//! Records as they look from outside.
+//! Public views of the shard's records.
 
 use super::Shard;
 use crate::state::Slot;
@@ -6,7 +6,6 @@ use crate::vocabulary::money::Money;
 use crate::vocabulary::view::{OrderView, PaymentView, RefundView, ReservationStatus, ReservationView};
 
 impl Shard {
-    /// A reservation as it is now.
     pub(crate) fn reservation_view(&self, slot: Slot) -> ReservationView {
         let reservation = self.reservations.at(slot);
         let status = reservation.status;
@@ -14,7 +13,7 @@ impl Shard {
         self.reservation_as(slot, status, saga.and_then(|saga| saga.view(reservation.release_by(), status)))
     }
 
-    /// A reservation as it was in `status` and with `payment`: everything else about it never changes.
+    /// Returns a view of a reservation with an earlier `status` and `payment`. Its other fields never change.
     pub(crate) fn reservation_as(
         &self,
         slot: Slot,

@@ -1,8 +1,8 @@
-//! Reading ahead: what commands are going to look up is fetched from memory before it is needed.
+//! Prefetching: loads the cache lines that upcoming commands will read.
 //!
-//! In a large shard nearly every look-up waits for memory, and those of one command wait one after the other. Those of
-//! many commands need not: to read all their places first, and do nothing with what is there, makes the processor wait
-//! for many of them at once. Nothing here changes anything, or decides anything.
+//! In a large shard nearly every lookup is a cache miss, and the misses of one command are sequential.
+//! Touching the locations for many commands first lets the CPU overlap their misses. Prefetching never
+//! affects state or results.
 
 use smallvec::SmallVec;
 
@@ -14,17 +14,17 @@ use crate::vocabulary::id::ReservationId;
 use crate::vocabulary::idempotency::Fingerprint;
 use crate::vocabulary::outcome::{Done, Outcome};
 
-/// Of how many buyers on is read ahead. What is known of fewer stays in the processor's caches, where reading twice only
-/// costs.
+/// Minimum number of buyers at which prefetching starts. Smaller states fit in the CPU caches, where it only
+/// adds cost.
 const CROWD: usize = 16_384;
 
 type Slots = SmallVec<[Slot; AHEAD]>;
-/// The keyed hash of the buyer of each attempt that was read ahead for, in the order of the commands.
+/// The keyed buyer hash of each prefetched attempt, in command order.
 pub(super) type BuyerHashes = [Option<u64>; AHEAD];
 
 impl Shard {
-    /// Reads ahead for up to [`AHEAD`] commands that are about to be considered: the places in the indexes, then the records
-    /// that are named there, then what those name. Changes nothing.
+    /// Prefetches for up to [`PREFETCH_WINDOW`] commands that are about to be checked: first the index
+    /// buckets, then the records, then the data that the records refer to.
     pub fn read_ahead<'a>(
         &self,
         commands: impl Iterator<Item = (&'a Command, Option<&'a Fingerprint>)> + Clone,
@@ -32,7 +32,7 @@ impl Shard {
         self.warm_commands(commands);
     }
 
-    /// The same for those that are about to be applied, whose buyers need not be hashed again then.
+    /// Like [`Shard::prefetch`], and returns the buyer hashes so that apply can reuse them.
     pub(super) fn warm_commands<'a>(
         &self,
         commands: impl Iterator<Item = (&'a Command, Option<&'a Fingerprint>)> + Clone,
@@ -44,7 +44,7 @@ impl Shard {
         for (hash, command) in hashes.iter_mut().zip(commands.clone()) {
             *hash = command.attempt().map(|attempt| keyed::of_text(secret, &attempt.reserve.buyer));
         }
-        // Each pass does little but read, so that the processor gets far enough ahead to wait for many places at once.
+        // Each pass is almost only loads, so the CPU can run ahead and overlap many cache misses.
         let buyers = hashes.iter().flatten().copied();
         self.buyers.warm(buyers.clone());
         self.reservations.warm(commands.clone().filter_map(|command| made(command).or(named(command))));
@@ -57,8 +57,8 @@ impl Shard {
         hashes
     }
 
-    /// Reads ahead for the answers to up to [`AHEAD`] `outcomes`, whose commands were applied together with so many others that what they
-    /// touched is not in the processor's caches any more.
+    /// Prefetches the responses to up to [`PREFETCH_WINDOW`] outcomes. After a large batch, their records are
+    /// no longer in the CPU caches.
     pub fn read_ahead_answers(&self, outcomes: &[Outcome]) {
         let made = || {
             outcomes.iter().filter_map(|outcome| match outcome {
@@ -70,13 +70,13 @@ impl Shard {
         made().for_each(|made| _ = self.reservations.warm_record(made));
     }
 
-    /// Reads ahead for up to [`AHEAD`] reservations that are about to end.
+    /// Prefetches for up to [`PREFETCH_WINDOW`] reservations that are about to time out.
     pub(super) fn warm_ends(&self, slots: impl Iterator<Item = Slot> + Clone) {
         slots.clone().for_each(|slot| self.buyers.warm_counts(self.reservations.at(slot).buyer));
         slots.for_each(|slot| self.warm_rest(slot));
     }
 
-    /// Reads ahead for as many that are about to be forgotten, maybe with their buyers.
+    /// Prefetches for reservations that are about to be purged, possibly along with their buyers.
     pub(super) fn warm_removals(&self, slots: &[Slot]) {
         let reservations = slots.iter().map(|&slot| self.reservations.at(slot));
         let buyers = reservations.clone().map(|reservation| reservation.buyer);
@@ -86,19 +86,17 @@ impl Shard {
         buyers.for_each(|buyer| self.buyers.warm_rest(buyer));
     }
 
-    /// Reads ahead what a reservation's record names.
+    /// Prefetches a reservation's timer and buyer.
     fn warm_rest(&self, slot: Slot) {
         self.timers.warm(slot);
         self.buyers.warm_rest(self.reservations.at(slot).buyer);
     }
 }
 
-/// The reservation that a command would make.
 fn made(command: &Command) -> Option<ReservationId> {
     command.attempt().map(|attempt| attempt.reserve.reservation)
 }
 
-/// The reservation that a command expects to find.
 fn named(command: &Command) -> Option<ReservationId> {
     match command {
         Command::Cancel(cancel) => Some(cancel.reservation),

@@ -1,4 +1,4 @@
-//! Capturing: the pages of a shard as they are now.
+//! Copy-on-write snapshots of a shard.
 
 use std::sync::Arc;
 
@@ -18,8 +18,8 @@ use crate::vocabulary::outcome::Done;
 use crate::vocabulary::text::BuyerId;
 use crate::vocabulary::time::LogTime;
 
-/// A shard's state as it was at one moment. It can go to another thread, and the shard goes on meanwhile; each page
-/// that the shard then changes is copied once. A clone costs what a capture does.
+/// A point-in-time copy of a shard's state that can be sent to another thread. While it exists, the shard
+/// copies each page once when it first changes it. Cloning costs the same as taking a snapshot.
 #[derive(Clone)]
 pub struct Capture {
     pub(super) id: ShardId,
@@ -40,7 +40,7 @@ pub struct Capture {
 }
 
 impl Shard {
-    /// The state as it is now. Cost: one pointer for every 2,048 records, and for every 32 KiB in the outbox.
+    /// Takes a snapshot. Cost: one pointer per 2,048 records and per 32 KiB of outbox.
     pub fn capture(&self) -> Capture {
         let (memory, kept) = self.memory.frozen();
         Capture {
@@ -64,23 +64,23 @@ impl Shard {
 }
 
 impl Capture {
-    /// The state hash that the shard had.
+    /// Returns the state hash at the time of the snapshot.
     pub fn hash(&self) -> u64 {
         self.hash
     }
 
-    /// The log time that the shard had.
+    /// Returns the log time of the snapshot.
     pub fn now(&self) -> LogTime {
         self.now
     }
 
-    /// The same without what no list shows: the shard copies what is captured before it changes it.
+    /// Drops the data that lists do not need, so that the shard does not have to copy those pages on write.
     pub(crate) fn for_lists(self) -> Capture {
         let (refunds, memory, kept) = (Frozen::default(), Frozen::default(), Frozen::default());
         Capture { refunds, memory, kept, outbox: Outbox::default(), ..self }
     }
 
-    /// The state hash, from every object anew. Cost: O(everything).
+    /// Recomputes the state hash from every object. Cost: O(state size).
     pub fn recomputed_hash(&self) -> u64 {
         let mut digest = Digest::default();
         self.products.iter().for_each(|product| digest.add(self.product_digest(product)));
@@ -126,7 +126,7 @@ impl Capture {
         keyed::of_text(&self.key(), self.buyers.at(slot))
     }
 
-    /// Before the shard is founded there is nothing to hash.
+    /// Returns the shard's secret. An uninitialized shard has nothing to hash, so the default is never used.
     pub(crate) fn key(&self) -> [u8; 16] {
         self.secret.unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! Encoding a capture, chunk by chunk.
+//! Encodes a snapshot in chunks.
 
 use std::iter;
 use std::sync::Arc;
@@ -16,12 +16,12 @@ use crate::state::pages::Frozen;
 use crate::state::product::Product;
 use crate::state::refund::Refund;
 
-/// What nearly all chunks fit into, which else would be moved time and again while they grow.
+/// Large enough for nearly all chunks, which avoids repeated reallocation.
 const CHUNK_BYTES: usize = 96 << 10;
 
 impl Capture {
-    /// The snapshot in chunks of about 64 KiB, less where pages are sparse, to be loaded in this order. Cost: each
-    /// chunk is encoded when it is asked for, in some hundred microseconds.
+    /// Encodes the snapshot in chunks of about 64 KiB, which must be loaded in the same order. Sparse pages
+    /// give smaller chunks. Each chunk is encoded lazily, in a few hundred microseconds.
     pub fn chunks(self) -> impl Iterator<Item = Vec<u8>> + Send {
         let places = Arc::new(Places {
             products: self.products.ranks(),
@@ -58,20 +58,20 @@ impl Capture {
             .map(|section| codec::encode_with_room(&section, CHUNK_BYTES))
     }
 
-    /// How far each consumer of the outbox is, if there are any.
+    /// Returns the section of consumer cursors, if there are any consumers.
     fn consumers(&self) -> impl Iterator<Item = Section> + use<> {
         let consumers = self.outbox.consumers().iter().map(|(name, &sequence)| (name.clone(), sequence));
         let consumers: Vec<_> = consumers.collect();
         (!consumers.is_empty()).then_some(Section::Consumers(consumers)).into_iter()
     }
 
-    /// The outbox, a page a chunk.
+    /// Returns one section per outbox page.
     fn outbox(&self) -> impl Iterator<Item = Section> + use<> {
         let pages: Vec<_> = self.outbox.pages().cloned().collect();
         pages.into_iter().map(|page| Section::Outbox(vec![OutboxPage::clone(&page)]))
     }
 
-    /// What of the products only lanes have.
+    /// Returns the lane sections for multi-lane products.
     fn lanes(&self, places: &Arc<Places>) -> impl Iterator<Item = Section> + use<> {
         let places = Arc::clone(places);
         of_some(self.products.pages.clone(), 8, Section::Lanes, move |slot, product: &Product| {
@@ -80,7 +80,7 @@ impl Capture {
         })
     }
 
-    /// What of the orders only those have that the provider takes the money for.
+    /// Returns the charge sections for orders paid through the provider.
     fn charges(&self, places: &Arc<Places>) -> impl Iterator<Item = Section> + use<> {
         let places = Arc::clone(places);
         of_some(self.orders.pages.clone(), 16, Section::Charges, move |slot, order: &Order| {
@@ -89,7 +89,7 @@ impl Capture {
         })
     }
 
-    /// What of the refunds only those by the provider have.
+    /// Returns the sections with the provider-side state of refunds.
     fn payouts(&self, places: &Arc<Places>) -> impl Iterator<Item = Section> + use<> {
         let places = Arc::clone(places);
         of_some(self.refunds.pages.clone(), 16, Section::Payouts, move |slot, refund: &Refund| {
@@ -122,7 +122,7 @@ impl Capture {
     }
 }
 
-/// The sections of one kind, a number of pages each.
+/// Splits the records of one kind into sections of `pages` pages each.
 fn sections<T, Row>(
     frozen: Frozen<T>,
     pages: usize,
@@ -137,7 +137,7 @@ fn sections<T, Row>(
     .map(move |pages| section(pages.iter().flat_map(|page| page.iter()).map(&row).collect()))
 }
 
-/// Sections about those records that have more to tell, a number of pages each, and none about none.
+/// Like [`sections`], for data that only some records have. Omits empty sections.
 fn of_some<T, Row>(
     pages: Directory<T>,
     each: usize,
@@ -160,7 +160,7 @@ fn of_some<T, Row>(
     .map(section)
 }
 
-/// What is remembered of keys is part of a snapshot, unless a bug is planted.
+/// Returns `true` unless the bug that omits these records is injected.
 fn is_remembered() -> bool {
     #[cfg(feature = "planted")]
     if crate::planted::has(crate::planted::Bug::KeysNotInSnapshot) {

@@ -1,53 +1,54 @@
-//! Why a snapshot cannot be loaded.
+//! Snapshot loading errors.
 
 use crate::codec;
 use crate::vocabulary::id::ShardId;
 
-/// Why bytes are not the snapshot of this shard.
+/// An error loading a snapshot.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum Error {
-    /// A chunk does not decode.
-    #[error("a chunk of the snapshot does not decode: {0}")]
+    /// A chunk failed to decode.
+    #[error("failed to decode a snapshot chunk: {0}")]
     Codec(#[from] codec::Error),
-    /// A chunk stands where it cannot: no header before it, behind the end, or one kind after another.
-    #[error("chunks of the snapshot are missing or out of order")]
+    /// The header or the end is missing, or a section is out of order.
+    #[error("snapshot chunks are missing or out of order")]
     OutOfOrder,
-    /// It is another shard's.
-    #[error("the snapshot is of shard {found} and not of shard {expected}")]
+    /// The snapshot belongs to another shard.
+    #[error("the snapshot belongs to shard {found}, expected shard {expected}")]
     OtherShard {
-        /// Whose it is.
+        /// The snapshot's shard.
         found: ShardId,
-        /// Whose it should be.
+        /// The shard being loaded.
         expected: ShardId,
     },
-    /// It was made by rules that this version does not know.
+    /// The snapshot uses a rules version that this build does not support.
     #[error(
-        "the snapshot needs rules {found}, and this version knows rules 1 to {known}: it takes a newer flashsale"
+        "the snapshot needs rules version {found}, but this build supports 1 to {known}; upgrade to a newer \
+         flashsale"
     )]
     UnknownRules {
-        /// The rules in force when it was made.
+        /// The snapshot's rules version.
         found: u16,
-        /// The newest that are known.
+        /// The newest supported version.
         known: u16,
     },
-    /// A record names another that is not there.
-    #[error("a record of the snapshot names one that is not there")]
+    /// A record refers to a missing record.
+    #[error("a snapshot record refers to a missing record")]
     Dangling,
     /// Two records have the same id.
-    #[error("two records of the snapshot have the same id")]
+    #[error("two snapshot records have the same id")]
     Duplicate,
-    /// Remembered answers are not in the order in which they were given.
-    #[error("the remembered answers of the snapshot are out of order")]
+    /// The idempotency records are not in creation order.
+    #[error("the snapshot's idempotency records are out of order")]
     Unordered,
-    /// There are fewer or more records than there were.
-    #[error("records of the snapshot are missing or too many")]
+    /// The record counts differ from those in the end section.
+    #[error("the snapshot has missing or extra records")]
     Counts,
-    /// The content is not what was captured.
-    #[error("the snapshot's content has hash {found:016x} and should have {expected:016x}")]
+    /// The hash of the loaded state differs from the recorded one.
+    #[error("the snapshot's state hash is {found:016x}, expected {expected:016x}")]
     Hash {
-        /// Of what was read.
+        /// The hash of the loaded state.
         found: u64,
-        /// Of what was captured.
+        /// The recorded hash.
         expected: u64,
     },
 }

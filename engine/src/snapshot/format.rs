@@ -1,8 +1,9 @@
-//! How a snapshot is written: a header, the records by kind, an end that says how many there were.
+//! The snapshot format: a header, the records grouped by kind, and an end section with counts and the state
+//! hash.
 //!
-//! Records name each other by their place among those of their kind, counted without gaps in the order of writing.
-//! What follows from other records is not written. Each section is one chunk, encoded by [`crate::codec`], which
-//! describes how a layout may change.
+//! Records refer to each other by rank: their dense index among the records of their kind, in write order.
+//! Derived data is not written. Each section is one chunk, encoded by [`crate::codec`], which describes how a
+//! layout may change.
 
 use bincode::{Decode, Encode};
 
@@ -23,8 +24,9 @@ use crate::vocabulary::text::{BuyerId, ConsumerName, PaymentReference, ProductId
 use crate::vocabulary::time::LogTime;
 use crate::vocabulary::view::{OrderStatus, ReservationStatus};
 
-/// One chunk. [`Section::stage`] has the order in which they are written: what is named comes first. New kinds go to the
-/// end of the enum, and are written only if there are any, so a shard without them looks as it always did.
+/// One chunk. [`Section::position`] defines the write order, which puts referenced records first. Add new
+/// kinds at the end of the enum and write them only if non-empty, so that a shard without them keeps its
+/// encoding.
 #[derive(Encode, Decode)]
 pub(super) enum Section {
     Header(Header),
@@ -44,7 +46,7 @@ pub(super) enum Section {
     Outbox(Vec<Page>),
 }
 
-/// What is not a record.
+/// The shard's scalar fields.
 #[derive(Encode, Decode)]
 pub(super) struct Header {
     pub(super) shard: ShardId,
@@ -67,7 +69,7 @@ pub(super) struct ProductRow {
     pub(super) archived: bool,
 }
 
-/// Which lane the product at this place is of one.
+/// The lane state of the product with rank `product`.
 #[derive(Encode, Decode)]
 pub(super) struct LaneRow {
     pub(super) product: u32,
@@ -107,7 +109,7 @@ pub(super) struct OrderRow {
     pub(super) restocked: bool,
 }
 
-/// Whose money the provider takes for the order at this place.
+/// The charge of the order with rank `order`.
 #[derive(Encode, Decode)]
 pub(super) struct ChargeRow {
     pub(super) order: u32,
@@ -123,7 +125,7 @@ pub(super) struct RefundRow {
     pub(super) restock: bool,
 }
 
-/// How the refund at this place stands at the provider.
+/// The provider-side state of the refund with rank `refund`.
 #[derive(Encode, Decode)]
 pub(super) struct PayoutRow {
     pub(super) refund: u32,
@@ -135,12 +137,13 @@ pub(super) struct MemoryRow {
     pub(super) key: Fingerprint,
     pub(super) at: LogTime,
     pub(super) subject: u32,
-    /// The buyer; none for operators.
+    /// The buyer, or `None` for operators.
     pub(super) owner: Option<u32>,
     pub(super) act: Act,
 }
 
-/// How many records of each kind there were, and the state hash. Kinds that came later are not counted: the hash tells.
+/// The record counts and the state hash. Kinds added after the first release have no count, and the hash
+/// covers them.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
 pub(super) struct End {
     pub(super) counts: Counts,
@@ -159,7 +162,7 @@ pub(super) struct Counts {
 }
 
 impl Section {
-    /// The place of its kind in a snapshot.
+    /// Returns the position of this kind of section in a snapshot.
     pub(super) fn stage(&self) -> u8 {
         match self {
             Section::Header(_) => 0,

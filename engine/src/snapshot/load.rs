@@ -1,4 +1,4 @@
-//! Loading a snapshot, chunk by chunk.
+//! Loads a snapshot chunk by chunk.
 
 use super::error::Error;
 use super::format::{Counts, End, Header, Section};
@@ -8,22 +8,22 @@ use crate::state::{NONE, Slot};
 use crate::vocabulary::id::ShardId;
 use crate::vocabulary::view::ReservationStatus;
 
-/// Makes a shard of a snapshot's chunks. Memory stays within the order of what is fed.
+/// Rebuilds a shard from snapshot chunks. Memory use is proportional to the input.
 pub struct Loader {
     pub(super) shard: Shard,
-    /// How far in the order of sections it has come.
+    /// The position of the last section loaded.
     stage: Option<u8>,
-    /// The live reservations, each behind the number that tells which is older.
+    /// Live reservations with their creation sequence.
     pub(super) live: Vec<(u64, Slot)>,
-    /// Those that are over, each behind the moment when it is forgotten.
+    /// Final reservations with the end of their retention.
     pub(super) over: Vec<(u64, Slot)>,
-    /// How many reservations that came had a saga before them.
+    /// The number of loaded reservations that have a saga.
     pub(super) sagas_placed: usize,
     end: Option<End>,
 }
 
 impl Loader {
-    /// A loader of `shard`'s snapshot.
+    /// Creates a loader for a snapshot of `shard`.
     pub fn new(shard: ShardId) -> Loader {
         Loader {
             shard: Shard::new(shard),
@@ -35,16 +35,16 @@ impl Loader {
         }
     }
 
-    /// The same for [a shard that knows](Shard::knowing) the rules up to version `known`.
+    /// Sets the newest supported rules version. See [`Shard::with_max_rules`].
     #[must_use]
     pub fn knowing(self, known: u16) -> Loader {
         Loader { shard: self.shard.knowing(known), ..self }
     }
 
-    /// Takes the next chunk. After an error the loader is of no use any more.
+    /// Loads the next chunk. The loader must not be used after an error.
     ///
     /// # Errors
-    /// [`Error`] if it is not the next chunk of a snapshot of this shard.
+    /// Returns an [`Error`] if `chunk` is not a valid next chunk for this shard.
     pub fn feed(&mut self, chunk: &[u8]) -> Result<(), Error> {
         let section = codec::decode::<Section>(chunk)?;
         self.advance(section.stage())?;
@@ -75,10 +75,10 @@ impl Loader {
         }
     }
 
-    /// The shard, if all has come and is what was captured. Cost: O(reservations), to sort them by age.
+    /// Verifies the loaded state and returns the shard. This sorts the reservations by age.
     ///
     /// # Errors
-    /// [`Error`] if something is missing, or the content's hash is not the one that was captured.
+    /// Returns an [`Error`] if data is missing or the state hash does not match.
     pub fn finish(mut self) -> Result<Shard, Error> {
         let end = self.end.take().ok_or(Error::OutOfOrder)?;
         if end.counts != self.counts() {
@@ -95,7 +95,7 @@ impl Loader {
         if found == end.hash { Ok(shard) } else { Err(Error::Hash { found, expected: end.hash }) }
     }
 
-    /// One header first, one end last, and the kinds between in their order.
+    /// Enforces the section order: one header first, one end last, and the other kinds in order between them.
     fn advance(&mut self, stage: u8) -> Result<(), Error> {
         let fits = match self.stage {
             None => stage == 0,
@@ -135,7 +135,7 @@ impl Loader {
         }
     }
 
-    /// Whether every product of several lanes is one of them.
+    /// Returns whether exactly the multi-lane products have lane state.
     fn lanes_are_whole(&self) -> bool {
         let mut products = self.shard.products.in_order();
         products.all(|product| (product.description.lanes > 1) == product.lane.is_some())

@@ -1,7 +1,7 @@
-//! Snapshots: a shard's state as it was at one moment, as bytes and back.
+//! Snapshots: point-in-time copies of a shard's state, and their encoding.
 //!
-//! Capturing takes pointers to groups of pages and nothing else, so that encoding can go on in another thread while the shard works.
-//! Loading rebuilds whatever follows from the records, and checks the content hash.
+//! Taking a snapshot only clones pointers to page groups, so another thread can encode it while the shard
+//! keeps running. Loading rebuilds all derived data and verifies the state hash.
 
 mod audit;
 mod capture;

@@ -1,6 +1,6 @@
-//! Rows as records: places become slots, and what follows from a record is rebuilt.
+//! Converts snapshot rows to records and rebuilds the derived data.
 //!
-//! The pages of a new shard fill from the front, so a record's place is its slot.
+//! A new shard fills its pages from the front, so a record's rank equals its slot.
 
 use super::error::Error;
 use super::format::{
@@ -122,7 +122,8 @@ impl Loader {
         Ok(())
     }
 
-    /// An order outlives its reservation. Should another one come under the same id, it is younger than the order.
+    /// Links an order to its reservation. An order outlives its reservation, so a reservation that is newer
+    /// than the order merely reuses the id and is not linked.
     fn link(&mut self, id: ReservationId, order: Slot) {
         let Some(slot) = self.shard.reservations.find(id) else { return };
         let reservation = self.shard.reservations.at(slot);
@@ -146,7 +147,7 @@ impl Loader {
         Ok(())
     }
 
-    /// A saga comes before its reservation, whose timer depends on it.
+    /// Sagas load before reservations, because a reservation's deadline depends on its saga.
     pub(super) fn saga(&mut self, saga: Saga) -> Result<(), Error> {
         absent(self.shard.sagas.find(saga.reservation))?;
         self.shard.add_saga(saga);
@@ -209,7 +210,7 @@ impl Loader {
         Ok(())
     }
 
-    /// Before a shard is founded there is nothing to hash.
+    /// Returns the shard's secret. An uninitialized shard has nothing to hash, so the default is never used.
     fn secret(&self) -> [u8; 16] {
         self.shard.secret.unwrap_or_default()
     }

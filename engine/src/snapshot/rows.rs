@@ -1,4 +1,4 @@
-//! Records as rows: slots become places.
+//! Converts records to snapshot rows, replacing slots with ranks.
 
 use super::format::{MemoryRow, OrderRow, ProductRow, RefundRow, ReservationRow};
 use crate::codec::Extension;
@@ -10,7 +10,7 @@ use crate::state::product::Product;
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 
-/// The places of the records that others name.
+/// Slot-to-rank maps for every kind of record that others refer to.
 pub(super) struct Places {
     pub(super) products: Ranks,
     pub(super) buyers: Ranks,

@@ -1,4 +1,4 @@
-//! What a capture holds, as it looks from outside.
+//! Public views of the records in a snapshot.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,6 @@ use crate::vocabulary::id::ReservationId;
 use crate::vocabulary::view::{OrderView, ReservationStatus, ReservationView};
 
 impl Capture {
-    /// A reservation, with its saga if it has one.
     pub(crate) fn reservation_view(&self, reservation: &Reservation, saga: Option<&Saga>) -> ReservationView {
         let status = reservation.status;
         let payment = saga.and_then(|saga| saga.view(reservation.release_by(), status));
@@ -23,15 +22,15 @@ impl Capture {
         order.view(self.products.at(order.product), self.buyers.at(order.buyer))
     }
 
-    /// The sagas with what they are found by, for captured pages have no index.
+    /// Indexes the sagas by reservation id, because a snapshot has no indexes.
     pub(super) fn sagas_by_reservation(&self) -> BTreeMap<ReservationId, &Saga> {
         self.sagas.iter().map(|saga| (saga.reservation, saga)).collect()
     }
 
-    /// The reservations that somebody began to pay by the provider.
+    /// Iterates over the reservations that have a saga.
     pub(super) fn paid_by_provider(&self) -> impl Iterator<Item = (&Reservation, &Saga)> {
         let sagas = self.sagas_by_reservation();
-        // A shard where nobody pays so has nothing to look through.
+        // Skip the scan on a shard without provider payments.
         let reservations = (!sagas.is_empty()).then(|| self.reservations.iter());
         reservations
             .into_iter()

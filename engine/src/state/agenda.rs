@@ -1,4 +1,5 @@
-//! Which sagas have something to be done outside. All of it follows from the records, and is in no snapshot.
+//! Index of the sagas and refunds that have pending provider tasks. It is derived from the records and not
+//! part of snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -10,18 +11,17 @@ use crate::vocabulary::time::LogTime;
 /// The open sagas and refunds, by reservation.
 #[derive(Default)]
 pub(crate) struct Agenda {
-    /// Reservations some try of which is open.
+    /// Reservations with at least one open payment attempt.
     sagas: BTreeSet<ReservationId>,
-    /// Refunds by the provider that are to be looked after. An order's refunds outlive its reservation.
+    /// Open provider refunds. They can outlive their reservation.
     refunds: BTreeMap<ReservationId, BTreeSet<Slot>>,
-    /// When some of what is open is open no more by itself. What became of it since, one sees by looking.
+    /// The times at which rechecks expire. Entries may be stale, so callers must consult the record.
     ends: BTreeSet<(LogTime, ReservationId)>,
-    /// What changed since the owner last asked.
+    /// Reservations that changed since the last [`PendingTaskIndex::take_changed`].
     changed: BTreeSet<ReservationId>,
 }
 
 impl Agenda {
-    /// A saga changed, and is open since or not.
     pub(crate) fn note_saga(&mut self, reservation: ReservationId, is_open: bool) {
         if is_open {
             self.sagas.insert(reservation);
@@ -31,7 +31,6 @@ impl Agenda {
         self.changed.insert(reservation);
     }
 
-    /// A refund changed, and is open since or not.
     pub(crate) fn note_refund(&mut self, reservation: ReservationId, refund: Slot, is_open: bool) {
         let refunds = self.refunds.entry(reservation).or_default();
         if is_open {
@@ -45,17 +44,18 @@ impl Agenda {
         self.changed.insert(reservation);
     }
 
-    /// Something of a reservation is open until then.
+    /// Records that a recheck for `reservation` expires at `at`.
     pub(crate) fn note_end(&mut self, reservation: ReservationId, at: LogTime) {
         self.ends.insert((at, reservation));
     }
 
-    /// When something that is open ends by itself, in order.
+    /// Iterates over the expiry times in order.
     pub(crate) fn ends(&self) -> impl Iterator<Item = LogTime> {
         self.ends.iter().map(|&(at, _)| at)
     }
 
-    /// A reservation of which something was open until `now` or earlier. It is told once, and counts as changed.
+    /// Removes the earliest expiry that is due by `now`, and returns its reservation after marking it as
+    /// changed.
     pub(crate) fn take_end(&mut self, now: LogTime) -> Option<ReservationId> {
         self.ends.first().filter(|(at, _)| *at <= now)?;
         let (_, reservation) = self.ends.pop_first()?;
@@ -63,12 +63,12 @@ impl Agenda {
         Some(reservation)
     }
 
-    /// The open refunds of a reservation's order.
+    /// Iterates over the open refunds of a reservation's order.
     pub(crate) fn refunds(&self, reservation: ReservationId) -> impl Iterator<Item = Slot> {
         self.refunds.get(&reservation).into_iter().flatten().copied()
     }
 
-    /// All that is open behind `after`, in the order of the ids.
+    /// Iterates over the reservations after `after` that have an open saga or refund, in id order.
     pub(crate) fn open(&self, after: Option<ReservationId>) -> impl Iterator<Item = ReservationId> {
         let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
         let mut sagas = self.sagas.range(range).copied().peekable();
@@ -81,7 +81,7 @@ impl Agenda {
         })
     }
 
-    /// What changed since this was last asked.
+    /// Returns the reservations that changed since the last call.
     pub(crate) fn take_changed(&mut self) -> BTreeSet<ReservationId> {
         std::mem::take(&mut self.changed)
     }

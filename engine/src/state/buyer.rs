@@ -1,4 +1,4 @@
-//! Buyers: who has something here, how much of what, and how many answers are remembered for them.
+//! Buyers, with their usage per product and their number of idempotency records.
 
 use std::hint::black_box;
 
@@ -10,19 +10,19 @@ use super::table::Table;
 use super::{NONE, Slot};
 use crate::vocabulary::text::BuyerId;
 
-/// What is counted for one buyer. All of it follows from the records that name the buyer.
+/// A buyer's counters, derived from the records that refer to the buyer.
 #[derive(Default)]
 struct Counts {
     /// The keyed hash of the buyer's id.
     hash: u64,
-    /// How many records name the buyer. With the last one the buyer is forgotten.
+    /// The number of records that refer to the buyer. At zero, the buyer is removed.
     uses: u32,
-    /// How many answers are remembered.
+    /// The number of idempotency records.
     keys: u32,
     shares: Shares,
 }
 
-/// All buyers that some record names.
+/// All buyers that at least one record refers to.
 #[derive(Default)]
 pub(crate) struct Buyers {
     names: Pages<BuyerId>,
@@ -36,24 +36,23 @@ impl Buyers {
         self.index.find(hash, |slot| &**self.names.at(slot) == id)
     }
 
-    /// Reads ahead for [`Buyers::find`].
+    /// Prefetches for [`Buyers::find`].
     pub(crate) fn warm(&self, hashes: impl Iterator<Item = u64>) {
         self.index.warm(hashes);
     }
 
-    /// Reads ahead what is likely the buyer with this hash.
+    /// Prefetches the record that most likely has this hash, and returns its slot.
     pub(crate) fn warm_record(&self, hash: u64) -> Option<Slot> {
         let slot = self.index.likely(hash)?;
         black_box((self.names.get(slot).is_some(), self.keys(slot)));
         Some(slot)
     }
 
-    /// Reads ahead what is counted for a buyer.
     pub(crate) fn warm_counts(&self, slot: Slot) {
         black_box(self.keys(slot));
     }
 
-    /// Reads ahead what a buyer's record names: the id, and the first live reservation.
+    /// Prefetches the buyer's id string and first live reservation.
     pub(crate) fn warm_rest(&self, slot: Slot) {
         black_box(self.names.at(slot).as_bytes().first());
         if let Some(Shares::One(share)) = self.shares(slot) {
@@ -61,7 +60,8 @@ impl Buyers {
         }
     }
 
-    /// Adds a buyer who is not there yet. Without a record that [`uses`](Buyers::name) it, it must not stay.
+    /// Adds a new buyer. The caller must then add a record that calls [`Buyers::add_ref`], or the buyer
+    /// leaks.
     pub(crate) fn add(&mut self, hash: u64, id: &BuyerId) -> Slot {
         let slot = self.names.insert(id.clone());
         *self.counts.at_mut(slot) = Counts { hash, ..Counts::default() };
@@ -77,12 +77,11 @@ impl Buyers {
         self.counts.get(slot).map_or(0, |counts| counts.hash)
     }
 
-    /// One more record names the buyer.
     pub(crate) fn name(&mut self, slot: Slot) {
         self.counts.at_mut(slot).uses += 1;
     }
 
-    /// A record that named the buyer is gone.
+    /// Drops one reference, and removes the buyer if it was the last.
     pub(crate) fn unname(&mut self, slot: Slot) {
         let counts = self.counts.at_mut(slot);
         counts.uses = counts.uses.saturating_sub(1);
@@ -98,7 +97,7 @@ impl Buyers {
         self.counts.get(slot).map_or(0, |counts| counts.keys)
     }
 
-    /// One more answer is remembered, in a record that names the buyer.
+    /// Counts a new idempotency record, which also references the buyer.
     pub(crate) fn add_key(&mut self, slot: Slot) {
         let counts = self.counts.at_mut(slot);
         counts.keys += 1;
@@ -111,12 +110,12 @@ impl Buyers {
         self.unname(slot);
     }
 
-    /// Units of one product that count against the limit.
+    /// Returns the buyer's units of one product that count against the limit.
     pub(crate) fn units(&self, slot: Slot, place: Place) -> u32 {
         self.shares(slot).and_then(|shares| shares.get(place)).map_or(0, |share| share.units)
     }
 
-    /// The same over all products of a group.
+    /// Like [`Buyers::units`], across all products of a group.
     pub(crate) fn units_of_group(&self, slot: Slot, group: u32) -> u64 {
         self.shares(slot).map_or(0, |shares| shares.units_of_group(group))
     }
@@ -129,29 +128,30 @@ impl Buyers {
         self.counts.at_mut(slot).shares.subtract(place, units);
     }
 
-    /// Lists a live reservation whose units were added before.
+    /// Adds a reservation to the buyer's live list. Its units must already be added.
     pub(crate) fn list(&mut self, slot: Slot, place: Place, reservation: Slot) {
         if let Some(share) = self.counts.at_mut(slot).shares.get_mut(place) {
             self.live.push(&mut share.live, reservation);
         }
     }
 
-    /// Takes a reservation that is no longer live off the list, before its units are removed.
+    /// Removes a reservation from the buyer's live list. Call this before removing its units.
     pub(crate) fn unlist(&mut self, slot: Slot, place: Place, reservation: Slot) {
         if let Some(share) = self.counts.at_mut(slot).shares.get_mut(place) {
             self.live.remove(&mut share.live, reservation);
         }
     }
 
-    /// Live reservations of one product, newest first.
+    /// Iterates over the buyer's live reservations of one product, newest first.
     pub(crate) fn live(&self, slot: Slot, place: Place) -> impl Iterator<Item = Slot> {
         let share = self.shares(slot).and_then(|shares| shares.get(place));
         self.live.iter_back(share.map_or(NONE, |share| share.live))
     }
 
-    /// Live reservations of a group's products: product by product as they were created, newest first.
+    /// Iterates over the buyer's live reservations in a group: by product in creation order, then newest
+    /// first.
     pub(crate) fn live_of_group(&self, slot: Slot, group: u32) -> impl Iterator<Item = Slot> {
-        /// A buyer of more products than that is not told of holds on the later ones.
+        /// Bounds the scan. Holds on further products are not listed.
         const PRODUCTS_SEEN: usize = 1_000;
         let shares = self.shares(slot).into_iter().flat_map(move |shares| shares.of_group(group));
         shares.take(PRODUCTS_SEEN).flat_map(|share| self.live.iter_back(share.live))

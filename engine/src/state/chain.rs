@@ -1,9 +1,10 @@
-//! Doubly linked lists through slots: one array of links carries any number of lists, and a slot is in at most one.
+//! Doubly linked lists of slots. One array of links backs any number of lists, and a slot is in at most one
+//! of them.
 
 use super::chunks::Chunks;
 use super::{NONE, Slot};
 
-/// The neighbours of a slot in its list. Lists are rings: the last one's next is the first.
+/// A slot's neighbours. Lists are circular.
 #[derive(Clone, Copy)]
 struct Link {
     previous: Slot,
@@ -16,14 +17,15 @@ impl Default for Link {
     }
 }
 
-/// Many lists. Whoever owns a list keeps its first slot, [`NONE`] if it is empty. All is O(1).
+/// The links of many lists. The owner of a list stores its first slot, or [`NO_SLOT`] if it is empty. All
+/// updates are O(1).
 #[derive(Default)]
 pub(crate) struct Chain {
     links: Chunks<Link>,
 }
 
 impl Chain {
-    /// Puts `slot` at the end of the list.
+    /// Appends `slot` to the list.
     pub(crate) fn push(&mut self, first: &mut Slot, slot: Slot) {
         if *first == NONE {
             *self.links.at_mut(slot) = Link { previous: slot, next: slot };
@@ -36,7 +38,7 @@ impl Chain {
         self.links.at_mut(*first).previous = slot;
     }
 
-    /// Takes `slot` out of the list that it is in; nothing happens if it is in none.
+    /// Removes `slot` from the list. Does nothing if the slot is in no list.
     pub(crate) fn remove(&mut self, first: &mut Slot, slot: Slot) {
         let Link { previous, next } = self.link(slot);
         if next == NONE {
@@ -54,17 +56,17 @@ impl Chain {
         }
     }
 
-    /// Reads ahead the neighbours of `slot`.
+    /// Prefetches the link of `slot`.
     pub(crate) fn warm(&self, slot: Slot) {
         std::hint::black_box(self.link(slot).next);
     }
 
-    /// Whether `slot` is in a list.
+    /// Returns whether `slot` is in any list.
     pub(crate) fn contains(&self, slot: Slot) -> bool {
         self.link(slot).next != NONE
     }
 
-    /// The list, first to last.
+    /// Iterates from first to last.
     pub(crate) fn iter(&self, first: Slot) -> impl Iterator<Item = Slot> {
         std::iter::successors((first != NONE).then_some(first), move |&slot| {
             let next = self.link(slot).next;
@@ -72,7 +74,7 @@ impl Chain {
         })
     }
 
-    /// The list, last to first.
+    /// Iterates from last to first.
     pub(crate) fn iter_back(&self, first: Slot) -> impl Iterator<Item = Slot> {
         let last = if first == NONE { None } else { Some(self.link(first).previous) };
         std::iter::successors(last, move |&slot| (slot != first).then(|| self.link(slot).previous))

@@ -1,11 +1,10 @@
-//! An array over slots that grows by a chunk at a time, so growing never copies what is there.
+//! A slot-indexed array that grows one chunk at a time, so existing entries are never copied.
 
 use super::Slot;
 
-/// Entries in one chunk.
 const CHUNK: usize = 1_024;
 
-/// One `T` per slot, default where nothing was written yet.
+/// One `T` per slot. Unwritten entries hold the default value.
 pub(crate) struct Chunks<T> {
     chunks: Vec<Box<[T]>>,
 }
@@ -21,7 +20,7 @@ impl<T: Default> Chunks<T> {
         self.chunks.get(slot as usize / CHUNK).map(|chunk| &chunk[slot as usize % CHUNK])
     }
 
-    /// The entry of `slot`, to change it. Cost: O(1); all chunks up to it if they are not there yet.
+    /// Returns the entry for `slot` in O(1), after allocating any missing chunks up to it.
     pub(crate) fn at_mut(&mut self, slot: Slot) -> &mut T {
         let number = slot as usize / CHUNK;
         if self.chunks.len() <= number {
@@ -30,7 +29,7 @@ impl<T: Default> Chunks<T> {
         &mut self.chunks[number][slot as usize % CHUNK]
     }
 
-    /// Apart, so that looking up an entry stays a few instructions where it is asked for.
+    /// Kept out of line so that inlined lookups stay a few instructions long.
     #[cold]
     fn grow(&mut self, number: usize) {
         let chunk = || (0..CHUNK).map(|_| T::default()).collect();

@@ -1,17 +1,17 @@
-//! The state hash: a wrapping sum of one mixed word per object, so it can be kept up as objects come, change and go,
-//! and does not depend on where or in which order they lie.
+//! The state hash: a wrapping sum of one digest per object. It can be updated incrementally and does not
+//! depend on the objects' order or slots.
 
-/// An odd number whose bits are as good as random: the golden ratio's.
+/// The odd 64-bit golden ratio constant.
 const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// Both halves of the 128-bit product, folded into one word.
-#[expect(clippy::cast_possible_truncation, reason = "each half of the product is cut out on purpose")]
+/// Multiplies to 128 bits and XORs the two halves.
+#[expect(clippy::cast_possible_truncation, reason = "each cast selects one half of the product")]
 pub(crate) fn fold(a: u64, b: u64) -> u64 {
     let product = u128::from(a) * u128::from(b);
     (product as u64) ^ ((product >> 64) as u64)
 }
 
-/// What an object is, so that two of different kinds never count as the same.
+/// A domain separator, so that objects of different kinds hash differently.
 #[derive(Clone, Copy)]
 pub(crate) enum Kind {
     Scalars = 1,
@@ -27,7 +27,7 @@ pub(crate) enum Kind {
     Consumer,
 }
 
-/// Mixes the content of one object into a word.
+/// Computes the digest of one object.
 #[derive(Clone, Copy)]
 pub(crate) struct Mix(u64);
 
@@ -40,7 +40,7 @@ impl Mix {
         Mix(fold(self.0 ^ word, MULTIPLIER).wrapping_add(0x1319_8a2e_0370_7344))
     }
 
-    /// Two numbers of 32 bits as one word.
+    /// Mixes in two 32-bit numbers as one word.
     pub(crate) fn pair(self, high: u32, low: u32) -> Mix {
         self.word((u64::from(high) << 32) | u64::from(low))
     }
@@ -50,7 +50,7 @@ impl Mix {
         self.word(u64::from_le_bytes([a, b, c, d, e, f, g, h])).word(u64::from_le_bytes(rest))
     }
 
-    /// Bytes of any number, and how many they are.
+    /// Mixes in a length-prefixed byte string.
     pub(crate) fn bytes(self, bytes: &[u8]) -> Mix {
         let (words, rest) = bytes.as_chunks();
         let mix = self.word(bytes.len() as u64);
@@ -61,7 +61,7 @@ impl Mix {
         }
     }
 
-    /// A text or none, which is not the same as an empty one.
+    /// Mixes in an optional string. `None` differs from the empty string.
     pub(crate) fn text(self, text: Option<&str>) -> Mix {
         match text {
             None => self.word(u64::MAX),
@@ -74,12 +74,12 @@ impl Mix {
     }
 }
 
-/// An id as one word.
+/// Returns the digest of an id.
 pub(crate) fn of_id(id: [u8; 16]) -> u64 {
     Mix::new(Kind::Text).id(id).end()
 }
 
-/// The sum over all objects.
+/// The sum of all object digests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Digest(u64);
 

@@ -1,19 +1,19 @@
-//! The list of a table's pages, in groups: it never grows in one great step, and a frozen view of it costs one pointer per
-//! group. A group is copied like a page, when something in it changes that a frozen view still sees.
+//! A two-level list of pages. It grows incrementally, and a snapshot costs one pointer per group of pages.
+//! Groups are copy-on-write, like the pages themselves.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::page::Page;
 
-/// Pages in one group. Larger groups make a frozen view cheaper, smaller ones the copies of those that change under it:
-/// each page's count of references is a place in memory of its own.
+/// Pages per group. Larger groups make snapshots cheaper. Smaller groups make copy-on-write cheaper, because
+/// each page's reference count is in a separate cache line.
 const GROUP: usize = 64;
 
-/// Pages, new ones at one end; old ones may go at the other.
+/// A sequence of pages that grows at the back and can shrink at the front.
 pub(crate) struct Directory<T> {
     groups: VecDeque<Arc<Group<T>>>,
-    /// How many pages of the first group are gone.
+    /// The number of pages removed from the first group.
     gone: usize,
     len: usize,
 }
@@ -22,7 +22,7 @@ struct Group<T> {
     pages: [Option<Arc<Page<T>>>; GROUP],
 }
 
-// Derived, these would ask the records to have a default or to be copied, which nothing here does.
+// Not derived, because that would require `T: Default` and `T: Clone`.
 impl<T> Default for Directory<T> {
     fn default() -> Directory<T> {
         Directory { groups: VecDeque::new(), gone: 0, len: 0 }
@@ -51,7 +51,7 @@ impl<T> Directory<T> {
         self.groups.get(place / GROUP)?.pages[place % GROUP].as_deref()
     }
 
-    /// Adds a page behind all others.
+    /// Appends a page.
     pub(crate) fn push(&mut self, page: Page<T>) {
         let place = self.len + self.gone;
         if place / GROUP == self.groups.len() {
@@ -61,7 +61,7 @@ impl<T> Directory<T> {
         self.len += 1;
     }
 
-    /// Takes the first page away, if there is one.
+    /// Removes the first page, if any.
     pub(crate) fn pop_front(&mut self) {
         let Some(first) = self.groups.front_mut().filter(|_| self.len > 0) else { return };
         Arc::make_mut(first).pages[self.gone] = None;
@@ -77,13 +77,14 @@ impl<T> Directory<T> {
         self.groups.iter().flat_map(|group| group.pages.iter().flatten()).map(|page| &**page)
     }
 
-    /// The pages that are not the very same in `old`, by their numbers, as they were and as they are. None may be gone from the
-    /// front of either. Cost: a comparison for each group, and for each page of those that differ.
+    /// Iterates over the pages that are not shared with `old`, as (number, old page, new page). Neither
+    /// directory may have had pages removed. Cost: one comparison per group, and one per page in the groups
+    /// that differ.
     pub(crate) fn changes<'a>(
         &'a self,
         old: &'a Directory<T>,
     ) -> impl Iterator<Item = (usize, Option<&'a Page<T>>, Option<&'a Page<T>>)> {
-        debug_assert!(self.gone == 0 && old.gone == 0, "pages that come and go are no place for slots");
+        debug_assert!(self.gone == 0 && old.gone == 0, "cannot diff directories after pages were removed");
         let groups = (0..self.groups.len().max(old.groups.len()))
             .map(move |number| (number, [old, self].map(|directory| directory.groups.get(number))));
         let differ = groups.filter(|(_, groups)| !is_shared(*groups));
@@ -94,7 +95,7 @@ impl<T> Directory<T> {
         })
     }
 
-    /// The pages, of which this gives up one group after the other.
+    /// Iterates over the pages, releasing each group as it is consumed.
     pub(crate) fn into_pages(self) -> impl Iterator<Item = Arc<Page<T>>> {
         self.groups.into_iter().flat_map(|group| Arc::unwrap_or_clone(group).pages).flatten()
     }
@@ -108,7 +109,7 @@ fn is_shared<T>([old, new]: [Option<&Arc<T>>; 2]) -> bool {
 }
 
 impl<T: Clone> Directory<T> {
-    /// Cost: a copy of the page and of its group's pointers, each if a frozen view shares it.
+    /// Returns a page for writing. Copies the page and its group's pointers if a snapshot shares them.
     pub(crate) fn get_mut(&mut self, number: usize) -> Option<&mut Page<T>> {
         let place = number + self.gone;
         let group = Arc::make_mut(self.groups.get_mut(place / GROUP)?);
@@ -155,7 +156,7 @@ mod tests {
         let mut directory = Directory::default();
         (0..200).for_each(|number| directory.push(page(number)));
         let frozen = directory.clone();
-        directory.get_mut(70).expect("it is there").put(0, 7_000);
+        directory.get_mut(70).expect("the page exists").put(0, 7_000);
         directory.push(page(200));
         let shared = directory.groups.iter().zip(&frozen.groups).map(|(a, b)| Arc::ptr_eq(a, b));
         assert_eq!(shared.collect::<Vec<_>>(), [true, false, true, false]);

@@ -1,4 +1,4 @@
-//! One lane of a product whose stock lies on several shards.
+//! The state of one lane of a multi-lane product.
 
 use bincode::{Decode, Encode};
 
@@ -6,24 +6,23 @@ use super::digest::Mix;
 use crate::vocabulary::lane::{LaneView, Neighbour};
 use crate::vocabulary::product::Stock;
 
-/// What a lane has beside the stock that every product has.
+/// A lane's state, in addition to the product's stock.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Lane {
-    /// Which one it is, from 0.
+    /// The zero-based lane index.
     pub(crate) index: u16,
-    /// How often units became available here.
+    /// The number of times that units became available here.
     pub(crate) gained: u64,
-    /// What it knows of each lane, of itself nothing.
+    /// The transfer state per lane. The lane's own entry is unused.
     pub(crate) neighbours: Vec<Neighbour>,
 }
 
 impl Lane {
-    /// A lane of so many that has dealt with none of the others.
     pub(crate) fn new(index: u16, lanes: u16) -> Lane {
         Lane { index, gained: 0, neighbours: vec![Neighbour::default(); usize::from(lanes)] }
     }
 
-    /// What it knows of another lane; nothing if there is none of that index, or it is this one.
+    /// Returns the transfer state for lane `other`, or `None` if that is this lane or out of range.
     pub(crate) fn neighbour(&self, other: u16) -> Option<&Neighbour> {
         if other == self.index { None } else { self.neighbours.get(usize::from(other)) }
     }
@@ -44,7 +43,8 @@ impl Lane {
     }
 }
 
-/// A lane's share of a stock: an equal one, and one of the units that are left over if it is among the first.
+/// Returns a lane's share of `stock`: an even split, with one extra unit for each of the first `stock %
+/// lanes` lanes.
 pub(crate) fn share(stock: u64, lanes: u16, lane: u16) -> u64 {
     let lanes = u64::from(lanes.max(1));
     stock / lanes + u64::from(u64::from(lane) < stock % lanes)

@@ -1,4 +1,4 @@
-//! The memory of idempotency keys: what was answered to whom, for a day of log time.
+//! Idempotency records, retained for one day of log time.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::vocabulary::limits::RETENTION;
 use crate::vocabulary::outcome::Done;
 use crate::vocabulary::time::LogTime;
 
-/// What was done, where the subject says to what. Enough to give the answer again.
+/// The kind of a recorded result. Together with the record's subject, it is enough to rebuild the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Act {
     Reserved,
@@ -26,15 +26,15 @@ pub(crate) enum Act {
     Released,
     ReleasedToExpired,
     Refunded,
-    /// The answer itself is kept: an operator's, of which there are few.
+    /// The whole result is stored. Used for operator commands, which are rare.
     Kept,
-    /// A try to pay, by its number.
+    /// A payment attempt, with its number.
     PaymentBegun(u8),
     RefundBegun,
 }
 
 impl Act {
-    /// What stands for it in the state hash.
+    /// Returns this kind's value in the state hash.
     fn word(self) -> u64 {
         match self {
             Act::Reserved => 0,
@@ -51,7 +51,6 @@ impl Act {
         }
     }
 
-    /// What it is about.
     pub(crate) fn subject(self) -> Subject {
         match self {
             Act::Kept => Subject::Kept,
@@ -61,34 +60,34 @@ impl Act {
     }
 }
 
-/// What an answer is about.
+/// The kind of object that a record's `subject` slot refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Subject {
     Reservation,
     Refund,
-    /// The answer itself, which is kept.
+    /// A stored result.
     Kept,
 }
 
-/// One remembered answer. Its slots are valid as long as it is here: what they name is kept at least as long.
+/// One idempotency record. Its slots stay valid, because the objects that they refer to are retained at least
+/// as long.
 #[derive(Clone)]
 pub(crate) struct Record {
     pub(crate) key: Fingerprint,
     pub(crate) at: LogTime,
-    /// A reservation, a refund or a kept answer.
+    /// A reservation, a refund or a stored result.
     pub(crate) subject: Slot,
-    /// The buyer for whom it counts, or [`NONE`] for the operators together.
+    /// The buyer whose key limit the record counts against, or [`NO_SLOT`] for operators.
     pub(crate) owner: Slot,
     pub(crate) act: Act,
 }
 
 impl Record {
-    /// When it is forgotten.
     pub(crate) fn ends_at(&self) -> LogTime {
         self.at.after(RETENTION)
     }
 
-    /// `subject` tells what it is about, `owner` is the keyed hash of the buyer's id.
+    /// `subject` is the subject's digest, and `owner` is the keyed hash of the buyer's id.
     pub(crate) fn digest(&self, subject: u64, owner: u64) -> u64 {
         Mix::new(Kind::Memory)
             .id(self.key.scope)
@@ -101,14 +100,13 @@ impl Record {
     }
 }
 
-/// The digest of an answer that is kept whole.
 pub(crate) fn digest_of_kept(done: &Done) -> u64 {
     let mut bytes = Vec::with_capacity(256);
     codec::encode_into(done, &mut bytes);
     Mix::new(Kind::Text).bytes(&bytes).end()
 }
 
-/// All remembered answers, oldest first.
+/// All idempotency records, oldest first.
 #[derive(Default)]
 pub(crate) struct Memory {
     records: Queue<Record>,
@@ -118,18 +116,17 @@ pub(crate) struct Memory {
 }
 
 impl Memory {
-    /// What is remembered of a scope.
     pub(crate) fn find(&self, scope: &[u8; 16]) -> Option<&Record> {
         let is_it = |slot| self.records.get(slot).is_some_and(|record| record.key.scope == *scope);
         self.records.get(self.index.find(keyed::of_scope(scope), is_it)?)
     }
 
-    /// Reads ahead for [`Memory::find`].
+    /// Prefetches for [`IdempotencyStore::find`].
     pub(crate) fn warm<'a>(&self, scopes: impl Iterator<Item = &'a [u8; 16]>) {
         self.index.warm(scopes.map(keyed::of_scope));
     }
 
-    /// Remembers an answer in a scope of which nothing is remembered, not older than any that is.
+    /// Adds a record. Its scope must be new, and it must not be older than any stored record.
     pub(crate) fn add(&mut self, record: Record) {
         let hash = keyed::of_scope(&record.key.scope);
         self.operators += u32::from(record.owner == NONE);
@@ -137,7 +134,7 @@ impl Memory {
         self.index.insert(hash, slot);
     }
 
-    /// Takes the oldest if it is to be forgotten by `now`.
+    /// Removes the oldest record if it has expired by `now`.
     pub(crate) fn take_due(&mut self, now: LogTime) -> Option<Record> {
         if self.records.nth(0)?.ends_at() > now {
             return None;
@@ -148,18 +145,18 @@ impl Memory {
         Some(record)
     }
 
-    /// When the record that came `places` after the oldest is forgotten.
+    /// Returns the expiry time of the `n`th oldest record, counting from 0.
     pub(crate) fn end_of_nth(&self, places: usize) -> Option<LogTime> {
         let record = self.records.nth(u32::try_from(places).ok()?)?;
         Some(record.ends_at())
     }
 
-    /// When the newest record came.
+    /// Returns the creation time of the newest record.
     pub(crate) fn newest(&self) -> Option<LogTime> {
         Some(self.records.nth(self.records.len().checked_sub(1)?)?.at)
     }
 
-    /// How many are remembered for the operators together.
+    /// Returns the number of records that belong to operators.
     pub(crate) fn of_operators(&self) -> u32 {
         self.operators
     }

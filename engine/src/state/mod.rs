@@ -1,8 +1,8 @@
-//! How a shard's state lies in memory.
+//! The in-memory layout of a shard's state.
 //!
-//! Records live in copy-on-write pages and name each other by slot, a number that means nothing outside. What can be
-//! rebuilt from the records (indexes, timers, the buyers' counts) lies beside them and is in no snapshot. Nothing here
-//! grows in one great step, and nothing observable depends on a slot.
+//! Records live in copy-on-write pages and refer to each other by slot, a number that is local to one
+//! replica. Derived data (indexes, timers, buyer counters) is stored separately and is not part of snapshots.
+//! All structures grow incrementally, and no observable behaviour depends on a slot.
 
 pub(crate) mod agenda;
 pub(crate) mod annotations;
@@ -32,12 +32,12 @@ pub(crate) mod table;
 pub(crate) mod tallies;
 pub(crate) mod timers;
 
-/// Where a record lies in its [`pages::Pages`].
+/// A record's index in its [`pages::Pages`].
 pub(crate) type Slot = u32;
 
-/// The slot of nothing.
+/// The sentinel for an absent slot.
 pub(crate) const NONE: Slot = Slot::MAX;
 
-/// An invariant does not hold. Whoever finds it changes nothing and freezes the product.
+/// An invariant does not hold. The caller leaves the stock unchanged and freezes the product.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Broken;

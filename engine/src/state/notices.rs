@@ -1,11 +1,11 @@
-//! The provider's notices of one of its objects: how many there were, and which were followed by a look.
+//! Tracks which provider events for an object have been followed by a poll.
 //!
-//! A look that began before a notice may show what was before it. So notices are counted, and whoever reports says the
-//! last that was known when the provider was asked: a later one stays open.
+//! A poll that started before an event may return stale state. Events are therefore numbered, and each report
+//! names the last one known when its request started. Later events stay pending.
 
 use bincode::{Decode, Encode};
 
-/// The notices of one object.
+/// The numbers of received and polled events for one provider object.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Notices {
     heard: u64,
@@ -13,17 +13,16 @@ pub(crate) struct Notices {
 }
 
 impl Notices {
-    /// There is another one.
     pub(crate) fn hear(&mut self) {
         self.heard = self.heard.saturating_add(1);
     }
 
-    /// The object was looked at when these were known. What was not heard yet stays to come.
+    /// Marks the events up to `last_seen` as polled. Events that were not received yet are unaffected.
     pub(crate) fn look(&mut self, known: u64) {
         self.looked = self.looked.max(known.min(self.heard));
     }
 
-    /// The number of the last one, if no look followed it.
+    /// Returns the number of the latest event if no poll has followed it.
     pub(crate) fn open(self) -> Option<u64> {
         (self.heard > self.looked).then_some(self.heard)
     }
@@ -38,7 +37,7 @@ mod tests {
         let mut notices = Notices::default();
         notices.look(3);
         notices.hear();
-        assert_eq!(notices.open(), Some(1), "what was not heard cannot have been known");
+        assert_eq!(notices.open(), Some(1), "a poll cannot cover an event received after it");
         notices.hear();
         notices.look(1);
         assert_eq!(notices.open(), Some(2));

@@ -1,4 +1,4 @@
-//! Orders: records and the index by id. They stay.
+//! Order records and their index. Orders are never removed.
 
 use bincode::{Decode, Encode};
 
@@ -15,21 +15,20 @@ use crate::vocabulary::text::{AccountName, BuyerId, IntentId, PaymentReference, 
 use crate::vocabulary::time::LogTime;
 use crate::vocabulary::view::{Capture, OrderStatus, OrderView};
 
-/// Whose money the provider takes for an order, and how far it has come.
+/// The provider payment of an order.
 #[derive(Clone, Debug, Encode, Decode)]
 pub(crate) struct Charge {
     pub(crate) account: AccountName,
     pub(crate) intent: IntentId,
-    /// The try that it was authorized by.
+    /// The number of the payment attempt that was authorized.
     pub(crate) attempt: u8,
     pub(crate) capture: Capture,
-    /// What is on its way back, in minor units, beside what is back.
+    /// The amount in pending refunds, in minor units.
     pub(crate) refunding: u64,
-    /// Whether the units go back on sale once all of the money is back: a refund arrived that wants it.
+    /// Whether a succeeded refund requested a restock, which happens once the order is fully refunded.
     pub(crate) restock: bool,
 }
 
-/// One order.
 #[derive(Clone)]
 pub(crate) struct Order {
     pub(crate) id: OrderId,
@@ -39,18 +38,18 @@ pub(crate) struct Order {
     pub(crate) annotations: Annotations,
     pub(crate) payment: Option<PaymentReference>,
     pub(crate) created_at: LogTime,
-    /// What was paid, in minor units.
+    /// The total price, in minor units.
     pub(crate) amount: u64,
-    /// What went back of it.
+    /// The amount in succeeded refunds.
     pub(crate) refunded: u64,
     pub(crate) product: Slot,
     pub(crate) buyer: Slot,
     pub(crate) quantity: u32,
     pub(crate) currency: Currency,
     pub(crate) status: OrderStatus,
-    /// Whether its units went back on sale.
+    /// Whether the units went back on sale.
     pub(crate) restocked: bool,
-    /// If the provider takes the money. Boxed, for others have none.
+    /// The provider payment. Boxed because other orders have none.
     pub(crate) charge: Option<Box<Charge>>,
 }
 
@@ -59,20 +58,20 @@ impl Order {
         Money { amount: self.amount, currency: self.currency }
     }
 
-    /// What can still go back, beside what is on its way.
+    /// Returns the amount that is neither refunded nor in a pending refund.
     pub(crate) fn rest(&self) -> u64 {
         let refunding = self.charge.as_ref().map_or(0, |charge| charge.refunding);
         self.amount.saturating_sub(self.refunded).saturating_sub(refunding)
     }
 
-    /// Whether its units went back on sale, and the money that should have gone back with them did not: a refund that had
-    /// arrived was returned by the bank. The buyer has neither.
+    /// Returns whether the units were restocked but the bank later returned a refund. The buyer then has
+    /// neither the goods nor the money.
     pub(crate) fn refund_returned(&self) -> bool {
         let is_captured = self.charge.as_ref().is_some_and(|charge| charge.capture == Capture::Captured);
         self.restocked && is_captured && self.rest() > 0
     }
 
-    /// What money that went back makes of it.
+    /// Sets the refunded total and updates the status to match.
     pub(crate) fn refund(&mut self, refunded: u64) {
         self.refunded = refunded;
         self.status = match refunded {
@@ -82,7 +81,6 @@ impl Order {
         };
     }
 
-    /// How it looks.
     pub(crate) fn view(&self, product: &Product, buyer: &BuyerId) -> OrderView {
         OrderView {
             id: self.id,
@@ -162,7 +160,7 @@ impl Orders {
         self.pages.get(slot)
     }
 
-    /// Adds an order whose id is not there yet.
+    /// Adds an order. Its id must be unused.
     pub(crate) fn add(&mut self, order: Order) -> Slot {
         let hash = keyed::of_random(order.id.random());
         self.refunds_returned += u64::from(order.refund_returned());
@@ -171,7 +169,7 @@ impl Orders {
         slot
     }
 
-    /// How many had a refund returned after their units went back on sale.
+    /// Returns the number of restocked orders with a returned refund.
     pub(crate) fn refunds_returned(&self) -> u64 {
         self.refunds_returned
     }

@@ -1,8 +1,8 @@
-//! The outbox: events that consumers outside have not acknowledged yet.
+//! The outbox: events that external consumers have not acknowledged yet.
 //!
-//! Without a consumer nothing is kept. Events lie encoded, in pages that are written to their end and then never change;
-//! a page goes as a whole, once everybody has acknowledged all of it or the outbox is full. Which events are still
-//! there is part of the content, so pages are cut by what is in them alone.
+//! Events are retained only while there is a consumer. They are stored encoded, in append-only pages. A page
+//! is dropped as a whole, when all consumers have acknowledged it or the outbox is full. The set of retained
+//! events is replicated state, so page boundaries depend only on the events themselves.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,17 +15,19 @@ use crate::vocabulary::event::Event;
 use crate::vocabulary::limits::OUTBOX_BYTES_MAX;
 use crate::vocabulary::text::ConsumerName;
 
-/// How many bytes a page has room for. Where pages end is a part of the state, so another number here, or below, takes new rules.
+/// The capacity of a page. Page boundaries are replicated state, so changing this or the next constant needs
+/// a new rules version.
 const PAGE_BYTES: usize = 32 << 10;
-/// How many of them are left for the last event: nearly none is longer, and a page that grows for one is moved, to twice the room.
+/// Space reserved for a page's last event. Few events are longer, and an overflow reallocates the page at
+/// twice the size.
 const LAST_EVENT: usize = 1 << 10;
 
-/// Events one after the other.
+/// A run of consecutive encoded events.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Page {
-    /// The sequence of the first.
+    /// The sequence of the first event.
     first: u64,
-    /// Where each ends in `bytes`.
+    /// The end offset of each event in `bytes`.
     ends: Vec<u32>,
     bytes: Vec<u8>,
 }
@@ -35,25 +37,25 @@ impl Page {
         Page { first, ends: Vec::with_capacity(PAGE_BYTES / 128), bytes: Vec::with_capacity(PAGE_BYTES) }
     }
 
-    /// The sequence behind its last event.
+    /// Returns the sequence after the last event.
     fn end(&self) -> u64 {
         self.first.saturating_add(self.ends.len() as u64)
     }
 
-    /// The bytes of its events, with their sequences; nothing of what does not lie within the page.
+    /// Iterates over the sequences and bytes of the events. Out-of-range offsets yield empty slices.
     fn events(&self) -> impl Iterator<Item = (u64, &[u8])> {
         let begins = std::iter::once(0).chain(self.ends.iter().copied());
         let spans = begins.zip(&self.ends).map(|(begin, &end)| self.bytes.get(begin as usize..end as usize));
         (self.first..).zip(spans.map(Option::unwrap_or_default))
     }
 
-    /// What its events add to the state hash.
+    /// Returns the events' contribution to the state hash.
     pub(crate) fn digest(&self) -> u64 {
         let digests = self.events().map(|(sequence, bytes)| digest_of_event(sequence, bytes));
         digests.fold(0, u64::wrapping_add)
     }
 
-    /// Whether it is what [`Outbox::keep`] makes: events that decode, one after the other, and nothing else.
+    /// Returns whether the page holds only consecutive, decodable events, as [`Outbox::append`] writes them.
     pub(crate) fn is_sound(&self) -> bool {
         let fits = self.first.checked_add(self.ends.len() as u64).is_some();
         let is_whole = fits && self.ends.last().is_some_and(|&last| last as usize == self.bytes.len());
@@ -63,11 +65,11 @@ impl Page {
     }
 }
 
-/// A consumer's cursor is below what is kept.
+/// A cursor is older than the retained events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Behind;
 
-/// A page, with what its events add to the state hash.
+/// A page with its contribution to the state hash.
 #[derive(Clone, Debug)]
 struct Kept {
     page: Arc<Page>,
@@ -79,7 +81,7 @@ struct Kept {
 pub(crate) struct Outbox {
     pages: VecDeque<Kept>,
     bytes: usize,
-    /// Up to which event each consumer has taken in what it was told.
+    /// The last sequence that each consumer acknowledged.
     consumers: BTreeMap<ConsumerName, u64>,
 }
 
@@ -96,21 +98,21 @@ impl Outbox {
         self.pages.iter().map(|kept| &kept.page)
     }
 
-    /// Adds a consumer or moves its cursor, and gives what that changes in the state hash: what is added, and what is
-    /// taken from it.
+    /// Adds a consumer or moves its cursor. Returns the digests to add to and subtract from the state hash.
     pub(crate) fn place(&mut self, consumer: &ConsumerName, sequence: u64) -> (u64, u64) {
         let before = self.consumers.insert(consumer.clone(), sequence);
         let lost = before.map_or(0, |before| digest_of_consumer(consumer, before));
         (digest_of_consumer(consumer, sequence), lost.wrapping_add(self.drop_what_all_have()))
     }
 
-    /// Removes a consumer, and gives what the state hash loses with it; nothing if there is none of that name.
+    /// Removes a consumer. Returns the digest to subtract from the state hash, or `None` if the consumer is
+    /// unknown.
     pub(crate) fn remove(&mut self, consumer: &ConsumerName) -> Option<u64> {
         let sequence = self.consumers.remove(consumer)?;
         Some(digest_of_consumer(consumer, sequence).wrapping_add(self.drop_what_all_have()))
     }
 
-    /// Keeps an event, the newest. Gives what the state hash gains and loses.
+    /// Appends an event. Returns the digests to add to and subtract from the state hash.
     pub(crate) fn keep(&mut self, event: &Event) -> (u64, u64) {
         let is_full = |kept: &Kept| kept.page.bytes.len() > PAGE_BYTES - LAST_EVENT;
         if self.pages.back().is_none_or(is_full) {
@@ -132,10 +134,10 @@ impl Outbox {
         (gained, lost)
     }
 
-    /// The events behind a cursor, oldest first, at most so many.
+    /// Returns up to `limit` events after `cursor`, oldest first.
     ///
     /// # Errors
-    /// [`Behind`] if some of them are not kept any more.
+    /// Returns [`Lagged`] if some of those events were dropped.
     pub(crate) fn behind(&self, cursor: u64, most: usize) -> Result<Vec<Event>, Behind> {
         let Some(first) = self.first() else { return Ok(Vec::new()) };
         if cursor.saturating_add(1) < first {
@@ -147,7 +149,7 @@ impl Outbox {
         Ok(wanted.map(|(_, bytes)| decoded(bytes)).collect())
     }
 
-    /// Takes a page of a snapshot behind those that came before it, and gives what the state hash gains.
+    /// Appends a page from a snapshot. Returns the digest to add to the state hash.
     pub(crate) fn restore(&mut self, page: Page) -> u64 {
         self.bytes += page.bytes.len();
         let digest = page.digest();
@@ -155,22 +157,22 @@ impl Outbox {
         digest
     }
 
-    /// Whether a page of a snapshot follows those that came before it.
+    /// Returns whether `page` directly follows the last page.
     pub(crate) fn follows(&self, page: &Page) -> bool {
         self.pages.back().is_none_or(|last| last.page.end() == page.first)
     }
 
-    /// Whether old events are about to go for want of room.
+    /// Returns whether the size limit will soon drop the oldest events.
     pub(crate) fn is_nearly_full(&self) -> bool {
         self.bytes > OUTBOX_BYTES_MAX / 8 * 7
     }
 
-    /// The sequence of the oldest event that is kept.
+    /// Returns the sequence of the oldest retained event.
     pub(crate) fn first(&self) -> Option<u64> {
         self.pages.front().map(|kept| kept.page.first)
     }
 
-    /// The sequence of the newest event that is kept.
+    /// Returns the sequence of the newest retained event.
     pub(crate) fn newest(&self) -> Option<u64> {
         self.pages.back().map(|kept| kept.page.end().saturating_sub(1))
     }
@@ -192,15 +194,14 @@ impl Outbox {
 }
 
 fn decoded(bytes: &[u8]) -> Event {
-    codec::decode(bytes)
-        .expect("an event decodes that was encoded here, or was decoded when the page was loaded")
+    codec::decode(bytes).expect("stored events were encoded here or validated on load")
 }
 
 fn digest_of_event(sequence: u64, bytes: &[u8]) -> u64 {
     Mix::new(Kind::Outbox).word(sequence).bytes(bytes).end()
 }
 
-/// What a consumer adds to the state hash.
+/// Returns a consumer's contribution to the state hash.
 pub(crate) fn digest_of_consumer(consumer: &ConsumerName, sequence: u64) -> u64 {
     Mix::new(Kind::Consumer).text(Some(consumer)).word(sequence).end()
 }

@@ -1,12 +1,11 @@
-//! A page: a few dozen records that are copied together.
+//! A page of records: the unit of copy-on-write.
 
 use super::Slot;
 
-/// Records in one page: as many as a word has bits, one of which says whether a slot is occupied. Larger pages make a
-/// frozen view cheaper, smaller ones the copies of those that change under it.
+/// Records per page, one for each bit of the occupancy mask. Larger pages make snapshots cheaper, and smaller
+/// pages make copy-on-write cheaper.
 pub(crate) const PAGE: usize = 32;
 
-/// One page.
 #[derive(Clone)]
 pub(crate) struct Page<T> {
     occupied: u32,
@@ -44,24 +43,24 @@ impl<T> Page<T> {
         self.slots[offset].as_mut()
     }
 
-    /// A bit for each offset that is not free.
+    /// Returns the bitmask of occupied offsets.
     pub(super) fn occupied(&self) -> u32 {
         self.occupied
     }
 
-    /// The records with their offsets.
+    /// Iterates over the records with their offsets.
     pub(crate) fn numbered(&self) -> impl Iterator<Item = (Slot, &T)> {
         (0..).zip(&self.slots).filter_map(|(offset, slot)| Some((offset, slot.as_ref()?)))
     }
 
-    /// The first offset that is free.
+    /// Returns the first free offset.
     pub(super) fn vacancy(&self) -> Option<usize> {
         let offset = self.occupied.trailing_ones() as usize;
         (offset < PAGE).then_some(offset)
     }
 }
 
-/// Where `slot` lies: page and offset.
+/// Splits `slot` into its page number and offset.
 pub(crate) fn place(slot: Slot) -> (usize, usize) {
     let slot = slot as usize;
     (slot / PAGE, slot % PAGE)

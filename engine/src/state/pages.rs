@@ -1,4 +1,4 @@
-//! Records in fixed-size copy-on-write pages: a frozen view of millions of them costs one pointer for thousands.
+//! Record storage in fixed-size copy-on-write pages. A snapshot costs one pointer per few thousand records.
 
 use std::collections::BTreeSet;
 
@@ -6,8 +6,8 @@ use super::Slot;
 use super::directory::Directory;
 use super::page::{PAGE, Page, place};
 
-/// A growing set of records, each in a slot of its own until it is removed. Vacated slots are used again, lowest page
-/// first, so the records stay together.
+/// A slab of records with stable slots. Free slots are reused, lowest page first, which keeps the records
+/// dense.
 pub(crate) struct Pages<T> {
     pages: Directory<T>,
     with_vacancy: BTreeSet<usize>,
@@ -30,23 +30,24 @@ impl<T: Clone> Pages<T> {
         self.pages.get(page)?.get(offset)
     }
 
-    /// The record in a slot that another record names. Whoever names one keeps it there, and a loader checks it.
+    /// Returns the record in a referenced slot. Panics if the slot is empty: referenced records are never
+    /// removed, and the snapshot loader validates references.
     pub(crate) fn at(&self, slot: Slot) -> &T {
-        self.get(slot).expect("a slot that a record names is occupied")
+        self.get(slot).expect("a referenced slot is occupied")
     }
 
-    /// As [`Pages::at`], to change it. Cost: a copy of the page if a frozen view shares it.
+    /// Like [`Pages::at`], for writing. Copies the page if a snapshot shares it.
     pub(crate) fn at_mut(&mut self, slot: Slot) -> &mut T {
         let (page, offset) = place(slot);
         let record = self.pages.get_mut(page).and_then(|page| page.get_mut(offset));
-        record.expect("a slot that a record names is occupied")
+        record.expect("a referenced slot is occupied")
     }
 
-    /// Puts `value` into a free slot. Cost: O(1); a copy of one page if a frozen view shares it.
+    /// Stores `value` in a free slot. Cost: O(1), plus one page copy if a snapshot shares it.
     pub(crate) fn insert(&mut self, value: T) -> Slot {
         let number = self.page_with_vacancy();
-        let page = self.pages.get_mut(number).expect("a page with a vacancy is there");
-        let offset = page.vacancy().expect("the page was listed as one with a vacancy");
+        let page = self.pages.get_mut(number).expect("the page exists");
+        let offset = page.vacancy().expect("the page has a free slot");
         page.put(offset, value);
         if page.vacancy().is_none() {
             self.with_vacancy.remove(&number);
@@ -66,7 +67,7 @@ impl<T: Clone> Pages<T> {
         page.take(offset)
     }
 
-    /// The pages as they are now, for another thread. Cost: one pointer for a group of them.
+    /// Takes a snapshot that can be sent to another thread. Cost: one pointer per page group.
     pub(crate) fn frozen(&self) -> Frozen<T> {
         Frozen { pages: self.pages.clone() }
     }
@@ -82,10 +83,10 @@ impl<T: Clone> Pages<T> {
 }
 
 fn slot_of(page: usize, offset: usize) -> Slot {
-    Slot::try_from(page * PAGE + offset).expect("memory ends before 2^32 records do")
+    Slot::try_from(page * PAGE + offset).expect("fewer than 2^32 records fit in memory")
 }
 
-/// Pages as they were at one moment.
+/// An immutable point-in-time view of pages.
 pub(crate) struct Frozen<T> {
     pub(crate) pages: Directory<T>,
 }
@@ -110,20 +111,21 @@ impl<T> Frozen<T> {
     pub(crate) fn at(&self, slot: Slot) -> &T {
         let (page, offset) = place(slot);
         let record = self.pages.get(page).and_then(|page| page.get(offset));
-        record.expect("a slot that a record names is occupied")
+        record.expect("a referenced slot is occupied")
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
         self.pages.iter().flat_map(|page| page.iter())
     }
 
-    /// The records with their slots.
+    /// Iterates over the records with their slots.
     pub(crate) fn numbered(&self) -> impl Iterator<Item = (Slot, &T)> {
         let pages = (0..).step_by(PAGE).zip(self.pages.iter());
         pages.flat_map(|(first, page)| page.numbered().map(move |(offset, record)| (first + offset, record)))
     }
 
-    /// What may differ from how it was in `old`: every record of the pages that are not the very same, as it was and as it is.
+    /// Iterates over the records that may differ from `old`, as (slot, old, new): all records in pages that
+    /// are not shared.
     pub(crate) fn changes<'a>(
         &'a self,
         old: &'a Frozen<T>,
@@ -136,7 +138,7 @@ impl<T> Frozen<T> {
         })
     }
 
-    /// The number of each slot's record, were they counted without the gaps.
+    /// Returns a map from each occupied slot to its dense index.
     pub(crate) fn ranks(&self) -> Ranks {
         let starts = self.pages.iter().scan(0, |start, page| {
             let this = *start;
@@ -147,7 +149,7 @@ impl<T> Frozen<T> {
     }
 }
 
-/// Dense numbers for the slots of some [`Frozen`] pages.
+/// Dense indexes for the occupied slots of a [`PagesSnapshot`].
 pub(crate) struct Ranks {
     starts: Vec<(u32, u32)>,
 }

@@ -1,4 +1,4 @@
-//! Products: records, the index by id, groups, and the timers of sale windows.
+//! Product records, with their id index, groups and sale window timers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,6 @@ use crate::vocabulary::text::{GroupId, ProductId};
 use crate::vocabulary::time::LogTime;
 use crate::vocabulary::view::ProductView;
 
-/// One product.
 #[derive(Clone)]
 pub(crate) struct Product {
     pub(crate) id: ProductId,
@@ -25,26 +24,25 @@ pub(crate) struct Product {
     pub(crate) paused: bool,
     pub(crate) frozen: bool,
     pub(crate) archived: bool,
-    /// The number of its group.
+    /// The product's group number on this shard.
     pub(crate) group: u32,
-    /// The keyed hash of its id.
+    /// The keyed hash of the id.
     pub(crate) hash: u64,
-    /// The digest of id, description and details, which change rarely.
+    /// The cached digest of the id, description and details, which rarely change.
     pub(crate) described: u64,
-    /// Which part of the stock lies here, where it lies on several shards. Boxed, for most are whole.
+    /// The lane state of a multi-lane product. Boxed because most products have none.
     pub(crate) lane: Option<Box<Lane>>,
-    /// What is noted of its changes.
     pub(crate) marks: Marks,
 }
 
-/// What is noted of a product's changes. No part of the content.
+/// Change tracking for a product. Not replicated.
 #[derive(Clone, Default)]
 pub(crate) struct Marks {
-    /// What the product contributes to the state hash since it was last settled; 0 before.
+    /// The product's current contribution to the state hash, or 0 before the first flush.
     settled: u64,
-    /// Whether it changed since then.
+    /// Whether the product changed since the last flush.
     dirty: bool,
-    /// Whether it changed since the owner last asked what did.
+    /// Whether the product changed since the last [`Products::take_changed`].
     touched: bool,
 }
 
@@ -69,7 +67,7 @@ impl Product {
         }
     }
 
-    /// One lane of a product of several, with its share of the stock.
+    /// Creates one lane of a multi-lane product, with its share of the stock.
     pub(crate) fn of_lane(id: ProductId, description: Description, lane: u16, now: LogTime) -> Product {
         let lanes = description.lanes;
         let units = lane::share(description.stock, lanes, lane);
@@ -92,7 +90,7 @@ impl Product {
         self.revision += 1;
     }
 
-    /// Writes new books, with the version that this change has.
+    /// Replaces the stock counters. Keeps the version, which [`Products::change`] has already incremented.
     pub(crate) fn keep(&mut self, books: Stock) {
         if let Some(lane) = &mut self.lane
             && books.available > self.stock.available
@@ -142,14 +140,13 @@ impl Product {
     }
 }
 
-/// The digest of what a product is called and how it is described.
 pub(crate) fn describe(id: &ProductId, description: &Description, details: &Extension<Details>) -> u64 {
     let mut bytes = Vec::with_capacity(256);
     codec::encode_into(&(description, details), &mut bytes);
     Mix::new(Kind::Text).text(Some(id)).bytes(&bytes).end()
 }
 
-/// All products of a shard. None is ever removed, so their slots are the order of their creation.
+/// All products of a shard. They are never removed, so slots are in creation order.
 #[derive(Default)]
 pub(crate) struct Products {
     pages: Pages<Product>,
@@ -159,7 +156,7 @@ pub(crate) struct Products {
     windows: BTreeSet<(LogTime, ProductId)>,
     dirty: Vec<Slot>,
     touched: Vec<Slot>,
-    /// The one that changed last, which is the one that a crowd wants.
+    /// The product that changed last. During a flash sale, most lookups are for it.
     latest: Option<Slot>,
 }
 
@@ -168,7 +165,8 @@ impl Products {
         self.pages.len()
     }
 
-    /// Cost: one keyed hash and one look-up; neither for the product that changed last.
+    /// Finds a product with one keyed hash and one lookup, or with neither if it is the one that changed
+    /// last.
     pub(crate) fn find(&self, secret: &[u8; 16], id: &str) -> Option<Slot> {
         let is_it = |slot| &*self.pages.at(slot).id == id;
         self.latest.filter(|&slot| is_it(slot)).or_else(|| self.index.find(keyed::of_text(secret, id), is_it))
@@ -178,7 +176,7 @@ impl Products {
         self.pages.at(slot)
     }
 
-    /// A product to change its books or its state, which gives it a new version.
+    /// Returns a product for writing, increments its stock version and marks it as changed.
     pub(crate) fn change(&mut self, slot: Slot) -> &mut Product {
         self.latest = Some(slot);
         let product = self.pages.at_mut(slot);
@@ -192,7 +190,7 @@ impl Products {
         product
     }
 
-    /// Adds a product that is not there yet.
+    /// Adds a product. Its id must be unused.
     pub(crate) fn add(&mut self, secret: &[u8; 16], mut product: Product) -> Slot {
         product.hash = keyed::of_text(secret, &product.id);
         product.group = self.group(product.id.group());
@@ -206,12 +204,12 @@ impl Products {
         slot
     }
 
-    /// Makes a product that was just added a lane of one.
+    /// Sets the lane state of a product that was just added.
     pub(crate) fn set_lane(&mut self, slot: Slot, lane: Lane) {
         self.pages.at_mut(slot).lane = Some(Box::new(lane));
     }
 
-    /// Sets the timers of a product's window: those moments of it that are still to come.
+    /// Sets timers for the product's future opening and closing times.
     pub(crate) fn schedule(&mut self, slot: Slot, now: LogTime) {
         let product = self.pages.at(slot);
         if product.archived {
@@ -222,7 +220,7 @@ impl Products {
         }
     }
 
-    /// Takes back what [`Products::schedule`] did.
+    /// Removes the timers set by [`Products::schedule`].
     pub(crate) fn unschedule(&mut self, slot: Slot) {
         let product = self.pages.at(slot);
         for at in moments(&product.description) {
@@ -230,17 +228,17 @@ impl Products {
         }
     }
 
-    /// When the next sale opens or closes.
+    /// Returns the next time at which a sale opens or closes.
     pub(crate) fn next_window(&self) -> Option<LogTime> {
         self.windows.first().map(|&(at, _)| at)
     }
 
-    /// When sales open and close, in order.
+    /// Iterates over all opening and closing times in order.
     pub(crate) fn windows(&self) -> impl Iterator<Item = LogTime> {
         self.windows.iter().map(|&(at, _)| at)
     }
 
-    /// Takes the first product whose sale opens or closes at `at`.
+    /// Removes the earliest window timer if it is due at `at`, and returns its product.
     pub(crate) fn take_window(&mut self, at: LogTime) -> Option<Slot> {
         if self.next_window() != Some(at) {
             return None;
@@ -249,7 +247,7 @@ impl Products {
         self.by_id.get(&id).copied()
     }
 
-    /// Brings the state hash up to date with the products that changed.
+    /// Updates the state hash for the products that changed.
     pub(crate) fn settle(&mut self, digest: &mut Digest) {
         for slot in self.dirty.drain(..) {
             let product = self.pages.at_mut(slot);
@@ -259,19 +257,19 @@ impl Products {
         }
     }
 
-    /// The products that changed since this was last asked.
+    /// Returns the products that changed since the last call.
     pub(crate) fn take_touched(&mut self) -> Vec<Slot> {
         let touched = std::mem::take(&mut self.touched);
         touched.iter().for_each(|&slot| self.pages.at_mut(slot).marks.touched = false);
         touched
     }
 
-    /// All, in the order of their ids.
+    /// Iterates over all products in id order.
     pub(crate) fn in_order(&self) -> impl Iterator<Item = &Product> {
         self.by_id.values().map(|&slot| self.pages.at(slot))
     }
 
-    /// The products of a group, in id order.
+    /// Returns the products of a group, in id order.
     pub(crate) fn of_group(&self, group: &GroupId) -> Vec<Slot> {
         group.members(&self.by_id, None).copied().collect()
     }

@@ -1,14 +1,14 @@
-//! A queue in copy-on-write pages: new records at one end, old ones go at the other.
+//! A FIFO queue in copy-on-write pages.
 
 use super::Slot;
 use super::directory::Directory;
 use super::page::{self, PAGE, Page};
 use super::pages::Frozen;
 
-/// Records in the order in which they came. A record's slot is its place in that order, modulo 2^32.
+/// Records in insertion order. A record's slot is its insertion index modulo 2^32.
 pub(crate) struct Queue<T> {
     pages: Directory<T>,
-    /// The slot of the oldest record; its page is the first.
+    /// The slot of the oldest record, which is in the first page.
     first: Slot,
     len: u32,
 }
@@ -24,19 +24,19 @@ impl<T: Clone> Queue<T> {
         self.len
     }
 
-    /// Adds the newest. Cost: O(1); a copy of one page if a frozen view shares it.
+    /// Appends a record. Cost: O(1), plus one page copy if a snapshot shares it.
     pub(crate) fn push(&mut self, value: T) -> Slot {
         let slot = self.first.wrapping_add(self.len);
         let (page, offset) = self.place(slot);
         if page == self.pages.len() {
             self.pages.push(Page::new());
         }
-        self.pages.get_mut(page).expect("it was added just now if need be").put(offset, value);
+        self.pages.get_mut(page).expect("the page exists or was just added").put(offset, value);
         self.len += 1;
         slot
     }
 
-    /// Takes the oldest away.
+    /// Removes the oldest record.
     pub(crate) fn pop(&mut self) -> Option<(Slot, T)> {
         let slot = self.first;
         let (page, offset) = self.place(slot);
@@ -54,7 +54,7 @@ impl<T: Clone> Queue<T> {
         self.pages.get(page)?.get(offset)
     }
 
-    /// The record that came `places` after the oldest.
+    /// Returns the `n`th oldest record, counting from 0.
     pub(crate) fn nth(&self, places: u32) -> Option<&T> {
         self.get(self.first.wrapping_add(places))
     }

@@ -1,4 +1,4 @@
-//! Refunds: records and the index by id. They stay, as orders do.
+//! Refund records and their indexes. Refunds are never removed.
 
 use std::collections::BTreeSet;
 
@@ -17,11 +17,11 @@ use crate::vocabulary::text::{DeclineCode, ProviderRefundId};
 use crate::vocabulary::time::LogTime;
 use crate::vocabulary::view::RefundStatus;
 
-/// How a refund by the provider stands.
+/// The provider-side state of a refund.
 #[derive(Clone, Debug, Encode, Decode)]
 pub(crate) struct Payout {
     pub(crate) status: RefundStatus,
-    /// The provider's refund, once there is one.
+    /// The provider's refund id, once the refund exists there.
     pub(crate) made: Option<ProviderRefundId>,
     pub(crate) error: Option<DeclineCode>,
     pub(crate) notices: Notices,
@@ -29,7 +29,6 @@ pub(crate) struct Payout {
 }
 
 impl Payout {
-    /// One that nothing was done for yet.
     pub(crate) fn new() -> Payout {
         Payout {
             status: RefundStatus::Pending,
@@ -40,7 +39,7 @@ impl Payout {
         }
     }
 
-    /// Whether the provider has news of it that were not looked at yet.
+    /// Returns whether a provider event has arrived since the last poll.
     pub(crate) fn has_news(&self) -> bool {
         self.notices.open().is_some() && self.made.is_some()
     }
@@ -52,16 +51,15 @@ impl Payout {
     }
 }
 
-/// One refund.
 #[derive(Clone)]
 pub(crate) struct Refund {
     pub(crate) id: RefundId,
     pub(crate) created_at: LogTime,
-    /// What goes back, in minor units of the order's currency.
+    /// The amount, in minor units of the order's currency.
     pub(crate) amount: u64,
     pub(crate) order: Slot,
     pub(crate) restock: bool,
-    /// If the provider gives it back. Others were made outside, and are done.
+    /// `None` for an external refund, which is complete when it is recorded.
     pub(crate) payout: Option<Box<Payout>>,
 }
 
@@ -70,8 +68,8 @@ impl Refund {
         self.payout.as_ref().map_or(RefundStatus::Succeeded, |payout| payout.status)
     }
 
-    /// Until when there is something to be done for it, once the order's money is taken: by itself it ends only where it
-    /// arrived and is rechecked.
+    /// Returns the time until which the refund has a task, given that the payment is captured. Only the
+    /// recheck of a succeeded refund has a finite end.
     pub(crate) fn open_until(&self) -> Option<LogTime> {
         let payout = self.payout.as_ref()?;
         match payout.status {
@@ -119,7 +117,7 @@ impl Refunds {
         self.pages.at_mut(slot)
     }
 
-    /// Adds a refund whose id is not there yet.
+    /// Adds a refund. Its id must be unused.
     pub(crate) fn add(&mut self, refund: Refund) -> Slot {
         let hash = keyed::of_random(refund.id.random());
         let order = refund.order;
@@ -129,7 +127,7 @@ impl Refunds {
         slot
     }
 
-    /// The refunds of an order that are older than the refund `before`, newest first.
+    /// Iterates over an order's refunds that are older than the refund `before`, newest first.
     pub(crate) fn of_order(&self, order: Slot, before: Option<Slot>) -> impl Iterator<Item = Slot> {
         self.by_order.range((order, 0)..(order, before.unwrap_or(Slot::MAX))).rev().map(|&(_, slot)| slot)
     }

@@ -1,4 +1,4 @@
-//! Reservations: records and the index by id.
+//! Reservation records and their index.
 
 use super::annotations::Annotations;
 use super::digest::{Kind, Mix};
@@ -13,41 +13,40 @@ use crate::vocabulary::text::{BuyerId, ProductId};
 use crate::vocabulary::time::{LogTime, Span};
 use crate::vocabulary::view::{PaymentView, ReservationStatus, ReservationView};
 
-/// One reservation.
 #[derive(Clone)]
 pub(crate) struct Reservation {
     pub(crate) id: ReservationId,
-    /// While it is live: the shard's event that it was made in, which tells reservations of one moment apart. Once it is
-    /// over: when it is forgotten.
+    /// While the reservation is live: the sequence of its creation event, which orders reservations of the
+    /// same instant. Once it is final: the end of its retention.
     pub(crate) mark: u64,
     pub(crate) created_at: LogTime,
-    /// What all units cost, in minor units.
+    /// The total price, in minor units.
     pub(crate) amount: u64,
     pub(crate) annotations: Annotations,
     pub(crate) product: Slot,
     pub(crate) buyer: Slot,
     pub(crate) quantity: u32,
-    /// The order that it became. Follows from the order, which names its reservation.
+    /// The resulting order. Derived from the order, which stores the reservation's id.
     pub(crate) order: Slot,
-    /// How long the hold lasts, in milliseconds; at most a day.
+    /// The hold duration in milliseconds, at most one day.
     pub(crate) hold: u32,
     pub(crate) currency: Currency,
     pub(crate) status: ReservationStatus,
 }
 
 impl Reservation {
-    /// When the hold ends.
     pub(crate) fn expires_at(&self) -> LogTime {
         self.created_at.after(Span(u64::from(self.hold)))
     }
 
-    /// When a payment that was begun ends in any case: the same, whenever it was begun and whoever takes it.
+    /// Returns the final deadline of any payment. It does not depend on the payment mode or on when the
+    /// payment started.
     pub(crate) fn release_by(&self) -> LogTime {
         self.expires_at().after(EXTERNAL_GRACE)
     }
 
-    /// How it looks, or looked, in `status` and with `payment`: everything else about it never changes. `order` is what
-    /// it became, if it became one since.
+    /// Returns a view with the given, possibly earlier, `status` and `payment`. The other fields never
+    /// change. `order` is shown only if `status` is `Paid`.
     pub(crate) fn view(
         &self,
         product: &ProductId,
@@ -74,12 +73,12 @@ impl Reservation {
         }
     }
 
-    /// When it is forgotten, once it is over.
+    /// Returns the end of a final reservation's retention.
     pub(crate) fn kept_until(&self) -> LogTime {
         LogTime(self.mark)
     }
 
-    /// When it goes on by itself, as it is now, with its saga if it has one.
+    /// Returns the timer deadline for the current status, or `None` if the reservation is final.
     pub(crate) fn ends_at(&self, saga: impl FnOnce() -> Option<LogTime>) -> Option<LogTime> {
         match self.status {
             ReservationStatus::Held => Some(self.expires_at()),
@@ -108,7 +107,7 @@ impl Reservation {
     }
 }
 
-/// All reservations of a shard: the live ones, and for a while those that are over.
+/// All live and retained reservations of a shard.
 #[derive(Default)]
 pub(crate) struct Reservations {
     pages: Pages<Reservation>,
@@ -120,12 +119,12 @@ impl Reservations {
         self.index.find(keyed::of_random(id.random()), |slot| self.pages.at(slot).id == id)
     }
 
-    /// Reads ahead for [`Reservations::find`].
+    /// Prefetches for [`Reservations::find`].
     pub(crate) fn warm(&self, ids: impl Iterator<Item = ReservationId>) {
         self.index.warm(ids.map(|id| keyed::of_random(id.random())));
     }
 
-    /// Reads ahead what is likely the reservation with this id.
+    /// Prefetches the record that most likely has this id, and returns its slot.
     pub(crate) fn warm_record(&self, id: ReservationId) -> Option<Slot> {
         let slot = self.index.likely(keyed::of_random(id.random()))?;
         std::hint::black_box(self.at(slot).buyer);
@@ -140,7 +139,7 @@ impl Reservations {
         self.pages.at_mut(slot)
     }
 
-    /// Adds a reservation whose id is not there yet.
+    /// Adds a reservation. Its id must be unused.
     pub(crate) fn add(&mut self, reservation: Reservation) -> Slot {
         let hash = keyed::of_random(reservation.id.random());
         let slot = self.pages.insert(reservation);

@@ -1,6 +1,7 @@
-//! Payment sagas: what is known of each try to pay a reservation by the provider.
+//! Saga records: the state of each provider payment attempt of a reservation.
 //!
-//! A reservation that never paid by the provider has none. A saga names no slots, so it is written as it is.
+//! Only reservations with a provider payment have a saga. It contains no slots, so snapshots encode it
+//! directly.
 
 use bincode::{Decode, Encode};
 
@@ -17,54 +18,54 @@ use crate::vocabulary::text::{
 use crate::vocabulary::time::LogTime;
 use crate::vocabulary::view::{Alarms, PaymentError, PaymentStatus, PaymentView, ReservationStatus};
 
-/// Where a try is. `shard/saga` has the table of what leads from one to another.
+/// The stage of a payment attempt. See `shard/saga` for the transition table.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Stage {
-    /// Nothing was sent to the provider.
+    /// No request has been sent to the provider.
     Queued,
-    /// The first request was about to be sent; no intent is recorded.
+    /// The first request may have been sent, but no intent is recorded.
     Begun,
-    /// The intent is recorded, and not known to be confirmed.
+    /// The intent is recorded but not known to be confirmed.
     Created,
-    /// The provider is at work.
+    /// The provider is processing the payment.
     Processing,
-    /// The buyer has to do something first.
+    /// The buyer must complete an action first.
     RequiresAction(NextAction),
-    /// The money is held, the order is made, and the money is to be taken.
+    /// The amount is authorized and the order exists. The capture is pending.
     Authorized,
-    /// The money was taken for the order.
+    /// The amount was captured for the order.
     Captured,
-    /// Irrevocable: the intent is driven to its death, and the reservation waits for it.
+    /// Irrevocable: the intent is being cancelled, and the reservation waits for that.
     Cancelling,
-    /// The card was declined; the intent is driven to its death, and nobody waits for it.
+    /// The card was declined. The intent is being cancelled in the background.
     Declined,
-    /// The units were given back or sold otherwise, and the intent is not known to be dead: it is driven there.
+    /// The units were released or sold through another attempt, and the intent is still being cancelled.
     Unsettled,
-    /// Irrevocable: the money was taken though it should not have been, and is to go back.
+    /// Irrevocable: the amount should not have been captured and is being refunded.
     Compensating,
-    /// Nothing is held, and nothing was taken that is not back.
+    /// Nothing is authorized, and any captured amount was refunded.
     Dead,
 }
 
-/// One try to pay.
+/// One attempt to pay a reservation through the provider.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Try {
     pub(crate) account: AccountName,
-    /// The card, until the intent is confirmed with it.
+    /// The payment method, kept until the intent is confirmed.
     pub(crate) method: Option<PaymentMethod>,
     pub(crate) return_url: Option<ReturnUrl>,
-    /// The id that the order gets.
+    /// The id of the order to create.
     pub(crate) order: OrderId,
     pub(crate) asked_at: LogTime,
-    /// When the first request was about to be sent.
+    /// The time just before the first request.
     pub(crate) begun_at: Option<LogTime>,
-    /// Since when the provider may know of what is to be done now. Once money that was to go back is back: since when
-    /// it is.
+    /// The earliest time at which the provider may have seen the current operation. After a compensation, the
+    /// time at which it succeeded.
     pub(crate) since: LogTime,
     pub(crate) stage: Stage,
     pub(crate) intent: Option<IntentId>,
     pub(crate) capture_before: Option<LogTime>,
-    /// The provider's refund of money that should not have been taken, also once that is back.
+    /// The provider's id of the compensating refund. It is kept after the refund succeeds.
     pub(crate) compensation: Option<ProviderRefundId>,
     pub(crate) error: Option<PaymentError>,
     pub(crate) notices: Notices,
@@ -89,7 +90,7 @@ impl Try {
         }
     }
 
-    /// Moves on. What only the stages before need is dropped.
+    /// Moves to `stage`, and drops the payment method and return URL once they are no longer needed.
     pub(crate) fn go(&mut self, stage: Stage) {
         if !matches!(stage, Stage::Queued | Stage::Begun | Stage::Created) {
             (self.method, self.return_url) = (None, None);
@@ -97,20 +98,20 @@ impl Try {
         self.stage = stage;
     }
 
-    /// Moves on to where it comes to nothing, for a reason. The first reason stays.
+    /// Moves to a failure stage. Only the first error is kept.
     pub(crate) fn fail(&mut self, stage: Stage, error: PaymentError) {
         self.error.get_or_insert(error);
         self.go(stage);
     }
 
-    /// Whether it may still be authorized.
+    /// Returns whether the attempt can still be authorized.
     pub(crate) fn is_active(&self) -> bool {
         use Stage::{Begun, Created, Processing, Queued, RequiresAction};
         matches!(self.stage, Queued | Begun | Created | Processing | RequiresAction(_))
     }
 
-    /// Until when there is something to be done for it: by itself it ends only where its money went back and is
-    /// rechecked.
+    /// Returns the time until which the attempt has a task. Only the recheck of a compensation has a finite
+    /// end.
     pub(crate) fn open_until(&self) -> Option<LogTime> {
         match self.stage {
             Stage::Captured => None,
@@ -120,19 +121,19 @@ impl Try {
         }
     }
 
-    /// Whether the provider has news of it that were not looked at yet.
+    /// Returns whether a provider event has arrived since the last poll.
     pub(crate) fn has_news(&self) -> bool {
         self.notices.open().is_some() && self.intent.is_some()
     }
 
-    /// Until when it must be authorized: from its first request on for a while, at most as long as the reservation can
-    /// be in payment at all; in the queue just that.
+    /// Returns the authorization deadline: [`PAYMENT_WINDOW`] after the first request, capped at
+    /// `release_by`. For a queued attempt it is `release_by`.
     pub(crate) fn pay_by(&self, release_by: LogTime) -> LogTime {
         self.begun_at.map_or(release_by, |begun| begun.after(PAYMENT_WINDOW).min(release_by))
     }
 
-    /// Whether somebody has to look at it, and why: each count is one or none. A capture that failed is put right when
-    /// money that was taken after all is back.
+    /// Returns the attempt's alarms, each 0 or 1. The failed-capture alarm clears when a late capture has
+    /// been refunded.
     pub(crate) fn alarms(&self) -> Alarms {
         let capture_failed = matches!(self.error, Some(PaymentError::CaptureFailed(_)));
         let is_back = self.stage == Stage::Dead && self.compensation.is_some();
@@ -167,7 +168,8 @@ impl Try {
     }
 }
 
-/// All tries to pay one reservation, at most [`TRIES_MAX`](crate::vocabulary::limits::TRIES_MAX).
+/// All payment attempts of one reservation, at most
+/// [`PAYMENT_ATTEMPTS_MAX`](crate::types::limits::PAYMENT_ATTEMPTS_MAX).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Saga {
     pub(crate) reservation: ReservationId,
@@ -176,12 +178,12 @@ pub(crate) struct Saga {
 }
 
 impl Saga {
-    /// The number of the last try.
+    /// Returns the number of the last attempt.
     pub(crate) fn last(&self) -> u8 {
         u8::try_from(self.tries.len()).unwrap_or(u8::MAX)
     }
 
-    /// The try with this number, from 1.
+    /// Returns the attempt with this number, starting at 1.
     pub(crate) fn get(&self, attempt: u8) -> Option<&Try> {
         self.tries.get(usize::from(attempt).checked_sub(1)?)
     }
@@ -190,45 +192,45 @@ impl Saga {
         self.tries.get_mut(usize::from(attempt).checked_sub(1)?)
     }
 
-    /// The tries with their numbers.
+    /// Iterates over the attempts with their numbers.
     pub(crate) fn numbered(&self) -> impl Iterator<Item = (u8, &Try)> {
         (1..).zip(&self.tries)
     }
 
-    /// Until when there is something to be done for each of the tries of which anything is to be done.
+    /// Iterates over [`PaymentAttempt::open_until`] for each attempt that has a task.
     pub(crate) fn open_until(&self) -> impl Iterator<Item = LogTime> {
         self.tries.iter().filter_map(Try::open_until)
     }
 
-    /// Whether anything is to be done, or may still come of it.
+    /// Returns whether any attempt has a task at `now`.
     pub(crate) fn is_open(&self, now: LogTime) -> bool {
         self.open_until().any(|until| now < until)
     }
 
-    /// When a reservation that is in payment by this saga goes on by itself.
+    /// Returns the timer deadline of a reservation that is `Paying` through this saga.
     pub(crate) fn ends_at(&self, release_by: LogTime) -> LogTime {
         self.tries.last().filter(|last| last.is_active()).map_or(release_by, |last| last.pay_by(release_by))
     }
 
-    /// How the last try looks.
+    /// Returns a view of the last attempt.
     pub(crate) fn view(&self, release_by: LogTime, status: ReservationStatus) -> Option<PaymentView> {
         let is_paying = status == ReservationStatus::Paying;
         Some(self.tries.last()?.view(self.last(), release_by, is_paying))
     }
 
-    /// How the last try looked when the reservation had come out of payment, whatever became known since.
+    /// Returns a view of the last attempt as it was when the reservation left payment, ignoring later stages.
     pub(crate) fn view_when_over(&self, release_by: LogTime) -> Option<PaymentView> {
         let view = self.view(release_by, ReservationStatus::Held)?;
         Some(PaymentView { status: PaymentStatus::Declined, ..view })
     }
 
-    /// How a try looked when it was asked for.
+    /// Returns a view of an attempt as it was when requested.
     pub(crate) fn view_when_asked(attempt: u8, release_by: LogTime) -> PaymentView {
         let status = PaymentStatus::Queued;
         PaymentView { status, attempt, pay_by: release_by, next_action: None, error: None }
     }
 
-    /// What it adds to the alarms.
+    /// Returns the sum of the attempts' alarms.
     pub(crate) fn alarms(&self) -> Alarms {
         self.tries.iter().map(Try::alarms).fold(Alarms::default(), Alarms::and)
     }

@@ -1,4 +1,4 @@
-//! All sagas of a shard, by reservation, and the alarms that they make.
+//! The sagas of a shard, indexed by reservation, with their alarm counts.
 
 use super::Slot;
 use super::keyed;
@@ -8,7 +8,7 @@ use super::table::Table;
 use crate::vocabulary::id::ReservationId;
 use crate::vocabulary::view::Alarms;
 
-/// The sagas. One lies here as long as its reservation does.
+/// All sagas. Each is retained as long as its reservation.
 #[derive(Default)]
 pub(crate) struct Sagas {
     pages: Pages<Saga>,
@@ -17,12 +17,12 @@ pub(crate) struct Sagas {
 }
 
 impl Sagas {
-    /// The saga of a reservation. Cost: nothing worth naming on a shard where nobody pays by the provider.
+    /// Finds a reservation's saga. Skips the lookup on a shard without sagas.
     pub(crate) fn find(&self, reservation: ReservationId) -> Option<&Saga> {
         Some(self.pages.at(self.slot(reservation)?))
     }
 
-    /// Adds the saga of a reservation that has none.
+    /// Adds a saga. Its reservation must not have one yet.
     pub(crate) fn add(&mut self, saga: Saga) {
         self.count(&Alarms::default(), &saga.alarms());
         let hash = keyed::of_random(saga.reservation.random());
@@ -30,7 +30,7 @@ impl Sagas {
         self.index.insert(hash, slot);
     }
 
-    /// Changes the saga of a reservation, if it has one, and tells how it was before.
+    /// Updates a reservation's saga, if it has one, and returns the previous value.
     pub(crate) fn change(
         &mut self,
         reservation: ReservationId,

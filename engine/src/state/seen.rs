@@ -1,4 +1,4 @@
-//! The provider's events that were seen, so that a second delivery is known as one.
+//! Deduplication of provider webhook events.
 
 use bincode::{Decode, Encode};
 
@@ -6,13 +6,13 @@ use super::keyed;
 use crate::vocabulary::limits::NOTICES_KEPT;
 use crate::vocabulary::text::ProviderEventId;
 
-/// The last events that named one saga or refund, as keyed hashes. It is kept as long as what it belongs to; what fell
-/// out of it and comes again costs one more look at the provider.
+/// Keyed hashes of the latest event ids for one saga or refund, retained as long as that record. A duplicate
+/// of an evicted event costs one extra poll.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Seen(Vec<u64>);
 
 impl Seen {
-    /// Notes an event, and tells whether it is new.
+    /// Records an event and returns whether it is new.
     pub(crate) fn note(&mut self, event: u64) -> bool {
         if self.0.contains(&event) {
             return false;
@@ -25,7 +25,7 @@ impl Seen {
     }
 }
 
-/// What an event is noted by.
+/// Returns the keyed hash of an event id.
 pub(crate) fn hash_of(secret: &[u8; 16], event: &ProviderEventId) -> u64 {
     keyed::of_text(secret, event)
 }

@@ -1,36 +1,37 @@
-//! What one buyer has of each product: units that count against limits, and live reservations.
+//! A buyer's usage per product: units that count against limits, and live reservations.
 
 use std::collections::BTreeMap;
 
 use super::{NONE, Slot};
 
-/// A product's slot with the number of its group.
+/// A product's group number and slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Place {
     pub(crate) group: u32,
     pub(crate) product: Slot,
 }
 
-/// What a buyer has of one product.
+/// A buyer's usage of one product.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Share {
     pub(crate) place: Place,
-    /// Units in live holds, and in orders whose units did not go back.
+    /// Units in live holds and in orders that were not restocked.
     pub(crate) units: u32,
-    /// The first of the buyer's live reservations of it.
+    /// The head of the list of the buyer's live reservations of this product.
     pub(crate) live: Slot,
 }
 
-/// How many products a buyer's shares are searched one by one. Whoever has more gets a tree.
+/// Maximum number of entries searched linearly. Beyond it, a tree is used.
 const FEW: usize = 8;
 
-/// A buyer's shares. Nearly all have one or two; a buyer of everything must not make anybody wait.
+/// A buyer's usage of all products. Most buyers have one or two entries, but a buyer with very many must not
+/// slow down the shard.
 #[derive(Default)]
 pub(crate) enum Shares {
     #[default]
     None,
     One(Share),
-    /// In order of their places.
+    /// Sorted by key.
     Few(Vec<Share>),
     Many(Box<Tree>),
 }
@@ -51,7 +52,7 @@ impl Shares {
         }
     }
 
-    /// The units of all products of a group.
+    /// Returns the total units across a group's products.
     pub(crate) fn units_of_group(&self, group: u32) -> u64 {
         match self {
             Shares::Many(tree) => tree.units_by_group.get(&group).copied().unwrap_or(0),
@@ -59,7 +60,7 @@ impl Shares {
         }
     }
 
-    /// The shares of a group's products, in order of the products' creation.
+    /// Iterates over the entries of a group's products, in product creation order.
     pub(crate) fn of_group(&self, group: u32) -> impl Iterator<Item = &Share> {
         let (few, many) = match self {
             Shares::None => (&[][..], None),
@@ -74,7 +75,7 @@ impl Shares {
         few.iter().filter(move |share| share.place.group == group).chain(many)
     }
 
-    /// The share at `place`, to change which live reservations it has.
+    /// Returns an entry for changing its live list. Use `add` and `subtract` to change its units.
     pub(crate) fn get_mut(&mut self, place: Place) -> Option<&mut Share> {
         match self {
             Shares::None => None,
@@ -84,7 +85,6 @@ impl Shares {
         }
     }
 
-    /// Counts `units` more.
     pub(crate) fn add(&mut self, place: Place, units: u32) {
         if let Shares::Many(tree) = self {
             let sum = tree.units_by_group.entry(place.group).or_default();
@@ -96,7 +96,7 @@ impl Shares {
         }
     }
 
-    /// Counts `units` less, and forgets the share if that was all.
+    /// Subtracts `units`, and removes the entry if it becomes empty.
     pub(crate) fn subtract(&mut self, place: Place, units: u32) {
         let Some(share) = self.get_mut(place) else { return };
         share.units = share.units.saturating_sub(units);

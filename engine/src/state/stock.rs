@@ -1,10 +1,10 @@
-//! The moves of units between available, held and sold. Each checks the books before and keeps them, or does nothing.
+//! Moves units between available, held and sold. Each move checks the stock invariant first and preserves it.
 
 use super::Broken;
 use crate::vocabulary::limits::STOCK_MAX;
 use crate::vocabulary::product::Stock;
 
-/// Where units are.
+/// One of the counters that make up the total stock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pool {
     Available,
@@ -12,7 +12,7 @@ pub(crate) enum Pool {
     Sold,
 }
 
-/// Whether the books add up, and no number is beyond what a stock can be.
+/// Checks that the counters add up to the total and that the total is within the limit.
 pub(crate) fn check(stock: &Stock) -> Result<(), Broken> {
     let sum = stock.available.checked_add(stock.held).and_then(|sum| sum.checked_add(stock.sold));
     if sum == Some(stock.total) && stock.total <= STOCK_MAX { Ok(()) } else { Err(Broken) }
@@ -21,7 +21,8 @@ pub(crate) fn check(stock: &Stock) -> Result<(), Broken> {
 /// Moves `units` from one pool to another.
 ///
 /// # Errors
-/// [`Broken`], and nothing is changed, if the books do not add up or there are fewer units than are to be moved.
+/// Returns [`InvariantViolation`] without changing anything if the counters do not add up or `from` has too
+/// few units.
 pub(crate) fn shift(stock: &mut Stock, from: Pool, to: Pool, units: u32) -> Result<(), Broken> {
     check(stock)?;
     let mut moved = *stock;

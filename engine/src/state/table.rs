@@ -1,23 +1,24 @@
-//! An index from hashes to slots: a look-up reads one line of memory, and it never grows in one great step.
+//! A hash index from keys to slots. A lookup usually reads one cache line, and the index grows incrementally.
 //!
-//! It is cut into many small parts, each an array of buckets that is about three quarters full. A bucket is as long as
-//! a cache line and keeps sixteen bits of each hash beside the slot: they tell most entries apart without a look at the
-//! record, and say in which bucket an entry belongs, so a part can grow without any record as well.
+//! It is split into many small partitions, each an array of buckets about three quarters full. A bucket fills
+//! one cache line and stores a 16-bit tag of each hash next to the slot. The tag rules out most mismatches
+//! without reading the record. It also determines the bucket, so a partition can grow without reading any
+//! records.
 
 use std::hint::black_box;
 
 use super::Slot;
 
-/// For how many look-ups, and so commands, is read ahead. What they need should fit into the processor's first cache together.
+/// Number of lookups, and therefore commands, prefetched together. Their data should fit in the L1 cache.
 pub const AHEAD: usize = 32;
-/// Into how many parts an index is cut. At ten million entries a growing one moves about five thousand.
+/// Number of partitions. At ten million entries, growing one moves about five thousand.
 const PARTS: usize = 1 << 11;
-/// How many entries a bucket takes: as many as a line of 64 bytes.
+/// Entries per bucket: as many as fit in a 64-byte cache line.
 const WIDTH: usize = 10;
-/// A part grows when more than so many of its places would be taken, of [`WIDTH`] in each bucket.
+/// A partition grows when its buckets would average more than this many entries.
 const FULL: usize = 8;
 
-/// Finds slots by the hash of what lies there. The caller brings the hash and compares the contents.
+/// Maps hashes to slots. The caller supplies the hash and compares the records.
 pub(crate) struct Table {
     parts: Box<[Part]>,
 }
@@ -29,13 +30,13 @@ impl Default for Table {
 }
 
 impl Table {
-    /// The slot with this hash that `is_it`.
+    /// Returns the slot with this hash for which `is_match` is true.
     pub(crate) fn find(&self, hash: u64, is_it: impl FnMut(Slot) -> bool) -> Option<Slot> {
         self.parts[part(hash)].find(tag(hash), is_it)
     }
 
-    /// Reads the lines in which slots with the first [`AHEAD`] of `hashes` would lie, so that they are near when those are
-    /// looked for or added: of each its own bucket, and then those that it spills into.
+    /// Loads the cache lines for the first [`PREFETCH_WINDOW`] hashes ahead of a lookup or insert: each home
+    /// bucket, then the buckets that it overflows into.
     pub(crate) fn warm(&self, hashes: impl Iterator<Item = u64>) {
         let (mut runs, mut count): ([&[Bucket]; AHEAD], _) = ([&[]; AHEAD], 0);
         for (run, hash) in runs.iter_mut().zip(hashes) {
@@ -44,7 +45,7 @@ impl Table {
             count += 1;
         }
         while count > 0 {
-            // Nothing but reads: a processor waits for as many lines at once as its next two hundred instructions ask for.
+            // Only loads here: the CPU overlaps the cache misses within its next 200 or so instructions.
             black_box(
                 runs[..count].iter().filter_map(|run| run.first()).fold(0, |all, bucket| all | bucket.len),
             );
@@ -56,23 +57,24 @@ impl Table {
         }
     }
 
-    /// The slot whose hash is this one as far as it is kept: most likely the one that is looked for, if it is there.
+    /// Returns the first slot whose tag matches, without comparing the record. If the key is present, this is
+    /// most likely its slot.
     pub(crate) fn likely(&self, hash: u64) -> Option<Slot> {
         self.find(hash, |_| true)
     }
 
-    /// Adds a slot that is not there yet. Cost: O(1), and now and then a part of the whole that is moved.
+    /// Inserts a slot that is not present yet. Cost: O(1), plus an occasional rehash of one partition.
     pub(crate) fn insert(&mut self, hash: u64, slot: Slot) {
         self.parts[part(hash)].insert(tag(hash), slot);
     }
 
-    /// Takes a slot away; nothing happens if it is not there.
+    /// Removes a slot. Does nothing if it is absent.
     pub(crate) fn remove(&mut self, hash: u64, slot: Slot) {
         self.parts[part(hash)].remove(tag(hash), slot);
     }
 }
 
-/// The part of a hash, and the bits of it that are kept there: other ones.
+/// Selects the partition from the high bits of the hash. The tag uses the low bits.
 fn part(hash: u64) -> usize {
     usize::try_from(hash >> 53).map_or(0, |part| part % PARTS)
 }
@@ -81,7 +83,8 @@ fn tag(hash: u64) -> u16 {
     u16::try_from(hash & 0xffff).unwrap_or(0)
 }
 
-/// Buckets in the order of the tags that belong there. What finds its bucket full lies in the next one with room.
+/// Buckets in tag order, with linear probing: an entry whose home bucket is full goes into the next bucket
+/// with space.
 #[derive(Default)]
 struct Part {
     buckets: Box<[Bucket]>,
@@ -126,7 +129,7 @@ impl Part {
         self.len -= 1;
     }
 
-    /// By a quarter. The order of the entries stays, so this reads and writes from the front to the back.
+    /// Grows by a quarter. Entries keep their order, so reads and writes are sequential.
     fn grow(&mut self) {
         let count = self.buckets.len() + self.buckets.len() / 4 + 1;
         let old = std::mem::replace(&mut self.buckets, vec![Bucket::default(); count].into());
@@ -135,7 +138,7 @@ impl Part {
         }
     }
 
-    /// There is always room in some bucket, for the part grows before all are full.
+    /// Always finds space, because the partition grows before it is full.
     fn put(&mut self, tag: u16, slot: Slot) {
         let mut number = self.home(tag);
         while !self.buckets[number].put(tag, slot) {
@@ -143,40 +146,41 @@ impl Part {
         }
     }
 
-    /// The next bucket; behind the last comes the first.
+    /// Returns the next bucket, wrapping around.
     fn behind(&self, number: usize) -> usize {
         if number + 1 == self.buckets.len() { 0 } else { number + 1 }
     }
 
-    /// All buckets, from the one in which the tag belongs on and round.
+    /// Iterates over all buckets, starting at the tag's home bucket and wrapping around.
     fn starting_at(&self, tag: u16) -> impl Iterator<Item = &Bucket> {
         let (before, from) = self.buckets.split_at(self.home(tag));
         from.iter().chain(before)
     }
 
-    /// Where the tag belongs, of any number of buckets.
+    /// Maps a tag to its home bucket, for any bucket count.
     fn home(&self, tag: u16) -> usize {
         (usize::from(tag) * self.buckets.len()) >> 16
     }
 }
 
-/// Some entries, in one line of memory.
+/// One cache line of entries.
 #[derive(Clone, Default)]
 #[repr(align(64))]
 struct Bucket {
     tags: [u16; WIDTH],
     slots: [Slot; WIDTH],
     len: u16,
-    /// How many entries came by, found no room and lie further on. Once it cannot count them it stays.
+    /// The number of entries that found this bucket full and are stored further on. Once saturated, it is
+    /// never decremented.
     passed: u16,
 }
 
 impl Bucket {
-    /// The places of the entries with this tag.
+    /// Iterates over the positions of the entries with this tag.
     fn with_tag(&self, tag: u16) -> impl Iterator<Item = usize> + use<> {
         let equal =
             || (0..WIDTH).fold(0_u32, |equal, place| equal | u32::from(self.tags[place] == tag) << place);
-        // Of a new buyer, key or id there is none, and that is told by a few vector instructions.
+        // Fast path: new buyers, keys and ids have no match, which a few SIMD instructions detect.
         let is_any = self.tags.iter().fold(false, |is_any, &other| is_any | (other == tag));
         let mut left = if is_any { equal() & ((1 << self.len) - 1) } else { 0 };
         std::iter::from_fn(move || {
@@ -186,12 +190,12 @@ impl Bucket {
         })
     }
 
-    /// Whether a look-up that finds nothing here, or a new entry, goes on to the next bucket.
+    /// Returns whether an unsuccessful lookup or an insert continues to the next bucket.
     fn spills(&self) -> bool {
         (self.passed > 0) | (usize::from(self.len) == WIDTH)
     }
 
-    /// Whether there was room.
+    /// Adds an entry. If the bucket is full, counts an overflow and returns `false`.
     fn put(&mut self, tag: u16, slot: Slot) -> bool {
         let place = usize::from(self.len);
         if place == WIDTH {

@@ -1,5 +1,5 @@
-//! The tallies of all products, kept up as reservations and orders change. They follow from the records, and are in no
-//! snapshot and no hash.
+//! Sales statistics per product, updated as reservations and orders change. They are derived from the records
+//! and are not part of snapshots or the state hash.
 
 use super::Slot;
 use super::order::Order;
@@ -7,7 +7,7 @@ use super::pages::Pages;
 use crate::vocabulary::tally::Tally;
 use crate::vocabulary::view::{OrderStatus, ReservationStatus};
 
-/// A tally for each product, in its slot.
+/// The statistics of each product, indexed by product slot.
 #[derive(Default)]
 pub(crate) struct Tallies {
     pages: Pages<Kept>,
@@ -17,12 +17,13 @@ pub(crate) struct Tallies {
 #[derive(Clone, Default)]
 struct Kept {
     tally: Tally,
-    /// Whether it changed since the owner last asked what did.
+    /// Whether the statistics changed since the last [`StatsByProduct::take_changed`].
     changed: bool,
 }
 
 impl Tallies {
-    /// A reservation of a product went from one status to another; from none if it is new, to none if it is forgotten.
+    /// Counts a reservation's status change. `from` is `None` for a new reservation, and `to` is `None` for a
+    /// purged one.
     pub(crate) fn move_reservation(
         &mut self,
         product: Slot,
@@ -37,7 +38,7 @@ impl Tallies {
         to.into_iter().for_each(|status| *tally.reservation_mut(status) += 1);
     }
 
-    /// An order counts from now on, as it is.
+    /// Adds an order's current values.
     pub(crate) fn add_order(&mut self, order: &Order) {
         let tally = self.change(order.product);
         *tally.order_mut(order.status) += 1;
@@ -48,7 +49,7 @@ impl Tallies {
         }
     }
 
-    /// An order that counted as it is does so no more.
+    /// Reverts [`StatsByProduct::add_order`].
     pub(crate) fn take_order(&mut self, order: &Order) {
         let tally = self.change(order.product);
         take(tally.order_mut(order.status), 1);
@@ -59,7 +60,7 @@ impl Tallies {
         }
     }
 
-    /// The tallies that changed since this was last asked.
+    /// Returns the statistics that changed since the last call.
     pub(crate) fn take_changed(&mut self) -> Vec<(Slot, Tally)> {
         let changed = std::mem::take(&mut self.changed);
         let tally = |slot| {
@@ -83,7 +84,7 @@ impl Tallies {
     }
 }
 
-/// A tally is for people to look at: whatever may be wrong with it, the shard goes on.
+/// Saturates, because statistics are informational and must never stop the shard.
 fn take(count: &mut u64, less: u64) {
     *count = count.saturating_sub(less);
 }

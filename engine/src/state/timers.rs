@@ -1,7 +1,8 @@
-//! When holds and payments end, and when what is over is forgotten.
+//! Timers for hold and payment deadlines, and for the retention of final reservations.
 //!
-//! A reservation has at most one timer: while it is live, its end; then its retention. Log time never goes back and
-//! retention always lasts as long, so what is retained ends in the order in which it came, and a list will do.
+//! A reservation has at most one timer: its deadline while it is live, then its retention. Log time is
+//! monotonic and the retention period is constant, so retained reservations expire in insertion order and a
+//! list is enough.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +10,14 @@ use super::chain::Chain;
 use super::{Broken, NONE, Slot};
 use crate::vocabulary::time::LogTime;
 
-/// The reservations that end at one instant.
+/// The reservations with the same deadline.
 struct Bucket {
     first: Slot,
     count: u32,
 }
 
-/// All timers of a shard's reservations. Adding and removing one is O(1) but for the search among the instants.
+/// All reservation timers of a shard. Adding or removing one is O(1), plus a search among the distinct
+/// deadlines.
 pub(crate) struct Timers {
     chain: Chain,
     ends: BTreeMap<LogTime, Bucket>,
@@ -29,9 +31,9 @@ impl Default for Timers {
 }
 
 impl Timers {
-    /// Lets a live reservation end at `at`.
+    /// Sets a live reservation's timer to `at`.
     pub(crate) fn arm(&mut self, at: LogTime, slot: Slot) {
-        // Where a crowd holds one product for as long, all end after those before them, and many at once.
+        // Fast path: holds on one product have the same duration, so most share the latest deadline.
         let mut last = self.ends.last_entry().filter(|last| *last.key() == at);
         let bucket = match &mut last {
             Some(last) => last.get_mut(),
@@ -41,7 +43,7 @@ impl Timers {
         bucket.count += 1;
     }
 
-    /// Takes back what [`Timers::arm`] did.
+    /// Removes a timer set by [`Timers::arm`].
     pub(crate) fn disarm(&mut self, at: LogTime, slot: Slot) {
         let Some(bucket) = self.ends.get_mut(&at) else { return };
         if !self.chain.contains(slot) {
@@ -54,29 +56,29 @@ impl Timers {
         }
     }
 
-    /// Whether the reservation is going to end at `at`, as far as can be told in O(1).
+    /// Checks that the reservation has a timer at `at`, as far as that is possible without scanning the list.
     pub(crate) fn check(&self, at: LogTime, slot: Slot) -> Result<(), Broken> {
         let armed = self.chain.contains(slot) && self.ends.contains_key(&at);
         if armed { Ok(()) } else { Err(Broken) }
     }
 
-    /// Reads ahead for what is done to the timer of `slot`.
+    /// Prefetches the timer of `slot`.
     pub(crate) fn warm(&self, slot: Slot) {
         self.chain.warm(slot);
     }
 
-    /// The first instant at which anything live ends.
+    /// Returns the earliest deadline.
     pub(crate) fn first(&self) -> Option<LogTime> {
         self.ends.first_key_value().map(|(&at, _)| at)
     }
 
-    /// What ends at `at`.
+    /// Iterates over the reservations with deadline `at`.
     pub(crate) fn at(&self, at: LogTime) -> impl Iterator<Item = Slot> {
         let first = self.ends.get(&at).map_or(NONE, |bucket| bucket.first);
         self.chain.iter(first)
     }
 
-    /// Forgets an instant, whatever is still left of it.
+    /// Removes all remaining timers at `at`.
     pub(crate) fn clear(&mut self, at: LogTime) {
         let Some(mut bucket) = self.ends.remove(&at) else { return };
         while bucket.first != NONE {
@@ -85,23 +87,23 @@ impl Timers {
         }
     }
 
-    /// The first instants and how many end at each.
+    /// Iterates over the deadlines in order, each with its number of timers.
     pub(crate) fn instants(&self) -> impl Iterator<Item = (LogTime, usize)> {
         self.ends.iter().map(|(&at, bucket)| (at, bucket.count as usize))
     }
 
-    /// Keeps a reservation that is over: for as long as any from now on, hence longer than all that are kept.
+    /// Starts or restarts a final reservation's retention by moving it to the end of the list.
     pub(crate) fn retain(&mut self, slot: Slot) {
         self.chain.remove(&mut self.retained, slot);
         self.chain.push(&mut self.retained, slot);
     }
 
-    /// Takes back what [`Timers::retain`] did.
+    /// Removes a reservation from the retention list.
     pub(crate) fn release(&mut self, slot: Slot) {
         self.chain.remove(&mut self.retained, slot);
     }
 
-    /// What is retained, oldest first.
+    /// Iterates over the retained reservations, oldest first.
     pub(crate) fn retained(&self) -> impl Iterator<Item = Slot> {
         self.chain.iter(self.retained)
     }

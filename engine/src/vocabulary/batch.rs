@@ -1,4 +1,4 @@
-//! Batches: the commands of one log entry, with the time and the rules they are applied by.
+//! Batches: the commands of one log entry, with their log time and rules version.
 
 use bincode::de::Decoder;
 use bincode::de::read::Reader;
@@ -9,21 +9,21 @@ use super::command::Command;
 use super::idempotency::Fingerprint;
 use super::time::LogTime;
 
-/// The newest version of the rules that this software knows. It applies a batch by the version that the batch names, so
-/// what an older version says must stay as it is; what a newer one changes goes by [`Batch::rules`].
+/// The newest rules version that this build supports. Each batch is applied under the version in
+/// [`Batch::rules`], so the behaviour of a released version must never change.
 pub const RULES: u16 = 2;
 
 /// The rules version of a new shard, until [`Command::ActivateRules`] raises it.
 pub const INITIAL_RULES: u16 = 1;
 
-/// The content of one log entry. An empty one is a tick: it only moves time on.
+/// The content of one log entry. An empty batch is a tick: it only advances log time.
 #[derive(Clone, Debug, PartialEq, Eq, Encode)]
 pub struct Batch {
-    /// Log time. A batch that claims an earlier time than the one before is applied at that one's time.
+    /// Log time. If it is earlier than the previous batch's, the previous time is used.
     pub now: LogTime,
-    /// The rules that it is applied by: those in force where it was proposed.
+    /// The rules version that was active on the leader when it proposed the batch.
     pub rules: u16,
-    /// In the order in which the leader received them.
+    /// The proposals, in the order in which the leader received them.
     pub proposals: Vec<Proposal>,
 }
 
@@ -48,7 +48,8 @@ impl<C> Decode<C> for Batch {
 }
 
 impl Batch {
-    /// The newest rules that it puts in force, if any. Who does not know them must not apply it: see [`Shard::apply`].
+    /// Returns the highest rules version that this batch activates, if any. A replica that does not support
+    /// that version must not apply the batch: see [`Shard::apply`].
     ///
     /// [`Shard::apply`]: crate::Shard::apply
     pub fn activates(&self) -> Option<u16> {
@@ -60,19 +61,19 @@ impl Batch {
     }
 }
 
-/// A command, and under which conditions it may take effect.
+/// A command with its idempotency key and deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Proposal {
-    /// What shall be done.
+    /// The command.
     pub command: Command,
-    /// The idempotency key that it came with, if any.
+    /// The fingerprint of the request's idempotency key, if any.
     pub key: Option<Fingerprint>,
-    /// After this moment nobody waits for it any more, and it must not take effect.
+    /// The client's deadline. The command is refused if it is applied later.
     pub not_after: LogTime,
 }
 
 impl Proposal {
-    /// A proposal without key and deadline, as the shard itself makes.
+    /// Creates a proposal without a key or deadline, for internal commands.
     pub fn of(command: Command) -> Proposal {
         Proposal { command, key: None, not_after: LogTime::NEVER }
     }

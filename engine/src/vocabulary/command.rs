@@ -1,4 +1,4 @@
-//! Commands: what can be proposed to a shard. Ids come in with the command.
+//! Commands that can be proposed to a shard. The caller supplies all new ids.
 
 use bincode::{Decode, Encode};
 
@@ -15,59 +15,61 @@ use super::text::{
 use super::time::LogTime;
 use crate::codec::Extension;
 
-/// What is proposed to a shard. The order is part of the persistent format: new ones go to the end.
+/// A command proposed to a shard. Variant order is part of the persistent format: add new variants at the
+/// end.
 ///
-/// A new command, a new value or an [`Extension`] field needs a new rules version ([`RULES`](crate::RULES)), declared in
-/// [`Command::rules`]. Otherwise an older replica would fail to decode it during a rolling upgrade.
+/// A new command, a new value or an [`Extension`] field needs a new rules version ([`RULES`](crate::RULES)),
+/// declared in [`Command::rules`]. Otherwise an older replica would fail to decode it during a rolling
+/// upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Command {
-    /// Makes an empty shard usable.
+    /// Initializes an empty shard.
     Found(Found),
-    /// Changes the rules that later batches are applied by.
+    /// Raises the rules version for later batches.
     ActivateRules(ActivateRules),
-    /// Creates or changes a product.
+    /// Creates or updates a product.
     PutProduct(Box<PutProduct>),
-    /// Stops attempts until resumed.
+    /// Refuses reservation attempts until the product is resumed.
     PauseProduct(ProductId),
-    /// Takes attempts again.
+    /// Accepts reservation attempts again.
     ResumeProduct(ProductId),
-    /// Ends a product for good.
+    /// Takes a product off sale permanently.
     ArchiveProduct(ProductId),
-    /// Adds or takes away units.
+    /// Adds or removes units.
     AdjustStock(AdjustStock),
     /// Holds units for a buyer.
     Reserve(Reserve),
-    /// Gives a hold back.
+    /// Cancels a hold.
     Cancel(Cancel),
-    /// Begins a payment outside.
+    /// Starts an external payment, which the shop collects itself.
     Checkout(Checkout),
-    /// The payment outside succeeded: makes the order.
+    /// Confirms an external payment and creates the order.
     Confirm(Confirm),
-    /// The payment outside failed or was given up.
+    /// Reports that an external payment failed or was abandoned.
     Release(Release),
-    /// Gives money back: records a refund that was made outside, or begins one at the provider.
+    /// Records an external refund, or starts a refund at the provider.
     Refund(Refund),
-    /// Begins a payment by the provider.
+    /// Starts a provider payment.
     Pay(Box<Pay>),
-    /// Holds units for a buyer, and begins to pay them by the provider.
+    /// Holds units for a buyer and starts a provider payment.
     Purchase(Box<Purchase>),
-    /// What came of something that the saga wanted done at the provider.
+    /// Records the result of a payment task.
     Report(Report),
-    /// The provider told that something happened.
+    /// Records a webhook event from the provider.
     Notice(Notice),
-    /// Creates or changes one lane of a product that has several.
+    /// Creates or updates one lane of a multi-lane product.
     PutLane(Box<PutLane>),
-    /// Units leave a lane for another.
+    /// Removes the units of a transfer from the source lane.
     SendUnits(Transfer),
-    /// They arrive there. To be proposed once it is known that they were sent.
+    /// Adds the units to the destination lane. Propose it only after `SendUnits` succeeded.
     ReceiveUnits(Transfer),
-    /// It is known that they arrived. To be proposed once it is.
+    /// Completes the transfer at the source lane. Propose it only after `ReceiveUnits` succeeded.
     SettleUnits(Transfer),
-    /// A consumer of the outbox is there: it is told of all events from now on.
+    /// Registers an outbox consumer, which receives all later events.
     Subscribe(ConsumerName),
-    /// A consumer has taken in what was told so far.
+    /// Advances a consumer's cursor.
     Acknowledge(Acknowledge),
-    /// A consumer will not come again.
+    /// Removes an outbox consumer.
     Unsubscribe(ConsumerName),
     /// Creates or replaces a product, including its catalog details.
     SaveProduct(Box<SaveProduct>),
@@ -80,8 +82,8 @@ pub enum Command {
 }
 
 impl Command {
-    /// The version of the rules that it came with. Before that one is in force nobody proposes it, nor sends it to another
-    /// node.
+    /// Returns the rules version that this command requires. It must not be proposed or sent to another node
+    /// until that version is active.
     pub fn rules(&self) -> u16 {
         match self {
             Command::Reserve(reserve) => reserve.rules(),
@@ -115,7 +117,8 @@ impl Command {
         }
     }
 
-    /// What it reserves, if it is an attempt to: with what the leader must know to tell beforehand what comes of it.
+    /// Returns the reservation attempt in this command, if any, so that the leader can check it before
+    /// proposing.
     pub fn attempt(&self) -> Option<Attempt<'_>> {
         match self {
             Command::Reserve(reserve) => Some(Attempt::from(reserve)),
@@ -125,12 +128,12 @@ impl Command {
     }
 }
 
-/// An attempt to reserve, alone or as the first half of a purchase.
+/// A reservation attempt, standalone or as the first half of a purchase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attempt<'a> {
-    /// What is to be reserved.
+    /// The requested reservation.
     pub reserve: &'a Reserve,
-    /// Whether it came with a way to pay.
+    /// Whether the request includes a payment method.
     pub has_means: bool,
 }
 
@@ -140,34 +143,35 @@ impl<'a> From<&'a Reserve> for Attempt<'a> {
     }
 }
 
-/// Makes an empty shard usable.
+/// Initializes an empty shard.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Found {
-    /// Keys every hash that outsiders can feed. Random, made by the first leader, the same on every replica.
+    /// The key for all hashes of client-controlled input. The first leader generates it at random, and all
+    /// replicas share it.
     pub secret: [u8; 16],
 }
 
 impl std::fmt::Debug for Found {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Found { secret: _ }")
+        f.write_str("InitShard { secret: _ }")
     }
 }
 
-/// Changes the rules that later batches are applied by. To be proposed once every replica knows them.
+/// Raises the rules version for later batches. Propose it only when every replica supports the version.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ActivateRules {
-    /// The version; never lower than the one before.
+    /// The new version, which must not be lower than the current one.
     pub version: u16,
 }
 
-/// Creates or changes a product.
+/// Creates or updates a product.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PutProduct {
-    /// Which one.
+    /// The product.
     pub product: ProductId,
-    /// How it shall be.
+    /// The new sale terms.
     pub description: Description,
-    /// Only if the description's revision is this one; 0: only if there is none yet.
+    /// The required revision. 0 requires that the product does not exist yet.
     pub if_revision: Option<u64>,
 }
 
@@ -252,48 +256,48 @@ pub enum StockChange {
     OnHand(u64),
 }
 
-/// Creates or changes one lane of a product that has several. Of the stock that the description tells, each lane has an
-/// equal share; what is left over goes to the first, one unit each.
+/// Creates or updates one lane of a multi-lane product. The stock is split evenly, and the first lanes each
+/// get one unit of the remainder.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PutLane {
-    /// The product as a whole: the same for every lane.
+    /// The whole product, identical for every lane.
     pub put: PutProduct,
-    /// Which lane of it lies here, from 0.
+    /// The zero-based index of the lane on this shard.
     pub lane: u16,
 }
 
-/// Adds or takes away units.
+/// Adds or removes units.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AdjustStock {
     /// The adjustment's id.
     pub id: AdjustmentId,
-    /// Of which product.
+    /// The product.
     pub product: ProductId,
-    /// How many units more, or less.
+    /// The units to add, or to remove if negative.
     pub delta: i64,
-    /// Why.
+    /// The operator's reason.
     pub reason: Reason,
 }
 
 /// Holds units for a buyer.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Reserve {
-    /// The id that the reservation gets.
+    /// The id of the new reservation.
     pub reservation: ReservationId,
-    /// The id that the order gets, where the hold becomes one at once.
+    /// The id of the order, if the hold becomes one immediately.
     pub order: OrderId,
-    /// Of which product.
+    /// The product.
     pub product: ProductId,
-    /// For whom.
+    /// The buyer.
     pub buyer: BuyerId,
-    /// How many units.
+    /// The number of units.
     pub quantity: u32,
     /// Contact and shipping data supplied with the reservation.
     pub metadata: Extension<Metadata>,
-    /// The shop's own id for it.
+    /// The shop's own id for the reservation.
     pub reference: Option<Reference>,
-    /// The buyer wants the order in the same step and brought nothing to pay with, so only a product without payment
-    /// will do.
+    /// Whether the buyer requests an immediate order without a payment method. Only products with payment
+    /// mode `None` allow this.
     pub purchase: bool,
 }
 
@@ -306,102 +310,103 @@ impl Reserve {
     }
 }
 
-/// Gives a hold back.
+/// Cancels a hold.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Cancel {
-    /// Which one.
+    /// The reservation.
     pub reservation: ReservationId,
-    /// Whose it must be, if anyone's in particular.
+    /// The required owner, if any.
     pub buyer: Option<BuyerId>,
 }
 
-/// Begins a payment outside.
+/// Starts an external payment.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Checkout {
-    /// For which reservation.
+    /// The reservation.
     pub reservation: ReservationId,
-    /// Whose it must be, if anyone's in particular.
+    /// The required owner, if any.
     pub buyer: Option<BuyerId>,
 }
 
-/// The payment outside succeeded: makes the order.
+/// Confirms an external payment and creates the order.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Confirm {
-    /// For which reservation.
+    /// The reservation.
     pub reservation: ReservationId,
-    /// Whose it must be, if anyone's in particular.
+    /// The required owner, if any.
     pub buyer: Option<BuyerId>,
-    /// The id that the order gets.
+    /// The id of the new order.
     pub order: OrderId,
-    /// What the payment is called where it was taken.
+    /// The payment's id in the external system.
     pub payment: PaymentReference,
-    /// What was paid: must be what the reservation costs.
+    /// The amount paid, which must equal the reservation's price.
     pub paid: Money,
 }
 
-/// The payment outside failed or was given up.
+/// Reports that an external payment failed or was abandoned.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Release {
-    /// For which reservation.
+    /// The reservation.
     pub reservation: ReservationId,
-    /// Whose it must be, if anyone's in particular.
+    /// The required owner, if any.
     pub buyer: Option<BuyerId>,
 }
 
-/// Gives money back. Of an order that the shop took the money for, it records a refund that was made outside; of one
-/// that the provider took it for, it begins a refund there.
+/// Refunds an order. For an external payment it records a refund that the shop already made. For a provider
+/// payment it starts a refund at the provider.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Refund {
     /// The refund's id.
     pub id: RefundId,
-    /// Of which order.
+    /// The order.
     pub order: OrderId,
-    /// How much, in minor units of the order's currency; all that is left if not said.
+    /// The amount in minor units of the order's currency. `None` refunds the remainder.
     pub amount: Option<u64>,
-    /// Whether the order's units go back on sale; only with the refund that completes the order's amount.
+    /// Whether the order's units go back on sale. Allowed only if this refund completes the order's amount.
     pub restock: bool,
 }
 
-/// Begins a payment by the provider.
+/// Starts a provider payment.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Pay {
-    /// For which reservation.
+    /// The reservation.
     pub reservation: ReservationId,
-    /// Whose it must be, if anyone's in particular.
+    /// The required owner, if any.
     pub buyer: Option<BuyerId>,
-    /// The id that the order gets.
+    /// The id of the order to create.
     pub order: OrderId,
-    /// How the buyer wants to pay.
+    /// The buyer's payment parameters.
     pub means: Means,
 }
 
-/// Holds units for a buyer, and begins to pay them by the provider. Where nothing is to be paid it is an order at once.
+/// Holds units for a buyer and starts a provider payment. If the product needs no payment, creates the order
+/// immediately.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Purchase {
-    /// What is reserved. Its `purchase` means nothing here.
+    /// The reservation. Its `purchase` flag is ignored.
     pub reserve: Reserve,
-    /// How the buyer wants to pay.
+    /// The buyer's payment parameters.
     pub means: Means,
 }
 
-/// A consumer has taken in what was told so far, or started again from the state as it was then.
+/// Advances a consumer's cursor after it has processed events or resynchronized from the state.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Acknowledge {
-    /// Which one.
+    /// The consumer.
     pub consumer: ConsumerName,
-    /// Up to this event.
+    /// The sequence of the last processed event.
     pub sequence: u64,
 }
 
-/// The provider told that something happened: the objects that it names are to be looked at.
+/// A webhook event from the provider. It triggers a poll of the object that it names.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Notice {
-    /// What the provider calls the event, by which a second delivery is known.
+    /// The provider's event id, used to detect duplicate deliveries.
     pub event: ProviderEventId,
-    /// Which reservation it is about.
+    /// The reservation that the event concerns.
     pub reservation: ReservationId,
-    /// Which intent it is about, if it says.
+    /// The payment intent, if the event names one.
     pub intent: Option<IntentId>,
-    /// Which refund it is about, if it is about one that we asked for.
+    /// The refund, if the event concerns one that this server requested.
     pub refund: Option<RefundId>,
 }

@@ -1,4 +1,4 @@
-//! Events: facts that apply brought about, for streams and the outside.
+//! Domain events, emitted during apply for streams and external consumers.
 
 use bincode::{Decode, Encode};
 
@@ -6,36 +6,36 @@ use super::id::{EventId, ShardId};
 use super::time::LogTime;
 use super::view::{Adjustment, OrderView, ProductView, RefundView, ReservationView};
 
-/// A fact, with its place in the shard's history.
+/// A domain event in a shard's history.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Event {
-    /// Counts the shard's events without a gap, from 1.
+    /// The position among the shard's events, starting at 1 and without gaps.
     pub sequence: u64,
-    /// When it came about.
+    /// The log time of the change.
     pub at: LogTime,
-    /// How the thing is since.
+    /// The changed object.
     pub fact: Fact,
 }
 
 impl Event {
-    /// Its id, as an event of `shard`: the same at every node, and no other's. A shard that was restored from a backup counts on
-    /// from there, so the time belongs to it.
+    /// Returns the event's unique id, which is the same on every node. The id includes the time because a
+    /// shard restored from a backup reuses sequence numbers.
     pub fn id(&self, shard: ShardId) -> EventId {
         EventId::new(shard, self.at.0, self.sequence)
     }
 }
 
-/// How a thing is since something happened to it.
+/// The state of an object after a change.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Fact {
     /// A product was created, changed, paused, resumed, archived or frozen.
     Product(Box<ProductView>),
     /// A product's stock was adjusted.
     Adjustment(Box<Adjustment>),
-    /// A reservation was made, or moved on.
+    /// A reservation was created or changed.
     Reservation(Box<ReservationView>),
-    /// An order was made, or changed.
+    /// An order was created or changed.
     Order(Box<OrderView>),
-    /// A refund was recorded.
+    /// A refund was created or changed.
     Refund(Box<RefundView>),
 }

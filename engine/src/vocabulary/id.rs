@@ -1,7 +1,8 @@
-//! Ids of what comes and goes: UUIDs of version 7 that carry the shard they live on.
+//! Object ids: version 7 UUIDs that embed their shard.
 //!
-//! The gateway makes them, and a command brings them in; apply invents nothing. A version 7 UUID is 48 bits of
-//! milliseconds, the version, 12 bits free for use (here the shard), the variant and 62 random bits (RFC 9562, 5.7).
+//! The gateway generates ids and passes them in commands, so apply needs no randomness. A version 7 UUID has
+//! 48 bits of milliseconds, the version, 12 free bits (here the shard), the variant and 62 random bits (RFC
+//! 9562, 5.7).
 
 use std::fmt;
 use std::str::FromStr;
@@ -16,17 +17,17 @@ use super::text::ProductId;
 pub struct ShardId(pub u16);
 
 impl ShardId {
-    /// The most shards that a cluster can have.
+    /// The maximum number of shards in a cluster.
     pub const COUNT_MAX: u16 = 4_096;
 
-    /// The shard that owns `product` in a cluster of `shards` shards: FNV-1a (64 bits) of the product's group, modulo
-    /// the count. The count is fixed when a cluster is made, and so is this function.
+    /// Returns the shard that owns `product` in a cluster of `shards` shards: 64-bit FNV-1a of the product's
+    /// group, modulo the count. The count is fixed at bootstrap, and this function must never change.
     pub fn of_product(product: &ProductId, shards: u16) -> ShardId {
         let hash = product.group().bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
         });
         let shard = (hash >> 16) % u64::from(shards.max(1));
-        ShardId(u16::try_from(shard).expect("a remainder of a 16-bit number has 16 bits"))
+        ShardId(u16::try_from(shard).expect("a remainder of a u16 divisor fits in u16"))
     }
 }
 
@@ -36,12 +37,12 @@ impl fmt::Display for ShardId {
     }
 }
 
-/// A text is not an id.
+/// The error returned when a string is not a valid id.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("an id is a UUID, like 0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f")]
+#[error("an id must be a UUID, like 0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f")]
 pub struct NotAnId;
 
-/// Declares an id: sixteen bytes, without an alignment that would pad records.
+/// Declares a 16-byte id type. It has an alignment of 1, so it adds no padding to records.
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
@@ -49,25 +50,26 @@ macro_rules! id {
         pub struct $name(pub [u8; 16]);
 
         impl $name {
-            /// An id on `shard`, of this millisecond of the maker's clock, from random bits of the maker.
+            /// Creates an id on `shard` from the caller's timestamp and random bits.
             pub fn new(shard: ShardId, millis: u64, random: u64) -> $name {
                 let high = (millis << 16) | 0x7000 | u64::from(shard.0 & 0x0fff);
                 let low = (random & 0x3fff_ffff_ffff_ffff) | 0x8000_0000_0000_0000;
                 $name(((u128::from(high) << 64) | u128::from(low)).to_be_bytes())
             }
 
-            /// The shard that the id carries.
+            /// Returns the shard embedded in the id.
             pub fn shard(&self) -> ShardId {
                 ShardId(u16::from_be_bytes([self.0[6], self.0[7]]) & 0x0fff)
             }
 
-            /// The millisecond of the maker's clock.
+            /// Returns the creation timestamp in milliseconds.
             pub fn millis(&self) -> u64 {
                 let [a, b, c, d, e, f, ..] = self.0;
                 u64::from_be_bytes([0, 0, a, b, c, d, e, f])
             }
 
-            /// The random bits: as good as a hash, since the maker is one of us and not an outsider.
+            /// Returns the random bits. They can serve as a hash because the server generates them, not a
+            /// client.
             pub fn random(&self) -> u64 {
                 let [.., a, b, c, d, e, f, g, h] = self.0;
                 u64::from_be_bytes([a, b, c, d, e, f, g, h])
@@ -134,7 +136,7 @@ mod tests {
 
     #[test]
     fn products_of_a_group_share_a_shard_and_groups_spread() {
-        let shard = |id: &str| ShardId::of_product(&ProductId::new(id).expect("well formed"), 3);
+        let shard = |id: &str| ShardId::of_product(&ProductId::new(id).expect("valid id"), 3);
         assert_eq!(shard("sneaker.42"), shard("sneaker.43"));
         let mut counts = [0; 3];
         (0..300).for_each(|n| counts[usize::from(shard(&format!("product-{n}")).0)] += 1);

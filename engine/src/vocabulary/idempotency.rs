@@ -1,4 +1,4 @@
-//! Idempotency keys: a scope and a request as two keyed hashes.
+//! Idempotency keys, stored as keyed hashes of the scope and of the request.
 
 use std::hash::Hasher;
 
@@ -9,10 +9,11 @@ use super::command::Command;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId};
 use super::text::AccountName;
 
-/// Within what a key means one request: the same key elsewhere is another.
+/// An idempotency key with its namespace. The same key from another principal or on another route is
+/// unrelated.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Scope {
-    /// Who sent it: the buyer, or the role of an operator.
+    /// The sender: the buyer, or an operator's role.
     pub principal: String,
     /// Method and path, like `POST /v1/products/x/reservations`.
     pub route: String,
@@ -20,20 +21,21 @@ pub struct Scope {
     pub key: String,
 }
 
-/// A scope and what was asked in it. SipHash-2-4 with 128 bits, keyed by the shard's secret, so that nobody outside can
-/// make two scopes collide or crowd one bucket of a table.
+/// The hashes of a scope and its request. They use 128-bit SipHash-2-4 keyed by the shard's secret, so
+/// clients cannot cause collisions or flood a hash bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Fingerprint {
     /// Hash of the scope.
     pub scope: [u8; 16],
-    /// Hash of the request: of what it means, so neither spacing nor generated ids play a part.
+    /// Hash of the parsed request, which ignores whitespace and generated ids.
     pub request: [u8; 16],
 }
 
 impl Fingerprint {
-    /// The fingerprint of `command`, asked in `scope`. Cost: two hashes and one encoding, well under a microsecond.
+    /// Computes the fingerprint of `command` in `scope`. Cost: two hashes and one encoding, well under a
+    /// microsecond.
     pub fn of(secret: &[u8; 16], scope: &Scope, command: &Command) -> Fingerprint {
-        // Put together first: the hasher is slow with short pieces.
+        // Concatenate first: the hasher is slow on short writes.
         let mut bytes = Vec::with_capacity(256);
         for part in [&scope.principal, &scope.route, &scope.key] {
             bytes.extend_from_slice(&(part.len() as u64).to_le_bytes());
@@ -52,8 +54,8 @@ fn hash(secret: &[u8; 16], bytes: &[u8]) -> [u8; 16] {
     hasher.finish128().as_bytes()
 }
 
-/// What the gateway adds may differ between two sends of one request: the ids that it makes, and the account of a payment,
-/// which follows from the buyer and the configuration, and is another once an account was added.
+/// Clears the gateway-supplied fields that may differ between retries of one request: generated ids, and the
+/// payment account, which can change when an account is added to the configuration.
 fn as_asked(command: &Command) -> Command {
     let mut command = command.clone();
     match &mut command {
@@ -79,9 +81,9 @@ fn as_asked(command: &Command) -> Command {
     command
 }
 
-/// Stands for all accounts. Which name it is says nothing, but it must stay the same.
+/// Returns the account name used in every fingerprint. The value is arbitrary but must never change.
 fn any_account() -> AccountName {
-    AccountName::new("main").expect("the text is well formed")
+    AccountName::new("main").expect("valid account name")
 }
 
 #[cfg(test)]
@@ -99,8 +101,8 @@ mod tests {
         Command::Reserve(Reserve {
             reservation: ReservationId::new(ShardId(0), 1, random),
             order: OrderId::new(ShardId(0), 1, random),
-            product: "x".parse().expect("well formed"),
-            buyer: "b-1".parse().expect("well formed"),
+            product: "x".parse().expect("valid id"),
+            buyer: "b-1".parse().expect("valid id"),
             quantity,
             metadata: Default::default(),
             reference: None,
@@ -121,7 +123,8 @@ mod tests {
     #[test]
     fn the_account_that_a_buyer_pays_at_plays_no_part_and_the_card_does() {
         let pay = |random, account: &str, method: &str| {
-            let (account, method) = (account.parse().expect("a name"), method.parse().expect("a card"));
+            let (account, method) =
+                (account.parse().expect("valid account"), method.parse().expect("valid method"));
             let means = Means { account, method, return_url: None };
             let reservation = ReservationId::new(ShardId(0), 1, 1);
             let order = OrderId::new(ShardId(0), 1, random);
@@ -132,7 +135,7 @@ mod tests {
         assert_ne!(pay(1, "eu", "pm_1"), pay(1, "eu", "pm_2"));
     }
 
-    /// Keys are remembered for a day, whichever version runs by then.
+    /// Keys are retained for a day, which may span an upgrade.
     #[test]
     fn a_key_has_the_same_fingerprint_for_ever() {
         let Fingerprint { scope, request } = Fingerprint::of(&[7; 16], &scope("k"), &reserve(1, 1));

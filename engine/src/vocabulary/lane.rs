@@ -1,9 +1,9 @@
-//! Lanes: the parts of a product's stock that lie on different shards, and units on their way from one to another.
+//! Lanes: partitions of a product's stock on different shards, and transfers between them.
 //!
-//! A buyer deals with one lane alone, so limits, keys and quantities stay on one shard; units move to buyers, not buyers
-//! to units. A transfer takes two steps, one in each lane's log, and a third that forgets it: [`Command::SendUnits`] at
-//! the lane that gives, then [`Command::ReceiveUnits`] at the lane that takes, then [`Command::SettleUnits`] at the first.
-//! Between a pair of lanes one is under way at a time, and its number says which: whatever is repeated is done once.
+//! Each buyer uses one lane, so limits, keys and quantities stay on one shard, and units move to the lane
+//! that needs them. A transfer has three steps: [`Command::SendUnits`] at the source,
+//! [`Command::ReceiveUnits`] at the destination, and [`Command::SettleUnits`] at the source. At most one
+//! transfer is in flight from one lane to another, and its number makes each step idempotent.
 //!
 //! [`Command::SendUnits`]: super::command::Command::SendUnits
 //! [`Command::ReceiveUnits`]: super::command::Command::ReceiveUnits
@@ -14,42 +14,42 @@ use bincode::{Decode, Encode};
 use super::product::Stock;
 use super::text::ProductId;
 
-/// Units on their way from one lane to another.
+/// A transfer of units from one lane to another.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Transfer {
-    /// Of which product.
+    /// The product.
     pub product: ProductId,
-    /// The lane that gives, from 0.
+    /// The zero-based source lane.
     pub from: u16,
-    /// The lane that takes.
+    /// The destination lane.
     pub to: u16,
-    /// Counts the transfers between the two in this direction, from 1.
+    /// The sequence number among transfers from `from` to `to`, starting at 1.
     pub number: u64,
-    /// How many units.
+    /// The number of units.
     pub units: u64,
 }
 
-/// What a lane knows of another.
+/// A lane's transfer state with one other lane.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Neighbour {
-    /// The number of the newest transfer that was sent there.
+    /// The number of the last transfer sent to the other lane.
     pub sent: u64,
-    /// Its units, until it is known that they arrived: they are counted as available where they go.
+    /// The units of that transfer until it is settled. They count as available at the destination.
     pub on_the_way: u64,
-    /// The number of the newest transfer that was received from there.
+    /// The number of the last transfer received from the other lane.
     pub received: u64,
 }
 
-/// How a lane is at one moment.
+/// A point-in-time view of a lane.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct LaneView {
-    /// Which one, from 0.
+    /// The zero-based lane index.
     pub lane: u16,
-    /// Its units, those on the way from it not among them.
+    /// The lane's stock, excluding outgoing transfers.
     pub stock: Stock,
-    /// Grows whenever units become available here: by a hold that ends, a refund, an adjustment, a transfer. While it
-    /// stands still, what is available only becomes less.
+    /// A counter that increases whenever units become available here (ended hold, refund, adjustment or
+    /// transfer). While it is unchanged, available stock can only decrease.
     pub gained: u64,
-    /// What it knows of each lane, in their order; of itself nothing.
+    /// The transfer state per lane, by index. The lane's own entry is unused.
     pub neighbours: Vec<Neighbour>,
 }

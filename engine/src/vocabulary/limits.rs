@@ -1,38 +1,40 @@
-//! Every bound on what a caller can put into a command. A value beyond its bound is refused before it is looked at.
+//! Limits on command inputs and shard state. Out-of-range values are refused before they are used.
 
 use super::time::Span;
 
-/// The most units that one product can have.
+/// Maximum stock of one product.
 pub const STOCK_MAX: u64 = 1_000_000_000;
-/// The most units in one attempt.
+/// Maximum units in one attempt.
 pub const QUANTITY_MAX: u32 = 1_000_000;
-/// The highest price of one unit, in minor units: with [`QUANTITY_MAX`] a total stays exact in a JSON number (2^53).
+/// Maximum unit price, in minor units. With [`QUANTITY_MAX`], a total stays exact as a JSON number (2^53).
 pub const AMOUNT_MAX: u64 = 5_000_000_000;
-/// The longest hold.
+/// Maximum hold duration.
 pub const HOLD_MAX: Span = Span::from_secs(86_400);
-/// How long after a hold's end a payment that was begun outside may still be confirmed.
+/// Time after a hold expires during which an external payment in progress can still be confirmed.
 pub const EXTERNAL_GRACE: Span = Span::from_secs(15 * 60);
-/// The same moment ends a payment by the provider, whatever is known of it by then: its units are given back.
+/// The same grace period for provider payments. When it ends, the units are released whatever the payment's
+/// state.
 pub const PROVIDER_GRACE: Span = EXTERNAL_GRACE;
-/// How long a payment may take at the provider, from its first request on.
+/// Time allowed for a provider payment, measured from its first request.
 pub const PAYMENT_WINDOW: Span = Span::from_secs(120);
-/// How often the payment of one reservation may be tried.
+/// Maximum payment attempts per reservation.
 pub const TRIES_MAX: u8 = 3;
-/// How many of the provider's events are remembered with a saga or a refund, so that a second delivery is known. An
-/// event that is forgotten and comes again costs one more look at the provider, and nothing else.
+/// Number of provider event ids kept per saga or refund to detect duplicates. A duplicate of an evicted event
+/// only costs one extra poll.
 pub const NOTICES_KEPT: usize = 16;
-/// How long a refund that arrived is rechecked, and a payment that was given back is still known: a bank may return a
-/// refund weeks after it seemed to arrive.
+/// Period during which a succeeded refund is rechecked and a compensated payment is retained. A bank may
+/// return a refund weeks after it succeeded.
 pub const REFUND_WATCH: Span = Span::from_secs(30 * 24 * 3600);
-/// How long an answer is remembered for its idempotency key, and a final reservation is kept.
+/// Retention period of idempotency records and final reservations.
 pub const RETENTION: Span = Span::from_secs(24 * 3600);
-/// How many answers are remembered for one buyer; one more is `rate_limited`, for nothing is forgotten early.
+/// Maximum idempotency records per buyer. Records are never evicted early, so further keys get
+/// `rate_limited`.
 pub const KEYS_PER_BUYER: u32 = 1_000;
-/// The same for all operators of a shard together.
+/// Maximum idempotency records per shard for all operators together.
 pub const KEYS_PER_SHARD_OF_OPERATORS: u32 = 100_000;
-/// How many of a buyer's live reservations a refusal names.
+/// Maximum number of a buyer's live reservations listed in a refusal.
 pub const LIVE_NAMED_MAX: usize = 20;
-/// The most products that one shard can have.
+/// Maximum products per shard.
 pub const PRODUCTS_PER_SHARD: usize = 100_000;
 /// Maximum number of keys in a metadata map. This limit and the next two are Stripe's.
 pub const METADATA_KEYS_MAX: usize = 50;
@@ -42,15 +44,15 @@ pub const METADATA_KEY_CHARS_MAX: usize = 40;
 pub const METADATA_VALUE_CHARS_MAX: usize = 500;
 /// Maximum UTF-8 size of all keys and values of a metadata map.
 pub const METADATA_BYTES_MAX: usize = 32 << 10;
-/// How many consumers can read a shard's outbox.
+/// Maximum consumers of a shard's outbox.
 pub const CONSUMERS_MAX: usize = 16;
-/// How many bytes of events a shard's outbox keeps for consumers that have not acknowledged them: some hundred thousand
-/// events. A consumer that falls behind further starts again from the state.
+/// Maximum size of the unacknowledged events in a shard's outbox: a few hundred thousand events. A consumer
+/// that lags further must resynchronize from the state.
 pub const OUTBOX_BYTES_MAX: usize = 32 << 20;
-/// On how many shards the stock of one product can lie.
+/// Maximum lanes per product.
 pub const LANES_MAX: u16 = 64;
-/// The most commands in one batch.
+/// Maximum commands per batch.
 pub const COMMANDS_PER_BATCH: usize = 8_192;
 
-/// How many timers of a kind may fall due in one batch: what apply does for them stays within a few milliseconds.
+/// Maximum timers of one kind that fire in one batch, which keeps apply within a few milliseconds.
 pub const DUE_MAX: usize = 5_000;

@@ -61,12 +61,12 @@ impl Metadata {
         }
     }
 
-    /// Whether the map has no entries.
+    /// Returns whether the map has no entries.
     pub fn is_empty(&self) -> bool {
         self.0.is_none()
     }
 
-    /// The entries, sorted by key.
+    /// Iterates over the entries, sorted by key.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> {
         let entries = self.0.as_deref().map_or(&[][..], Vec::as_slice);
         entries.iter().map(|(key, value)| (key.as_str(), value.as_str()))

@@ -1,4 +1,4 @@
-//! The words of the trade: what is sold, to whom, when, for how much, and every command, refusal and fact about it.
+//! Domain types: ids, products, money, commands, refusals, events and views.
 
 pub mod batch;
 pub mod command;

@@ -1,4 +1,4 @@
-//! Money: an integer of minor units and a currency. There is no arithmetic between currencies.
+//! Money: an integer amount in minor units, and a currency. Currencies are never converted.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,13 +7,13 @@ use bincode::de::Decoder;
 use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
 
-/// Three lower-case letters of ISO 4217, like `usd`. Parsing accepts either case.
+/// A lower-case ISO 4217 code, like `usd`. Parsing accepts either case.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode)]
 pub struct Currency([u8; 3]);
 
-/// A text was not a currency code.
+/// The error returned when a string is not a currency code.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("a currency is a three-letter ISO 4217 code, like USD")]
+#[error("a currency must be a three-letter ISO 4217 code, like USD")]
 pub struct NotACurrency;
 
 impl Currency {
@@ -21,7 +21,7 @@ impl Currency {
         if code.iter().all(u8::is_ascii_lowercase) { Ok(Currency(code)) } else { Err(NotACurrency) }
     }
 
-    /// The code's bytes.
+    /// Returns the code's bytes.
     pub fn as_bytes(&self) -> &[u8; 3] {
         &self.0
     }
@@ -57,7 +57,7 @@ impl<C> Decode<C> for Currency {
 
 bincode::impl_borrow_decode!(Currency);
 
-/// An amount of a currency, in its minor units (cents), gross.
+/// A gross amount in a currency's minor units, such as cents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Money {
     /// Minor units.

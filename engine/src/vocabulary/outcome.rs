@@ -1,4 +1,4 @@
-//! Outcomes: what a command came to.
+//! Outcomes of applied commands.
 
 use bincode::{Decode, Encode};
 
@@ -7,60 +7,60 @@ use super::refusal::Refusal;
 use super::time::LogTime;
 use super::view::{Adjustment, GroupSummary, ProductView};
 
-/// What a command came to.
+/// The outcome of applying a command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Outcome {
-    /// It was done now.
+    /// The command was executed.
     Done(Done),
-    /// It had been done before under the same key; this is what it came to then.
+    /// The idempotency key was already used for this request. Holds the original result.
     Replayed(Done),
-    /// It was not done, and changed nothing.
+    /// The command was refused and changed nothing.
     Refused(Refusal),
 }
 
-/// What was done: enough to give the answer, now and again, as it was first given.
+/// The result of a successful command, with enough data to rebuild the original response for a retry.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Done {
-    /// Something between the replicas: there is nobody to answer.
+    /// An internal command, which has no response.
     Internal,
     /// A product was created, changed, paused, resumed or archived.
     Product {
-        /// Whether it is new.
+        /// Whether the product is new.
         created: bool,
-        /// How it is since.
+        /// The product after the change.
         product: Box<ProductView>,
     },
-    /// Units were added or taken away.
+    /// The stock was adjusted.
     Adjusted(Box<Adjustment>),
     /// Units are held.
     Reserved(ReservationId),
-    /// Units were reserved and became an order at once.
+    /// Units were reserved and immediately became an order.
     Ordered(ReservationId),
-    /// The hold was given back, now or before.
+    /// The hold was cancelled, by this command or an earlier one.
     Cancelled(ReservationId),
-    /// The payment outside has begun.
+    /// An external payment started.
     CheckedOut {
-        /// Of which reservation.
+        /// The reservation.
         reservation: ReservationId,
-        /// Until when it must be confirmed.
+        /// The deadline for confirming the payment.
         pay_by: LogTime,
     },
-    /// The reservation is paid and an order.
+    /// The reservation was paid and became an order.
     Confirmed(ReservationId),
-    /// The payment was given up: the reservation is held again.
+    /// The payment was abandoned, and the reservation is held again.
     Released(ReservationId),
-    /// The payment was given up after the hold's end: the reservation is over.
+    /// The payment was abandoned after the hold ran out, so the reservation expired.
     ReleasedToExpired(ReservationId),
-    /// The refund is on record.
+    /// An external refund was recorded.
     Refunded(RefundId),
-    /// A payment by the provider has begun.
+    /// A provider payment started.
     PaymentBegun {
-        /// Of which reservation.
+        /// The reservation.
         reservation: ReservationId,
-        /// Which try it is, from 1.
+        /// The payment attempt number, starting at 1.
         attempt: u8,
     },
-    /// A refund by the provider has begun.
+    /// A provider refund started.
     RefundBegun(RefundId),
     /// A group was paused, resumed or scheduled.
     Group(GroupSummary),

@@ -1,4 +1,4 @@
-//! What a merchant says of a product, and what state it is in.
+//! Product sale terms, catalog details, status and stock.
 
 use bincode::{Decode, Encode};
 
@@ -7,39 +7,40 @@ use super::money::Money;
 use super::text::{GroupId, ImageUrl, LongText, Name, ProductId, Sku};
 use super::time::{LogTime, Span};
 
-/// How a hold becomes an order. The order is part of the persistent format: new ones go to the end.
+/// The way a hold becomes an order. Variant order is part of the persistent format: add new variants at the
+/// end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum PaymentMode {
-    /// The shop takes the payment itself, and confirms or releases.
+    /// The shop collects the payment itself, then confirms or releases the hold.
     External,
-    /// Nothing is paid: the hold becomes an order at once.
+    /// No payment: the hold becomes an order immediately.
     None,
-    /// The payment provider takes the payment: authorize, make the order, capture.
+    /// The provider collects the payment: authorize, create the order, capture.
     Provider,
 }
 
-/// A product as its merchant describes it.
+/// A product's name and sale terms, set by the merchant.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Description {
-    /// What it is called.
+    /// The display name.
     pub name: Name,
-    /// The price of one unit. A hold keeps the price it was made at.
+    /// The unit price. Existing holds keep their original price.
     pub price: Money,
-    /// The units it starts with. What is added or taken later is an adjustment.
+    /// The initial stock. Later changes are adjustments.
     pub stock: u64,
-    /// How many units one buyer may hold and have bought.
+    /// The maximum units that one buyer may hold or have bought.
     pub max_per_buyer: u32,
-    /// The same over all products of the group, if the merchant wants.
+    /// An optional per-buyer limit across all products of the group.
     pub max_per_buyer_in_group: Option<u32>,
-    /// How long a hold lasts.
+    /// The hold duration.
     pub hold: Span,
-    /// When attempts begin to be taken.
+    /// The start of the sale.
     pub opens_at: LogTime,
-    /// When they cease to be. Holds made before live on.
+    /// The end of the sale. Existing holds stay valid.
     pub closes_at: Option<LogTime>,
-    /// How a hold becomes an order.
+    /// The payment mode.
     pub payment: PaymentMode,
-    /// On how many shards the stock lies, each with a lane of it.
+    /// The number of lanes that the stock is split into, each on its own shard.
     pub lanes: u16,
 }
 
@@ -66,44 +67,44 @@ pub struct ProductFilter {
 }
 
 impl ProductFilter {
-    /// Whether the list includes this product.
+    /// Returns whether the list includes this product.
     pub fn matches(&self, id: &ProductId, details: &Details) -> bool {
         (self.sku.is_none() || self.sku == details.sku)
             && self.group.as_deref().is_none_or(|group| group == id.group())
     }
 }
 
-/// Whether attempts are taken, and if not why. Of several that hold, the first of these is told: archived, frozen, paused,
-/// closed, scheduled, sold out, open.
+/// A product's sale status. If several apply, the precedence is: archived, frozen, paused, closed, scheduled,
+/// sold out, open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ProductStatus {
     /// Before `opens_at`.
     Scheduled,
-    /// Taking attempts.
+    /// Accepting attempts.
     Open,
-    /// Nothing available now.
+    /// No units are currently available.
     SoldOut,
-    /// An operator paused it.
+    /// Paused by an operator.
     Paused,
-    /// An invariant was violated: nothing is sold until somebody looked.
+    /// An invariant was violated. Sales are stopped so that an operator can investigate.
     Frozen,
     /// After `closes_at`.
     Closed,
-    /// Taken out of sale for good.
+    /// Permanently off sale.
     Archived,
 }
 
-/// A product's units: `available + held + sold = total`, always.
+/// A product's stock counters. Invariant: `available + held + sold = total`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Stock {
-    /// All units there are.
+    /// All units.
     pub total: u64,
-    /// Free to be reserved.
+    /// Units that can be reserved.
     pub available: u64,
-    /// In holds, paying or not.
+    /// Units in holds, including holds with a payment in progress.
     pub held: u64,
-    /// In orders.
+    /// Units in orders.
     pub sold: u64,
-    /// Grows with every change of the product.
+    /// A counter that increases with every change to the product.
     pub version: u64,
 }

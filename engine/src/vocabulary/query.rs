@@ -1,4 +1,4 @@
-//! Queries by id, and answers: what a caller gets to see.
+//! Queries by id, and the responses to queries and commands.
 
 use bincode::{Decode, Encode};
 
@@ -6,7 +6,7 @@ use super::id::{OrderId, RefundId, ReservationId};
 use super::text::{BuyerId, ProductId, rules_for_id};
 use super::view::{Adjustment, GroupSummary, OrderView, ProductView, RefundView, ReservationView};
 
-/// A question that changes nothing. With a buyer, another's thing is not found.
+/// A read-only request. If it names a buyer, other buyers' objects are reported as not found.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Query {
     /// A product.
@@ -31,7 +31,7 @@ pub enum Query {
 }
 
 impl Query {
-    /// The rules version that a leader needs to decode this query.
+    /// Returns the rules version that a leader needs to decode this query.
     pub fn rules(&self) -> u16 {
         match self {
             Query::Product(_) | Query::Refund(_) => 1,
@@ -41,10 +41,10 @@ impl Query {
     }
 }
 
-/// What a caller gets to see.
+/// The response to a query or a successful command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Answer {
-    /// There is nobody to tell anything.
+    /// No content.
     Nothing,
     /// A product, and whether it was just created.
     Product(Box<ProductView>, bool),

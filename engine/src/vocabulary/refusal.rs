@@ -1,4 +1,4 @@
-//! Refusals: why a command is not done. They are values, not errors.
+//! Refusals: the reasons why a command is not executed. They are ordinary results, not errors.
 
 use bincode::{Decode, Encode};
 
@@ -7,62 +7,63 @@ use super::product::{PaymentMode, ProductStatus};
 use super::time::LogTime;
 use super::view::{OrderStatus, ReservationStatus};
 
-/// Why a command is not done, and changed nothing. Declared in order of precedence: where several hold, the first is
-/// given.
+/// The reason why a command was refused without effect. Variants are declared in order of precedence: if
+/// several apply, the first is returned.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Refusal {
-    /// The shard has not been founded yet, or applies older rules than the command needs.
+    /// The shard is not initialized, or its rules version is too old for the command.
     NotReady,
-    /// Its deadline had passed when it came to be applied: nobody waits for it.
+    /// The command's deadline passed before it was applied.
     TooLate,
-    /// As many answers are remembered for this buyer as can be.
+    /// The buyer, or the operators together, reached the limit on idempotency keys.
     TooManyKeys,
-    /// A field has a value that this command does not take.
+    /// A field has an invalid value.
     Invalid(Field),
-    /// No such thing, or somebody else's.
+    /// The object does not exist or belongs to another buyer.
     NotFound,
-    /// The same key came with another request before.
+    /// The idempotency key was already used for a different request.
     KeyReused,
-    /// The description's revision is not the one asked for.
+    /// The product is not at the required revision.
     RevisionMismatch {
-        /// What it is; 0 if there is no such product.
+        /// The actual revision, or 0 if the product does not exist.
         revision: u64,
     },
     /// Before `opens_at`.
     SaleNotStarted {
-        /// When attempts begin to be taken.
+        /// The start of the sale.
         opens_at: LogTime,
     },
     /// Paused by an operator, or frozen.
     SalePaused,
     /// After `closes_at`, or archived.
     SaleEnded,
-    /// The buyer holds or has bought as much as the limit allows.
+    /// The attempt would exceed the per-buyer limit.
     LimitReached {
         /// The limit.
         limit: u32,
-        /// Whether it is the group's.
+        /// Whether it is the group limit.
         in_group: bool,
-        /// The buyer's live reservations that count, at most [`LIVE_NAMED_MAX`](super::limits::LIVE_NAMED_MAX).
+        /// The buyer's live reservations that count against it, at most
+        /// [`LIVE_LISTED_MAX`](super::limits::LIVE_LISTED_MAX).
         live: Vec<ReservationId>,
     },
-    /// Fewer units than asked for are free.
+    /// Fewer units are available than requested.
     SoldOut {
-        /// How many are.
+        /// The available units.
         available: u64,
-        /// Whether any can come back: something is held.
+        /// Whether any units are held and could become available again.
         may_return: bool,
     },
-    /// The state of the thing does not allow this.
+    /// The object's state does not allow the command.
     Conflict(Status),
-    /// The adjustment would cut below what is held and sold.
+    /// The adjustment would reduce the total below the held and sold units.
     StockCommitted {
         /// Units in holds.
         held: u64,
         /// Units in orders.
         sold: u64,
     },
-    /// The hold ended before this command.
+    /// The hold expired before this command.
     ReservationExpired,
     /// The number of sold units is not the expected one. Ranks directly after [`Refusal::RevisionMismatch`]; it is declared
     /// last to keep the encoding of the other variants.
@@ -72,33 +73,33 @@ pub enum Refusal {
     },
 }
 
-/// The state that stood in the way.
+/// The state that caused a [`Refusal::Conflict`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Status {
-    /// Of a product.
+    /// The product's status.
     Product(ProductStatus),
-    /// Of a reservation.
+    /// The reservation's status.
     Reservation(ReservationStatus),
-    /// Of an order.
+    /// The order's status.
     Order(OrderStatus),
-    /// A reservation is held, and as many payments for it as there can be were tried: see
-    /// [`TRIES_MAX`](super::limits::TRIES_MAX). Only a new reservation can be paid.
+    /// The held reservation has used all [`PAYMENT_ATTEMPTS_MAX`](super::limits::PAYMENT_ATTEMPTS_MAX)
+    /// payment attempts. The buyer needs a new reservation.
     TriesUsedUp,
-    /// Of a product, which is paid in another way than this takes.
+    /// The product's payment mode does not support the command.
     PaidOtherwise(ProductStatus, PaymentMode),
-    /// Of two lanes: another transfer between them is under way, or was not sent yet.
+    /// A different transfer between the two lanes is in flight, or the transfer number is out of sequence.
     OtherTransfer {
-        /// The number of the newest that is known here.
+        /// The number of the last transfer known to this lane.
         newest: u64,
     },
 }
 
-/// A field of a command that a refusal names.
+/// The invalid field in a [`Refusal::Invalid`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Field {
-    /// The units asked for: 1 to 1,000,000.
+    /// The requested units: 1 to 1,000,000.
     Quantity,
-    /// The initial stock: 0 to 1,000,000,000, and in an update what it was.
+    /// The initial stock: 0 to 1,000,000,000.
     Stock,
     /// The price: 0 to 5,000,000,000 minor units.
     Price,
@@ -108,30 +109,31 @@ pub enum Field {
     MaxPerBuyerInGroup,
     /// The hold: 1 to 86,400 seconds.
     HoldSeconds,
-    /// The end of the sale: after its start.
+    /// The end of the sale: must be after its start.
     ClosesAt,
-    /// Lanes: 1, or 2 to 64 for a product that is put lane by lane; and a lane must be one of them, not the same twice.
+    /// The lane count: 1, or 2 to 64 for a product created lane by lane. Lane indexes must be in range, and a
+    /// transfer needs two different lanes.
     Lanes,
-    /// The adjustment, or the units of a transfer: not 0, and not beyond the bounds of a stock.
+    /// An adjustment or the units of a transfer: non-zero and within the stock limit.
     Delta,
     /// The amount paid or refunded.
     Amount {
-        /// What it must be, or at most be.
+        /// The required amount of a payment, or the maximum amount of a refund.
         takes: u64,
     },
-    /// The currency paid in.
+    /// The payment's currency.
     Currency,
-    /// Restock goes only with the refund that completes the order's amount.
+    /// The restock flag: allowed only if the refund completes the order's amount.
     Restock,
-    /// The rules' version: supported, and never lower than before.
+    /// The rules version: supported, and not lower than the current one.
     Rules,
-    /// How many products a shard can have.
+    /// The limit on products per shard.
     Products,
-    /// A purchase of a product that the provider takes the money for needs a payment method.
+    /// The payment method: required to purchase a product that is paid through the provider.
     PaymentMethod,
-    /// How many consumers a shard's outbox can have.
+    /// The limit on outbox consumers per shard.
     Consumers,
-    /// An event that is acknowledged: one that there was.
+    /// The acknowledged sequence: not beyond the newest event.
     Sequence,
     /// An absolute stock quantity: the resulting total is at most 1,000,000,000.
     Total,

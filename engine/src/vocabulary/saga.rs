@@ -1,8 +1,8 @@
-//! The payment saga seen from outside the engine: what is to be done at the provider, and what the provider said.
+//! The public interface of the payment saga: tasks to run at the provider, and their results.
 //!
-//! The saga's state is part of the reservation. What is still to be done is read off that state as [`Task`]s, so a new
-//! leader finds it without a hand-over; whatever came of a task goes back into the log as a [`Report`], which is
-//! compared with the state when it is applied. Two leaders that do the same task therefore do no harm.
+//! The saga's state is replicated with the reservation. Pending [`Task`]s are derived from that state, so a
+//! new leader needs no handover. Each result is proposed as a [`TaskReport`] and validated against the state
+//! when it is applied, so it is safe for two leaders to run the same task.
 
 use bincode::{Decode, Encode};
 
@@ -14,173 +14,177 @@ use super::text::{
 };
 use super::time::LogTime;
 
-/// How a buyer wants to pay.
+/// A buyer's parameters for a provider payment.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Means {
-    /// The provider's account that the card was tokenised for: the buyer's, by hash.
+    /// The provider account that the card was tokenized for, chosen by a hash of the buyer.
     pub account: AccountName,
-    /// The card, as the provider calls it.
+    /// The provider's payment method id.
     pub method: PaymentMethod,
-    /// Where the provider sends the buyer back to after an action of theirs.
+    /// The URL that the provider redirects the buyer to after a required action.
     pub return_url: Option<ReturnUrl>,
 }
 
-/// Something to be done at the provider. Everything that a request to the provider is made of is here, so that whoever
-/// carries it out, and how often, sends the same.
+/// An operation to run at the provider. It holds every input of the provider request, so retries on any node
+/// send identical requests.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Task {
-    /// For which reservation.
+    /// The reservation.
     pub reservation: ReservationId,
-    /// Which try to pay it, from 1.
+    /// The payment attempt number, starting at 1.
     pub attempt: u8,
-    /// At which of the provider's accounts.
+    /// The provider account.
     pub account: AccountName,
-    /// Of which product.
+    /// The product.
     pub product: ProductId,
-    /// Whose it is.
+    /// The buyer.
     pub buyer: BuyerId,
-    /// What all units cost.
+    /// The total price.
     pub price: Money,
-    /// Since when the provider may know of this try or refund: the provider forgets keys, so past 23 hours after this
-    /// none is used again.
+    /// The earliest time at which the provider may have seen this attempt or refund. The provider expires
+    /// idempotency keys, so a key is not reused more than 23 hours after this time.
     pub since: LogTime,
-    /// When it must be done; what is due first is done first. [`LogTime::NEVER`] for what must be done however late.
+    /// The deadline. Tasks run earliest deadline first. [`LogTime::NEVER`] marks a task that must complete
+    /// however late.
     pub due: LogTime,
-    /// The provider told of news: the object is to be looked at whether or not it would be time to. The number of the last
-    /// notice, which [`Report::noticed`] brings back; none if they are settled.
+    /// The number of the latest provider event that no poll has followed yet. If set, poll the object
+    /// immediately and return the number in [`TaskReport::last_seen_event`].
     pub noticed: Option<u64>,
-    /// What is to be done.
+    /// The operation.
     pub step: Step,
 }
 
-/// What is to be done at the provider.
+/// The provider operation that a [`Task`] requires.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Step {
-    /// Nothing was sent yet: report [`Finding::Begun`] before the first request, for `pay_by` counts from it.
+    /// Report [`ProviderResult::Started`] before sending the first request, because `pay_by` counts from
+    /// then.
     Begin,
     /// Create the intent, with manual capture.
     Create {
-        /// The card, as the provider calls it.
+        /// The provider's payment method id.
         method: PaymentMethod,
     },
-    /// Confirm the intent, which puts the hold on the card.
+    /// Confirm the intent, which authorizes the amount on the card.
     Confirm {
         /// The intent.
         intent: IntentId,
-        /// The card.
+        /// The provider's payment method id.
         method: PaymentMethod,
-        /// Where the provider sends the buyer back to.
+        /// The URL that the provider redirects the buyer to.
         return_url: Option<ReturnUrl>,
     },
-    /// The buyer or the provider has to do something: ask now and then how the intent is.
+    /// Poll the intent while it waits for the buyer or the provider.
     Watch {
         /// The intent.
         intent: IntentId,
     },
-    /// Take the money that is held for the order.
+    /// Capture the authorized amount for the order.
     Capture {
         /// The intent.
         intent: IntentId,
         /// The order.
         order: OrderId,
     },
-    /// Drive the intent to `canceled`: nothing shall come of it any more.
+    /// Drive the intent to `canceled`.
     Cancel {
         /// The intent.
         intent: IntentId,
     },
-    /// Give back the money of an intent that was to be cancelled and was captured after all. If none is made yet, look
-    /// first whether the provider has one that did not fail. Should one fail, the next has another `since`.
+    /// Refund an intent that was captured although it should have been cancelled. Before creating a refund,
+    /// check whether the provider already has one that did not fail. After a failed refund, the next task has
+    /// a later `since`.
     Compensate {
         /// The intent.
         intent: IntentId,
-        /// The provider's refund, once there is one: it is asked for then, and not made again.
+        /// The provider's refund, once it exists. If set, poll it instead of creating another.
         made: Option<ProviderRefundId>,
     },
-    /// Give money back that an operator wants given back.
+    /// Run a refund that an operator requested.
     Refund {
         /// The refund.
         refund: RefundId,
-        /// The intent whose charge it is.
+        /// The intent whose charge is refunded.
         intent: IntentId,
-        /// How much, in minor units.
+        /// The amount in minor units.
         amount: u64,
-        /// The provider's refund, once there is one.
+        /// The provider's refund, once it exists.
         made: Option<ProviderRefundId>,
     },
-    /// Ask now and then, until it is due, whether the bank returned a refund that had arrived: the event that tells of
-    /// it may be lost. As long as it did not there is nothing to report.
+    /// Poll a succeeded refund until the task's deadline, in case the bank returns it and the webhook event
+    /// is lost. No report is needed while it is unchanged.
     Recheck {
         /// The provider's refund.
         made: ProviderRefundId,
-        /// The refund that an operator asked for; none if it gave back what should not have been taken.
+        /// The operator's refund, or `None` for a compensation.
         refund: Option<RefundId>,
     },
 }
 
-/// All that is to be done for one reservation and the order that it became.
+/// The pending tasks of one reservation and its order.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SagaTasks {
     /// The reservation.
     pub reservation: ReservationId,
-    /// What is to be done now; what is not here is not to be done any more. One task a try, one a refund.
+    /// The complete set of pending tasks, one per payment attempt or refund. It replaces any earlier set.
     pub tasks: Vec<Task>,
 }
 
-/// What came of a task.
+/// The result of a task, proposed to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Report {
-    /// Of which reservation.
+    /// The reservation.
     pub reservation: ReservationId,
-    /// Of which try.
+    /// The payment attempt number.
     pub attempt: u8,
-    /// The last notice that was known when the provider was asked: those up to it are settled. 0 if none was.
+    /// The number of the latest provider event known when the request was sent, or 0. Events up to it count
+    /// as handled.
     pub noticed: u64,
-    /// What is known since.
+    /// The observed result.
     pub finding: Finding,
 }
 
-/// What is known of an intent, or of a refund, at the provider. Each is definite: what may or may not have happened is
-/// no finding, and the task is tried again.
+/// The observed state of an intent or refund at the provider. Every variant is definite: if the outcome of a
+/// call is unknown, the task is retried instead of reported.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Finding {
-    /// The first request of this try is about to be sent.
+    /// The first request of this attempt is about to be sent.
     Begun,
-    /// The intent is there under this id.
+    /// The intent was created with this id.
     Created(IntentId),
-    /// The provider does not take this try, and has no intent for it or one that was not confirmed.
+    /// The provider rejected the attempt. It has no intent, or only an unconfirmed one.
     Rejected(DeclineCode),
-    /// The buyer has to do something first.
+    /// The buyer must complete an action first.
     ActionRequired(NextAction),
-    /// The provider is at work.
+    /// The provider is processing the payment.
     Processing,
-    /// The money is held on the card.
+    /// The amount is authorized on the card.
     Authorized {
-        /// Until when it can be captured.
+        /// The deadline for the capture.
         capture_before: Option<LogTime>,
     },
-    /// The card was declined; the intent waits for another card, and is to be cancelled.
+    /// The card was declined. The intent now waits for another card and must be cancelled.
     Declined(DeclineCode),
-    /// The intent is dead: nothing is held, nothing was taken.
+    /// The intent is cancelled, with nothing authorized or captured.
     Cancelled,
-    /// The money was taken.
+    /// The amount was captured.
     Captured,
-    /// The money cannot be taken any more.
+    /// The amount can no longer be captured.
     CaptureFailed(DeclineCode),
-    /// The money of the intent is on its way back, by this refund of the provider's.
+    /// The compensating refund was created with this id.
     CompensationMade(ProviderRefundId),
-    /// The money of the intent is back.
+    /// The compensating refund succeeded.
     Compensated,
-    /// The refund that should give the money of the intent back failed: another must be made.
+    /// The compensating refund failed, so another one is needed.
     CompensationFailed(DeclineCode),
-    /// A refund is on its way, under this name.
+    /// A refund was created with this provider id.
     RefundMade(RefundId, ProviderRefundId),
-    /// A refund arrived.
+    /// A refund succeeded.
     RefundSucceeded(RefundId),
-    /// A refund failed for good.
+    /// A refund failed permanently.
     RefundFailed(RefundId, DeclineCode),
-    /// The intent was looked at, and nothing is new.
+    /// The intent was polled and has not changed.
     Unchanged,
-    /// A refund was looked at, and nothing is new.
+    /// A refund was polled and has not changed.
     RefundUnchanged(RefundId),
 }

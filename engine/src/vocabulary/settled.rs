@@ -1,32 +1,32 @@
-//! What a caller learns in the end: a definite answer, or which kind of none.
+//! The result of submitting a request to a shard: a definite result, or the reason why there is none.
 
 use super::query::Answer;
 use super::refusal::Refusal;
 
-/// A definite answer.
+/// The definite result of a command or query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Settled {
-    /// It was done.
+    /// The request succeeded.
     Done {
-        /// What the caller gets to see.
+        /// The response for the caller.
         answer: Answer,
-        /// Whether it had been done before, under the same key.
+        /// Whether this replays an earlier request with the same idempotency key.
         replayed: bool,
     },
-    /// It was not done, and changed nothing.
+    /// The request was refused and changed nothing.
     Refused(Refusal),
 }
 
-/// No definite answer.
+/// The reason why a request has no definite result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unsettled {
-    /// Shed before any work was done: nothing happened.
-    #[error("shed before any work was done: nothing happened")]
+    /// Load shedding dropped the request before it was executed.
+    #[error("overloaded; the request was not executed")]
     Overloaded,
-    /// No leader could be reached: nothing happened.
-    #[error("the shard cannot be reached now: nothing happened")]
+    /// No leader was reachable, so the request was not executed.
+    #[error("shard unavailable; the request was not executed")]
     Unavailable,
-    /// Sent, and no answer within the deadline: it may have happened.
-    #[error("sent, and no answer came in time: it may have happened")]
+    /// The request was sent but timed out. It may have been executed.
+    #[error("timed out waiting for a response; the request may have been executed")]
     OutcomeUnknown,
 }

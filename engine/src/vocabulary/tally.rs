@@ -1,10 +1,10 @@
-//! A product's tally: how far its reservations came, and what its orders came to.
+//! Per-product sales statistics: reservation counts, order counts and revenue.
 
 use super::money::Currency;
 use super::view::{OrderStatus, ReservationStatus};
 
-/// How the sale of a product has gone. It follows from the records, so it is the same on every replica and after every
-/// restart.
+/// A product's sales statistics. They are derived from the records, so they are the same on every replica and
+/// after a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
     reservations: [u64; 5],
@@ -12,34 +12,35 @@ pub struct Tally {
     revenues: Vec<Revenue>,
 }
 
-/// What was paid for orders in one currency, in its minor units.
+/// Order revenue in one currency, in minor units.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Revenue {
     /// The currency.
     pub currency: Currency,
-    /// The prices of all orders that were not cancelled.
+    /// The total price of all orders that were not cancelled.
     pub ordered: u64,
-    /// What went back of that.
+    /// The refunded part of `ordered`.
     pub refunded: u64,
 }
 
 impl Tally {
-    /// How many reservations are in a status. Those that are over are kept, and count, for a day.
+    /// Returns the number of reservations in `status`. Final reservations are retained, and counted, for a
+    /// day.
     pub fn reservations(&self, status: ReservationStatus) -> u64 {
         self.reservations[status as usize]
     }
 
-    /// How many orders there are in a status. Orders stay.
+    /// Returns the number of orders in `status`. Orders are never removed.
     pub fn orders(&self, status: OrderStatus) -> u64 {
         self.orders[status as usize]
     }
 
-    /// What was paid, one for each currency that there were orders in.
+    /// Returns the revenue for each currency that has orders.
     pub fn revenues(&self) -> &[Revenue] {
         &self.revenues
     }
 
-    /// Adds the tally of another product.
+    /// Adds another product's statistics.
     pub fn add(&mut self, other: &Tally) {
         let counts = self.reservations.iter_mut().chain(&mut self.orders);
         let others = other.reservations.iter().chain(&other.orders);
@@ -59,7 +60,8 @@ impl Tally {
         &mut self.orders[status as usize]
     }
 
-    /// The revenue in a currency. A product has few: its merchant changed the price from one to another.
+    /// Returns the entry for `currency`, creating it if needed. A product has several only if its price
+    /// changed currency.
     pub(crate) fn revenue(&mut self, currency: Currency) -> &mut Revenue {
         let place = self.revenues.iter().position(|revenue| revenue.currency == currency);
         let place = place.unwrap_or_else(|| {

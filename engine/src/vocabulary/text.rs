@@ -1,4 +1,4 @@
-//! Texts with a bound: whatever exists of these types has a length and characters that are allowed.
+//! Validated string types with a bounded length and a restricted character set.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
@@ -12,15 +12,16 @@ use bincode::enc::{Encode, Encoder};
 use bincode::error::{DecodeError, EncodeError};
 use smol_str::SmolStr;
 
-/// Why a text is not of the form that its place takes.
+/// The error returned when a string is not valid for its type.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("{takes}")]
 pub struct Error {
-    /// What the place takes.
+    /// A description of the expected format.
     pub takes: &'static str,
 }
 
-/// Declares a bounded text: its length in characters, which ones it may have, and the sentence that says so.
+/// Declares a validated string type from its length in characters, its allowed characters and a description
+/// of both.
 macro_rules! text {
     ($(#[$doc:meta])* $name:ident, $length:expr, $allowed:expr, $takes:literal) => {
         hidden_text!($(#[$doc])* $name, $length, $allowed, $takes);
@@ -39,7 +40,7 @@ macro_rules! text {
     };
 }
 
-/// The same for a text that is not to be shown by accident: it has no `Display`, and its `Debug` is its own.
+/// Like `text!`, for sensitive strings: implements neither `Display` nor `Debug`.
 macro_rules! hidden_text {
     ($(#[$doc:meta])* $name:ident, $length:expr, $allowed:expr, $takes:literal) => {
         $(#[$doc])*
@@ -47,13 +48,13 @@ macro_rules! hidden_text {
         pub struct $name(SmolStr);
 
         impl $name {
-            /// What this text takes, for people.
+            /// A human-readable description of the valid values.
             pub const TAKES: &'static str = $takes;
 
-            /// Checks `text` and makes it one of these.
+            /// Validates `text`.
             ///
             /// # Errors
-            /// [`Error`] if its length or a character is not allowed.
+            /// Returns [`Error`] if the length or a character is not allowed.
             pub fn new(text: &str) -> Result<$name, Error> {
                 if is_good(text, &$length, $allowed) {
                     Ok($name(SmolStr::new(text)))
@@ -101,9 +102,8 @@ macro_rules! hidden_text {
     };
 }
 
-/// Whether there are as many characters as may be, and only such as are allowed.
 fn is_good(text: &str, length: &RangeInclusive<usize>, allowed: impl Fn(char) -> bool) -> bool {
-    // Nearly all are ASCII, where bytes need not be put together to characters.
+    // Fast path: ASCII needs no UTF-8 decoding.
     if text.is_ascii() {
         length.contains(&text.len()) && text.bytes().all(|byte| allowed(char::from(byte)))
     } else {
@@ -111,7 +111,8 @@ fn is_good(text: &str, length: &RangeInclusive<usize>, allowed: impl Fn(char) ->
     }
 }
 
-/// Reads what a `String` is written as, and makes no `String` of it: where the bytes lie, they are checked and copied once.
+/// Decodes the encoding of a `String` without allocating one. The bytes are validated in place and copied
+/// once.
 fn decode<T, D: Decoder>(decoder: &mut D, new: impl Fn(&str) -> Result<T, Error>) -> Result<T, DecodeError> {
     let length = u64::decode(decoder)?;
     let length = usize::try_from(length).map_err(|_| DecodeError::OutsideUsizeRange(length))?;
@@ -126,7 +127,7 @@ fn decode<T, D: Decoder>(decoder: &mut D, new: impl Fn(&str) -> Result<T, Error>
 }
 
 text!(
-    /// A product's id, chosen by the merchant. What stands before the first dot is the product's group.
+    /// A product's id, chosen by the merchant. The part before the first dot is the product's group.
     ProductId,
     1..=64,
     |c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-'),
@@ -166,7 +167,7 @@ text!(
 );
 
 text!(
-    /// Who buys: opaque to us.
+    /// An opaque buyer id.
     BuyerId,
     1..=255,
     |c| c.is_ascii_graphic(),
@@ -174,7 +175,7 @@ text!(
 );
 
 text!(
-    /// The shop's own id for a reservation: a cart, an order number.
+    /// The shop's own id for a reservation, such as a cart id or an order number.
     Reference,
     1..=255,
     |c| !c.is_control(),
@@ -182,7 +183,7 @@ text!(
 );
 
 text!(
-    /// What a product is called.
+    /// A product's display name.
     Name,
     1..=200,
     |c| !c.is_control(),
@@ -190,7 +191,7 @@ text!(
 );
 
 text!(
-    /// Why somebody did something by hand.
+    /// An operator's reason for a manual change.
     Reason,
     1..=200,
     |c| !c.is_control(),
@@ -198,7 +199,7 @@ text!(
 );
 
 text!(
-    /// What a payment is called where it was taken: as long as an [`IntentId`] can be, for it may be one.
+    /// A payment's id in the system that collected it. It can hold any [`IntentId`].
     PaymentReference,
     1..=255,
     |c| c.is_ascii_graphic(),
@@ -206,7 +207,7 @@ text!(
 );
 
 text!(
-    /// One of the shop's accounts at the payment provider, as the configuration calls it.
+    /// The configured name of one of the shop's provider accounts.
     AccountName,
     1..=64,
     |c| c.is_ascii_graphic(),
@@ -214,7 +215,7 @@ text!(
 );
 
 text!(
-    /// Who reads a shard's outbox.
+    /// The name of an outbox consumer.
     ConsumerName,
     1..=64,
     |c| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '_' | '-'),
@@ -222,7 +223,7 @@ text!(
 );
 
 text!(
-    /// A card or the like, as the payment provider calls it.
+    /// The provider's id for a card or other payment method.
     PaymentMethod,
     1..=255,
     |c| c.is_ascii_graphic(),
@@ -230,7 +231,7 @@ text!(
 );
 
 text!(
-    /// Where the payment provider sends a buyer back to.
+    /// The URL that the provider redirects a buyer to.
     ReturnUrl,
     1..=2048,
     |c| c.is_ascii_graphic(),
@@ -238,7 +239,7 @@ text!(
 );
 
 text!(
-    /// What the payment provider calls a payment intent.
+    /// The provider's id for a payment intent.
     IntentId,
     1..=255,
     |c| c.is_ascii_graphic(),
@@ -246,7 +247,7 @@ text!(
 );
 
 text!(
-    /// What the payment provider calls a refund.
+    /// The provider's id for a refund.
     ProviderRefundId,
     1..=255,
     |c| c.is_ascii_graphic(),
@@ -254,7 +255,7 @@ text!(
 );
 
 text!(
-    /// What the payment provider calls an event.
+    /// The provider's id for a webhook event.
     ProviderEventId,
     1..=255,
     |c| c.is_ascii_graphic(),
@@ -262,7 +263,7 @@ text!(
 );
 
 text!(
-    /// Why the payment provider, or the bank behind it, said no.
+    /// The provider's or the bank's reason for a decline.
     DeclineCode,
     1..=64,
     |c| c.is_ascii_graphic(),
@@ -270,8 +271,8 @@ text!(
 );
 
 hidden_text!(
-    /// What the buyer has to do before the payment goes on: a JSON object that is handed to the client as it is. Whoever
-    /// has it can go on with the payment in the buyer's name, so `Debug` does not show it.
+    /// The action that the buyer must complete: a JSON object passed to the client unchanged. It lets its
+    /// holder continue the payment as the buyer, so `Debug` redacts it.
     NextAction,
     1..=8192,
     |c| !c.is_control(),
@@ -280,19 +281,21 @@ hidden_text!(
 
 impl fmt::Debug for NextAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("(the buyer's action)")
+        f.write_str("(redacted)")
     }
 }
 
 impl ProductId {
-    /// The part before the first dot: products of one group share a shard, and a limit if the merchant wants.
+    /// Returns the part before the first dot. Products of one group share a shard and, optionally, a
+    /// per-buyer limit.
     pub fn group(&self) -> &str {
         self.split('.').next().unwrap_or(self)
     }
 }
 
 impl GroupId {
-    /// The entries of `products` that belong to this group, in id order, starting after the id `after`.
+    /// Iterates over the entries of `products` that belong to this group, in id order, starting after the id
+    /// `after`.
     pub fn members<'a, T>(
         &'a self,
         products: &'a BTreeMap<ProductId, T>,
@@ -316,12 +319,13 @@ impl From<&GroupId> for ProductId {
     }
 }
 
-/// The rules version needed to decode a [`BuyerId`] or a [`Reference`]. Rules 1 limit both to 64 characters.
+/// Returns the rules version needed to decode a [`BuyerId`] or a [`Reference`]. Version 1 limits both to 64
+/// characters.
 pub(super) fn rules_for_id(id: Option<&str>) -> u16 {
     if id.is_some_and(|id| id.len() > 64 && id.chars().count() > 64) { 2 } else { 1 }
 }
 
-/// The bounds of both are the same.
+/// Needs no validation because both types have the same limits.
 impl From<&IntentId> for PaymentReference {
     fn from(intent: &IntentId) -> PaymentReference {
         PaymentReference(intent.0.clone())
@@ -349,7 +353,7 @@ mod tests {
 
     #[test]
     fn the_group_ends_at_the_first_dot() {
-        let group = |id: &str| ProductId::new(id).expect("the id is well formed").group().to_owned();
+        let group = |id: &str| ProductId::new(id).expect("valid id").group().to_owned();
         assert_eq!(group("sneaker.42.blue"), "sneaker");
         assert_eq!(group("iphone-17"), "iphone-17");
         assert_eq!(group(".x"), "");
@@ -357,7 +361,7 @@ mod tests {
 
     #[test]
     fn what_the_buyer_has_to_do_is_not_shown() {
-        let action = NextAction::new(r#"{"client_secret":"pi_1_secret_2"}"#).expect("an action");
+        let action = NextAction::new(r#"{"client_secret":"pi_1_secret_2"}"#).expect("valid action");
         assert!(!format!("{action:?}").contains("secret"));
     }
 

@@ -1,32 +1,32 @@
-//! Log time: the only time the engine knows. Batches carry it; nothing here reads a clock.
+//! Log time: the replicated clock. Batches carry it, and the engine never reads a system clock.
 
 use bincode::{Decode, Encode};
 
-/// A moment of log time, in milliseconds since the Unix epoch.
+/// An instant of log time, in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct LogTime(pub u64);
 
 impl LogTime {
-    /// A moment that never comes.
+    /// An instant that is never reached.
     pub const NEVER: LogTime = LogTime(u64::MAX);
 
-    /// The moment `span` later; a sum beyond the end of time is [`LogTime::NEVER`].
+    /// Adds `duration`, saturating at [`LogTime::NEVER`].
     pub fn after(self, span: Span) -> LogTime {
         LogTime(self.0.saturating_add(span.0))
     }
 
-    /// How long before `self` the moment `earlier` was; nothing if it was not earlier.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is later.
     pub fn since(self, earlier: LogTime) -> Span {
         Span(self.0.saturating_sub(earlier.0))
     }
 }
 
-/// A length of log time, in milliseconds.
+/// A duration of log time, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct Span(pub u64);
 
 impl Span {
-    /// A span of whole seconds.
+    /// Creates a duration from whole seconds.
     pub const fn from_secs(seconds: u64) -> Span {
         Span(seconds * 1_000)
     }

@@ -1,4 +1,4 @@
-//! Views: how things look from outside, at one moment.
+//! Views: public point-in-time copies of the shard's objects.
 
 use bincode::{Decode, Encode};
 
@@ -13,19 +13,19 @@ use crate::codec::Extension;
 /// A product.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ProductView {
-    /// Which one.
+    /// The product's id.
     pub id: ProductId,
-    /// As its merchant describes it.
+    /// The name and sale terms.
     pub description: Description,
-    /// Its catalog data.
+    /// The catalog data.
     pub details: Extension<Details>,
-    /// Counts the changes of the description and the details, from 1.
+    /// The revision of the description and details, starting at 1.
     pub revision: u64,
-    /// Whether attempts are taken.
+    /// The sale status.
     pub status: ProductStatus,
-    /// Its units.
+    /// The stock counters.
     pub stock: Stock,
-    /// When it was created.
+    /// The creation time.
     pub created_at: LogTime,
 }
 
@@ -40,23 +40,23 @@ pub struct GroupSummary {
     pub skipped: u32,
 }
 
-/// Where a reservation is in its life.
+/// A reservation's lifecycle status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum ReservationStatus {
-    /// Units are held; nothing was paid.
+    /// Units are held, with no payment in progress.
     Held,
-    /// A payment is under way.
+    /// A payment is in progress.
     Paying,
-    /// Final: it became an order.
+    /// Final: the reservation became an order.
     Paid,
-    /// Final: its time was up.
+    /// Final: the hold timed out.
     Expired,
-    /// Final: the buyer gave it back.
+    /// Final: the buyer cancelled the hold.
     Cancelled,
 }
 
 impl ReservationStatus {
-    /// Whether the units are in `held`.
+    /// Returns whether the reservation still holds its units.
     pub fn is_live(self) -> bool {
         matches!(self, ReservationStatus::Held | ReservationStatus::Paying)
     }
@@ -65,186 +65,185 @@ impl ReservationStatus {
 /// A reservation.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ReservationView {
-    /// Which one.
+    /// The reservation's id.
     pub id: ReservationId,
-    /// Of which product.
+    /// The product.
     pub product: ProductId,
-    /// Whose.
+    /// The buyer.
     pub buyer: BuyerId,
-    /// How many units.
+    /// The number of units.
     pub quantity: u32,
-    /// What all of them cost, at the price when they were reserved.
+    /// The total price, fixed when the units were reserved.
     pub price: Money,
     /// Contact and shipping data supplied with the reservation.
     pub metadata: Extension<Metadata>,
-    /// The shop's own id for it.
+    /// The shop's own id for the reservation.
     pub reference: Option<Reference>,
-    /// Where it is in its life.
+    /// The lifecycle status.
     pub status: ReservationStatus,
-    /// When it was made.
+    /// The creation time.
     pub created_at: LogTime,
-    /// When the hold ends unless something happens.
+    /// The time at which an unpaid hold expires.
     pub expires_at: LogTime,
-    /// The order that it became.
+    /// The resulting order.
     pub order: Option<OrderId>,
-    /// Until when a payment under way must be confirmed, or authorized by the provider.
+    /// The deadline for confirming or authorizing the payment in progress.
     pub pay_by: Option<LogTime>,
-    /// The last try to pay it by the provider, if there was one. Boxed, for most have none.
+    /// The latest provider payment attempt. Boxed because most reservations have none.
     pub payment: Option<Box<PaymentView>>,
 }
 
-/// A try to pay by the provider.
+/// A provider payment attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PaymentView {
-    /// How it stands.
+    /// The attempt's status.
     pub status: PaymentStatus,
-    /// Which try it is, from 1.
+    /// The attempt number, starting at 1.
     pub attempt: u8,
-    /// Until when it must be, or had to be, authorized.
+    /// The authorization deadline.
     pub pay_by: LogTime,
-    /// What the buyer has to do before it goes on.
+    /// The action that the buyer must complete.
     pub next_action: Option<NextAction>,
-    /// Why it came to nothing.
+    /// The reason for the failure.
     pub error: Option<PaymentError>,
 }
 
-/// How a try to pay stands.
+/// The status of a payment attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum PaymentStatus {
-    /// Nothing was sent yet.
+    /// No request has been sent to the provider yet.
     Queued,
-    /// The provider is at work.
+    /// The provider is processing the payment.
     Processing,
-    /// The buyer has to do something first.
+    /// The buyer must complete an action first.
     RequiresAction,
-    /// The money is held, and the order is made.
+    /// The amount is authorized and the order exists.
     Authorized,
-    /// It came to nothing, and the error says why. Another try may be made while the hold lasts.
+    /// The attempt failed; see its error. The buyer may try again while the hold lasts.
     Declined,
-    /// It is being undone, whatever becomes of it; the units are still held.
+    /// The attempt is being irrevocably undone. The units are still held.
     Cancelling,
-    /// The units were given back, and what became of the money is not known for certain, or it is on its way back.
+    /// The units were released, but the payment's outcome is unknown or its refund is still pending.
     Unsettled,
 }
 
-/// Why a try to pay came to nothing.
+/// The reason why a payment attempt failed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum PaymentError {
-    /// The provider, or the bank behind it, said no.
+    /// The provider or the bank declined the payment.
     Declined(DeclineCode),
-    /// It was not authorized in time.
+    /// The payment was not authorized in time.
     TimedOut,
-    /// It was cancelled, at the provider or since the product is out of sale.
+    /// The payment was cancelled at the provider, or because the order could not be created.
     Cancelled,
-    /// The money was held, and then could not be taken.
+    /// The amount was authorized but could not be captured.
     CaptureFailed(DeclineCode),
 }
 
-/// What became of an order.
+/// An order's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum OrderStatus {
-    /// Bought and paid.
+    /// The order is confirmed, with nothing refunded.
     Confirmed,
-    /// A part of the money went back.
+    /// Part of the amount was refunded.
     PartiallyRefunded,
-    /// All of it did.
+    /// The full amount was refunded.
     Refunded,
-    /// The money that was held for it could not be taken: the units went back on sale.
+    /// The capture failed, and the units went back on sale.
     Cancelled,
 }
 
-/// How an order's money was taken.
+/// The capture status of an order's payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Capture {
-    /// By the shop itself.
+    /// The payment does not go through the provider.
     External,
-    /// By the provider: it is held, and about to be taken.
+    /// Authorized by the provider and awaiting capture.
     Pending,
-    /// By the provider.
+    /// Captured by the provider.
     Captured,
-    /// The provider could not.
+    /// The provider could not capture the amount.
     Failed,
 }
 
 /// An order.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct OrderView {
-    /// Which one.
+    /// The order's id.
     pub id: OrderId,
-    /// The reservation that it came from.
+    /// The originating reservation.
     pub reservation: ReservationId,
     /// The product's SKU when the order was created or, if it had none then, its current SKU.
     pub sku: Extension<Option<Sku>>,
-    /// Of which product.
+    /// The product.
     pub product: ProductId,
-    /// Whose.
+    /// The buyer.
     pub buyer: BuyerId,
-    /// How many units.
+    /// The number of units.
     pub quantity: u32,
-    /// What was paid.
+    /// The total price.
     pub price: Money,
     /// Contact and shipping data supplied with the reservation.
     pub metadata: Extension<Metadata>,
-    /// The shop's own id for it.
+    /// The shop's own id for the reservation.
     pub reference: Option<Reference>,
-    /// What the payment is called where it was taken.
+    /// The payment's id in the system that collected it.
     pub payment: Option<PaymentReference>,
-    /// What became of it.
+    /// The order's status.
     pub status: OrderStatus,
-    /// How its money was taken.
+    /// The capture status.
     pub capture: Capture,
-    /// How much went back, in minor units.
+    /// The refunded amount, in minor units.
     pub refunded: u64,
-    /// When it was made.
+    /// The creation time.
     pub created_at: LogTime,
 }
 
 /// A refund.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RefundView {
-    /// Which one.
+    /// The refund's id.
     pub id: RefundId,
-    /// Of which order.
+    /// The order.
     pub order: OrderId,
-    /// How much went back, or is to.
+    /// The refund amount.
     pub price: Money,
-    /// Whether the units are to go back on sale, once all of the order's money is back.
+    /// Whether the units go back on sale once the order is fully refunded.
     pub restock: bool,
-    /// How it stands.
+    /// The refund's status.
     pub status: RefundStatus,
-    /// Why it failed.
+    /// The reason for the failure.
     pub error: Option<DeclineCode>,
-    /// When it was recorded.
+    /// The creation time.
     pub created_at: LogTime,
 }
 
-/// How a refund stands.
+/// A refund's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum RefundStatus {
-    /// The money is back.
+    /// The amount was refunded.
     Succeeded,
-    /// The money is to go back, or on its way.
+    /// The refund is queued or in progress.
     Pending,
-    /// The money is not back, and can be refunded again.
+    /// The refund failed, so the amount can be refunded again.
     Failed,
 }
 
-/// What somebody has to look at, as long as it is not put right.
+/// Counts of unresolved payment problems that need an operator's attention.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Alarms {
-    /// Payments whose units were given back, and of which it is not known that they are dead.
+    /// Payments whose units were released but whose intent is not confirmed as cancelled.
     pub unsettled: u64,
-    /// Payments that were taken although they were to be cancelled, and whose money is not back yet.
+    /// Payments that were captured although they should have been cancelled, and are not yet refunded.
     pub compensating: u64,
-    /// Orders whose money was held and could not be taken, for a day.
+    /// Orders whose capture failed. Each is counted for a day.
     pub capture_failed: u64,
-    /// Orders whose units went back on sale with a refund that the bank returned later, and of which no other is on its
-    /// way.
+    /// Restocked orders whose refund the bank later returned, with no replacement refund pending.
     pub refund_returned: u64,
 }
 
 impl Alarms {
-    /// These and `others`.
+    /// Returns the field-wise saturating sum.
     pub fn and(self, others: Alarms) -> Alarms {
         Alarms {
             unsettled: self.unsettled.saturating_add(others.unsettled),
@@ -258,16 +257,16 @@ impl Alarms {
 /// An adjustment of a product's stock.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Adjustment {
-    /// Which one.
+    /// The adjustment's id.
     pub id: AdjustmentId,
-    /// Of which product.
+    /// The product.
     pub product: ProductId,
-    /// How many units more, or less.
+    /// The units added, or removed if negative.
     pub delta: i64,
-    /// Why.
+    /// The operator's reason.
     pub reason: Reason,
-    /// The stock since.
+    /// The stock after the adjustment.
     pub stock: Stock,
-    /// When.
+    /// The creation time.
     pub created_at: LogTime,
 }

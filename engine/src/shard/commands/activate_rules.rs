@@ -1,4 +1,4 @@
-//! Activate rules: changes what later commands are applied by.
+//! Raises the rules version for later batches.
 
 use crate::shard::step::{About, Effect, Step};
 use crate::vocabulary::command::ActivateRules;
@@ -7,7 +7,8 @@ use crate::vocabulary::refusal::{Field, Refusal};
 
 pub(super) fn run(step: &mut Step<'_>, command: &ActivateRules) -> Effect {
     step.key_fits_operators()?;
-    // Replicas that know different rules would differ here: one that does not know these ends before it comes to this.
+    // Replicas with different maximum versions would diverge here, so a replica exits before it applies a
+    // version that it does not support.
     if !(step.shard.rules..=step.shard.known_rules).contains(&command.version) {
         return Err(Refusal::Invalid(Field::Rules));
     }

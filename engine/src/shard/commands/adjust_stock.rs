@@ -1,4 +1,4 @@
-//! Adjust stock: adds units, or takes away such as are free.
+//! Adds units to a product, or removes available ones.
 
 use super::operation;
 use crate::shard::step::{About, Effect, Step};
@@ -56,7 +56,7 @@ pub(super) fn change(step: &mut Step<'_>, command: &ChangeStock) -> Effect {
     Ok((Done::Adjusted(adjustment), About::Operation))
 }
 
-/// The number of units to add. Refuses a resulting total above [`STOCK_MAX`].
+/// Returns the number of units to add. Refuses a resulting total above [`STOCK_MAX`].
 fn delta(change: StockChange, stock: &Stock) -> Result<i64, Refusal> {
     let (delta, field) = match change {
         StockChange::Delta(delta) => (Some(delta), Field::Delta),

@@ -1,4 +1,4 @@
-//! What an attempt to reserve must pass. The leader asks the same before it proposes, so each rule stands here once.
+//! Admission rules for reservation attempts, shared by apply and the leader's check before proposing.
 
 use crate::shard::Shard;
 use crate::shard::room::{Claim, Room};
@@ -9,14 +9,14 @@ use crate::vocabulary::limits::{LIVE_NAMED_MAX, QUANTITY_MAX};
 use crate::vocabulary::product::PaymentMode;
 use crate::vocabulary::refusal::{Field, Refusal, Status};
 
-/// A buyer, who need not be known yet, with the keyed hash of the id.
+/// A buyer's keyed hash, and the slot if the buyer is already stored.
 #[derive(Clone, Copy)]
 pub(in crate::shard) struct Buyer {
     pub(super) hash: u64,
     pub(in crate::shard) slot: Option<Slot>,
 }
 
-/// `hash` is that of the buyer's id, if it is at hand.
+/// Looks up the attempt's buyer. `hash` is the keyed hash of the buyer's id, if already computed.
 pub(in crate::shard) fn find_buyer(
     shard: &Shard,
     secret: &[u8; 16],
@@ -24,12 +24,13 @@ pub(in crate::shard) fn find_buyer(
     hash: Option<u64>,
 ) -> Buyer {
     let anew = || keyed::of_text(secret, &command.buyer);
-    debug_assert!(hash.is_none_or(|hash| hash == anew()), "a hash that is at hand is this buyer's");
+    debug_assert!(hash.is_none_or(|hash| hash == anew()), "the precomputed hash must match the buyer");
     let hash = hash.unwrap_or_else(anew);
     Buyer { hash, slot: shard.buyers.find(hash, &command.buyer) }
 }
 
-/// The first refusals: what is asked for cannot be, or there is no such product.
+/// Validates the attempt's fields and looks up its product. These refusals take precedence over those of
+/// [`admit`].
 pub(in crate::shard) fn find_product(
     shard: &Shard,
     secret: &[u8; 16],
@@ -47,7 +48,7 @@ pub(in crate::shard) fn find_product(
     Ok(slot)
 }
 
-/// All other refusals, or what there is room for.
+/// Runs the remaining checks and returns the available stock and quota.
 pub(in crate::shard) fn admit(
     shard: &Shard,
     attempt: &Attempt<'_>,
@@ -83,7 +84,7 @@ fn check_window(shard: &Shard, product: Slot) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// How many units of the product the buyer may still take, if it is as many as asked for.
+/// Returns the buyer's remaining quota for the product, or refuses if the attempt exceeds it.
 fn allowance(shard: &Shard, command: &Reserve, product: Slot, buyer: Buyer) -> Result<u64, Refusal> {
     let limit = shard.products.at(product).description.max_per_buyer;
     let place = shard.place(product);
@@ -96,7 +97,7 @@ fn allowance(shard: &Shard, command: &Reserve, product: Slot, buyer: Buyer) -> R
     Err(Refusal::LimitReached { limit, in_group: false, live: names(shard, live) })
 }
 
-/// The same over all products of the group, where that is limited.
+/// Like [`allowance`], for the group limit if the product has one.
 fn group_allowance(
     shard: &Shard,
     command: &Reserve,
@@ -118,8 +119,8 @@ fn names(shard: &Shard, live: impl Iterator<Item = Slot>) -> Vec<ReservationId> 
     live.take(LIVE_NAMED_MAX).map(|slot| shard.reservations.at(slot).id).collect()
 }
 
-/// A purchase needs a product without payment, or something to pay with and a provider to take it; and an id is there
-/// once, whoever sends it again.
+/// Checks that the payment mode supports a purchase, and that the new ids are unused. A purchase needs a
+/// product without payment, or a payment method and a product that is paid through the provider.
 fn check_state(shard: &Shard, attempt: &Attempt<'_>, product: Slot) -> Result<(), Refusal> {
     let command = attempt.reserve;
     let product = shard.products.at(product);

@@ -1,4 +1,4 @@
-//! Cancel: gives a hold back. Its units are free at once.
+//! Cancels a hold and releases its units immediately.
 
 use crate::shard::step::{About, Effect, Step};
 use crate::vocabulary::command::Cancel;
@@ -23,7 +23,7 @@ pub(super) fn run(step: &mut Step<'_>, command: &Cancel) -> Effect {
     let freed = step.check_hold(slot).and_then(|()| step.free_units(slot));
     #[cfg(feature = "planted")]
     if crate::planted::has(crate::planted::Bug::UnitsTwice) {
-        // Goes unnoticed here if other units of the product are held.
+        // No invariant check catches this if other units of the product are held.
         let _again = step.free_units(slot);
     }
     step.or_freeze(product, freed)?;

@@ -1,4 +1,5 @@
-//! Checkout: a payment outside begins. The hold then ends at one fixed moment, however often it is given up.
+//! Starts an external payment. Its deadline is fixed per reservation, so repeated checkouts cannot extend the
+//! hold.
 
 use super::order;
 use crate::shard::step::{About, Effect, Step};

@@ -1,4 +1,4 @@
-//! Confirm: the payment outside succeeded. The hold becomes an order.
+//! Confirms an external payment and turns the hold into an order.
 
 use super::order::{self, Paid};
 use crate::shard::step::{About, Effect, Step};
@@ -36,7 +36,7 @@ pub(super) fn run(step: &mut Step<'_>, command: &Confirm) -> Effect {
     Ok(done)
 }
 
-/// Whether this is the payment by which it was paid before.
+/// Returns whether the reservation was already paid with this command's payment reference.
 fn is_paid_by(step: &Step<'_>, slot: Slot, command: &Confirm) -> bool {
     let order = step.shard.orders.get(step.shard.reservations.at(slot).order);
     order.is_some_and(|order| order.payment.as_ref() == Some(&command.payment))

@@ -1,4 +1,4 @@
-//! Consumers of the outbox: they come, tell how far they are, and go.
+//! Subscribes, acknowledges and unsubscribes outbox consumers.
 
 use crate::shard::step::{About, Effect, Step};
 use crate::vocabulary::command::Acknowledge;
@@ -9,7 +9,7 @@ use crate::vocabulary::text::ConsumerName;
 
 const DONE: Effect = Ok((Done::Internal, About::Operation));
 
-/// From now on it is told of all events. One that is there already stays where it is.
+/// Registers a consumer at the current sequence. An existing consumer keeps its cursor.
 pub(super) fn subscribe(step: &mut Step<'_>, consumer: &ConsumerName) -> Effect {
     step.key_fits_operators()?;
     let is_new = step.shard.cursor(consumer).is_none();
@@ -24,7 +24,7 @@ pub(super) fn subscribe(step: &mut Step<'_>, consumer: &ConsumerName) -> Effect 
     DONE
 }
 
-/// What was acknowledged is never told again, so a cursor never goes back.
+/// Advances a consumer's cursor. It never moves back, so acknowledged events are not redelivered.
 pub(super) fn acknowledge(step: &mut Step<'_>, command: &Acknowledge) -> Effect {
     step.key_fits_operators()?;
     if command.sequence > step.shard.sequence {
@@ -38,7 +38,7 @@ pub(super) fn acknowledge(step: &mut Step<'_>, command: &Acknowledge) -> Effect 
     DONE
 }
 
-/// It will not come again: nothing is kept for it.
+/// Removes a consumer, so that events are no longer retained for it.
 pub(super) fn unsubscribe(step: &mut Step<'_>, consumer: &ConsumerName) -> Effect {
     step.key_fits_operators()?;
     step.shard.cursor(consumer).ok_or(Refusal::NotFound)?;

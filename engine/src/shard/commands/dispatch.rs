@@ -1,4 +1,4 @@
-//! From a command to its file.
+//! Routes each command to its handler.
 
 use super::{
     activate_rules, adjust_stock, cancel, change_group, change_status, checkout, confirm, consume, found,
@@ -7,7 +7,7 @@ use super::{
 use crate::shard::step::{Effect, Step};
 use crate::vocabulary::command::{Command, StatusChange};
 
-/// Does a command, or refuses it and changes nothing.
+/// Executes a command, or refuses it without effect.
 pub(in crate::shard) fn run(step: &mut Step<'_>, command: &Command) -> Effect {
     match command {
         Command::Found(command) => found::run(step, command),

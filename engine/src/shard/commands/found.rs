@@ -1,10 +1,10 @@
-//! Found: makes an empty shard usable.
+//! Initializes an empty shard.
 
 use crate::shard::step::{About, Effect, Step};
 use crate::vocabulary::command::Found;
 use crate::vocabulary::outcome::Done;
 
-/// The first secret stays. A second leader that founds the shard once more learns of it from the state.
+/// Keeps the first secret. A later leader that proposes another one reads the actual secret from the state.
 pub(super) fn run(step: &mut Step<'_>, command: &Found) -> Effect {
     step.key_fits_operators()?;
     step.key_is_free()?;

@@ -1,4 +1,5 @@
-//! The commands, one file each. A file reads from top to bottom as the refusals in their order, then what is done.
+//! Command handlers, one file each. A handler checks its refusals in order of precedence, then changes the
+//! state.
 
 mod activate_rules;
 mod adjust_stock;

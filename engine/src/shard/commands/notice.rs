@@ -1,4 +1,4 @@
-//! Notice: the provider told that something happened. What it names is to be looked at, once for every event.
+//! Records a provider webhook event. Each distinct event triggers a poll of the object that it names.
 
 use crate::shard::step::{About, Effect, Step};
 use crate::state::Slot;
@@ -29,8 +29,8 @@ pub(super) fn run(step: &mut Step<'_>, command: &Notice) -> Effect {
     Ok((Done::Internal, About::Operation))
 }
 
-/// An event names the try whose intent it is about. One that names none, or an intent that is not recorded yet, is
-/// taken for the last.
+/// Attributes the event to the payment attempt with the same intent. An event without an intent, or with one
+/// that is not recorded yet, goes to the last attempt.
 fn notice_try(step: &mut Step<'_>, slot: Slot, event: u64, command: &Notice) {
     step.shard.change_saga(slot, |saga| {
         let named = saga.numbered().find(|(_, one)| command.intent.is_some() && one.intent == command.intent);

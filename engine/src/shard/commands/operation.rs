@@ -1,4 +1,4 @@
-//! What the operators' commands on a product have in common.
+//! Steps shared by the operator commands on products.
 
 use crate::shard::step::{About, Effect, Step};
 use crate::state::Slot;
@@ -7,7 +7,6 @@ use crate::vocabulary::product::{Description, Details};
 use crate::vocabulary::refusal::{Refusal, Status};
 use crate::vocabulary::text::ProductId;
 
-/// The product of that id.
 pub(super) fn find(step: &Step<'_>, product: &ProductId) -> Result<Slot, Refusal> {
     let secret = step.shard.secret.as_ref().ok_or(Refusal::NotReady)?;
     step.shard.products.find(secret, product).ok_or(Refusal::NotFound)
@@ -49,13 +48,13 @@ pub(super) fn edit(
     true
 }
 
-/// The refusal of what the product's state does not allow.
+/// Returns a conflict refusal with the product's current status.
 pub(super) fn conflict(step: &Step<'_>, product: Slot) -> Effect {
     let status = step.shard.products.at(product).status(step.now());
     Err(Refusal::Conflict(Status::Product(status)))
 }
 
-/// What was done, with the product as it is since.
+/// Returns a successful result with the product's current view.
 pub(super) fn done(step: &Step<'_>, product: Slot, created: bool) -> Effect {
     let product = Box::new(step.shard.products.at(product).view(step.now()));
     Ok((Done::Product { created, product }, About::Operation))

@@ -1,4 +1,4 @@
-//! How a hold becomes an order.
+//! Order creation.
 
 use crate::shard::Shard;
 use crate::shard::step::Step;
@@ -10,7 +10,7 @@ use crate::vocabulary::refusal::{Refusal, Status};
 use crate::vocabulary::text::PaymentReference;
 use crate::vocabulary::view::{OrderStatus, ReservationStatus};
 
-/// An order's id is there once.
+/// Refuses an order id that is already in use.
 pub(in crate::shard) fn check_id(shard: &Shard, id: OrderId) -> Result<(), Refusal> {
     match shard.orders.find(id) {
         Some(slot) => Err(Refusal::Conflict(Status::Order(shard.orders.at(slot).status))),
@@ -18,7 +18,8 @@ pub(in crate::shard) fn check_id(shard: &Shard, id: OrderId) -> Result<(), Refus
     }
 }
 
-/// Whether the shop may take the payment of a hold itself: not where the provider takes it, or was asked to before.
+/// Refuses an external payment if the reservation has a saga, or is held for a product that is paid through
+/// the provider.
 pub(super) fn check_outside(shard: &Shard, slot: Slot) -> Result<(), Refusal> {
     let reservation = shard.reservations.at(slot);
     let product = shard.products.at(reservation.product);
@@ -33,17 +34,17 @@ pub(super) fn check_outside(shard: &Shard, slot: Slot) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// By whom an order was paid.
+/// The way an order is paid.
 pub(in crate::shard) enum Paid {
-    /// There was nothing to pay.
+    /// No payment is required.
     Nothing,
-    /// The shop took the money.
+    /// The shop collected the payment.
     Outside(PaymentReference),
-    /// The provider takes the money.
+    /// The provider collects the payment.
     Provider(Box<Charge>),
 }
 
-/// Makes the order of a live reservation whose units were sold.
+/// Creates the order for a live reservation whose units are already marked as sold.
 pub(in crate::shard) fn make(step: &mut Step<'_>, slot: Slot, id: OrderId, paid: Paid) {
     let (payment, charge) = match paid {
         Paid::Nothing => (None, None),

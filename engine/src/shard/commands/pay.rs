@@ -1,4 +1,5 @@
-//! Pay: begins a payment by the provider. The hold then ends at one fixed moment, however often it is tried.
+//! Starts a provider payment. The final deadline is fixed per reservation, so further attempts cannot extend
+//! the hold.
 
 use super::order;
 use crate::shard::step::{About, Effect, Step};
@@ -40,7 +41,7 @@ pub(super) fn run(step: &mut Step<'_>, command: &Pay) -> Effect {
     Ok(begin(step, slot, command.order, &command.means))
 }
 
-/// Begins a try to pay a reservation that is held.
+/// Starts a payment attempt for a held reservation.
 pub(super) fn begin(step: &mut Step<'_>, slot: Slot, order: OrderId, means: &Means) -> (Done, About) {
     let reservation = step.shard.reservations.at(slot).id;
     let attempt = step.shard.add_try(slot, Try::new(order, means, step.now()));

@@ -1,4 +1,5 @@
-//! Purchase: reserves and begins to pay in one step. Where nothing is to be paid, it is an order at once.
+//! Reserves units and starts a provider payment in one step. A product without payment becomes an order
+//! immediately.
 
 use super::{attempt, pay, reserve};
 use crate::shard::step::{Effect, Step};

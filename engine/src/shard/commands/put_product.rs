@@ -1,4 +1,4 @@
-//! Put product: creates a product, or one lane of it, or changes how it is described.
+//! Creates or updates a product, or one lane of it.
 
 use super::operation::{self, done};
 use crate::shard::step::{Effect, Step};
@@ -28,7 +28,7 @@ pub(super) fn save(step: &mut Step<'_>, command: &SaveProduct) -> Effect {
     put(step, &command.put, Options { lane: None, details: Some(&command.details), paused: command.paused })
 }
 
-/// The lane of a product that lies on this shard.
+/// Creates or updates this shard's lane of a product.
 pub(super) fn run_lane(step: &mut Step<'_>, command: &PutLane) -> Effect {
     put(step, &command.put, Options { lane: Some(command.lane), ..Options::default() })
 }
@@ -78,7 +78,7 @@ fn update(step: &mut Step<'_>, command: &PutProduct, options: Options<'_>, slot:
     done(step, slot, false)
 }
 
-/// The bounds of a description's fields, in the order of [`Field`].
+/// Validates a description's fields, in the order of [`Field`].
 fn check(description: &Description, lane: Option<u16>) -> Result<(), Refusal> {
     let Description {
         price,
@@ -106,7 +106,7 @@ fn check(description: &Description, lane: Option<u16>) -> Result<(), Refusal> {
     }
 }
 
-/// A product that is put as a whole has one lane; one that is put lane by lane has several.
+/// Requires one lane for a whole product, and several for a product that is created lane by lane.
 fn lanes_fit(lanes: u16, lane: Option<u16>) -> bool {
     match lane {
         None => lanes == 1,

@@ -1,5 +1,5 @@
-//! Refund: money of an order goes back, and its units back on sale if wanted. Where the shop took the money it gave it
-//! back as well, and this records it; where the provider did, it is begun here and driven to its end by the saga.
+//! Refunds an order and optionally restocks its units. An external refund has already been made and is only
+//! recorded. A provider refund starts here, and the saga completes it.
 
 use crate::shard::step::{About, Effect, Step};
 use crate::state::Slot;
@@ -36,13 +36,15 @@ pub(super) fn run(step: &mut Step<'_>, command: &Refund) -> Effect {
     Ok((Done::Refunded(command.id), About::Refund(refund)))
 }
 
-/// Whether all of an order's money went back, is on its way back, or was never taken. What was free can be refunded once.
+/// Returns whether the order is cancelled, or its whole amount is refunded or being refunded. A free order
+/// can be refunded once.
 fn has_nothing_left(order: &Order) -> bool {
     let is_over = matches!(order.status, OrderStatus::Refunded | OrderStatus::Cancelled);
     is_over || (order.amount > 0 && order.rest() == 0)
 }
 
-/// The amount that goes back. Of an order that has none to give back any more, no amount is right or wrong.
+/// Validates and returns the refund amount. An order with nothing left skips validation, because the caller
+/// refuses it as a conflict.
 fn check_amount(order: &Order, command: &Refund) -> Result<u64, Refusal> {
     let rest = order.rest();
     let amount = command.amount.unwrap_or(rest);
@@ -59,8 +61,8 @@ fn check_amount(order: &Order, command: &Refund) -> Result<u64, Refusal> {
     Ok(amount)
 }
 
-/// The provider is to give it back. Until it did, nothing but the amount that is left changes: not the units, for a
-/// refund that fails leaves the buyer with what was bought.
+/// Starts a provider refund and deducts it from the refundable amount. The units stay sold until it succeeds,
+/// because after a failed refund the buyer keeps the goods.
 fn begin(step: &mut Step<'_>, command: &Refund, order: Slot, amount: u64) -> Slot {
     step.shard.change_order(order, |order| {
         if let Some(charge) = &mut order.charge {
@@ -74,7 +76,6 @@ fn begin(step: &mut Step<'_>, command: &Refund, order: Slot, amount: u64) -> Slo
     slot
 }
 
-/// It was given back outside.
 fn record(step: &mut Step<'_>, command: &Refund, order: Slot, amount: u64) -> Slot {
     step.shard.change_order(order, |order| {
         order.refund(order.refunded.saturating_add(amount));

@@ -1,4 +1,4 @@
-//! Release: the payment outside failed or was given up. Held again, or over if the hold's time is up.
+//! Abandons an external payment. The reservation is held again, or expires if its hold has run out.
 
 use super::order;
 use crate::shard::step::{About, Effect, Step};

@@ -1,4 +1,5 @@
-//! Report: what came of something that a saga wanted done at the provider. What does not fit the state changes nothing.
+//! Applies the result of a payment task. A result that does not match the saga's state is refused without
+//! effect.
 
 use crate::shard::step::{About, Effect, Step};
 use crate::vocabulary::id::RefundId;

@@ -1,4 +1,4 @@
-//! Reserve: holds units for a buyer. Where nothing is to be paid, the hold becomes an order at once.
+//! Holds units for a buyer. A product without payment becomes an order immediately.
 
 use super::attempt;
 use super::order::{self, Paid};
@@ -62,7 +62,7 @@ pub(super) fn take_units(
     Ok(())
 }
 
-/// The reservation with all that counts it, but its timer.
+/// Stores the reservation and adds it to the buyer's usage. The caller arms the timer.
 pub(super) fn record(step: &mut Step<'_>, command: &Reserve, product: Slot, buyer: attempt::Buyer) -> Slot {
     let shard = &mut *step.shard;
     let buyer = buyer.slot.unwrap_or_else(|| shard.buyers.add(buyer.hash, &command.buyer));
@@ -72,7 +72,7 @@ pub(super) fn record(step: &mut Step<'_>, command: &Reserve, product: Slot, buye
         id: command.reservation,
         mark: shard.sequence + 1,
         created_at: shard.now,
-        // Within 2^53, as the bounds of price and quantity are; saturating, should they ever change.
+        // The price and quantity limits keep this below 2^53. Saturate in case those limits change.
         amount: price.amount.saturating_mul(u64::from(command.quantity)),
         annotations: Annotations::new(command.reference.clone(), command.metadata.0.clone()),
         product,

@@ -1,7 +1,6 @@
-//! Transfers: units go from one lane to another, in a step at each and a third that forgets them.
+//! Transfers units between lanes: send at the source, receive at the destination, settle at the source.
 //!
-//! Each step tells by the transfer's number whether it was done before, so it can be repeated at will, by whoever finds
-//! the transfer under way.
+//! The transfer number makes each step idempotent, so any node that finds a pending transfer can resume it.
 
 use super::operation;
 use crate::shard::step::{About, Effect, Step};
@@ -14,7 +13,7 @@ use crate::vocabulary::refusal::{Field, Refusal, Status};
 
 const DONE: Effect = Ok((Done::Internal, About::Operation));
 
-/// Units leave this lane. From now on they are available where they go.
+/// Removes the units from the source lane. From now on they count as available at the destination.
 pub(super) fn send(step: &mut Step<'_>, transfer: &Transfer) -> Effect {
     let (slot, to) = find(step, transfer, transfer.from, transfer.to)?;
     if transfer.number <= to.sent {
@@ -34,7 +33,7 @@ pub(super) fn send(step: &mut Step<'_>, transfer: &Transfer) -> Effect {
     })
 }
 
-/// Units arrive at this lane.
+/// Adds the units to the destination lane.
 pub(super) fn receive(step: &mut Step<'_>, transfer: &Transfer) -> Effect {
     let (slot, from) = find(step, transfer, transfer.to, transfer.from)?;
     if transfer.number <= from.received {
@@ -45,7 +44,8 @@ pub(super) fn receive(step: &mut Step<'_>, transfer: &Transfer) -> Effect {
         return other(from.received);
     }
     let books = step.shard.products.at(slot).stock;
-    // No lane sends what would not fit, for all of a product does. This was made up, or a lane was adjusted beyond that.
+    // A product's whole stock fits in one lane. This only fails for a transfer that was never sent, or after
+    // an adjustment pushed the product over the limit.
     if transfer.units > STOCK_MAX.saturating_sub(books.total) {
         return Err(Refusal::Invalid(Field::Delta));
     }
@@ -55,7 +55,7 @@ pub(super) fn receive(step: &mut Step<'_>, transfer: &Transfer) -> Effect {
     })
 }
 
-/// The units that left this lane have arrived: they are not its any more.
+/// Clears the source lane's in-transit units after they have arrived.
 pub(super) fn settle(step: &mut Step<'_>, transfer: &Transfer) -> Effect {
     let (slot, to) = find(step, transfer, transfer.from, transfer.to)?;
     if transfer.number > to.sent || is_another(transfer, &to) {
@@ -68,13 +68,15 @@ pub(super) fn settle(step: &mut Step<'_>, transfer: &Transfer) -> Effect {
     DONE
 }
 
-/// Whether there is a transfer of this number under way that another driver began, who saw the same and wanted more or
-/// less. Who went on with the wrong units would make some, or lose them. What is over was received, and cannot be again.
+/// Returns whether a pending transfer has the same number but different units, because a concurrent
+/// rebalancer chose another amount. Continuing with the wrong amount would create or lose units. Settled
+/// transfers need no check: they cannot be received again.
 fn is_another(transfer: &Transfer, to: &Neighbour) -> bool {
     transfer.number == to.sent && to.on_the_way > 0 && transfer.units != to.on_the_way
 }
 
-/// The product, and what its lane `here` knows of the lane `there`.
+/// Validates a transfer, and returns the product's slot and the transfer state of lane `local` with lane
+/// `peer`.
 fn find(step: &Step<'_>, transfer: &Transfer, here: u16, there: u16) -> Result<(Slot, Neighbour), Refusal> {
     step.key_fits_operators()?;
     if !(1..=STOCK_MAX).contains(&transfer.units) {
@@ -88,7 +90,7 @@ fn find(step: &Step<'_>, transfer: &Transfer, here: u16, there: u16) -> Result<(
     Ok((slot, *neighbour))
 }
 
-/// Writes new books, and what is known of another lane since.
+/// Writes the new stock and updates the transfer state for lane `peer`.
 fn change(
     step: &mut Step<'_>,
     slot: Slot,

@@ -1,4 +1,4 @@
-//! The money is held: the hold becomes an order, in the same step.
+//! Handles an authorization, which turns the hold into an order in the same step.
 
 use super::{Heard, Unfit};
 use crate::shard::commands::order::{self, Paid};
@@ -29,7 +29,7 @@ impl Step<'_> {
         }
     }
 
-    /// Sells the units and makes the order, or turns to undoing the payment if that cannot be.
+    /// Sells the units and creates the order. If that is impossible, starts undoing the payment.
     pub(super) fn commit(&mut self, slot: Slot, attempt: u8, stage: Stage) {
         let Some((id, charge)) = self.charge(slot, attempt, &stage) else { return };
         let is_captured = stage == Stage::Captured;

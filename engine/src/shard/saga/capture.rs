@@ -1,4 +1,4 @@
-//! The money of an order is taken, or cannot be: then the order is cancelled.
+//! Handles capture results. A failed capture cancels the order.
 
 use super::{Heard, Unfit};
 use crate::shard::step::Step;
@@ -7,9 +7,9 @@ use crate::state::{NONE, Slot};
 use crate::vocabulary::text::DeclineCode;
 use crate::vocabulary::view::{Capture, OrderStatus, PaymentError, RefundStatus};
 
-/// What the provider calls an intent that is dead.
+/// Returns the decline code recorded when the provider has cancelled an intent.
 pub(super) fn cancelled() -> DeclineCode {
-    DeclineCode::new("canceled").expect("the text is well formed")
+    DeclineCode::new("canceled").expect("valid decline code")
 }
 
 impl Step<'_> {
@@ -47,7 +47,8 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// The order is cancelled and its units go back on sale. The reservation stays for a day more, with the alarm.
+    /// Cancels the order and restocks its units. Retains the reservation, and with it the alarm, for another
+    /// day.
     pub(super) fn fail_capture(&mut self, slot: Slot, attempt: u8, code: &DeclineCode, stage: Stage) {
         self.change_try(slot, attempt, |one| one.fail(stage, PaymentError::CaptureFailed(code.clone())));
         let reservation = self.shard.reservations.at(slot);
@@ -56,7 +57,7 @@ impl Step<'_> {
             let returned = self.return_units(order);
             let is_back = self.or_freeze(product, returned).is_ok();
             let mut refunds = self.shard.agenda.refunds(id).collect::<Vec<_>>();
-            // In an order that every replica sees alike, also one that was loaded from a snapshot.
+            // Sort by id: slots differ on a replica that was loaded from a snapshot.
             refunds.sort_unstable_by_key(|&refund| self.shard.refunds.at(refund).id);
             for refund in refunds {
                 if self.shard.refunds.at(refund).order == order {

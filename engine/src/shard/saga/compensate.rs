@@ -1,4 +1,4 @@
-//! Money that was taken though it should not have been goes back, however long that takes.
+//! Compensation: refunds a payment that should not have been captured, retrying without a deadline.
 
 use super::{Heard, Unfit};
 use crate::shard::step::Step;
@@ -17,15 +17,16 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// The report does not name the refund, and may be of one that was returned since. So none counts before the next is
-    /// on record, and that one is rechecked.
+    /// Completes a compensation. The report has no refund id and may refer to an earlier refund that was
+    /// since returned. It is therefore accepted only once the current refund is recorded, and that refund is
+    /// rechecked.
     pub(super) fn compensated(&mut self, slot: Slot, attempt: u8) -> Heard {
         let one = self.one(slot, attempt)?;
         match one.stage {
             Stage::Compensating if one.compensation.is_some() => {
                 let now = self.now();
                 self.change_try(slot, attempt, |one| {
-                    // From now on it is known for a while that the money came back, however long it was on its way.
+                    // The recheck period starts now, however long the refund took.
                     one.since = now;
                     one.go(Stage::Dead);
                 });
@@ -37,8 +38,8 @@ impl Step<'_> {
         }
     }
 
-    /// Another refund is to be made, under another key: `since` is later than the one before had. The report does not
-    /// name the refund, and may be late: whoever makes another looks first whether the provider has one that did not
+    /// Requests another refund. `since` increases so that it gets a new idempotency key. The report has no
+    /// refund id and may be stale, so the worker first checks whether the provider has a refund that did not
     /// fail.
     pub(super) fn compensation_failed(&mut self, slot: Slot, attempt: u8) -> Heard {
         let one = self.one(slot, attempt)?;

@@ -1,4 +1,4 @@
-//! A try comes to nothing: it is declined, or known to be dead, and the reservation leaves payment.
+//! Handles failed payment attempts.
 
 use super::{Heard, Unfit};
 use crate::shard::step::Step;
@@ -8,7 +8,7 @@ use crate::vocabulary::text::DeclineCode;
 use crate::vocabulary::view::{PaymentError, ReservationStatus};
 
 impl Step<'_> {
-    /// The provider or the bank said no. The intent, if there is one, is cancelled in the background.
+    /// Handles a decline or rejection. The intent, if any, is cancelled in the background.
     pub(super) fn declined(
         &mut self,
         slot: Slot,
@@ -26,7 +26,8 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// A reservation that waited for this try waits no longer: it is held again, as long as it was to be, or over.
+    /// Moves a reservation that is waiting for this attempt back to `Held` with its original deadline, or
+    /// expires it if that deadline has passed.
     pub(super) fn leave_payment(&mut self, slot: Slot, attempt: u8) {
         if !self.waits_for(slot, attempt) {
             return;

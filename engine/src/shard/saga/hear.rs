@@ -1,4 +1,4 @@
-//! What a report about a try leads to: the table of this module, by its columns.
+//! Applies a report to a payment attempt. Each handler implements a column of the table in the parent module.
 
 use super::{Heard, Unfit};
 use crate::shard::step::Step;
@@ -9,7 +9,7 @@ use crate::vocabulary::text::IntentId;
 use crate::vocabulary::view::{PaymentError, ReservationStatus};
 
 impl Step<'_> {
-    /// Takes a report about a try that is there.
+    /// Applies a report to an existing attempt, and emits a reservation event if its view changed.
     pub(in crate::shard) fn hear(&mut self, slot: Slot, report: &Report) -> Heard {
         let attempt = report.attempt;
         let (before, told) = (self.shard.reservation_view(slot), self.told_of_reservations);
@@ -85,7 +85,6 @@ impl Step<'_> {
         }
     }
 
-    /// The intent is dead.
     fn cancelled(&mut self, slot: Slot, attempt: u8) -> Heard {
         match self.stage(slot, attempt)? {
             Stage::Created | Stage::Processing | Stage::RequiresAction(_) | Stage::Cancelling => {
@@ -123,7 +122,7 @@ impl Step<'_> {
         });
     }
 
-    /// Whether the reservation waits for this try.
+    /// Returns whether the reservation is `Paying` and `attempt` is its last attempt.
     pub(super) fn waits_for(&self, slot: Slot, attempt: u8) -> bool {
         let reservation = self.shard.reservations.at(slot);
         let last = self.shard.sagas.find(reservation.id).map(Saga::last);

@@ -1,44 +1,48 @@
-//! The payment saga: how a try to pay moves on.
+//! The payment saga: the state machine of a payment attempt.
 //!
-//! Authorize, make the order, capture. Everything outside is a [`Task`](crate::vocabulary::saga::Task) read off the
-//! state, and what came of it is a [`Finding`](crate::vocabulary::saga::Finding) that is compared with the state. What
-//! does not fit is refused without effect, except for news of money: what is found authorized or captured of a try that
-//! was given up is never lost, for it must be undone.
+//! The saga authorizes the payment, creates the order and captures the amount. Each provider call is a
+//! [`Task`](crate::types::saga::Task) derived from the state, and each
+//! [`ProviderResult`](crate::types::saga::ProviderResult) is validated against the state. An invalid
+//! transition is refused without effect. The exception is an authorization or capture of an abandoned
+//! attempt, which is always recorded because it must be undone.
 //!
-//! Where a try is, and what leads from there to where. `–`: cannot be, refused. `=`: no news, done without effect. The
-//! reservation *leaves* payment for `held`, or for `expired` if the hold's time is up.
+//! In the transition table, `–` means refused and `=` means accepted without effect. "Leaves" means that the
+//! reservation leaves `paying` for `held`, or for `expired` if its hold has run out.
 //!
-//! | is \ found | `Begun` | `Created` | `Rejected` | `ActionRequired`, `Processing` | `Authorized` | `Declined` | `Cancelled` | `Captured` | `CaptureFailed` | time is up |
+//! | stage \ result | `Started` | `Created` | `Rejected` | `ActionRequired`, `Processing` | `Authorized` | `Declined` | `Cancelled` | `Captured` | `CaptureFailed` | timeout |
 //! |---|---|---|---|---|---|---|---|---|---|---|
-//! | queued | begun | – | dead, leaves | – | – no intent | – | – | – | – | `release_by`: dead, expired |
-//! | begun | – | created | dead, leaves | – no intent is confirmed before it is recorded | – | dead, leaves | – | – | – | `pay_by`: dead, leaves |
-//! | created | – | = if the same | declined, leaves | requires action, processing | order (1) | declined, leaves | dead, leaves | order, captured (1) | – | `pay_by`: cancelling |
-//! | processing | – | = if the same | declined, leaves | requires action, = | order (1) | declined, leaves | dead, leaves | order, captured (1) | – | `pay_by`: cancelling |
-//! | requires action | – | = if the same | declined, leaves | requires action, processing | order (1) | declined, leaves | dead, leaves | order, captured (1) | – | `pay_by`: cancelling |
-//! | authorized | – | = if the same | – | – | = | – | dead, order cancelled (2) | captured | unsettled, order cancelled (2) | never: it is an order |
-//! | captured | – | = if the same | – | – | – | – | – | = | – too late | never |
-//! | cancelling | – | = if the same | – is cancelled anyway | – likewise | = is cancelled anyway | – likewise | dead, leaves | compensating | – | `release_by`: unsettled, expired |
-//! | declined | – | = if the same | – | – | unsettled | – | dead | compensating | – | never: nobody waits |
-//! | unsettled | – | = if the same | – | – | = is cancelled anyway | – | dead | compensating | – | never |
-//! | compensating | – | = if the same | – | – | – older than what is known | – | – captured is final | = | – | `release_by`: expired, goes on |
-//! | dead | – | = if the same | – | – | unsettled (3) | – | = (3) | compensating (3) | – | never |
+//! | queued | started | – | dead, leaves | – | – no intent | – | – | – | – | `release_by`: dead, expired |
+//! | started | – | created | dead, leaves | – an intent is recorded before it is confirmed | – | dead, leaves | – | – | – | `pay_by`: dead, leaves |
+//! | created | – | = if same intent | declined, leaves | requires action, processing | order (1) | declined, leaves | dead, leaves | order, captured (1) | – | `pay_by`: cancelling |
+//! | processing | – | = if same intent | declined, leaves | requires action, = | order (1) | declined, leaves | dead, leaves | order, captured (1) | – | `pay_by`: cancelling |
+//! | requires action | – | = if same intent | declined, leaves | requires action, processing | order (1) | declined, leaves | dead, leaves | order, captured (1) | – | `pay_by`: cancelling |
+//! | authorized | – | = if same intent | – | – | = | – | dead, order cancelled (2) | captured | unsettled, order cancelled (2) | none: the order exists |
+//! | captured | – | = if same intent | – | – | – | – | – | = | – too late | none |
+//! | cancelling | – | = if same intent | – already cancelling | – already cancelling | = already cancelling | – already cancelling | dead, leaves | compensating | – | `release_by`: unsettled, expired |
+//! | declined | – | = if same intent | – | – | unsettled | – | dead | compensating | – | none: the reservation has left |
+//! | unsettled | – | = if same intent | – | – | = already cancelling | – | dead | compensating | – | none |
+//! | compensating | – | = if same intent | – | – | – stale | – | – a capture is final | = | – | `release_by`: expired, refund continues |
+//! | dead | – | = if same intent | – | – | unsettled (3) | – | = (3) | compensating (3) | – | none |
 //!
-//! (1) Atomically: held units are sold, the reservation is `paid`, the order confirmed. Should that be impossible (the
-//! product is frozen, the order's id is taken), it is cancelling, or compensating if captured.
-//! (2) The units go back on sale; refunds that waited for the capture fail; an alarm for a day, or until money that was taken
-//! after all is back.
-//! (3) If an intent was recorded. Without one nothing was ever confirmed, and whatever is found is refused.
+//! 1. Atomically sells the held units, marks the reservation `paid` and confirms the order. If that is
+//!    impossible (the product is frozen or the order id is taken), the attempt moves to cancelling, or to
+//!    compensating if already captured.
+//! 2. The units go back on sale, and refunds that were waiting for the capture fail. An alarm stays open for
+//!    a day, or until a late capture has been refunded.
+//! 3. Only if an intent was recorded. Otherwise nothing was ever confirmed, and the result is refused.
 //!
-//! A dead try whose money went back, and a refund that arrived, are rechecked for thirty days: the bank may return them,
-//! and the event that tells of it may be lost.
+//! A compensated attempt and a succeeded refund are rechecked for thirty days, because the bank may return
+//! the refund and the webhook event may be lost.
 //!
-//! `CompensationMade` notes the provider's refund while compensating; once it is noted `Compensated` leads from there to
-//! dead (and the reservation leaves, if it waited); `CompensationFailed` makes another refund necessary, also of a dead try whose
-//! money had been thought to be back. `Unchanged` is always done, and so is its like for a refund. Every report that is not refused settles the notices that were known when
-//! its look began.
+//! While compensating, `CompensationMade` records the provider's refund. After that, `Compensated` moves the
+//! attempt to dead, and the reservation leaves if it was waiting. `CompensationFailed` requires another
+//! refund, even for a dead attempt whose refund had succeeded. `Unchanged` and `RefundUnchanged` are accepted
+//! without a transition. Every accepted report marks as handled the provider events that were known when its
+//! request started.
 //!
-//! A try that is not the last one is declined, unsettled, compensating or dead; the same rows hold for it. A
-//! reservation waits (`paying`) exactly for a last try that is queued to requires action, cancelling or compensating.
+//! Every attempt but the last is declined, unsettled, compensating or dead, and follows the same rows. A
+//! reservation is `paying` only while it waits for its last attempt, which is then between queued and
+//! requires action, cancelling or compensating.
 
 mod authorize;
 mod capture;
@@ -49,9 +53,8 @@ mod refund;
 mod tasks;
 mod time;
 
-/// A finding does not fit the state, and changes nothing.
+/// A provider result is not valid in the current state. The state is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Unfit;
 
-/// What comes of a finding: it is taken, or does not fit.
 type Heard = Result<(), Unfit>;

@@ -1,7 +1,7 @@
-//! What becomes of a refund that an operator asked for.
+//! Handles provider results for refunds that an operator requested.
 //!
-//! Units go back on sale when all of the order's money is back, not before: a refund that fails leaves the buyer with what
-//! was bought, and units that somebody has must not be sold again.
+//! Units are restocked only after the whole order is refunded. If a refund fails, the buyer keeps the goods,
+//! so those units must not be sold again.
 
 use super::{Heard, Unfit};
 use crate::shard::step::Step;
@@ -11,7 +11,7 @@ use crate::vocabulary::text::{DeclineCode, ProviderRefundId};
 use crate::vocabulary::view::{Capture, RefundStatus};
 
 impl Step<'_> {
-    /// Takes a report about a refund by the provider. Before the money was taken nothing of it can go back.
+    /// Applies a report to a provider refund. Reports are refused until the payment is captured.
     pub(in crate::shard) fn hear_of_refund(&mut self, slot: Slot, report: &Report) -> Heard {
         let order = self.shard.orders.at(self.shard.refunds.at(slot).order);
         if order.charge.as_ref().is_none_or(|charge| charge.capture != Capture::Captured) {
@@ -44,7 +44,7 @@ impl Step<'_> {
         }
     }
 
-    /// What failed stays so: the provider never takes that back, so a success that is told later was told late.
+    /// A failure is final at the provider, so a success reported after one is stale.
     fn refund_succeeded(&mut self, slot: Slot) -> Heard {
         let refund = self.shard.refunds.at(slot);
         let order = refund.order;
@@ -58,7 +58,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// A refund can fail after it had succeeded: the bank sent the money back. Units that went back on sale stay there.
+    /// A succeeded refund can still fail if the bank returns it. Restocked units stay on sale.
     fn refund_failed(&mut self, slot: Slot, code: &DeclineCode) -> Heard {
         let refund = self.shard.refunds.at(slot);
         let (order, status) = (refund.order, refund.status());
@@ -72,7 +72,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Gives a refund its end, or the other one. That the order changed is for the caller to tell.
+    /// Sets or reverses a refund's final status and updates the order. The caller emits the order event.
     pub(super) fn end_refund(&mut self, slot: Slot, status: RefundStatus, error: Option<&DeclineCode>) {
         let refund = self.shard.refunds.at(slot);
         let (order, amount, before) = (refund.order, refund.amount, refund.status());
@@ -106,7 +106,8 @@ impl Step<'_> {
         order.refunded >= order.amount && order.charge.as_ref().is_some_and(|charge| charge.restock)
     }
 
-    /// The money is back whatever the books say; if they do not allow it, the units stay where they are.
+    /// Restocks a refunded order. If the stock is inconsistent, freezes the product and leaves the units
+    /// sold. The refund is recorded either way.
     fn restock(&mut self, order: Slot) {
         if self.shard.orders.at(order).restocked {
             return;

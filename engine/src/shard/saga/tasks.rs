@@ -1,4 +1,4 @@
-//! What is to be done outside, read off the state.
+//! Derives the pending payment tasks from the state.
 
 use crate::shard::Shard;
 use crate::state::Slot;
@@ -10,13 +10,14 @@ use crate::vocabulary::time::LogTime;
 use crate::vocabulary::view::{Alarms, Capture};
 
 impl Shard {
-    /// What is to be done for all sagas behind `after`, in the order of their reservations' ids: for a new leader, page
-    /// by page if it likes. Cost: O(log of all, and what is taken).
+    /// Iterates over the tasks of all open sagas after `after`, in reservation id order, so that a new leader
+    /// can load them page by page. Cost: O(log sagas + items read).
     pub fn tasks(&self, after: Option<ReservationId>) -> impl Iterator<Item = SagaTasks> {
         self.agenda.open(after).map(|reservation| self.tasks_of(reservation))
     }
 
-    /// What is to be done for one reservation and its order; nothing if all is done, or if there is none.
+    /// Returns the pending tasks of a reservation and its order. The list is empty for an unknown
+    /// reservation.
     pub fn tasks_of(&self, reservation: ReservationId) -> SagaTasks {
         let saga = self.sagas.find(reservation).zip(self.reservations.find(reservation));
         let tries = saga.into_iter().flat_map(|(saga, slot)| {
@@ -29,15 +30,17 @@ impl Shard {
         SagaTasks { reservation, tasks }
     }
 
-    /// The sagas that changed since this was last asked, in the order of their reservations' ids, each once and with all
-    /// that is to be done for it now: none means that nothing is any more. All open ones after a load. This is not part
-    /// of the replicated state: ask after each apply, on every replica, or it remembers an id for each saga.
+    /// Returns the complete task set of each saga that changed since the last call, in reservation id order.
+    /// An empty set means that no task remains. After a snapshot load, returns all open sagas.
+    ///
+    /// The change set is not replicated. Call this after each apply on every replica, or the set grows by one
+    /// id per saga.
     pub fn take_changed_tasks(&mut self) -> Vec<SagaTasks> {
         let changed = self.agenda.take_changed();
         changed.into_iter().map(|reservation| self.tasks_of(reservation)).collect()
     }
 
-    /// What somebody has to look at. Cost: O(1).
+    /// Returns the alarm counts in O(1).
     pub fn alarms(&self) -> Alarms {
         Alarms { refund_returned: self.orders.refunds_returned(), ..self.sagas.alarms() }
     }
@@ -87,7 +90,8 @@ impl Shard {
         })
     }
 
-    /// A refund that was asked for before the money was taken waits until it is.
+    /// Returns a refund's task. A refund that was requested before the capture has none until the capture
+    /// succeeds.
     fn task_of_refund(&self, slot: Slot) -> Option<Task> {
         let refund = self.refunds.at(slot);
         let order = self.orders.at(refund.order);

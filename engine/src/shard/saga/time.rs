@@ -1,4 +1,5 @@
-//! A payment's time is up: it turns to its undoing, or its units are given back whatever is known of it.
+//! Handles payment timeouts: cancels the payment at `pay_by`, and releases the units unconditionally at
+//! `release_by`.
 
 use crate::shard::step::Step;
 use crate::state::saga::{Saga, Stage, Try};
@@ -7,8 +8,8 @@ use crate::vocabulary::time::LogTime;
 use crate::vocabulary::view::{PaymentError, ReservationStatus};
 
 impl Step<'_> {
-    /// The timer of a live reservation, already taken off, was due at `at`. Tells whether a saga had to do with it; if
-    /// not, the hold just ends. `sound` tells whether the hold was as it must be.
+    /// Handles a live reservation's timer, which was due at `at` and is already disarmed. Returns `false` if
+    /// no provider payment is in progress, in which case the caller expires the hold.
     pub(in crate::shard) fn run_out_of_time(
         &mut self,
         at: LogTime,
@@ -42,7 +43,7 @@ impl Step<'_> {
 
     fn change_last(&mut self, slot: Slot, attempt: u8, change: impl FnOnce(&mut Try)) {
         self.change_try(slot, attempt, change);
-        // The change may have left the timer as it was, and it was taken off.
+        // The timer was disarmed, and the change re-arms it only if the deadline moved.
         if let Some(due) = self.shard.ends_at(slot) {
             self.shard.timers.disarm(due, slot);
             self.shard.timers.arm(due, slot);
@@ -50,8 +51,8 @@ impl Step<'_> {
     }
 }
 
-/// What was never confirmed is dead; the rest is to be undone. What is being undone already is unsettled once its units
-/// are given back; what is being compensated goes on.
+/// Moves an active attempt to `undo`, or to `Dead` if it has no intent. A cancelling attempt also moves to
+/// `undo`. A compensation continues unchanged.
 fn out_of_time(one: &mut Try, undo: Stage) {
     if one.is_active() {
         let stage = if one.intent.is_some() { undo } else { Stage::Dead };

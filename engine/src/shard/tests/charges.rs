@@ -1,4 +1,4 @@
-//! Orders and their money that do not agree: the audit finds it.
+//! Tests that the audit detects mismatches between orders and payments.
 
 use super::*;
 use crate::snapshot::{Fault, Mismatch, PaymentAudit};
@@ -11,28 +11,28 @@ fn audit(shard: &Shard) -> PaymentAudit {
 }
 
 fn change(shard: &mut Shard, number: u64, change: impl FnOnce(&mut Order)) {
-    let slot = shard.orders.find(order(number)).expect("it is there");
+    let slot = shard.orders.find(order(number)).expect("the order exists");
     shard.orders.change(slot, change);
 }
 
 fn go(shard: &mut Shard, number: u64, stage: Stage) {
-    shard.sagas.change(reservation(number), |saga| saga.tries[0].go(stage)).expect("it is there");
+    shard.sagas.change(reservation(number), |saga| saga.tries[0].go(stage)).expect("the saga exists");
 }
 
-/// Breaks the shard, and finds just these faults of order or reservation `number`.
+/// Corrupts the shard and asserts that the audit reports exactly `expected` for reservation `number`.
 fn finds(breaking: impl FnOnce(&mut Shard), number: u64, expected: &[Fault]) {
     let mut shard = paid_shard();
     assert!(audit(&shard).is_sound(), "{:?}", audit(&shard));
     breaking(&mut shard);
     let found = audit(&shard);
     assert!(!found.is_sound());
-    // The first two are no orders yet.
+    // Reservations 1 and 2 have no order yet.
     let order = (number > 2).then(|| order(number));
     let mismatch = |&fault| Mismatch { reservation: reservation(number), order, fault };
     assert_eq!(found.mismatches.first, expected.iter().map(mismatch).collect::<Vec<_>>());
     assert_eq!(found.mismatches.count, expected.len() as u64);
-    let other = "other".parse().expect("well formed");
-    assert!(shard.capture().audit_payments(Some(&other)).is_sound(), "it is no other product's fault");
+    let other = "other".parse().expect("valid id");
+    assert!(shard.capture().audit_payments(Some(&other)).is_sound(), "other products are unaffected");
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn money_that_is_held_for_good_and_made_no_order() {
 fn a_second_payment_that_was_taken_beside_the_orders() {
     let twice = |shard: &mut Shard| {
         let taken = |saga: &mut crate::state::saga::Saga| saga.tries.push(saga.tries[0].clone());
-        shard.sagas.change(reservation(4), taken).expect("it is there");
+        shard.sagas.change(reservation(4), taken).expect("the saga exists");
     };
     finds(twice, 4, &[Fault::NoOrder]);
 }
@@ -67,7 +67,7 @@ fn money_that_is_still_to_be_taken_and_whose_payment_is_forgotten() {
     finds(forgotten, 3, &[Fault::OtherCapture]);
     let mut shard = paid_shard();
     shard.sagas.remove(reservation(4));
-    assert!(audit(&shard).is_sound(), "what is taken needs no payment any more");
+    assert!(audit(&shard).is_sound(), "a captured order needs no saga");
 }
 
 #[test]
@@ -79,14 +79,16 @@ fn an_order_that_is_cancelled_though_its_money_was_taken() {
     finds(|shard| change(shard, 4, cancelled), 4, &[Fault::TakenForNothing]);
     let mut shard = paid_shard();
     change(&mut shard, 4, |order| order.status = OrderStatus::Cancelled);
-    assert!(audit(&shard).is_sound(), "all of it is on its way back");
+    assert!(audit(&shard).is_sound(), "the full amount is being refunded");
 }
 
 #[test]
 fn an_order_that_stands_though_its_money_could_not_be_taken() {
     let failed = |shard: &mut Shard| {
         go(shard, 3, Stage::Unsettled);
-        change(shard, 3, |order| order.charge.as_mut().expect("it has one").capture = Capture::Failed);
+        change(shard, 3, |order| {
+            order.charge.as_mut().expect("the order has a charge").capture = Capture::Failed
+        });
     };
     finds(failed, 3, &[Fault::NothingTaken]);
 }
@@ -103,7 +105,7 @@ fn refunds_that_do_not_add_up() {
         4,
         &[Fault::RefundedTooMuch, Fault::OtherRefunds],
     );
-    let nothing = |order: &mut Order| order.charge.as_mut().expect("it has one").refunding = 0;
+    let nothing = |order: &mut Order| order.charge.as_mut().expect("the order has a charge").refunding = 0;
     finds(|shard| change(shard, 4, nothing), 4, &[Fault::OtherRefunds]);
     let early = [Fault::RefundedTooEarly, Fault::OtherRefunds];
     finds(|shard| change(shard, 3, |order| order.refunded = 1), 3, &early);
@@ -122,7 +124,7 @@ fn refunds_that_were_made_outside_are_added_up_too() {
 #[test]
 fn an_open_alarm_is_listed_and_no_mismatch() {
     let mut shard = paid_shard();
-    let failed = report(3, Finding::CaptureFailed("expired".parse().expect("well formed")));
+    let failed = report(3, Finding::CaptureFailed("expired".parse().expect("valid code")));
     apply(&mut shard, START, vec![failed]);
     let found = audit(&shard);
     assert!(found.is_sound());
@@ -130,7 +132,7 @@ fn an_open_alarm_is_listed_and_no_mismatch() {
     let alarm = &found.alarms.capture_failed.first[0];
     assert_eq!((alarm.reservation, alarm.attempt, &alarm.product), (reservation(3), 1, &product()));
     assert_eq!(alarm.intent.as_deref(), Some("pi-3"));
-    let other = "other".parse().expect("well formed");
+    let other = "other".parse().expect("valid id");
     let of_other = shard.capture().audit_payments(Some(&other));
-    assert_eq!(of_other.alarms.counts(), Alarms::default(), "it is no other product's alarm");
+    assert_eq!(of_other.alarms.counts(), Alarms::default(), "other products have no alarms");
 }

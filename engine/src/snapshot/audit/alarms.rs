@@ -1,4 +1,4 @@
-//! The open alarms one by one, so that somebody can look at each.
+//! Lists the individual open alarms for operators.
 
 use bincode::{Decode, Encode};
 
@@ -9,34 +9,34 @@ use crate::vocabulary::id::ReservationId;
 use crate::vocabulary::text::{IntentId, ProductId};
 use crate::vocabulary::view::Alarms;
 
-/// A payment that somebody has to look at.
+/// A payment that needs an operator's attention.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct OpenAlarm {
-    /// Of which reservation.
+    /// The reservation.
     pub reservation: ReservationId,
-    /// Which try to pay it, from 1.
+    /// The payment attempt number, starting at 1.
     pub attempt: u8,
-    /// Of which product.
+    /// The product.
     pub product: ProductId,
-    /// What the provider calls it.
+    /// The provider's payment intent.
     pub intent: Option<IntentId>,
 }
 
-/// The open alarms of each kind of [`Alarms`]. A payment can be in more than one.
+/// The open alarms for each kind in [`Alarms`]. A payment can appear in several lists.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct OpenAlarms {
-    /// Payments whose units were given back, and of which it is not known that they are dead.
+    /// Payments whose units were released but whose intent is not confirmed as cancelled.
     pub unsettled: First<OpenAlarm>,
-    /// Payments that were taken although they were to be cancelled, and whose money is not back yet.
+    /// Payments that were captured although they should have been cancelled, and are not yet refunded.
     pub compensating: First<OpenAlarm>,
-    /// Orders whose money was held and could not be taken.
+    /// Orders whose capture failed.
     pub capture_failed: First<OpenAlarm>,
-    /// Orders whose units went back on sale with a refund that the bank returned later.
+    /// Restocked orders whose refund the bank later returned.
     pub refund_returned: First<OpenAlarm>,
 }
 
 impl OpenAlarms {
-    /// How many there are of each kind.
+    /// Returns the count of each kind.
     pub fn counts(&self) -> Alarms {
         Alarms {
             unsettled: self.unsettled.count,
@@ -46,7 +46,7 @@ impl OpenAlarms {
         }
     }
 
-    /// Adds those of another shard.
+    /// Adds the alarms of another shard.
     pub fn append(&mut self, others: OpenAlarms) {
         self.unsettled.append(others.unsettled);
         self.compensating.append(others.compensating);
@@ -54,7 +54,7 @@ impl OpenAlarms {
         self.refund_returned.append(others.refund_returned);
     }
 
-    /// An order of `product`.
+    /// Adds the order's returned-refund alarm, if it has one.
     pub(super) fn add_order(&mut self, order: &Order, product: &ProductId) {
         if let Some(charge) = order.charge.as_ref().filter(|_| order.refund_returned()) {
             let (product, intent) = (product.clone(), Some(charge.intent.clone()));
@@ -63,10 +63,10 @@ impl OpenAlarms {
         }
     }
 
-    /// The payments of a reservation of `product`.
+    /// Adds the alarms of each payment attempt in `saga`.
     pub(super) fn add_saga(&mut self, saga: &Saga, product: &ProductId) {
         for (attempt, one) in saga.numbered() {
-            // A refund that was returned is told by the order, which outlives its payment.
+            // Returned refunds are reported from the order, which outlives its saga.
             let Alarms { unsettled, compensating, capture_failed, refund_returned: _ } = one.alarms();
             let kinds = [
                 (unsettled, &mut self.unsettled),

@@ -1,4 +1,4 @@
-//! Orders against charges: whether what the state says of the money agrees with itself.
+//! Checks that orders, charges and refunds are consistent with each other.
 
 use std::collections::BTreeMap;
 
@@ -14,46 +14,46 @@ use crate::vocabulary::id::{OrderId, ReservationId};
 use crate::vocabulary::text::ProductId;
 use crate::vocabulary::view::{self, OrderStatus, RefundStatus};
 
-/// What the money of one replica comes to, beside the counts.
+/// The result of one replica's payment audit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct PaymentAudit {
-    /// What somebody has to look at. It is known, and being put right: no fault of the state.
+    /// Known payment problems that need attention. They do not indicate an inconsistent state.
     pub alarms: OpenAlarms,
-    /// Where the state does not agree with itself, which never happens.
+    /// Inconsistencies in the state. Any entry indicates a bug.
     pub mismatches: First<Mismatch>,
 }
 
-/// An order and its money do not agree.
+/// An inconsistency between an order and its payment.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Mismatch {
-    /// The reservation that was paid.
+    /// The reservation.
     pub reservation: ReservationId,
-    /// The order that it became, if it did.
+    /// The order, if one exists.
     pub order: Option<OrderId>,
-    /// In what they do not agree.
+    /// The kind of inconsistency.
     pub fault: Fault,
 }
 
-/// In what an order and its money do not agree.
+/// The kind of a [`Mismatch`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum Fault {
-    /// Money is held or was taken for good, and no order has it for its charge.
+    /// An authorized or captured payment is not the charge of any order.
     NoOrder,
-    /// The order tells otherwise of the capture than the payment does, or there is no such payment.
+    /// The order's capture status differs from the payment's, or the payment is missing.
     OtherCapture,
-    /// The money was taken, the order is cancelled, and not all of it is back or on its way.
+    /// The order is cancelled, but its captured amount is not fully refunded or being refunded.
     TakenForNothing,
-    /// The money could not be taken, and the order stands.
+    /// The capture failed, but the order is not cancelled.
     NothingTaken,
-    /// More is back or on its way than was paid.
+    /// Succeeded and pending refunds exceed the amount paid.
     RefundedTooMuch,
-    /// Something went back of money that was not taken.
+    /// The order has a refunded amount but was not captured.
     RefundedTooEarly,
-    /// What is back or on its way is not what the refunds add up to.
+    /// The order's refund totals differ from the sum of its refunds.
     OtherRefunds,
 }
 
-/// What an order's refunds add up to, in minor units.
+/// The sums of an order's refunds, in minor units.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 struct Refunds {
     back: u64,
@@ -61,15 +61,15 @@ struct Refunds {
 }
 
 impl PaymentAudit {
-    /// Whether every order agrees with its money. Alarms may be open.
+    /// Returns whether there are no mismatches. Alarms may still be open.
     pub fn is_sound(&self) -> bool {
         self.mismatches.count == 0
     }
 }
 
 impl Capture {
-    /// Holds the orders of one product, or of all, against their charges and refunds, and lists the open alarms. Cost:
-    /// O(all records), and for each that has to do with a payment by the provider O(log of those).
+    /// Checks the orders of one product, or of all, against their charges and refunds, and lists the open
+    /// alarms. Cost: O(records), plus O(log n) for each of the n records with a provider payment.
     pub fn audit_payments(&self, product: Option<&ProductId>) -> PaymentAudit {
         let is_asked_for = |slot: Slot| product.is_none_or(|product| self.products.at(slot).id == *product);
         let mut audit = PaymentAudit::default();
@@ -98,7 +98,7 @@ impl Capture {
         audit
     }
 
-    /// Whether a try holds money for good that is not the charge of its order.
+    /// Returns whether an authorized or captured attempt is not the charge of the reservation's order.
     fn lacks_order(&self, reservation: &Reservation, attempt: u8, one: &Try) -> bool {
         let charge = self.order_of(reservation).and_then(|order| order.charge.as_ref());
         let is_its =
@@ -137,8 +137,8 @@ fn faults(order: &Order, charge: &Charge, saga: Option<&&Saga>) -> impl Iterator
     faults.into_iter().filter_map(|(is_so, fault)| is_so.then_some(fault))
 }
 
-/// Whether a charge says of the capture what its payment says. A payment is forgotten once nothing can come of it: not
-/// while its money is still to be taken.
+/// Returns whether a charge's capture status matches its payment attempt. Closed sagas are purged, so a
+/// missing saga is valid unless the capture is pending.
 fn agrees(charge: &Charge, saga: Option<&&Saga>) -> bool {
     let Some(saga) = saga else { return charge.capture != view::Capture::Pending };
     let stage = saga.get(charge.attempt).map(|one| &one.stage);

@@ -1,16 +1,16 @@
-//! The first of many: what is shown where all would be without bound.
+//! A bounded sample of a potentially large result set.
 
 use bincode::{Decode, Encode};
 
-/// How many are shown.
+/// Maximum number of items in a [`CappedList`].
 pub const FIRST_MAX: usize = 100;
 
-/// How many there are, and the first [`FIRST_MAX`] of them in their order, whatever the order in which they came.
+/// A total count and the smallest [`CAPPED_LIST_MAX`] items, independent of insertion order.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct First<T> {
-    /// How many there are.
+    /// The total number of items added.
     pub count: u64,
-    /// The first of them, in order.
+    /// The smallest items, sorted.
     pub first: Vec<T>,
 }
 
@@ -21,13 +21,13 @@ impl<T> Default for First<T> {
 }
 
 impl<T: Ord> First<T> {
-    /// Counts one more, and keeps it if it is among the first.
+    /// Counts `item`, and keeps it if it is among the smallest.
     pub fn add(&mut self, one: T) {
         self.count = self.count.saturating_add(1);
         self.keep(one);
     }
 
-    /// Adds those of another replica or shard.
+    /// Merges the list of another replica or shard.
     pub fn append(&mut self, others: First<T>) {
         self.count = self.count.saturating_add(others.count);
         others.first.into_iter().for_each(|one| self.keep(one));

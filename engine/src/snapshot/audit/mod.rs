@@ -1,5 +1,5 @@
-//! The self-audit of one replica: every product's books against a recount of its reservations and orders, and every
-//! order against its charge.
+//! The self-audit of one replica: checks each product's stock against a recount of its reservations and
+//! orders, and each order against its charge.
 
 mod alarms;
 mod charges;

@@ -1,4 +1,4 @@
-//! A recount of payments by the provider: how many stand where, and what they come to.
+//! Recounts provider payments by status and amount.
 
 use bincode::{Decode, Encode};
 
@@ -8,29 +8,29 @@ use crate::state::order::{Charge, Order};
 use crate::state::refund::Payout;
 use crate::vocabulary::view::{self, Alarms, RefundStatus, ReservationStatus};
 
-/// How many payments by the provider stand where. Orders and refunds that were paid outside are not among them.
+/// Counts and totals of provider payments. External payments and their refunds are excluded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Payments {
-    /// Orders whose money is held and about to be taken.
+    /// Orders that are authorized and await capture.
     pub pending: u64,
-    /// Orders whose money was taken.
+    /// Captured orders.
     pub captured: u64,
-    /// Orders whose money could not be taken.
+    /// Orders whose capture failed.
     pub failed: u64,
-    /// Reservations that are being paid.
+    /// Reservations with a payment in progress.
     pub paying: u64,
-    /// Refunds that did not arrive yet.
+    /// Pending refunds.
     pub refunds_pending: u64,
-    /// Refunds that failed, also where another was made since.
+    /// Failed refunds, including those that were retried since.
     pub refunds_failed: u64,
-    /// What somebody has to look at.
+    /// The alarm counts.
     pub alarms: Alarms,
-    /// What was taken and given back: one for each currency that there are orders in, in the order of their codes.
+    /// The amounts for each currency that has orders, sorted by currency code.
     pub takings: Vec<Takings>,
 }
 
 impl Payments {
-    /// Adds those of another product or shard.
+    /// Adds the statistics of another product or shard.
     pub fn add(&mut self, others: &Payments) {
         let counts = [
             (&mut self.pending, others.pending),
@@ -65,7 +65,8 @@ impl Payments {
 }
 
 impl Capture {
-    /// The payments of each product, in the order of the slots: products are never removed, so a slot is a place.
+    /// Returns each product's statistics, indexed by slot. Products are never removed, so their slots have no
+    /// gaps.
     pub(super) fn recount_payments(&self) -> Vec<Payments> {
         let mut all = self.products.iter().map(|_| Payments::default()).collect::<Vec<_>>();
         for (reservation, saga) in self.paid_by_provider() {

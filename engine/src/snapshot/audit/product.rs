@@ -1,4 +1,4 @@
-//! A recount of units: every product's books against its reservations and orders.
+//! Checks each product's stock counters against a recount of its reservations and orders.
 
 use bincode::{Decode, Encode};
 
@@ -7,27 +7,27 @@ use crate::snapshot::Capture;
 use crate::vocabulary::product::Stock;
 use crate::vocabulary::text::ProductId;
 
-/// A product's books, and what a recount of every record gives.
+/// A product's stock counters and the result of the recount.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ProductAudit {
-    /// Which one.
+    /// The product.
     pub product: ProductId,
-    /// Its books.
+    /// The recorded stock counters.
     pub stock: Stock,
     /// Units in live reservations.
     pub counted_held: u64,
-    /// Units in orders, but for those that went back on sale.
+    /// Units in orders that were not restocked.
     pub counted_sold: u64,
-    /// How many orders there are.
+    /// The number of orders.
     pub orders: u64,
-    /// Whether it is frozen.
+    /// Whether the product is frozen.
     pub frozen: bool,
-    /// Its payments by the provider.
+    /// The product's provider payments.
     pub payments: Payments,
 }
 
 impl ProductAudit {
-    /// Whether the books add up, and agree with the recount.
+    /// Returns whether the counters add up, match the recount, and the product is not frozen.
     pub fn is_sound(&self) -> bool {
         crate::state::stock::check(&self.stock).is_ok()
             && self.counted_held == self.stock.held
@@ -37,8 +37,8 @@ impl ProductAudit {
 }
 
 impl Capture {
-    /// Recounts one product, or all of them in the order of their ids. Cost: O(all records), and for each that has to do
-    /// with a payment by the provider O(log of those).
+    /// Recounts one product, or all products in id order. Cost: O(records), plus O(log n) for each of the n
+    /// records with a provider payment.
     pub fn audit(&self, product: Option<&ProductId>) -> Vec<ProductAudit> {
         let audits = self.products.iter().map(|product| ProductAudit {
             product: product.id.clone(),
@@ -60,7 +60,7 @@ impl Capture {
         audits
     }
 
-    /// Products are never removed, so the slot is the place among them.
+    /// `audits` is indexed by slot. Products are never removed, so their slots have no gaps.
     fn recount_units(&self, audits: &mut [ProductAudit]) {
         for reservation in self.reservations.iter().filter(|reservation| reservation.status.is_live()) {
             let audit = &mut audits[reservation.product as usize];

@@ -1,4 +1,4 @@
-//! What the provider took for a product's orders and gave back, by currency.
+//! Captured and refunded amounts per currency.
 
 use bincode::{Decode, Encode};
 
@@ -6,23 +6,22 @@ use crate::state::order::{Charge, Order};
 use crate::vocabulary::money::Currency;
 use crate::vocabulary::view::Capture;
 
-/// What the provider took for orders, to be compared with its own books.
+/// Provider payment totals in one currency, for comparison with the provider's ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Takings {
-    /// In which currency; the amounts are in its minor units.
+    /// The currency. All amounts are in its minor units.
     pub currency: Currency,
-    /// Authorized, and about to be captured.
+    /// Authorized and awaiting capture.
     pub pending: u64,
     /// Captured.
     pub captured: u64,
-    /// Given back of what was captured, so that it arrived.
+    /// Successfully refunded.
     pub refunded: u64,
-    /// On its way back.
+    /// In pending refunds.
     pub refunding: u64,
 }
 
 impl Takings {
-    /// Those of one order.
     pub(super) fn of(order: &Order, charge: &Charge) -> Takings {
         let amount = |is: Capture| if charge.capture == is { order.amount } else { 0 };
         Takings {
@@ -34,7 +33,7 @@ impl Takings {
         }
     }
 
-    /// Adds these to `all`, which has one for each currency, in the order of the currencies.
+    /// Adds these totals to `all`, which has one entry per currency, sorted by currency.
     pub(super) fn add_to(&self, all: &mut Vec<Takings>) {
         match all.binary_search_by_key(&self.currency, |one| one.currency) {
             Ok(place) => all[place].add(self),
