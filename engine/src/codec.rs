@@ -119,8 +119,7 @@ pub fn encoded_len<T: Encode>(value: &T) -> usize {
     size.bytes_written
 }
 
-/// Appends to a `Vec` directly. bincode's own writer goes through `io::Write` and checks for errors that
-/// cannot occur.
+/// Appends to a `Vec` without the `io::Write` error checks of bincode's own writer.
 struct Appended<'a>(&'a mut Vec<u8>);
 
 impl Writer for Appended<'_> {

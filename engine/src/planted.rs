@@ -1,5 +1,4 @@
-//! Deliberate bugs, injected one at a time to verify that the simulation and tests detect them. The shipped
-//! binary does not include them.
+//! Deliberate bugs, injected one at a time to verify that tests detect them. Not in the shipped binary.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 

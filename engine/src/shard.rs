@@ -93,8 +93,7 @@ impl Shard {
         }
     }
 
-    /// Sets the newest supported rules version to `version` instead of [`RULES`], so that tests can simulate
-    /// upgrades.
+    /// Overrides [`RULES`] as the newest supported rules version, so that tests can simulate upgrades.
     #[must_use]
     pub fn knowing(self, known: u16) -> Shard {
         Shard { known_rules: known, ..self }
@@ -125,8 +124,7 @@ impl Shard {
         self.sequence
     }
 
-    /// Returns the state hash, which depends only on the state's content. It is maintained incrementally, so
-    /// this is O(1).
+    /// Returns the state hash in O(1). It depends only on the content and is maintained incrementally.
     pub fn hash(&self) -> u64 {
         scalars(self.now, self.rules, self.secret, self.sequence).wrapping_add(self.digest.sum())
     }

@@ -11,8 +11,7 @@ use crate::vocabulary::text::ProductId;
 pub enum Next {
     /// Read this lane linearizably and pass the view to [`Rebalancer::on_read`].
     Read(u16),
-    /// Propose the command at this lane, retry until the outcome is known, and pass it to
-    /// [`Rebalancer::on_outcome`].
+    /// Propose the command at this lane until its outcome is known, then call [`Rebalancer::on_outcome`].
     Propose(u16, Command),
     /// The home lane had enough units when it was last read: retry the attempt.
     Room,
@@ -106,8 +105,7 @@ impl Seeker {
         self.phase = match step {
             Step::Send if is_done => Phase::Move(transfer.clone(), Step::Receive),
             Step::Receive if is_done => Phase::Move(transfer.clone(), Step::Settle),
-            // The transfer is settled, or another rebalancer took the units or sent it first. Read all lanes
-            // again.
+            // Settled, or another rebalancer took the units or sent the transfer first. Read again.
             _ => Phase::anew(None),
         };
     }

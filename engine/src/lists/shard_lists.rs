@@ -56,8 +56,7 @@ impl ShardLists {
     }
 }
 
-/// Updates an id-to-slot map from `old` to `new`. An id that left its slot is removed unless it already maps
-/// to another slot.
+/// Updates an id-to-slot map. An id that left its slot is removed unless it already maps to another.
 fn renew<K: Ord + Clone, T>(
     places: &mut BTreeMap<K, Slot>,
     old: &Frozen<T>,

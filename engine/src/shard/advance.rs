@@ -76,8 +76,7 @@ impl Shard {
 }
 
 impl Step<'_> {
-    /// Times out the holds and payments due at `at`. They are sorted by id because slots differ between
-    /// replicas.
+    /// Times out the holds and payments due at `at`, in id order because slots differ between replicas.
     fn end_holds(&mut self, at: LogTime) {
         let id = |slot: Slot| self.shard.reservations.at(slot).id;
         let mut due = self.shard.timers.at(at).map(|slot| (id(slot), slot)).collect::<Vec<_>>();

@@ -16,12 +16,10 @@ impl Step<'_> {
         self.shard.timers.check(ends_at, slot)
     }
 
-    /// Makes a hold's units available again.
     pub(crate) fn free_units(&mut self, slot: Slot) -> Result<(), Broken> {
         self.move_units(slot, Pool::Available)
     }
 
-    /// Marks a hold's units as sold.
     pub(crate) fn sell_units(&mut self, slot: Slot) -> Result<(), Broken> {
         self.move_units(slot, Pool::Sold)
     }

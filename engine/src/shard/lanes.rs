@@ -6,8 +6,7 @@ use crate::vocabulary::lane::{LaneView, Transfer};
 use crate::vocabulary::text::ProductId;
 
 impl Shard {
-    /// Returns this shard's lane of a product, or `None` if the product is unknown or not split into lanes.
-    /// Cost: O(lanes).
+    /// Returns this shard's lane of a product in O(lanes), or `None` if it is unknown or has no lanes.
     pub fn lane(&self, product: &ProductId) -> Option<LaneView> {
         let slot = self.products.find(self.secret.as_ref()?, product)?;
         let product = self.products.at(slot);

@@ -150,8 +150,7 @@ impl Shard {
         self.memory.add(record);
     }
 
-    /// Releases everything that an expired idempotency record references. The record must already be out of
-    /// the store.
+    /// Releases the references of an expired idempotency record that was just removed from the store.
     pub(crate) fn forget(&mut self, record: &Record) {
         self.digest.subtract(self.record_digest(record));
         if record.act == Act::Kept {

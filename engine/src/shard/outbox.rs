@@ -37,8 +37,7 @@ impl Shard {
         self.outbox.behind(cursor, most).map_err(|_| NotTold::Behind)
     }
 
-    /// Returns the oldest cursor after which all events are retained. With an empty outbox, this is the
-    /// newest sequence.
+    /// Returns the oldest cursor that is still readable, or the newest sequence if the outbox is empty.
     pub fn kept_behind(&self) -> u64 {
         self.outbox.first().map_or(self.sequence, |first| first.saturating_sub(1))
     }

@@ -33,8 +33,7 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// Creates a claim. `buyer` is the keyed hash of the buyer's id, and `group` is set if the product has a
-    /// group limit.
+    /// `buyer` is the keyed hash of the buyer's id. `group` is set if the product has a group limit.
     pub(super) fn new(units: u32, product: Slot, group: Option<u32>, buyer: u64) -> Claim {
         let named = |kind: u64, number: u32| keyed::of_random(kind << 32 | u64::from(number));
         let by_buyer = |of: u64| keyed::of_random(buyer ^ of);

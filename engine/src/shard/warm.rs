@@ -14,8 +14,7 @@ use crate::vocabulary::id::ReservationId;
 use crate::vocabulary::idempotency::Fingerprint;
 use crate::vocabulary::outcome::{Done, Outcome};
 
-/// Minimum number of buyers at which prefetching starts. Smaller states fit in the CPU caches, where it only
-/// adds cost.
+/// Minimum number of buyers for prefetching. Smaller states fit in the CPU caches and gain nothing.
 const CROWD: usize = 16_384;
 
 type Slots = SmallVec<[Slot; AHEAD]>;

@@ -58,7 +58,6 @@ impl Capture {
             .map(|section| codec::encode_with_room(&section, CHUNK_BYTES))
     }
 
-    /// Returns the section of consumer cursors, if there are any consumers.
     fn consumers(&self) -> impl Iterator<Item = Section> + use<> {
         let consumers = self.outbox.consumers().iter().map(|(name, &sequence)| (name.clone(), sequence));
         let consumers: Vec<_> = consumers.collect();
@@ -71,7 +70,6 @@ impl Capture {
         pages.into_iter().map(|page| Section::Outbox(vec![OutboxPage::clone(&page)]))
     }
 
-    /// Returns the lane sections for multi-lane products.
     fn lanes(&self, places: &Arc<Places>) -> impl Iterator<Item = Section> + use<> {
         let places = Arc::clone(places);
         of_some(self.products.pages.clone(), 8, Section::Lanes, move |slot, product: &Product| {
@@ -80,7 +78,6 @@ impl Capture {
         })
     }
 
-    /// Returns the charge sections for orders paid through the provider.
     fn charges(&self, places: &Arc<Places>) -> impl Iterator<Item = Section> + use<> {
         let places = Arc::clone(places);
         of_some(self.orders.pages.clone(), 16, Section::Charges, move |slot, order: &Order| {
@@ -89,7 +86,6 @@ impl Capture {
         })
     }
 
-    /// Returns the sections with the provider-side state of refunds.
     fn payouts(&self, places: &Arc<Places>) -> impl Iterator<Item = Section> + use<> {
         let places = Arc::clone(places);
         of_some(self.refunds.pages.clone(), 16, Section::Payouts, move |slot, refund: &Refund| {

@@ -142,8 +142,7 @@ pub(super) struct MemoryRow {
     pub(super) act: Act,
 }
 
-/// The record counts and the state hash. Kinds added after the first release have no count, and the hash
-/// covers them.
+/// The record counts and the state hash. Kinds added later are covered only by the hash.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
 pub(super) struct End {
     pub(super) counts: Counts,

@@ -1,5 +1,4 @@
-//! Index of the sagas and refunds that have pending provider tasks. It is derived from the records and not
-//! part of snapshots.
+//! Index of the sagas and refunds with pending tasks. Derived from the records, and not in snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -54,8 +53,7 @@ impl Agenda {
         self.ends.iter().map(|&(at, _)| at)
     }
 
-    /// Removes the earliest expiry that is due by `now`, and returns its reservation after marking it as
-    /// changed.
+    /// Removes the earliest expiry due by `now`, marks its reservation as changed, and returns it.
     pub(crate) fn take_end(&mut self, now: LogTime) -> Option<ReservationId> {
         self.ends.first().filter(|(at, _)| *at <= now)?;
         let (_, reservation) = self.ends.pop_first()?;

@@ -13,7 +13,6 @@ use crate::vocabulary::text::BuyerId;
 /// A buyer's counters, derived from the records that refer to the buyer.
 #[derive(Default)]
 struct Counts {
-    /// The keyed hash of the buyer's id.
     hash: u64,
     /// The number of records that refer to the buyer. At zero, the buyer is removed.
     uses: u32,
@@ -36,7 +35,6 @@ impl Buyers {
         self.index.find(hash, |slot| &**self.names.at(slot) == id)
     }
 
-    /// Prefetches for [`Buyers::find`].
     pub(crate) fn warm(&self, hashes: impl Iterator<Item = u64>) {
         self.index.warm(hashes);
     }
@@ -60,8 +58,7 @@ impl Buyers {
         }
     }
 
-    /// Adds a new buyer. The caller must then add a record that calls [`Buyers::add_ref`], or the buyer
-    /// leaks.
+    /// Adds a new buyer. A call to [`Buyers::add_ref`] must follow, or the buyer leaks.
     pub(crate) fn add(&mut self, hash: u64, id: &BuyerId) -> Slot {
         let slot = self.names.insert(id.clone());
         *self.counts.at_mut(slot) = Counts { hash, ..Counts::default() };
@@ -148,8 +145,7 @@ impl Buyers {
         self.live.iter_back(share.map_or(NONE, |share| share.live))
     }
 
-    /// Iterates over the buyer's live reservations in a group: by product in creation order, then newest
-    /// first.
+    /// Iterates over the buyer's live reservations in a group, by product age and then newest first.
     pub(crate) fn live_of_group(&self, slot: Slot, group: u32) -> impl Iterator<Item = Slot> {
         /// Bounds the scan. Holds on further products are not listed.
         const PRODUCTS_SEEN: usize = 1_000;

@@ -1,5 +1,4 @@
-//! Doubly linked lists of slots. One array of links backs any number of lists, and a slot is in at most one
-//! of them.
+//! Doubly linked lists of slots that share one array of links. A slot is in at most one list.
 
 use super::chunks::Chunks;
 use super::{NONE, Slot};
@@ -17,15 +16,13 @@ impl Default for Link {
     }
 }
 
-/// The links of many lists. The owner of a list stores its first slot, or [`NO_SLOT`] if it is empty. All
-/// updates are O(1).
+/// Lists with O(1) updates. A list's owner stores its first slot, or [`NO_SLOT`] if it is empty.
 #[derive(Default)]
 pub(crate) struct Chain {
     links: Chunks<Link>,
 }
 
 impl Chain {
-    /// Appends `slot` to the list.
     pub(crate) fn push(&mut self, first: &mut Slot, slot: Slot) {
         if *first == NONE {
             *self.links.at_mut(slot) = Link { previous: slot, next: slot };
@@ -56,7 +53,6 @@ impl Chain {
         }
     }
 
-    /// Prefetches the link of `slot`.
     pub(crate) fn warm(&self, slot: Slot) {
         std::hint::black_box(self.link(slot).next);
     }
@@ -66,7 +62,6 @@ impl Chain {
         self.link(slot).next != NONE
     }
 
-    /// Iterates from first to last.
     pub(crate) fn iter(&self, first: Slot) -> impl Iterator<Item = Slot> {
         std::iter::successors((first != NONE).then_some(first), move |&slot| {
             let next = self.link(slot).next;
@@ -74,7 +69,6 @@ impl Chain {
         })
     }
 
-    /// Iterates from last to first.
     pub(crate) fn iter_back(&self, first: Slot) -> impl Iterator<Item = Slot> {
         let last = if first == NONE { None } else { Some(self.link(first).previous) };
         std::iter::successors(last, move |&slot| (slot != first).then(|| self.link(slot).previous))

@@ -51,7 +51,6 @@ impl<T> Directory<T> {
         self.groups.get(place / GROUP)?.pages[place % GROUP].as_deref()
     }
 
-    /// Appends a page.
     pub(crate) fn push(&mut self, page: Page<T>) {
         let place = self.len + self.gone;
         if place / GROUP == self.groups.len() {
@@ -61,7 +60,6 @@ impl<T> Directory<T> {
         self.len += 1;
     }
 
-    /// Removes the first page, if any.
     pub(crate) fn pop_front(&mut self) {
         let Some(first) = self.groups.front_mut().filter(|_| self.len > 0) else { return };
         Arc::make_mut(first).pages[self.gone] = None;

@@ -1,5 +1,4 @@
-//! Hash functions for the indexes. Client-controlled input is keyed with the shard's secret to prevent hash
-//! flooding.
+//! Index hash functions. Client input is keyed with the shard's secret to prevent hash flooding.
 
 use std::hash::Hasher;
 

@@ -43,8 +43,7 @@ impl Lane {
     }
 }
 
-/// Returns a lane's share of `stock`: an even split, with one extra unit for each of the first `stock %
-/// lanes` lanes.
+/// Returns a lane's even share of `stock`. The first lanes each get one unit of the remainder.
 pub(crate) fn share(stock: u64, lanes: u16, lane: u16) -> u64 {
     let lanes = u64::from(lanes.max(1));
     stock / lanes + u64::from(u64::from(lane) < stock % lanes)

@@ -69,8 +69,7 @@ pub(crate) enum Subject {
     Kept,
 }
 
-/// One idempotency record. Its slots stay valid, because the objects that they refer to are retained at least
-/// as long.
+/// A recorded result. Its slots stay valid because their objects are retained at least as long.
 #[derive(Clone)]
 pub(crate) struct Record {
     pub(crate) key: Fingerprint,
@@ -121,7 +120,6 @@ impl Memory {
         self.records.get(self.index.find(keyed::of_scope(scope), is_it)?)
     }
 
-    /// Prefetches for [`IdempotencyStore::find`].
     pub(crate) fn warm<'a>(&self, scopes: impl Iterator<Item = &'a [u8; 16]>) {
         self.index.warm(scopes.map(keyed::of_scope));
     }

@@ -132,7 +132,6 @@ impl Order {
     }
 }
 
-/// All orders of a shard.
 #[derive(Default)]
 pub(crate) struct Orders {
     pages: Pages<Order>,
@@ -169,7 +168,6 @@ impl Orders {
         slot
     }
 
-    /// Returns the number of restocked orders with a returned refund.
     pub(crate) fn refunds_returned(&self) -> u64 {
         self.refunds_returned
     }

@@ -76,7 +76,6 @@ struct Kept {
     digest: u64,
 }
 
-/// The outbox of a shard.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outbox {
     pages: VecDeque<Kept>,
@@ -105,8 +104,7 @@ impl Outbox {
         (digest_of_consumer(consumer, sequence), lost.wrapping_add(self.drop_what_all_have()))
     }
 
-    /// Removes a consumer. Returns the digest to subtract from the state hash, or `None` if the consumer is
-    /// unknown.
+    /// Removes a consumer, if it exists. Returns the digest to subtract from the state hash.
     pub(crate) fn remove(&mut self, consumer: &ConsumerName) -> Option<u64> {
         let sequence = self.consumers.remove(consumer)?;
         Some(digest_of_consumer(consumer, sequence).wrapping_add(self.drop_what_all_have()))
@@ -157,7 +155,6 @@ impl Outbox {
         digest
     }
 
-    /// Returns whether `page` directly follows the last page.
     pub(crate) fn follows(&self, page: &Page) -> bool {
         self.pages.back().is_none_or(|last| last.page.end() == page.first)
     }

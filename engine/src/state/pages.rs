@@ -6,8 +6,7 @@ use super::Slot;
 use super::directory::Directory;
 use super::page::{PAGE, Page, place};
 
-/// A slab of records with stable slots. Free slots are reused, lowest page first, which keeps the records
-/// dense.
+/// A slab of records with stable slots. Free slots are reused lowest page first, to stay dense.
 pub(crate) struct Pages<T> {
     pages: Directory<T>,
     with_vacancy: BTreeSet<usize>,
@@ -124,8 +123,7 @@ impl<T> Frozen<T> {
         pages.flat_map(|(first, page)| page.numbered().map(move |(offset, record)| (first + offset, record)))
     }
 
-    /// Iterates over the records that may differ from `old`, as (slot, old, new): all records in pages that
-    /// are not shared.
+    /// Iterates over all records in pages that are not shared with `old`, as (slot, old, new).
     pub(crate) fn changes<'a>(
         &'a self,
         old: &'a Frozen<T>,

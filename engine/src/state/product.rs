@@ -165,8 +165,7 @@ impl Products {
         self.pages.len()
     }
 
-    /// Finds a product with one keyed hash and one lookup, or with neither if it is the one that changed
-    /// last.
+    /// Finds a product by id. Skips hashing and lookup for the product that changed last.
     pub(crate) fn find(&self, secret: &[u8; 16], id: &str) -> Option<Slot> {
         let is_it = |slot| &*self.pages.at(slot).id == id;
         self.latest.filter(|&slot| is_it(slot)).or_else(|| self.index.find(keyed::of_text(secret, id), is_it))

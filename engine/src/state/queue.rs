@@ -36,7 +36,6 @@ impl<T: Clone> Queue<T> {
         slot
     }
 
-    /// Removes the oldest record.
     pub(crate) fn pop(&mut self) -> Option<(Slot, T)> {
         let slot = self.first;
         let (page, offset) = self.place(slot);

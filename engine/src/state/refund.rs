@@ -95,7 +95,6 @@ impl Refund {
     }
 }
 
-/// All refunds of a shard.
 #[derive(Default)]
 pub(crate) struct Refunds {
     pages: Pages<Refund>,

@@ -39,8 +39,7 @@ impl Reservation {
         self.created_at.after(Span(u64::from(self.hold)))
     }
 
-    /// Returns the final deadline of any payment. It does not depend on the payment mode or on when the
-    /// payment started.
+    /// Returns the final deadline of any payment, whatever its mode or start time.
     pub(crate) fn release_by(&self) -> LogTime {
         self.expires_at().after(EXTERNAL_GRACE)
     }
@@ -119,7 +118,6 @@ impl Reservations {
         self.index.find(keyed::of_random(id.random()), |slot| self.pages.at(slot).id == id)
     }
 
-    /// Prefetches for [`Reservations::find`].
     pub(crate) fn warm(&self, ids: impl Iterator<Item = ReservationId>) {
         self.index.warm(ids.map(|id| keyed::of_random(id.random())));
     }

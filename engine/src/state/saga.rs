@@ -110,8 +110,7 @@ impl Try {
         matches!(self.stage, Queued | Begun | Created | Processing | RequiresAction(_))
     }
 
-    /// Returns the time until which the attempt has a task. Only the recheck of a compensation has a finite
-    /// end.
+    /// Returns the time until which the attempt has a task. It is finite only for a recheck.
     pub(crate) fn open_until(&self) -> Option<LogTime> {
         match self.stage {
             Stage::Captured => None,
@@ -132,8 +131,7 @@ impl Try {
         self.begun_at.map_or(release_by, |begun| begun.after(PAYMENT_WINDOW).min(release_by))
     }
 
-    /// Returns the attempt's alarms, each 0 or 1. The failed-capture alarm clears when a late capture has
-    /// been refunded.
+    /// Returns the attempt's alarms, each 0 or 1. Refunding a late capture clears `capture_failed`.
     pub(crate) fn alarms(&self) -> Alarms {
         let capture_failed = matches!(self.error, Some(PaymentError::CaptureFailed(_)));
         let is_back = self.stage == Stage::Dead && self.compensation.is_some();
@@ -230,7 +228,6 @@ impl Saga {
         PaymentView { status, attempt, pay_by: release_by, next_action: None, error: None }
     }
 
-    /// Returns the sum of the attempts' alarms.
     pub(crate) fn alarms(&self) -> Alarms {
         self.tries.iter().map(Try::alarms).fold(Alarms::default(), Alarms::and)
     }

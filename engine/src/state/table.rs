@@ -57,8 +57,7 @@ impl Table {
         }
     }
 
-    /// Returns the first slot whose tag matches, without comparing the record. If the key is present, this is
-    /// most likely its slot.
+    /// Returns the first slot whose tag matches, without comparing the record. It is usually right.
     pub(crate) fn likely(&self, hash: u64) -> Option<Slot> {
         self.find(hash, |_| true)
     }
@@ -83,8 +82,7 @@ fn tag(hash: u64) -> u16 {
     u16::try_from(hash & 0xffff).unwrap_or(0)
 }
 
-/// Buckets in tag order, with linear probing: an entry whose home bucket is full goes into the next bucket
-/// with space.
+/// Buckets in tag order, with linear probing when an entry's home bucket is full.
 #[derive(Default)]
 struct Part {
     buckets: Box<[Bucket]>,
@@ -170,8 +168,7 @@ struct Bucket {
     tags: [u16; WIDTH],
     slots: [Slot; WIDTH],
     len: u16,
-    /// The number of entries that found this bucket full and are stored further on. Once saturated, it is
-    /// never decremented.
+    /// The number of entries that overflowed past this bucket. Once saturated, it never decreases.
     passed: u16,
 }
 

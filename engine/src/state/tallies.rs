@@ -22,8 +22,7 @@ struct Kept {
 }
 
 impl Tallies {
-    /// Counts a reservation's status change. `from` is `None` for a new reservation, and `to` is `None` for a
-    /// purged one.
+    /// Counts a status change. `from` is `None` for a new reservation, and `to` for a purged one.
     pub(crate) fn move_reservation(
         &mut self,
         product: Slot,

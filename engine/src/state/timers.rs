@@ -16,8 +16,7 @@ struct Bucket {
     count: u32,
 }
 
-/// All reservation timers of a shard. Adding or removing one is O(1), plus a search among the distinct
-/// deadlines.
+/// A shard's reservation timers. Updates are O(1), plus a search among the distinct deadlines.
 pub(crate) struct Timers {
     chain: Chain,
     ends: BTreeMap<LogTime, Bucket>,
@@ -62,7 +61,6 @@ impl Timers {
         if armed { Ok(()) } else { Err(Broken) }
     }
 
-    /// Prefetches the timer of `slot`.
     pub(crate) fn warm(&self, slot: Slot) {
         self.chain.warm(slot);
     }

@@ -117,8 +117,7 @@ impl Command {
         }
     }
 
-    /// Returns the reservation attempt in this command, if any, so that the leader can check it before
-    /// proposing.
+    /// Returns the command's reservation attempt, if any, for the leader to check before proposing.
     pub fn attempt(&self) -> Option<Attempt<'_>> {
         match self {
             Command::Reserve(reserve) => Some(Attempt::from(reserve)),
@@ -146,8 +145,7 @@ impl<'a> From<&'a Reserve> for Attempt<'a> {
 /// Initializes an empty shard.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Found {
-    /// The key for all hashes of client-controlled input. The first leader generates it at random, and all
-    /// replicas share it.
+    /// The key for hashes of client input. Generated at random by the first leader, and replicated.
     pub secret: [u8; 16],
 }
 
@@ -379,8 +377,7 @@ pub struct Pay {
     pub means: Means,
 }
 
-/// Holds units for a buyer and starts a provider payment. If the product needs no payment, creates the order
-/// immediately.
+/// Holds units and starts a provider payment, or orders immediately if no payment is needed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Purchase {
     /// The reservation. Its `purchase` flag is ignored.

@@ -68,8 +68,7 @@ macro_rules! id {
                 u64::from_be_bytes([0, 0, a, b, c, d, e, f])
             }
 
-            /// Returns the random bits. They can serve as a hash because the server generates them, not a
-            /// client.
+            /// Returns the random bits. The server generates them, so they are safe to use as a hash.
             pub fn random(&self) -> u64 {
                 let [.., a, b, c, d, e, f, g, h] = self.0;
                 u64::from_be_bytes([a, b, c, d, e, f, g, h])

@@ -9,8 +9,7 @@ use super::command::Command;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId};
 use super::text::AccountName;
 
-/// An idempotency key with its namespace. The same key from another principal or on another route is
-/// unrelated.
+/// An idempotency key with its namespace. Equal keys of different principals or routes are unrelated.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Scope {
     /// The sender: the buyer, or an operator's role.
@@ -32,8 +31,7 @@ pub struct Fingerprint {
 }
 
 impl Fingerprint {
-    /// Computes the fingerprint of `command` in `scope`. Cost: two hashes and one encoding, well under a
-    /// microsecond.
+    /// Computes the fingerprint with two hashes and one encoding, in well under a microsecond.
     pub fn of(secret: &[u8; 16], scope: &Scope, command: &Command) -> Fingerprint {
         // Concatenate first: the hasher is slow on short writes.
         let mut bytes = Vec::with_capacity(256);

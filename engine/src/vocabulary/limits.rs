@@ -12,8 +12,7 @@ pub const AMOUNT_MAX: u64 = 5_000_000_000;
 pub const HOLD_MAX: Span = Span::from_secs(86_400);
 /// Time after a hold expires during which an external payment in progress can still be confirmed.
 pub const EXTERNAL_GRACE: Span = Span::from_secs(15 * 60);
-/// The same grace period for provider payments. When it ends, the units are released whatever the payment's
-/// state.
+/// The grace period for provider payments. When it ends, the units are released unconditionally.
 pub const PROVIDER_GRACE: Span = EXTERNAL_GRACE;
 /// Time allowed for a provider payment, measured from its first request.
 pub const PAYMENT_WINDOW: Span = Span::from_secs(120);
@@ -27,8 +26,7 @@ pub const NOTICES_KEPT: usize = 16;
 pub const REFUND_WATCH: Span = Span::from_secs(30 * 24 * 3600);
 /// Retention period of idempotency records and final reservations.
 pub const RETENTION: Span = Span::from_secs(24 * 3600);
-/// Maximum idempotency records per buyer. Records are never evicted early, so further keys get
-/// `rate_limited`.
+/// Maximum idempotency records per buyer. None is evicted early, so further keys get `rate_limited`.
 pub const KEYS_PER_BUYER: u32 = 1_000;
 /// Maximum idempotency records per shard for all operators together.
 pub const KEYS_PER_SHARD_OF_OPERATORS: u32 = 100_000;

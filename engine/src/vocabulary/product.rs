@@ -7,8 +7,7 @@ use super::money::Money;
 use super::text::{GroupId, ImageUrl, LongText, Name, ProductId, Sku};
 use super::time::{LogTime, Span};
 
-/// The way a hold becomes an order. Variant order is part of the persistent format: add new variants at the
-/// end.
+/// The way a hold becomes an order. Variant order is persisted: add new variants at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum PaymentMode {
     /// The shop collects the payment itself, then confirms or releases the hold.
@@ -74,8 +73,7 @@ impl ProductFilter {
     }
 }
 
-/// A product's sale status. If several apply, the precedence is: archived, frozen, paused, closed, scheduled,
-/// sold out, open.
+/// A product's sale status. Precedence: archived, frozen, paused, closed, scheduled, sold out, open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ProductStatus {
     /// Before `opens_at`.

@@ -44,8 +44,7 @@ pub struct Task {
     /// The earliest time at which the provider may have seen this attempt or refund. The provider expires
     /// idempotency keys, so a key is not reused more than 23 hours after this time.
     pub since: LogTime,
-    /// The deadline. Tasks run earliest deadline first. [`LogTime::NEVER`] marks a task that must complete
-    /// however late.
+    /// The deadline. The earliest runs first, and [`LogTime::NEVER`] means retry indefinitely.
     pub due: LogTime,
     /// The number of the latest provider event that no poll has followed yet. If set, poll the object
     /// immediately and return the number in [`TaskReport::last_seen_event`].
@@ -57,8 +56,7 @@ pub struct Task {
 /// The provider operation that a [`Task`] requires.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Step {
-    /// Report [`ProviderResult::Started`] before sending the first request, because `pay_by` counts from
-    /// then.
+    /// Report [`ProviderResult::Started`] before the first request, because `pay_by` counts from it.
     Begin,
     /// Create the intent, with manual capture.
     Create {
@@ -137,8 +135,7 @@ pub struct Report {
     pub reservation: ReservationId,
     /// The payment attempt number.
     pub attempt: u8,
-    /// The number of the latest provider event known when the request was sent, or 0. Events up to it count
-    /// as handled.
+    /// The last provider event known when the request was sent, or 0. Events up to it are handled.
     pub noticed: u64,
     /// The observed result.
     pub finding: Finding,

@@ -3,8 +3,7 @@
 use super::money::Currency;
 use super::view::{OrderStatus, ReservationStatus};
 
-/// A product's sales statistics. They are derived from the records, so they are the same on every replica and
-/// after a restart.
+/// A product's sales statistics. Derived from the records, so equal across replicas and restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
     reservations: [u64; 5],
@@ -24,8 +23,7 @@ pub struct Revenue {
 }
 
 impl Tally {
-    /// Returns the number of reservations in `status`. Final reservations are retained, and counted, for a
-    /// day.
+    /// Returns the number of reservations in `status`. Final ones count while retained, for a day.
     pub fn reservations(&self, status: ReservationStatus) -> u64 {
         self.reservations[status as usize]
     }
@@ -60,8 +58,7 @@ impl Tally {
         &mut self.orders[status as usize]
     }
 
-    /// Returns the entry for `currency`, creating it if needed. A product has several only if its price
-    /// changed currency.
+    /// Returns or creates the entry for `currency`. A product has several only if its currency changed.
     pub(crate) fn revenue(&mut self, currency: Currency) -> &mut Revenue {
         let place = self.revenues.iter().position(|revenue| revenue.currency == currency);
         let place = place.unwrap_or_else(|| {

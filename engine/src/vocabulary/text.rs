@@ -20,8 +20,7 @@ pub struct Error {
     pub takes: &'static str,
 }
 
-/// Declares a validated string type from its length in characters, its allowed characters and a description
-/// of both.
+/// Declares a validated string type from its length range, allowed characters and their description.
 macro_rules! text {
     ($(#[$doc:meta])* $name:ident, $length:expr, $allowed:expr, $takes:literal) => {
         hidden_text!($(#[$doc])* $name, $length, $allowed, $takes);
@@ -111,8 +110,7 @@ fn is_good(text: &str, length: &RangeInclusive<usize>, allowed: impl Fn(char) ->
     }
 }
 
-/// Decodes the encoding of a `String` without allocating one. The bytes are validated in place and copied
-/// once.
+/// Decodes a string without allocating a `String`: validates the bytes in place and copies them once.
 fn decode<T, D: Decoder>(decoder: &mut D, new: impl Fn(&str) -> Result<T, Error>) -> Result<T, DecodeError> {
     let length = u64::decode(decoder)?;
     let length = usize::try_from(length).map_err(|_| DecodeError::OutsideUsizeRange(length))?;
@@ -286,16 +284,14 @@ impl fmt::Debug for NextAction {
 }
 
 impl ProductId {
-    /// Returns the part before the first dot. Products of one group share a shard and, optionally, a
-    /// per-buyer limit.
+    /// Returns the part before the first dot. A group shares a shard and an optional per-buyer limit.
     pub fn group(&self) -> &str {
         self.split('.').next().unwrap_or(self)
     }
 }
 
 impl GroupId {
-    /// Iterates over the entries of `products` that belong to this group, in id order, starting after the id
-    /// `after`.
+    /// Iterates over this group's entries in `products`, in id order, starting after `after`.
     pub fn members<'a, T>(
         &'a self,
         products: &'a BTreeMap<ProductId, T>,

@@ -29,8 +29,7 @@ pub(in crate::shard) fn find_buyer(
     Buyer { hash, slot: shard.buyers.find(hash, &command.buyer) }
 }
 
-/// Validates the attempt's fields and looks up its product. These refusals take precedence over those of
-/// [`admit`].
+/// Validates the attempt and looks up its product. These refusals rank above those of [`admit`].
 pub(in crate::shard) fn find_product(
     shard: &Shard,
     secret: &[u8; 16],

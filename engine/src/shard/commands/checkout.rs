@@ -1,5 +1,4 @@
-//! Starts an external payment. Its deadline is fixed per reservation, so repeated checkouts cannot extend the
-//! hold.
+//! Starts an external payment. The deadline is fixed, so repeated checkouts cannot extend the hold.
 
 use super::order;
 use crate::shard::step::{About, Effect, Step};

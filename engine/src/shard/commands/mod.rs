@@ -1,5 +1,4 @@
-//! Command handlers, one file each. A handler checks its refusals in order of precedence, then changes the
-//! state.
+//! Command handlers. Each checks its refusals in order of precedence, then changes the state.
 
 mod activate_rules;
 mod adjust_stock;

@@ -48,13 +48,11 @@ pub(super) fn edit(
     true
 }
 
-/// Returns a conflict refusal with the product's current status.
 pub(super) fn conflict(step: &Step<'_>, product: Slot) -> Effect {
     let status = step.shard.products.at(product).status(step.now());
     Err(Refusal::Conflict(Status::Product(status)))
 }
 
-/// Returns a successful result with the product's current view.
 pub(super) fn done(step: &Step<'_>, product: Slot, created: bool) -> Effect {
     let product = Box::new(step.shard.products.at(product).view(step.now()));
     Ok((Done::Product { created, product }, About::Operation))

@@ -18,8 +18,7 @@ pub(in crate::shard) fn check_id(shard: &Shard, id: OrderId) -> Result<(), Refus
     }
 }
 
-/// Refuses an external payment if the reservation has a saga, or is held for a product that is paid through
-/// the provider.
+/// Refuses an external payment if the reservation has a saga, or is held for a provider-paid product.
 pub(super) fn check_outside(shard: &Shard, slot: Slot) -> Result<(), Refusal> {
     let reservation = shard.reservations.at(slot);
     let product = shard.products.at(reservation.product);

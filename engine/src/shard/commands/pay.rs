@@ -1,5 +1,4 @@
-//! Starts a provider payment. The final deadline is fixed per reservation, so further attempts cannot extend
-//! the hold.
+//! Starts a provider payment. The final deadline is fixed, so further attempts cannot extend the hold.
 
 use super::order;
 use crate::shard::step::{About, Effect, Step};

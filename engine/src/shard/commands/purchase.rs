@@ -1,5 +1,4 @@
-//! Reserves units and starts a provider payment in one step. A product without payment becomes an order
-//! immediately.
+//! Reserves units and starts a provider payment, or orders immediately if no payment is needed.
 
 use super::{attempt, pay, reserve};
 use crate::shard::step::{Effect, Step};

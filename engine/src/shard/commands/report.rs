@@ -1,5 +1,4 @@
-//! Applies the result of a payment task. A result that does not match the saga's state is refused without
-//! effect.
+//! Applies the result of a payment task, or refuses it if it does not match the saga's state.
 
 use crate::shard::step::{About, Effect, Step};
 use crate::vocabulary::id::RefundId;

@@ -75,8 +75,7 @@ fn is_another(transfer: &Transfer, to: &Neighbour) -> bool {
     transfer.number == to.sent && to.on_the_way > 0 && transfer.units != to.on_the_way
 }
 
-/// Validates a transfer, and returns the product's slot and the transfer state of lane `local` with lane
-/// `peer`.
+/// Validates a transfer. Returns the product's slot and lane `local`'s transfer state with `peer`.
 fn find(step: &Step<'_>, transfer: &Transfer, here: u16, there: u16) -> Result<(Slot, Neighbour), Refusal> {
     step.key_fits_operators()?;
     if !(1..=STOCK_MAX).contains(&transfer.units) {

@@ -47,8 +47,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Cancels the order and restocks its units. Retains the reservation, and with it the alarm, for another
-    /// day.
+    /// Cancels and restocks the order. Retains the reservation, and so its alarm, for another day.
     pub(super) fn fail_capture(&mut self, slot: Slot, attempt: u8, code: &DeclineCode, stage: Stage) {
         self.change_try(slot, attempt, |one| one.fail(stage, PaymentError::CaptureFailed(code.clone())));
         let reservation = self.shard.reservations.at(slot);

@@ -16,8 +16,7 @@ impl Shard {
         self.agenda.open(after).map(|reservation| self.tasks_of(reservation))
     }
 
-    /// Returns the pending tasks of a reservation and its order. The list is empty for an unknown
-    /// reservation.
+    /// Returns the pending tasks of a reservation and its order. An unknown reservation has none.
     pub fn tasks_of(&self, reservation: ReservationId) -> SagaTasks {
         let saga = self.sagas.find(reservation).zip(self.reservations.find(reservation));
         let tries = saga.into_iter().flat_map(|(saga, slot)| {
@@ -90,8 +89,7 @@ impl Shard {
         })
     }
 
-    /// Returns a refund's task. A refund that was requested before the capture has none until the capture
-    /// succeeds.
+    /// Returns a refund's task, or `None` until the payment is captured.
     fn task_of_refund(&self, slot: Slot) -> Option<Task> {
         let refund = self.refunds.at(slot);
         let order = self.orders.at(refund.order);

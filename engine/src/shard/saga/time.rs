@@ -1,5 +1,4 @@
-//! Handles payment timeouts: cancels the payment at `pay_by`, and releases the units unconditionally at
-//! `release_by`.
+//! Payment timeouts: `pay_by` cancels the payment, and `release_by` releases the units unconditionally.
 
 use crate::shard::step::Step;
 use crate::state::saga::{Saga, Stage, Try};

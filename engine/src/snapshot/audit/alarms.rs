@@ -63,7 +63,6 @@ impl OpenAlarms {
         }
     }
 
-    /// Adds the alarms of each payment attempt in `saga`.
     pub(super) fn add_saga(&mut self, saga: &Saga, product: &ProductId) {
         for (attempt, one) in saga.numbered() {
             // Returned refunds are reported from the order, which outlives its saga.

@@ -65,8 +65,7 @@ impl Payments {
 }
 
 impl Capture {
-    /// Returns each product's statistics, indexed by slot. Products are never removed, so their slots have no
-    /// gaps.
+    /// Returns each product's statistics, indexed by slot. Product slots have no gaps.
     pub(super) fn recount_payments(&self) -> Vec<Payments> {
         let mut all = self.products.iter().map(|_| Payments::default()).collect::<Vec<_>>();
         for (reservation, saga) in self.paid_by_provider() {
