@@ -1,4 +1,4 @@
-//! The provider accounts that a simulator has, and who a request is from.
+//! Provider accounts and API key authentication.
 
 use std::fmt;
 
@@ -12,19 +12,19 @@ use crate::object::error::{ApiError, Kind};
 /// A provider account.
 #[derive(Clone)]
 pub struct Account {
-    /// `acct_…`.
+    /// Account id (`acct_…`).
     pub id: String,
-    /// `sk_test_…`: may do everything in this account.
+    /// Secret key (`sk_test_…`), with full access to the account.
     pub secret_key: String,
-    /// `pk_test_…`: may tokenise cards for this account, and look at an intent whose client secret it knows.
+    /// Publishable key (`pk_test_…`). It can tokenize cards and retrieve an intent by its client secret.
     pub publishable_key: String,
-    /// The account that may act for this one with the header `Stripe-Account`.
+    /// Id of the platform account that may act for this one through the `Stripe-Account` header.
     pub platform: Option<String>,
 }
 
 impl Account {
-    /// The `number`th of the accounts that a simulator has by default: `acct_1flashsale0001` with the keys
-    /// `sk_test_flashsale_0001` and `pk_test_flashsale_0001`.
+    /// Returns the default account with this number. For example, number 1 is `acct_1flashsale0001`, with the
+    /// keys `sk_test_flashsale_0001` and `pk_test_flashsale_0001`.
     pub fn numbered(number: u16) -> Account {
         Account {
             id: format!("acct_1flashsale{number:04}"),
@@ -44,24 +44,24 @@ impl fmt::Debug for Account {
     }
 }
 
-/// Which kind of key a request came with.
+/// The kind of API key that a request used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Grant {
     Secret,
     Publishable,
 }
 
-/// Whose request it is.
+/// The authenticated sender of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Caller {
-    /// The account's place in the list.
+    /// Index into the list of accounts.
     pub(crate) account: usize,
     pub(crate) grant: Grant,
-    /// Whether a platform acts for it.
+    /// Whether a platform is acting for this connected account.
     pub(crate) connected: bool,
 }
 
-/// Finds out whose request it is, from its key and the header `Stripe-Account`.
+/// Authenticates a request by its API key and `Stripe-Account` header.
 pub(crate) fn authenticate(accounts: &[Account], headers: &HeaderMap) -> Result<Caller, ApiError> {
     let key = presented(headers).ok_or_else(no_key)?;
     let found = accounts.iter().enumerate().find_map(|(place, account)| {
@@ -99,7 +99,7 @@ pub(crate) fn authenticate(accounts: &[Account], headers: &HeaderMap) -> Result<
     }
 }
 
-/// The key of a Bearer or Basic header; of the latter the user name.
+/// Returns the Bearer token, or the user name of Basic authentication.
 fn presented(headers: &HeaderMap) -> Option<String> {
     let header = headers.get(AUTHORIZATION)?.to_str().ok()?;
     let (scheme, credentials) = header.split_once(' ')?;
@@ -129,7 +129,7 @@ fn wrong_key(key: &str) -> ApiError {
     ApiError::new(401, Kind::InvalidRequest, format!("Invalid API Key provided: {}", masked(key)))
 }
 
-/// A key as messages may show it: its beginning, and its last four characters if it is long enough to spare them.
+/// Masks a key for error messages. Keys of 16 or more characters keep their first eight and last four.
 fn masked(key: &str) -> String {
     let kind: String = key.chars().take(8).collect();
     let length = key.chars().count();
@@ -147,7 +147,7 @@ mod tests {
     fn with(headers: &[(&'static str, &str)]) -> Result<Caller, u16> {
         let mut map = HeaderMap::new();
         for (name, value) in headers {
-            map.insert(*name, value.parse().expect("a header value"));
+            map.insert(*name, value.parse().expect("valid header value"));
         }
         let connected = Account { platform: Some(Account::numbered(1).id), ..Account::numbered(3) };
         let accounts = [Account::numbered(1), Account::numbered(2), connected];
@@ -158,7 +158,7 @@ mod tests {
     fn bearer_and_basic_are_the_same_key() {
         let own = Caller { account: 1, grant: Grant::Secret, connected: false };
         assert_eq!(with(&[("authorization", "Bearer sk_test_flashsale_0002")]), Ok(own));
-        // sk_test_flashsale_0002:
+        // Base64 of "sk_test_flashsale_0002:".
         assert_eq!(with(&[("authorization", "Basic c2tfdGVzdF9mbGFzaHNhbGVfMDAwMjo=")]), Ok(own));
         let publishable = Caller { grant: Grant::Publishable, ..own };
         assert_eq!(with(&[("authorization", "Bearer pk_test_flashsale_0002")]), Ok(publishable));

@@ -1,5 +1,5 @@
-//! The audit: what the ledger says about every intent, charge, refund and key, in the simulator's own words, for
-//! comparison with what a client believes.
+//! A report of every intent, charge, refund and idempotency key in the ledger. Tests compare it with the
+//! client's own records.
 
 use std::collections::HashMap;
 
@@ -10,75 +10,75 @@ use crate::object::charge::{Charge, ChargeStatus};
 use crate::object::intent::{Intent, IntentStatus, Metadata};
 use crate::object::refund::{Refund, RefundStatus};
 
-/// The books of all accounts.
+/// The audit of all accounts.
 #[derive(Clone, Debug, Serialize)]
 pub struct Audit {
-    /// In the order of the options.
+    /// One audit per account, in the order of [`Options::accounts`](crate::Options::accounts).
     pub accounts: Vec<AccountAudit>,
 }
 
-/// The books of one account.
+/// The audit of one account.
 #[derive(Clone, Debug, Serialize)]
 pub struct AccountAudit {
-    /// The account's id.
+    /// Account id.
     pub account: String,
-    /// What it comes to.
+    /// Aggregate counts and amounts.
     pub totals: Totals,
-    /// Every intent, the oldest first.
+    /// All intents, oldest first.
     pub intents: Vec<AuditedIntent>,
-    /// Every idempotency key that is remembered, the oldest first.
+    /// All stored idempotency keys, oldest first.
     pub keys: Vec<AuditedKey>,
 }
 
-/// What the books of an account come to. Amounts are in minor units, all currencies together.
+/// Aggregates for one account. Amounts are in minor units, summed across currencies.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Totals {
-    /// How many intents there are.
+    /// Number of intents.
     pub intents: u64,
-    /// How many of them have money on hold now.
+    /// Number of intents that are authorized and awaiting capture.
     pub held: u64,
-    /// How many charges were captured.
+    /// Number of captured charges.
     pub captured_charges: u64,
-    /// How much was captured.
+    /// Total amount captured.
     pub captured: i64,
-    /// How many refunds have succeeded, as far as is known now.
+    /// Number of refunds whose current status is `succeeded`.
     pub refunds: u64,
-    /// How much of it was given back by refunds that succeeded.
+    /// Total amount of succeeded refunds.
     pub refunded: i64,
-    /// How much is on its way back.
+    /// Total amount of pending refunds.
     pub refund_pending: i64,
-    /// How many events there were.
+    /// Number of events.
     pub events: u64,
-    /// How many webhook deliveries are owed.
+    /// Number of pending webhook deliveries.
     pub deliveries_owed: u64,
-    /// How many idempotency keys are remembered.
+    /// Number of stored idempotency keys.
     pub keys: u64,
-    /// What cannot be: empty unless the simulator itself is wrong.
+    /// Invariant violations. Empty unless the simulator itself has a bug.
     pub violations: Vec<String>,
 }
 
 /// An intent with its charges and refunds.
 #[derive(Clone, Debug, Serialize)]
 pub struct AuditedIntent {
-    /// Its id.
+    /// Intent id.
     pub id: String,
-    /// The how-manieth of the simulator it is.
+    /// Sequence number of the intent across all accounts, starting at 1.
     pub order: u64,
-    /// Where it stands.
+    /// Current status.
     pub status: IntentStatus,
-    /// What was asked for.
+    /// Requested amount.
     pub amount: i64,
-    /// In which currency.
+    /// Currency code.
     pub currency: String,
-    /// What was taken.
+    /// Amount captured.
     pub captured: i64,
-    /// What was given back by refunds that succeeded.
+    /// Total amount of succeeded refunds.
     pub refunded: i64,
-    /// Seconds since the Unix epoch.
+    /// Creation time in seconds since the Unix epoch.
     pub created: i64,
-    /// What the client keeps with it.
+    /// Metadata set by the client.
     pub metadata: Metadata,
-    /// One for each time that a card was asked.
+    /// One charge per authorization attempt.
     pub charges: Vec<AuditedCharge>,
     /// Refunds of all charges.
     pub refunds: Vec<AuditedRefund>,
@@ -87,36 +87,37 @@ pub struct AuditedIntent {
 /// A charge.
 #[derive(Clone, Debug, Serialize)]
 pub struct AuditedCharge {
-    /// Its id.
+    /// Charge id.
     pub id: String,
-    /// How it came out.
+    /// Result of the authorization.
     pub status: ChargeStatus,
-    /// What was authorized, or declined.
+    /// Amount authorized or declined.
     pub amount: i64,
-    /// Whether it was captured.
+    /// Whether the charge was captured.
     pub captured: bool,
-    /// What was captured.
+    /// Amount captured.
     pub amount_captured: i64,
-    /// Whether its hold ended by itself.
+    /// Whether the authorization expired.
     pub expired: bool,
-    /// Why it was declined.
+    /// Decline code, if the charge was declined.
     pub decline_code: Option<String>,
 }
 
 /// A refund.
 #[derive(Clone, Debug, Serialize)]
 pub struct AuditedRefund {
-    /// Its id.
+    /// Refund id.
     pub id: String,
-    /// Of which charge.
+    /// Id of the refunded charge.
     pub charge: String,
-    /// How much.
+    /// Refund amount.
     pub amount: i64,
-    /// Where it stands.
+    /// Current status.
     pub status: RefundStatus,
-    /// When that changes by itself, in milliseconds of the simulator's clock. A card's bank may return what succeeded.
+    /// Time of the next scheduled status change, in milliseconds on the simulator's clock. Even a succeeded
+    /// refund can fail later, if the card's bank returns it.
     pub changes_at: Option<i64>,
-    /// What the client keeps with it.
+    /// Metadata set by the client.
     pub metadata: Metadata,
 }
 
@@ -125,18 +126,17 @@ pub struct AuditedRefund {
 pub struct AuditedKey {
     /// The key.
     pub key: String,
-    /// On which path it was used.
+    /// Path of the request that used the key.
     pub path: String,
-    /// The status that is given again.
+    /// HTTP status of the stored response.
     pub status: u16,
-    /// The request that was executed.
+    /// Id of the request that was executed.
     pub request: String,
-    /// Milliseconds since the Unix epoch.
+    /// Execution time in milliseconds since the Unix epoch.
     pub at: i64,
 }
 
 impl AccountAudit {
-    /// The whole books.
     pub(crate) fn of(book: &AccountBook) -> AccountAudit {
         AccountAudit {
             account: book.id.clone(),
@@ -147,7 +147,7 @@ impl AccountAudit {
     }
 }
 
-/// What the books come to, and what in them cannot be.
+/// Computes the totals of an account and checks its invariants.
 pub(crate) fn totals(book: &AccountBook) -> Totals {
     let count = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
     let mut totals = Totals {
@@ -187,22 +187,27 @@ pub(crate) fn totals(book: &AccountBook) -> Totals {
     totals
 }
 
-/// What cannot be about a charge.
+/// Checks that the authorized, captured and refunded amounts of a charge are consistent.
 fn wrong_with(book: &AccountBook, charge: &Charge) -> Option<String> {
     let refunds = charge.refunds.iter().filter_map(|id| book.refunds.get(id));
     let given_back: i64 =
         refunds.filter(|refund| refund.status != RefundStatus::Failed).map(|refund| refund.amount).sum();
     if charge.captured && given_back != charge.amount_refunded {
         return Some(format!(
-            "{} says {} refunded, its refunds {given_back}",
+            "{} has amount_refunded {}, but its refunds total {given_back}",
             charge.id, charge.amount_refunded
         ));
     }
     let sound = charge.amount_captured <= charge.amount && given_back <= charge.amount_captured;
-    (!sound).then(|| format!("{} gave back {given_back} of {} captured", charge.id, charge.amount_captured))
+    (!sound).then(|| {
+        format!(
+            "{} has inconsistent amounts: {given_back} refunded, {} captured",
+            charge.id, charge.amount_captured
+        )
+    })
 }
 
-/// A page of intents, the oldest first.
+/// Returns a page of intents, oldest first.
 pub(crate) fn intents(book: &AccountBook, from: usize, limit: usize) -> Vec<AuditedIntent> {
     let mut charges: HashMap<&str, Vec<&Charge>> = HashMap::new();
     for charge in book.charges.rows() {
@@ -258,7 +263,7 @@ fn audited_refund(refund: &Refund) -> AuditedRefund {
     }
 }
 
-/// The keys that are remembered, the oldest first.
+/// Returns the stored idempotency keys, oldest first.
 pub(crate) fn keys(book: &AccountBook) -> impl Iterator<Item = AuditedKey> {
     book.keys.records().map(|record| AuditedKey {
         key: record.key.clone(),

@@ -1,6 +1,6 @@
-//! The test cards: what each of them does, after the table on Stripe's page about testing.
+//! Test cards and their behavior, following Stripe's testing documentation.
 
-/// How a card declines.
+/// The codes and message of a card decline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Decline {
     pub(crate) code: &'static str,
@@ -8,29 +8,28 @@ pub(crate) struct Decline {
     pub(crate) message: &'static str,
 }
 
-/// What a card does when it is asked.
+/// How a test card responds to an authorization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Manner {
-    /// Pays.
+    /// Always succeeds.
     Pays,
-    /// Declines.
+    /// Always declines.
     Declines(Decline),
-    /// Pays once the cardholder has authenticated.
+    /// Succeeds after the cardholder authenticates.
     Authenticates,
-    /// Declines after the cardholder has authenticated.
+    /// Declines after the cardholder authenticates.
     AuthenticatesThenDeclines(Decline),
-    /// Pays; authentication only where the merchant asks for it.
+    /// Succeeds, and requires authentication only if the merchant requests it.
     AuthenticatesOnRequest,
-    /// Pays, and refunds to it fail a moment after they succeeded.
+    /// Succeeds, but its refunds fail shortly after succeeding.
     RefundsFail,
-    /// Pays, and refunds to it stay pending for a while.
+    /// Succeeds, but its refunds stay pending for a while.
     RefundsPend,
 }
 
-/// A test card.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Card {
-    /// The payment method that stands for it in every account.
+    /// Payment method id, valid in every account.
     pub(crate) name: &'static str,
     pub(crate) number: &'static str,
     pub(crate) brand: &'static str,
@@ -38,29 +37,28 @@ pub(crate) struct Card {
 }
 
 impl Card {
-    /// The test card of a name like `pm_card_visa`.
+    /// Looks up a card by a name such as `pm_card_visa`.
     pub(crate) fn named(name: &str) -> Option<&'static Card> {
         CARDS.iter().find(|card| card.name == name)
     }
 
-    /// The test card of a number, spaces ignored.
+    /// Looks up a card by number, ignoring whitespace and dashes.
     pub(crate) fn numbered(number: &str) -> Option<&'static Card> {
         let digits: String = number.chars().filter(|c| !c.is_whitespace() && *c != '-').collect();
         CARDS.iter().find(|card| card.number == digits)
     }
 
-    /// The digits that may be shown.
     pub(crate) fn last4(&self) -> &'static str {
         self.number.get(self.number.len().saturating_sub(4)..).unwrap_or(self.number)
     }
 }
 
-/// A decline by its code, as faults script it.
+/// Looks up a decline by the `decline_code` that fault scripts use.
 pub(crate) fn decline_of(decline_code: &str) -> Option<Decline> {
     DECLINES.iter().find(|decline| decline.decline_code == decline_code).copied()
 }
 
-/// The decline codes that there are, for a message.
+/// Returns all supported decline codes.
 pub(crate) fn decline_codes() -> Vec<&'static str> {
     DECLINES.iter().map(|decline| decline.decline_code).collect()
 }
@@ -91,7 +89,7 @@ const PROCESSING: Decline = Decline {
     message: "An error occurred while processing your card. Try again in a little bit.",
 };
 const DO_NOT_HONOR: Decline = declined("do_not_honor", "Your card was declined.");
-/// What a card that wants authentication says when the cardholder is not there.
+/// The decline for an off-session payment with a card that requires authentication.
 pub(crate) const AUTHENTICATION_REQUIRED: Decline = Decline {
     code: "authentication_required",
     decline_code: "authentication_required",

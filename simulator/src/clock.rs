@@ -1,35 +1,35 @@
-//! The simulator's clock: the machine's, or one that only moves when it is told to.
+//! The simulator's clock: either the system clock or a virtual clock that is advanced manually.
 //!
-//! It dates objects, ends holds, ages idempotency keys and paces webhook retries. Delays, stalls and rate limits are
-//! always measured in real time, since they are about the client's own patience.
+//! It drives object timestamps, authorization expiry, idempotency key expiry and webhook retries. Delays,
+//! stalls and rate limits always use real time, because they interact with the client's own timeouts.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::Notify;
 
-/// Which clock a simulator runs by.
+/// The clock that a simulator uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Time {
-    /// The machine's clock.
+    /// The system clock.
     #[default]
     Real,
-    /// A clock that stands still until it is advanced. It begins at this Unix time in milliseconds, or at the latest
-    /// time in the ledger if that is later; `None` begins at the machine's time.
+    /// A clock that moves only when advanced. It starts at the given Unix time in milliseconds (`None` for
+    /// the system time), or at the latest time in the ledger if that is later.
     Virtual(Option<i64>),
 }
 
-/// The clock of one simulator.
+/// A monotonic clock.
 #[derive(Debug)]
 pub(crate) struct Clock {
     time: Time,
-    /// The virtual time; for the machine's clock the latest time that was given out, below which it never goes.
+    /// The virtual time or, for the system clock, the highest time returned so far.
     reached: AtomicI64,
     advanced: Notify,
 }
 
 impl Clock {
-    /// A clock that never shows less than `floor`, the latest time in the ledger.
+    /// Creates a clock that never reads less than `floor`, the latest time in the ledger.
     pub(crate) fn new(time: Time, floor: i64) -> Clock {
         let begin = match time {
             Time::Real => floor,
@@ -38,7 +38,7 @@ impl Clock {
         Clock { time, reached: AtomicI64::new(begin), advanced: Notify::new() }
     }
 
-    /// Milliseconds since the Unix epoch; never goes back.
+    /// Returns milliseconds since the Unix epoch. The value never decreases.
     pub(crate) fn now_ms(&self) -> i64 {
         match self.time {
             Time::Real => {
@@ -49,12 +49,12 @@ impl Clock {
         }
     }
 
-    /// Whether it stands still until it is moved.
     pub(crate) fn is_virtual(&self) -> bool {
         matches!(self.time, Time::Virtual(_))
     }
 
-    /// Moves a virtual clock on and wakes what waits for it. `None` for the machine's clock, which nobody moves.
+    /// Advances a virtual clock, wakes its waiters and returns the new time. Returns `None` for the system
+    /// clock.
     pub(crate) fn advance(&self, by: Duration) -> Option<i64> {
         if !self.is_virtual() {
             return None;
@@ -65,7 +65,7 @@ impl Clock {
         Some(before + by)
     }
 
-    /// Waits until the clock shows `at`, or, if it is virtual, until it was moved at all.
+    /// Waits until the clock reaches `at`. With a virtual clock, also returns on any advance.
     pub(crate) async fn reach(&self, at: Option<i64>) {
         let advanced = self.advanced.notified();
         match (self.time, at) {
@@ -79,7 +79,7 @@ impl Clock {
     }
 }
 
-/// The machine's time in milliseconds since the Unix epoch.
+/// Returns the system time in milliseconds since the Unix epoch.
 pub(crate) fn machine_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)

@@ -1,27 +1,27 @@
-//! Currencies: which there are, and how their amounts are written in messages.
+//! Supported currencies, their amount limits, and amount formatting for messages.
 
-/// The most that one payment may be, in minor units: eight digits, and twelve in rupiah.
+/// Returns the maximum payment amount in minor units: eight digits, or twelve for IDR.
 pub(crate) fn amount_max(currency: &str) -> i64 {
     if currency == "idr" { 999_999_999_999 } else { 99_999_999 }
 }
 
-/// The currencies that the provider takes.
+/// Currencies that Stripe supports.
 const CURRENCIES: &str = "usd aed afn all amd ang aoa ars aud awg azn bam bbd bdt bgn bhd bif bmd bnd bob brl bsd bwp \
     byn bzd cad cdf chf clp cny cop crc cve czk djf dkk dop dzd egp etb eur fjd fkp gbp gel gip gmd gnf gtq gyd hkd \
     hnl htg huf idr ils inr isk jmd jod jpy kes kgs khr kmf krw kwd kyd kzt lak lbp lkr lrd lsl mad mdl mga mkd mmk mnt mop \
     mur mvr mwk mxn myr mzn nad ngn nio nok npr nzd omr pab pen pgk php pkr pln pyg qar ron rsd rub rwf sar sbd scr sek \
     sgd shp sle sos srd std szl thb tjs tnd top try ttd twd tzs uah ugx uyu uzs vnd vuv wst xaf xcd xcg xof xpf yer zar zmw";
 
-/// Those without minor units.
+/// Currencies without minor units.
 const WHOLE: &[&str] = &[
     "bif", "clp", "djf", "gnf", "jpy", "kmf", "krw", "mga", "pyg", "rwf", "vnd", "vuv", "xaf", "xof", "xpf",
 ];
 
-/// Those with three decimals, of which the last has to be 0.
+/// Currencies with three decimals, the last of which must be 0.
 const THOUSANDTHS: &[&str] = &["bhd", "jod", "kwd", "omr", "tnd"];
 
-/// What amounts have to be multiples of: the króna and the shilling have no minor units, and are counted in hundredths all the
-/// same.
+/// Returns the number that amounts must be a multiple of. ISK and UGX have no minor units, but Stripe still
+/// expresses them in hundredths.
 pub(crate) fn amount_step(currency: &str) -> i64 {
     match currency {
         "isk" | "ugx" => 100,
@@ -30,12 +30,12 @@ pub(crate) fn amount_step(currency: &str) -> i64 {
     }
 }
 
-/// Whether the provider takes this currency; in lower case.
+/// Returns whether the lowercase currency code is supported.
 pub(crate) fn is_known(currency: &str) -> bool {
     currency.len() == 3 && CURRENCIES.split_whitespace().any(|known| known == currency)
 }
 
-/// The least that one payment may be, where the provider says.
+/// Returns the minimum payment amount in minor units, or 1 if Stripe documents none.
 pub(crate) fn amount_min(currency: &str) -> i64 {
     match currency {
         "aud" | "brl" | "cad" | "chf" | "eur" | "inr" | "jpy" | "nzd" | "sgd" | "usd" => 50,
@@ -52,7 +52,7 @@ pub(crate) fn amount_min(currency: &str) -> i64 {
     }
 }
 
-/// An amount as messages write it: `$12.34`, `¥500`, `12.34 nok`.
+/// Formats an amount for a message: `$12.34`, `¥500`, `12.34 nok`.
 pub(crate) fn written(amount: i64, currency: &str) -> String {
     let number = if WHOLE.contains(&currency) {
         amount.to_string()

@@ -1,32 +1,32 @@
-//! Why a simulator does not start.
+//! Startup errors.
 
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// Why a simulator does not start. Every message names the thing and says what to do.
+/// An error that prevents a simulator from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The options contradict themselves.
-    #[error("the simulator's options are wrong: {0}")]
+    /// The options are invalid.
+    #[error("invalid simulator options: {0}")]
     Options(String),
-    /// The address cannot be listened on.
+    /// The listen address could not be bound.
     #[error("cannot listen on {address}: {source}")]
     Listen {
         /// The address.
         address: SocketAddr,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The certificates that endpoints of webhooks are to be believed by cannot be used.
-    #[error("{path} is to have the certificates of a CA, in PEM: {reason}", path = .path.display())]
+    /// The CA certificates for webhook endpoints could not be loaded.
+    #[error("cannot load PEM CA certificates from {path}: {reason}", path = .path.display())]
     Ca {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The cause.
         reason: String,
     },
-    /// The ledger does not open.
+    /// The ledger could not be opened.
     #[error(transparent)]
     Ledger(#[from] crate::ledger::LedgerError),
 }

@@ -1,12 +1,12 @@
-//! Ids: like the provider's to look at, derived from the seed and a number that the ledger keeps.
+//! Stripe-style ids. Object ids are derived from the seed and a serial number stored in the ledger.
 
 use sha2::{Digest, Sha256};
 
 const ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
-/// How many characters follow the prefix.
+/// Number of characters after the prefix.
 const LENGTH: usize = 24;
 
-/// The id of the object with this serial number. The number is part of it, so that no two are alike.
+/// Returns the object id for a serial number. The id embeds the serial number, which makes it unique.
 pub(crate) fn object(prefix: &str, seed: u64, serial: u64) -> String {
     let digest = Sha256::new().chain_update(seed.to_be_bytes()).chain_update(serial.to_be_bytes()).finalize();
     let mut id = String::with_capacity(prefix.len() + 1 + LENGTH);
@@ -24,12 +24,12 @@ pub(crate) fn object(prefix: &str, seed: u64, serial: u64) -> String {
     id
 }
 
-/// A secret that nobody can guess, of 32 characters.
+/// Returns a random 32-character secret.
 pub(crate) fn secret() -> String {
     uuid::Uuid::new_v4().simple().to_string()
 }
 
-/// The id of a request, different at every start.
+/// Returns a random request id, independent of the seed.
 pub(crate) fn request() -> String {
     let mut id = uuid::Uuid::new_v4().simple().to_string();
     id.truncate(14);

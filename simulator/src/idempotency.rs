@@ -1,7 +1,8 @@
-//! Idempotency keys: what is remembered of a request, and what is said to its twins.
+//! Idempotency keys: stored responses and the handling of duplicate requests.
 //!
-//! A request is remembered once its execution began, whatever came of it: a decline and a 500 are replayed like a
-//! success. Validation failures, 401s, 429s and conflicts are not remembered, since nothing was executed.
+//! Once a request starts executing, its response is stored whatever the outcome, so declines and 500s are
+//! replayed like successes. Validation failures, 401s, 429s and conflicts are not stored, because nothing was
+//! executed.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -9,36 +10,36 @@ use serde::{Deserialize, Serialize};
 
 use crate::object::error::{ApiError, Kind};
 
-/// How long a key is remembered, in milliseconds.
+/// How long a key is retained.
 pub(crate) const WINDOW_MS: i64 = 24 * 60 * 60 * 1_000;
-/// How long a key may be, in characters.
+/// Maximum key length in characters.
 pub(crate) const LENGTH_MAX: usize = 255;
 
-/// What is remembered under a key.
+/// The response stored under an idempotency key.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub(crate) key: String,
     pub(crate) path: String,
-    /// The digest of the parameters.
+    /// Digest of the request parameters.
     pub(crate) digest: String,
     pub(crate) status: u16,
     pub(crate) body: String,
     pub(crate) should_retry: Option<bool>,
-    /// The request that was executed.
+    /// Id of the request that was executed.
     pub(crate) request: String,
     pub(crate) at: i64,
 }
 
-/// What a keyed request comes to before it is executed.
+/// How to handle a request that has an idempotency key.
 #[derive(Debug)]
 pub(crate) enum Begin {
-    /// It is the first of its key and now in flight: execute it.
+    /// The key is new and is now marked in flight. Execute the request.
     First,
-    /// It was executed before: give that answer again.
+    /// The request was already executed. Return the stored response.
     Replay(Record),
 }
 
-/// The keys of one account.
+/// The idempotency keys of one account.
 #[derive(Debug, Default)]
 pub(crate) struct Keys {
     known: HashMap<String, Record>,
@@ -47,7 +48,8 @@ pub(crate) struct Keys {
 }
 
 impl Keys {
-    /// Admits a keyed request at `now`, or says why not.
+    /// Starts a request under `key`. Fails if the key is in flight, or was used with another path or other
+    /// parameters.
     pub(crate) fn begin(&mut self, key: &str, path: &str, digest: &str, now: i64) -> Result<Begin, ApiError> {
         self.forget(now);
         if let Some(record) = self.known.get(key) {
@@ -73,18 +75,18 @@ impl Keys {
         Ok(Begin::First)
     }
 
-    /// The request under this key is not in flight any more.
+    /// Clears the in-flight mark of a key.
     pub(crate) fn end(&mut self, key: &str) {
         self.in_flight.remove(key);
     }
 
-    /// Remembers what came of a key. A second record of the same key, after the first was forgotten, replaces it.
+    /// Stores a response, replacing any expired record for the same key.
     pub(crate) fn remember(&mut self, record: Record) {
         self.oldest_first.push_back((record.at, record.key.clone()));
         self.known.insert(record.key.clone(), record);
     }
 
-    /// All that is remembered, the oldest first.
+    /// Returns all records, oldest first.
     pub(crate) fn records(&self) -> impl Iterator<Item = &Record> {
         self.oldest_first.iter().filter_map(|(at, key)| self.known.get(key).filter(|record| record.at == *at))
     }
@@ -102,7 +104,7 @@ impl Keys {
     }
 }
 
-/// The answer to a request whose twin is still being executed.
+/// Returns the error for a key that another request is still using.
 pub(crate) fn in_use(key: &str) -> ApiError {
     ApiError::new(
         409,
@@ -140,13 +142,13 @@ mod tests {
     fn twins_are_told_apart() {
         let mut keys = Keys::default();
         assert!(matches!(keys.begin("k", "/v1/refunds", "d", 0), Ok(Begin::First)));
-        let twin = keys.begin("k", "/v1/refunds", "d", 0).expect_err("a twin in flight");
+        let twin = keys.begin("k", "/v1/refunds", "d", 0).expect_err("key is in flight");
         assert_eq!((twin.status, twin.code.as_deref()), (409, Some("idempotency_key_in_use")));
         keys.remember(record("k", 0));
         keys.end("k");
         assert!(matches!(keys.begin("k", "/v1/refunds", "d", 1), Ok(Begin::Replay(_))));
         for (path, digest) in [("/v1/refunds", "other"), ("/v1/other", "d")] {
-            let other = keys.begin("k", path, digest, 1).expect_err("another request");
+            let other = keys.begin("k", path, digest, 1).expect_err("key was used for a different request");
             assert_eq!((other.status, other.kind), (400, Kind::Idempotency));
         }
     }

@@ -1,4 +1,4 @@
-//! A simulator within its caller's process and time: it listens nowhere, and keeps its ledger in memory.
+//! An in-process simulator with no listener and no ledger file.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,17 +14,20 @@ use crate::provider::Provider;
 use crate::server::{Asked, Reaction, react};
 use crate::start::Start;
 
-/// A simulator that is asked without a network, for simulations of all that speaks to a provider. With a virtual
-/// clock and a paused runtime nothing in it goes by the machine's time. Webhooks are delivered to nobody.
+/// A simulator that is called directly instead of over a network, for deterministic simulation.
+///
+/// With a virtual clock and a paused runtime, it does not depend on the system time. It does not deliver
+/// webhooks.
 pub struct InProcess {
     provider: Arc<Provider>,
 }
 
 impl InProcess {
-    /// A simulator without any history. Of `options` the address, the directory and the webhooks mean nothing.
+    /// Creates an empty simulator. The listen address only appears in generated URLs; the data directory and
+    /// webhook options are ignored.
     ///
     /// # Errors
-    /// If the options contradict themselves.
+    /// Fails if the options are invalid.
     pub fn new(options: Options) -> Result<InProcess, Error> {
         options.check()?;
         let base = format!("http://{}", options.listen);
@@ -32,8 +35,9 @@ impl InProcess {
         Ok(InProcess { provider: Arc::new(Provider::new(options, base, start)) })
     }
 
-    /// The answer to a request; nothing if a fault resets its connection. What was begun is done, also if whoever waits
-    /// gives up: as long as the future is polled.
+    /// Handles a request. Returns `None` if a fault resets the connection.
+    ///
+    /// To model a request that completes after its client has timed out, keep polling the future.
     pub async fn answer(&self, request: Request<Bytes>) -> Option<Response<Bytes>> {
         match react(Arc::clone(&self.provider), Asked::from(request)).await {
             Reaction::Answer(answer) => Some(answer.into_response()),
@@ -41,18 +45,19 @@ impl InProcess {
         }
     }
 
-    /// The whole ledger as it is now. Costs time and memory in proportion to it.
+    /// Returns an audit of all accounts. Time and memory are proportional to the size of the ledger.
     pub fn audit(&self) -> Audit {
         self.provider.audit()
     }
 
-    /// How many changes there were: an audit shows nothing new for as long as this stays.
+    /// Returns the last serial number issued, a cheap way to detect changes between audits. It grows with
+    /// every new object, event and webhook delivery.
     pub fn changes(&self) -> u64 {
         self.provider.lock().counters.serial
     }
 
-    /// Moves a virtual clock and lets what is due happen; gives the new time in milliseconds. `None` if the simulator runs
-    /// by the machine's clock.
+    /// Advances a virtual clock, fires due timers and returns the new time in milliseconds. Returns `None` if
+    /// the simulator uses the system clock.
     pub fn advance(&self, by: Duration) -> Option<i64> {
         self.provider.advance(by)
     }

@@ -1,12 +1,12 @@
-//! A payment provider to test against: Stripe's payment API over HTTP, with a ledger that survives restarts, webhooks,
-//! and faults by script.
+//! A payment provider simulator for tests: Stripe's payment API over HTTP, with a durable ledger, webhooks
+//! and scripted faults.
 //!
-//! Clients cannot tell it from the provider by statuses, errors, retries, replays or signatures: the suites in
-//! `conformance/` drive it through the official Python and Node clients. `docs/simulator.md` says what it does, what it
-//! does not, and how faults are scripted.
+//! Status codes, errors, retries, idempotent replays and signatures match Stripe's. The suites in
+//! `conformance/` check this with the official Python and Node clients. `docs/simulator.md` lists the
+//! supported features and the fault script format.
 //!
-//! This crate depends on no other of the workspace, on purpose: a simulator that shared code with the client that is
-//! tested against it would share its misunderstandings, and then the two would agree on what is wrong.
+//! This crate deliberately depends on no other workspace crate. If it shared code with the client under test,
+//! both could misread the API in the same way and the tests would still pass.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), simulator::Error> {
@@ -17,7 +17,7 @@
 //! # }
 //! ```
 
-// The provider's objects have more fields than `json!` nests by default.
+// Stripe's objects have too many fields for `json!` to expand within the default limit.
 #![recursion_limit = "256"]
 
 mod account;

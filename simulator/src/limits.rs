@@ -6,23 +6,24 @@ use tokio::time::Instant;
 
 use crate::object::error::{ApiError, Kind};
 
-/// How many requests a second are let through. `None` lets all through.
+/// Rate limits in requests per second. `None` means unlimited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rates {
-    /// Per account.
+    /// Limit per account.
     pub account: Option<u32>,
-    /// Per account and endpoint (a method and a route, whatever the id in it).
+    /// Limit per account and endpoint. An endpoint is a method and route pattern, regardless of the id in the
+    /// path.
     pub endpoint: Option<u32>,
 }
 
 impl Default for Rates {
-    /// What the provider allows in live mode: 100 a second per account, 25 a second per endpoint.
+    /// Returns Stripe's live-mode limits: 100 per second per account and 25 per second per endpoint.
     fn default() -> Rates {
         Rates { account: Some(100), endpoint: Some(25) }
     }
 }
 
-/// A bucket that holds a second's worth.
+/// A token bucket whose capacity is one second's worth of requests.
 #[derive(Debug)]
 struct Bucket {
     tokens: f64,
@@ -41,7 +42,7 @@ impl Bucket {
     }
 }
 
-/// The buckets of all accounts. There are as many as accounts and routes.
+/// The token buckets of all accounts. Their number is bounded by the number of accounts and routes.
 #[derive(Debug)]
 pub(crate) struct Limits {
     rates: Rates,
@@ -54,7 +55,7 @@ impl Limits {
         Limits { rates, accounts: HashMap::new(), endpoints: HashMap::new() }
     }
 
-    /// Takes a token from both buckets, or none if one of them is empty.
+    /// Takes one token from each of the two buckets, or from neither if one is empty.
     pub(crate) fn admit(
         &mut self,
         account: usize,
@@ -85,7 +86,7 @@ impl Limits {
     }
 }
 
-/// The answer to one request too many; without a reason it is a lock that could not be had in time.
+/// Returns a 429 error: a rate limit error if `reason` is set, otherwise a lock timeout.
 pub(crate) fn limited(reason: Option<&'static str>) -> ApiError {
     let mut error = match reason {
         Some(_) => ApiError::new(

@@ -1,4 +1,4 @@
-//! How a simulator is set up.
+//! Simulator configuration.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -10,47 +10,45 @@ use crate::error::Error;
 use crate::faults::Script;
 use crate::limits::Rates;
 
-/// The port that a simulator listens on where nothing else is said.
+/// The default listen port.
 pub const PORT: u16 = 12_111;
 
-/// How a simulator is set up. [`Options::new`] gives what the command line gives without flags.
+/// Simulator options. [`Options::new`] returns the same defaults as the command line.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Where it listens. Port 0 takes a free one.
+    /// Listen address. Port 0 selects a free port.
     pub listen: SocketAddr,
-    /// The directory of its ledger; made if it is not there. Two simulators cannot share one.
+    /// Ledger directory, created if missing. Two simulators cannot share one.
     pub data: PathBuf,
-    /// What ids and faults derive from. A script's own seed overrides it for the faults.
+    /// Seed for ids and faults. A seed in the fault script overrides it for faults.
     pub seed: u64,
-    /// The faults.
+    /// Fault script.
     pub faults: Script,
-    /// The clock.
+    /// Real or virtual clock.
     pub clock: Time,
-    /// The rate limits.
+    /// Rate limits.
     pub rates: Rates,
-    /// The accounts: at least one. Those in the ledger must be among them.
+    /// Accounts. There must be at least one, and every account in the ledger must be listed.
     pub accounts: Vec<Account>,
-    /// How webhooks are delivered.
+    /// Webhook delivery options.
     pub webhooks: Webhooks,
-    /// Certificates of authorities, in PEM, by which endpoints of webhooks that speak HTTPS are believed, beside those that this
-    /// machine knows.
+    /// PEM file of CA certificates to trust for HTTPS webhook endpoints, in addition to the system roots.
     pub ca: Option<PathBuf>,
 }
 
-/// How webhooks are delivered.
+/// Webhook retry and timeout options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Webhooks {
-    /// How long after the first failure it is tried again. Every further wait is twice as long. On the simulator's
-    /// clock.
+    /// Delay before the first retry, on the simulator's clock. It doubles after each failure.
     pub first_retry: Duration,
-    /// How long after the event the last try may be. On the simulator's clock.
+    /// Maximum time from the first attempt to the last, on the simulator's clock.
     pub give_up_after: Duration,
-    /// How long an endpoint may take to answer. In real time.
+    /// Response timeout, in real time.
     pub timeout: Duration,
 }
 
 impl Default for Webhooks {
-    /// The first retry after ten seconds, the last after three days, as at the provider; ten seconds to answer.
+    /// Retries after ten seconds at first and, like Stripe, for up to three days. The timeout is ten seconds.
     fn default() -> Webhooks {
         Webhooks {
             first_retry: Duration::from_secs(10),
@@ -61,7 +59,8 @@ impl Default for Webhooks {
 }
 
 impl Options {
-    /// Four accounts on [`PORT`] of the loopback, real time, the provider's rate limits, no faults.
+    /// Returns the defaults: four accounts, [`DEFAULT_PORT`] on loopback, the system clock, Stripe's rate
+    /// limits and no faults.
     pub fn new(data: impl Into<PathBuf>) -> Options {
         Options {
             listen: SocketAddr::from((Ipv4Addr::LOCALHOST, PORT)),
@@ -76,14 +75,14 @@ impl Options {
         }
     }
 
-    /// Whether they make sense.
+    /// Validates the options.
     ///
     /// # Errors
-    /// If there is no account, or two share an id or a key.
+    /// Fails if there is no account, or if an account id or key is empty or not unique.
     pub(crate) fn check(&self) -> Result<(), Error> {
         let wrong = |what: String| Err(Error::Options(what));
         if self.accounts.is_empty() {
-            return wrong("there has to be an account".into());
+            return wrong("at least one account is required".into());
         }
         let mut names: Vec<&str> = self
             .accounts
@@ -93,7 +92,9 @@ impl Options {
             .collect();
         names.sort_unstable();
         if names.windows(2).any(|pair| pair.first() == pair.last()) || names.contains(&"") {
-            return wrong("every account has an id, a secret key and a publishable key of its own".into());
+            return wrong(
+                "account ids, secret keys and publishable keys must be non-empty and unique".into(),
+            );
         }
         Ok(())
     }

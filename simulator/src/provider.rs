@@ -1,4 +1,4 @@
-//! The provider: the books of all accounts behind one lock, and what goes with them.
+//! The core of the simulator: the state of all accounts behind one lock, plus the clock and the ledger.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -17,34 +17,33 @@ use crate::limits::Limits;
 use crate::options::{Options, Webhooks};
 use crate::start::Start;
 
-/// What changes.
+/// The mutable state of the provider.
 pub(crate) struct World {
-    /// In the order of the accounts.
+    /// One store per account, in the order of [`Provider::accounts`].
     pub(crate) books: Vec<AccountBook>,
     pub(crate) counters: Counters,
     pub(crate) faults: Faults,
     pub(crate) limits: Limits,
 }
 
-/// The provider of one simulator.
+/// The simulated provider, shared by all tasks of a simulator.
 pub(crate) struct Provider {
     pub(crate) accounts: Vec<Account>,
     pub(crate) clock: Clock,
     pub(crate) ledger: Ledger,
     pub(crate) webhooks: Webhooks,
     pub(crate) seed: u64,
-    /// What the addresses of pages begin with.
+    /// Prefix of the URLs that the simulator generates.
     pub(crate) base: String,
     pub(crate) world: Mutex<World>,
-    /// Rung when something may have become due.
+    /// Wakes the webhook dispatcher when a timer or delivery may have become due.
     pub(crate) bell: Notify,
     pub(crate) stop: CancellationToken,
-    /// Requests under way: they go on when their client has given up.
+    /// Tasks of in-flight requests. They keep running if the client disconnects.
     pub(crate) calls: TaskTracker,
 }
 
 impl Provider {
-    /// The provider as it is set up, reached at `base`.
     pub(crate) fn new(options: Options, base: String, start: Start) -> Provider {
         let Start { books, counters, at, ledger } = start;
         Provider {
@@ -66,18 +65,18 @@ impl Provider {
         }
     }
 
-    /// The world. Held for one step, never across an `.await`.
+    /// Locks the state. The guard must not be held across an `.await`.
     pub(crate) fn lock(&self) -> MutexGuard<'_, World> {
         self.world.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A writ for what is nobody's request.
+    /// Returns the context for a transaction that no API request started.
     pub(crate) fn own_writ(&self, now: i64) -> Writ {
         let base = self.base.clone();
         Writ { now, seed: self.seed, request: None, key: None, order: None, twist: None, base }
     }
 
-    /// Makes one step in the books of an account, and gives what changed to the ledger.
+    /// Runs `apply` as one transaction on an account and appends its changes to the ledger.
     pub(crate) fn step<R>(
         &self,
         world: &mut World,
@@ -86,7 +85,7 @@ impl Provider {
         act: impl FnOnce(&mut Step<'_>) -> R,
     ) -> R {
         let World { books, counters, faults, .. } = world;
-        let book = books.get_mut(account).expect("there are books for every account");
+        let book = books.get_mut(account).expect("every account has a store");
         let mut step = Step::new(book, counters, faults, writ);
         let result = act(&mut step);
         if let Some(entry) = step.end() {
@@ -96,7 +95,7 @@ impl Provider {
         result
     }
 
-    /// The whole ledger as it is now.
+    /// Returns an audit of all accounts.
     pub(crate) fn audit(&self) -> Audit {
         let now = self.clock.now_ms();
         let mut world = self.lock();
@@ -104,7 +103,7 @@ impl Provider {
         Audit { accounts: world.books.iter().map(AccountAudit::of).collect() }
     }
 
-    /// Moves a virtual clock, and lets what is due happen before anybody looks.
+    /// Advances a virtual clock and fires due timers before returning the new time.
     pub(crate) fn advance(&self, by: Duration) -> Option<i64> {
         let now = self.clock.advance(by)?;
         self.catch_up(&mut self.lock(), now);
@@ -112,7 +111,8 @@ impl Provider {
         Some(now)
     }
 
-    /// Lets everything happen that is due by now, so that nobody sees a hold that has ended.
+    /// Fires all timers that are due at `now`, so that no caller sees an expired authorization as still
+    /// valid.
     pub(crate) fn catch_up(&self, world: &mut World, now: i64) {
         let writ = self.own_writ(now);
         for account in 0..world.books.len() {
@@ -123,7 +123,7 @@ impl Provider {
     }
 }
 
-/// Takes the next thing that is due off the agenda of an account.
+/// Removes and returns the earliest timer of an account, if it is due.
 fn next_due(world: &mut World, account: usize, now: i64) -> Option<(i64, Due)> {
     let agenda = &mut world.books.get_mut(account)?.agenda;
     if agenda.first().is_none_or(|(at, _)| *at > now) {

@@ -1,4 +1,4 @@
-//! A simulator: started, running, shut down.
+//! Starts and stops a simulator.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,20 +19,21 @@ use crate::{server, webhooks};
 /// The payment provider simulator.
 pub struct Simulator;
 
-/// A simulator that runs. It owns all its tasks; dropping it stops them without waiting.
+/// A handle to a running simulator. Dropping it aborts the simulator's tasks without waiting for them.
 pub struct Running {
-    /// Where it listens.
+    /// The bound listen address.
     pub address: SocketAddr,
     provider: Arc<Provider>,
     tasks: Vec<JoinHandle<()>>,
 }
 
 impl Simulator {
-    /// Reads the ledger, listens, and serves until [`Running::shutdown`].
+    /// Replays the ledger, binds the listener and serves until [`RunningSimulator::shutdown`] is called.
     ///
     /// # Errors
     ///
-    /// If the options contradict themselves, the ledger does not open or the address cannot be listened on.
+    /// Fails if the options are invalid, the ledger cannot be opened, the address cannot be bound or the CA
+    /// certificates cannot be loaded.
     pub async fn start(options: Options) -> Result<Running, Error> {
         options.check()?;
         let start = Start::replay(&options)?;
@@ -45,25 +46,27 @@ impl Simulator {
             tokio::spawn(server::serve(listener, Arc::clone(&provider))),
             tokio::spawn(webhooks::run(Arc::clone(&provider), client)),
         ];
-        tracing::info!(%address, "the payment provider simulator listens");
+        tracing::info!(%address, "payment provider simulator listening");
         Ok(Running { address, provider, tasks })
     }
 }
 
 impl Running {
-    /// What clients are pointed at: `http://address`.
+    /// Returns the base URL for clients, `http://<address>`.
     pub fn url(&self) -> &str {
         &self.provider.base
     }
 
-    /// The accounts, with their keys.
+    /// Returns the accounts and their keys.
     pub fn accounts(&self) -> &[Account] {
         &self.provider.accounts
     }
 
-    /// Has all events of an account told to `url`, which begins with `http://` or `https://`, and to nobody that was told before. Gives
-    /// the secret that they are signed with; nothing if there is no such account. No fault strikes it, as it is no
-    /// request.
+    /// Replaces the account's webhook endpoints with one that sends all events to `url` (`http://` or
+    /// `https://`).
+    ///
+    /// Returns the signing secret, or `None` if the account does not exist. This is not an API request, so
+    /// faults do not apply to it.
     pub fn subscribe(&self, account: &Account, url: impl Into<String>) -> Option<String> {
         let number = self.provider.accounts.iter().position(|known| known.id == account.id)?;
         let writ = self.provider.own_writ(self.provider.clock.now_ms());
@@ -71,40 +74,41 @@ impl Running {
         Some(self.provider.step(&mut world, number, &writ, |step| api::subscribe(step, url.into())))
     }
 
-    /// The whole ledger as it is now. Costs time and memory in proportion to it.
+    /// Returns an audit of all accounts. Time and memory are proportional to the size of the ledger.
     pub fn audit(&self) -> Audit {
         self.provider.audit()
     }
 
-    /// How often each rule of the fault script has struck, in the script's order.
+    /// Returns how often each rule of the fault script has fired, in script order.
     pub fn faults_struck(&self) -> Vec<u64> {
         self.provider.lock().faults.struck()
     }
 
-    /// What the clock shows, in milliseconds since the Unix epoch.
+    /// Returns the simulator's time in milliseconds since the Unix epoch.
     pub fn now_ms(&self) -> i64 {
         self.provider.clock.now_ms()
     }
 
-    /// Moves a virtual clock and lets what is due happen; gives the new time in milliseconds. `None` if the simulator
-    /// runs by the machine's clock.
+    /// Advances a virtual clock, fires due timers and returns the new time in milliseconds. Returns `None` if
+    /// the simulator uses the system clock.
     pub fn advance(&self, by: Duration) -> Option<i64> {
         self.provider.advance(by)
     }
 
-    /// Stops accepting, lets requests under way finish, and closes the ledger. What was answered is in it.
+    /// Stops accepting connections, waits for in-flight requests and closes the ledger. Every acknowledged
+    /// change is then on disk.
     pub async fn shutdown(mut self) {
         self.provider.stop.cancel();
         for task in self.tasks.drain(..) {
             if let Err(error) = task.await {
-                tracing::error!(%error, "a task of the simulator panicked");
+                tracing::error!(%error, "simulator task panicked");
             }
         }
         self.provider.calls.close();
         self.provider.calls.wait().await;
         let provider = Arc::clone(&self.provider);
         if let Err(error) = tokio::task::spawn_blocking(move || provider.ledger.close()).await {
-            tracing::error!(%error, "closing the simulator's ledger panicked");
+            tracing::error!(%error, "panic while closing the simulator ledger");
         }
     }
 }

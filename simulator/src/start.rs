@@ -1,11 +1,11 @@
-//! Where a simulator begins.
+//! Recovers the simulator's state at startup.
 
 use crate::account::Account;
 use crate::book::{AccountBook, Counters, Entry, Orders};
 use crate::ledger::{self, Ledger, LedgerError};
 use crate::options::Options;
 
-/// Where a simulator begins: what its ledger says, and the ledger, open for more.
+/// The state replayed from the ledger, and the ledger itself, open for appending.
 pub(crate) struct Start {
     pub(crate) books: Vec<AccountBook>,
     pub(crate) counters: Counters,
@@ -15,16 +15,16 @@ pub(crate) struct Start {
 }
 
 impl Start {
-    /// The beginning of all accounts.
+    /// Returns an empty state for `accounts`.
     pub(crate) fn without_history(accounts: &[Account], ledger: Ledger) -> Start {
         let books = accounts.iter().map(|account| AccountBook::new(&account.id)).collect();
         Start { books, counters: Counters::default(), at: 0, ledger }
     }
 
-    /// What the ledger in the directory says, which is made if there is none.
+    /// Opens or creates the ledger in the data directory and replays it.
     ///
     /// # Errors
-    /// [`LedgerError`] if the ledger does not open.
+    /// Returns [`LedgerError`] if the ledger cannot be opened or replayed.
     pub(crate) fn replay(options: &Options) -> Result<Start, LedgerError> {
         let mut start = Start::without_history(&options.accounts, Ledger::nowhere());
         let Start { books, counters, at, .. } = &mut start;

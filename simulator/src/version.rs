@@ -1,18 +1,18 @@
-//! Versions of the provider's API: which there are here, and what differs between them.
+//! Supported Stripe API versions and their differences.
 //!
-//! The provider's releases since 2025-03-31.basil are alike in what is served here, but for how an intent is told which
-//! payment methods it takes; before it, a cancelled hold made a refund. Sources: the provider's changelog, and the list of
-//! releases in that of its Node client.
+//! For the endpoints served here, releases since 2025-03-31.basil differ only in how an intent specifies its
+//! payment method types. Earlier releases created a refund when an authorization was canceled. Sources:
+//! Stripe's changelog and the release list in the changelog of its Node client.
 
 use crate::object::error::ApiError;
 
-/// The version that accounts have: what requests are of that name none, and events whose endpoint names none.
+/// The default API version of all accounts. It applies to requests and webhook endpoints that specify none.
 pub const API_VERSION: &str = DEFAULT.0;
 
 const DEFAULT: Version = Version("2025-09-30.clover");
-/// The first that takes `allowed_payment_method_types`.
+/// First version that accepts `allowed_payment_method_types`.
 const ALLOWS: Version = Version("2026-07-29.dahlia");
-/// The first that takes `payment_method_types` no more.
+/// First version that rejects `payment_method_types`.
 const NAMES_NO_MORE: Version = Version("2026-09-30.endive");
 
 const KNOWN: &[&str] = &[
@@ -38,41 +38,39 @@ const KNOWN: &[&str] = &[
     "2026-10-28.endive",
 ];
 
-/// A version of the API that is served. Their names begin with their dates, so they are in order.
+/// A supported API version. Names start with the release date, so they sort chronologically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Version(&'static str);
 
 impl Default for Version {
-    /// The one that accounts have.
     fn default() -> Version {
         DEFAULT
     }
 }
 
 impl Version {
-    /// Reads the name of a version. One that is not served is refused as the provider refuses one that there never was:
-    /// its answers would be another's.
+    /// Parses a version name. An unsupported version gets Stripe's error for a nonexistent one, because the
+    /// simulator would otherwise respond in the wrong version's format.
     pub(crate) fn read(name: &str) -> Result<Version, ApiError> {
         let known = KNOWN.iter().find(|known| **known == name);
         known.map(|known| Version(known)).ok_or_else(|| {
             let (first, last) = (KNOWN.first().unwrap_or(&DEFAULT.0), KNOWN.last().unwrap_or(&DEFAULT.0));
             ApiError::invalid(format!(
-                "Invalid Stripe API version: {name}. The simulator serves the releases from {first} to {last}."
+                "Invalid Stripe API version: {name}. The simulator supports versions {first} through {last}."
             ))
         })
     }
 
-    /// Its name.
     pub(crate) fn name(self) -> &'static str {
         self.0
     }
 
-    /// Whether `allowed_payment_method_types` is a parameter of intents.
+    /// Returns whether intents accept `allowed_payment_method_types`.
     pub(crate) fn allows_types(self) -> bool {
         self >= ALLOWS
     }
 
-    /// Whether `payment_method_types` is a parameter of intents.
+    /// Returns whether intents accept `payment_method_types`.
     pub(crate) fn names_types(self) -> bool {
         self < NAMES_NO_MORE
     }

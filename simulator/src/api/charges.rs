@@ -1,4 +1,4 @@
-//! Charges: read only; intents make them.
+//! Charge endpoints. They are read-only: charges are created by confirming an intent.
 
 use serde_json::Value;
 

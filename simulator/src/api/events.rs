@@ -1,4 +1,4 @@
-//! Events: read only.
+//! Read-only event endpoints.
 
 use serde_json::Value;
 
@@ -8,7 +8,7 @@ use crate::book::Step;
 use crate::form::Fields;
 use crate::object::error::ApiError;
 
-/// How many types one list may ask for, as at the provider.
+/// Maximum number of event types in a list filter, as at Stripe.
 const TYPES_MAX: usize = 20;
 
 struct Retrieve(String);

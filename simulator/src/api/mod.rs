@@ -1,7 +1,7 @@
-//! The API: its routes, and one file for what each of them does.
+//! The Stripe API: the route table and one module per resource.
 //!
-//! A request is first parsed into an [`Operation`]: what fails there was never executed, and is not remembered under an
-//! idempotency key. Then the operation is executed as one step on the books.
+//! A request is first parsed into an [`Operation`]. If parsing fails, nothing is executed or stored under the
+//! idempotency key. The operation then runs as one transaction on the account's store.
 
 mod charges;
 mod events;

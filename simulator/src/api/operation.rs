@@ -1,4 +1,4 @@
-//! What a request wants done.
+//! The interface of a parsed API request.
 
 use serde_json::Value;
 
@@ -6,34 +6,35 @@ use crate::book::Step;
 use crate::object::error::ApiError;
 use crate::render::View;
 
-/// Which intent an operation is about, for fault scripts.
+/// The intent that an operation concerns. Fault rules match on its order number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Subject {
-    /// One that will be made; and whether it is confirmed at once.
+    /// An intent that the operation creates and, if `confirms` is set, also confirms.
     NewIntent { confirms: bool },
-    /// This one.
+    /// The intent with this id.
     Intent(String),
-    /// The one of this charge.
+    /// The intent of this charge.
     Charge(String),
-    /// The one of this refund.
+    /// The intent of this refund.
     Refund(String),
-    /// None in particular.
+    /// No specific intent.
     None,
 }
 
-/// A request that was understood.
+/// A parsed and validated API request.
 pub(crate) trait Operation: Send {
-    /// Executes it. Changes stand, also if the answer is an error: a declined card has been declined.
+    /// Executes the operation. Changes are kept even if it returns an error: a decline, for example, records
+    /// a failed charge.
     fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError>;
 
-    /// Which intent it is about.
+    /// Returns the intent that the operation concerns.
     fn subject(&self) -> Subject {
         Subject::None
     }
 }
 
 impl Step<'_> {
-    /// The books as the caller sees them now.
+    /// Returns a renderer over the current state of the account.
     pub(crate) fn view(&self) -> View<'_> {
         View { book: self.book, base: &self.writ.base }
     }

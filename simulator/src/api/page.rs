@@ -1,4 +1,4 @@
-//! Lists: pages of what there is, the newest first.
+//! Cursor pagination for list endpoints, newest first.
 
 use std::ops::Range;
 
@@ -11,7 +11,7 @@ use crate::object::error::ApiError;
 const LIMIT_DEFAULT: i64 = 10;
 const LIMIT_MAX: i64 = 100;
 
-/// Which page of a list is wanted.
+/// The pagination parameters of a list request.
 #[derive(Clone, Debug)]
 pub(crate) struct Page {
     limit: usize,
@@ -21,7 +21,7 @@ pub(crate) struct Page {
 }
 
 impl Page {
-    /// Reads the parameters that all lists have but `created`.
+    /// Reads `limit`, `starting_after` and `ending_before`.
     pub(crate) fn read(fields: &mut Fields) -> Result<Page, ApiError> {
         let limit = fields.integer("limit")?.unwrap_or(LIMIT_DEFAULT);
         if !(1..=LIMIT_MAX).contains(&limit) {
@@ -41,7 +41,7 @@ impl Page {
         Ok(Page { limit, starting_after, ending_before, created: i64::MIN..i64::MAX })
     }
 
-    /// Reads the parameters that lists by time have: `created` as well, a time or a range of times.
+    /// Reads the pagination parameters and the `created` filter, which is a timestamp or a range.
     pub(crate) fn read_dated(fields: &mut Fields) -> Result<Page, ApiError> {
         let created = match fields.branch_if_object("created")? {
             None => match fields.integer("created")? {
@@ -58,7 +58,7 @@ impl Page {
         Ok(Page { created, ..Page::read(fields)? })
     }
 
-    /// The page of those that `wanted` picks, shown by `show`.
+    /// Builds the list response from the objects that match `predicate`.
     pub(crate) fn of<T: Object>(
         &self,
         shelf: &Shelf<T>,

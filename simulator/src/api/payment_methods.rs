@@ -1,4 +1,4 @@
-//! Payment methods: tokenising test cards.
+//! Payment method endpoints, which tokenize test cards.
 
 use serde_json::Value;
 
@@ -66,7 +66,7 @@ fn incorrect_number() -> ApiError {
     ApiError::new(
         402,
         Kind::Card,
-        "Your card number is incorrect. The simulator knows the provider's test cards alone.",
+        "Your card number is incorrect. The simulator accepts only Stripe's test cards.",
     )
     .code("incorrect_number")
     .param("number")

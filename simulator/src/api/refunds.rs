@@ -1,4 +1,4 @@
-//! Refunds.
+//! Refund endpoints.
 
 use serde_json::Value;
 
@@ -16,7 +16,7 @@ use crate::object::intent::Metadata;
 use crate::object::refund::{Fate, Refund, RefundStatus};
 use crate::render::{Expand, Shape};
 
-/// How long the test cards for slow and failing refunds take, in milliseconds.
+/// Delay before a refund changes status on the test cards for pending and failing refunds.
 const SETTLES_AFTER_MS: i64 = 5_000;
 
 struct Create {
@@ -75,7 +75,7 @@ impl Create {
         })
     }
 
-    /// The amount to give back, which must not be more than what is left.
+    /// Returns the amount to refund, which must not exceed the unrefunded amount.
     fn amount(&self, charge: &Charge) -> Result<i64, ApiError> {
         let left = charge.refundable();
         if left == 0 {
@@ -137,7 +137,8 @@ impl Operation for Create {
     }
 }
 
-/// How a refund begins and what becomes of it: a fault's word first, then the card's.
+/// Returns the initial status of a refund and its scheduled status change, if any. A fault takes precedence
+/// over the test card's behavior.
 fn outlook(step: &Step<'_>, charge: &Charge) -> (RefundStatus, Option<Fate>) {
     let later = |ms: i64, status| Some(Fate { at: step.writ.now.saturating_add(ms), status });
     if let Some(Twist::Refund { first, then, ms }) = step.writ.twist {

@@ -1,4 +1,4 @@
-//! The table of routes.
+//! The route table.
 
 use http::Method;
 
@@ -8,17 +8,18 @@ use crate::faults::Verb;
 use crate::form::Fields;
 use crate::object::error::{ApiError, Kind};
 
-/// From the id in the path and the parameters to what is wanted.
+/// Parses the id in the path and the request parameters into an operation.
 type Parse = fn(&str, Fields) -> Result<Box<dyn Operation>, ApiError>;
 
-/// A route of the API.
+/// An API route.
 pub(crate) struct Route {
-    /// Method and pattern, `{id}` standing for any id: what rate limits call an endpoint.
+    /// Method and path pattern, where `{id}` matches any id. It is also the key of the per-endpoint rate
+    /// limit.
     pub(crate) name: &'static str,
-    /// What fault scripts call it.
+    /// The `step` that matches this route in fault scripts.
     pub(crate) verb: Verb,
     pub(crate) parse: Parse,
-    /// The same for a publishable key, if one will do.
+    /// The parser for requests with a publishable key, if the route allows them.
     pub(crate) publishable: Option<Parse>,
 }
 
@@ -58,7 +59,7 @@ const ROUTES: &[Route] = &[
     route("GET /v1/payment_methods/{id}", Verb::Other, payment_methods::retrieve),
 ];
 
-/// The route of a request, and the id in its path or nothing.
+/// Returns the route of a request and the id in its path, which is empty if the route has none.
 pub(crate) fn find<'p>(method: &Method, path: &'p str) -> Result<(&'static Route, &'p str), ApiError> {
     let found = ROUTES.iter().find_map(|route| {
         let (wanted, pattern) = route.name.split_once(' ')?;
@@ -76,7 +77,7 @@ pub(crate) fn find<'p>(method: &Method, path: &'p str) -> Result<(&'static Route
     })
 }
 
-/// The id in `path` if it fits the pattern; an empty one if the pattern has none.
+/// Matches `path` against `pattern` and returns the id, which is empty if the pattern has none.
 fn matches<'p>(pattern: &str, path: &'p str) -> Option<&'p str> {
     let (mut wanted, mut given) = (pattern.split('/'), path.split('/'));
     let mut id = "";

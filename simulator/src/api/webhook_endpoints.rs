@@ -1,4 +1,4 @@
-//! Webhook endpoints.
+//! The API for managing webhook endpoints.
 
 use serde_json::Value;
 
@@ -14,12 +14,12 @@ use crate::object::intent::Metadata;
 use crate::render;
 use crate::version::Version;
 
-/// How many an account may have, as at the provider.
+/// Maximum number of endpoints per account, as at Stripe.
 const ENDPOINTS_MAX: usize = 16;
 const URL_MAX: usize = 2_048;
 const EVENTS_MAX: usize = 250;
 
-/// What is said about an endpoint when it is made or changed.
+/// Parameters for creating or updating an endpoint.
 struct Terms {
     url: Option<String>,
     enabled_events: Option<Vec<String>>,
@@ -39,7 +39,7 @@ impl Terms {
         for event in enabled_events.iter().flatten() {
             if event != "*" && !TYPES.contains(&event.as_str()) {
                 return Err(ApiError::invalid(format!(
-                    "Invalid enabled_events: the simulator sends \"*\" or {}; not {event:?}",
+                    "Invalid enabled_events: the simulator supports \"*\" or {}; got {event:?}",
                     TYPES.join(", ")
                 ))
                 .param("enabled_events"));
@@ -64,7 +64,7 @@ fn check_url(url: &str) -> Result<(), ApiError> {
     }
 }
 
-/// An endpoint that nothing is known of but where it is and what it is told.
+/// Builds an endpoint with a new id and secret, and defaults for the optional fields.
 fn endpoint(step: &mut Step<'_>, url: String, enabled_events: Vec<String>) -> Endpoint {
     let (id, serial) = step.mint("we");
     Endpoint {
@@ -83,7 +83,8 @@ fn endpoint(step: &mut Step<'_>, url: String, enabled_events: Vec<String>) -> En
     }
 }
 
-/// Has everything told to `url`, and to nobody that was told before. Gives the secret that it is signed with.
+/// Replaces all endpoints of the account with one that sends every event to `url`. Returns its signing
+/// secret.
 pub(crate) fn subscribe(step: &mut Step<'_>, url: String) -> String {
     let told: Vec<Endpoint> =
         step.book.endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).cloned().collect();
@@ -96,7 +97,7 @@ pub(crate) fn subscribe(step: &mut Step<'_>, url: String) -> String {
 
 struct Create(Terms);
 
-/// The version that the endpoint's events are told in.
+/// Reads the API version in which the endpoint receives events.
 fn api_version(fields: &mut Fields) -> Result<Option<String>, ApiError> {
     let Some(name) = fields.text("api_version")? else { return Ok(None) };
     let version = Version::read(&name).map_err(|error| error.param("api_version"))?;

@@ -1,4 +1,4 @@
-//! The books of one account.
+//! The state of one account.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -14,7 +14,7 @@ use crate::object::intent::{Intent, IntentStatus};
 use crate::object::method::Method;
 use crate::object::refund::Refund;
 
-/// What an account has.
+/// The objects, idempotency keys and scheduled work of one account.
 #[derive(Debug, Default)]
 pub(crate) struct AccountBook {
     pub(crate) id: String,
@@ -26,11 +26,13 @@ pub(crate) struct AccountBook {
     pub(crate) methods: Shelf<Method>,
     pub(crate) keys: Keys,
     pub(crate) deliveries: HashMap<u64, Delivery>,
-    /// How many deliveries of an event are owed.
+    /// Number of pending deliveries per event id.
     owed: HashMap<String, u64>,
-    /// What settles itself, and when. An item counts only if its object still says so.
+    /// Timers, ordered by due time. An entry is stale, and is ignored, if its object no longer has that due
+    /// time.
     pub(crate) agenda: BTreeSet<(i64, Due)>,
-    /// When which delivery is to be tried; one that is under way is not in it. An item counts as above.
+    /// Due time and serial number of each pending delivery that is not in flight. Entries can be stale, as in
+    /// `timers`.
     pub(crate) post: BTreeSet<(i64, u64)>,
 }
 
@@ -39,7 +41,7 @@ impl AccountBook {
         AccountBook { id: id.to_owned(), ..AccountBook::default() }
     }
 
-    /// Applies a change, whether it is made now or read from the ledger.
+    /// Applies a change, either from a transaction or from ledger replay.
     pub(crate) fn apply(&mut self, change: Change) {
         match change {
             Change::Intent(intent) => {
@@ -66,12 +68,12 @@ impl AccountBook {
         }
     }
 
-    /// How many deliveries of this event are still owed.
+    /// Returns the number of pending deliveries of an event.
     pub(crate) fn pending_webhooks(&self, event: &str) -> u64 {
         self.owed.get(event).copied().unwrap_or(0)
     }
 
-    /// When the hold of an intent ends by itself, if it has one.
+    /// Returns when the intent's authorization expires, in milliseconds, if it is awaiting capture.
     pub(crate) fn hold_ends(&self, intent: &str) -> Option<i64> {
         let intent =
             self.intents.get(intent).filter(|intent| intent.status == IntentStatus::RequiresCapture)?;

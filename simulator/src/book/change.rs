@@ -1,4 +1,4 @@
-//! What the ledger keeps.
+//! The records that the ledger stores.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ use crate::object::intent::Intent;
 use crate::object::method::Method;
 use crate::object::refund::Refund;
 
-/// An object as it is from now on.
+/// The new value of an object.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Change {
@@ -23,20 +23,20 @@ pub(crate) enum Change {
     Method(Box<Method>),
     Key(Box<Record>),
     Delivery(Delivery),
-    /// The delivery of this serial number is not owed any more.
+    /// The delivery with this serial number was acknowledged or abandoned.
     Delivered(u64),
 }
 
-/// Changes that happened together: all of them are in the ledger, or none.
+/// The changes of one transaction, written to the ledger atomically.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Entry {
-    /// The account's id.
+    /// Account id.
     pub(crate) account: String,
-    /// When, in milliseconds of the simulator's clock.
+    /// Time of the transaction, in milliseconds on the simulator's clock.
     pub(crate) at: i64,
-    /// The last serial number that was given out.
+    /// Last serial number issued.
     pub(crate) serial: u64,
-    /// The highest number that was promised to an intent.
+    /// Highest order number reserved.
     pub(crate) orders: u64,
     pub(crate) changes: Vec<Change>,
 }

@@ -1,4 +1,4 @@
-//! A webhook delivery that is still owed.
+//! Pending webhook deliveries.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,10 +8,10 @@ pub(crate) struct Delivery {
     pub(crate) serial: u64,
     pub(crate) event: String,
     pub(crate) endpoint: String,
-    /// How many times it was tried in vain.
+    /// Number of failed attempts.
     pub(crate) failures: u32,
-    /// When the first try was due, in milliseconds.
+    /// Due time of the first attempt, in milliseconds.
     pub(crate) since: i64,
-    /// When the next try is due, in milliseconds.
+    /// Due time of the next attempt, in milliseconds.
     pub(crate) due: i64,
 }

@@ -1,20 +1,20 @@
-//! What happens by itself: holds end, refunds settle.
+//! Timers: authorization expiry and scheduled refund status changes.
 
 use super::step::Step;
 use crate::object::event::Snapshot;
 use crate::object::intent::IntentStatus;
 use crate::object::refund::RefundStatus;
 
-/// What falls due.
+/// A scheduled change to an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Due {
-    /// The hold of this intent ends.
+    /// Expires the authorization of this intent.
     Hold(String),
-    /// This refund meets its fate.
+    /// Applies the scheduled status change of this refund.
     Refund(String),
 }
 
-/// Does what fell due at `at`. What was overtaken meanwhile changes nothing.
+/// Fires a timer that was due at `at`. A stale timer has no effect.
 pub(crate) fn settle(step: &mut Step<'_>, at: i64, due: &Due) {
     match due {
         Due::Hold(intent) if step.book.hold_ends(intent) == Some(at) => expire(step, intent),
@@ -23,7 +23,7 @@ pub(crate) fn settle(step: &mut Step<'_>, at: i64, due: &Due) {
     }
 }
 
-/// The hold falls off the card: the provider cancels the intent.
+/// Expires the authorization and cancels the intent, as Stripe does.
 fn expire(step: &mut Step<'_>, id: &str) {
     let Some(mut intent) = step.book.intents.get(id).cloned() else { return };
     let charge = intent.latest_charge.as_deref().and_then(|id| step.book.charges.get(id)).cloned();
@@ -39,7 +39,7 @@ fn expire(step: &mut Step<'_>, id: &str) {
     step.emit("payment_intent.canceled", Snapshot::Intent(Box::new(intent)));
 }
 
-/// A refund that was pending succeeds or fails; one that had succeeded comes back.
+/// Moves a pending refund to succeeded or failed, or a succeeded refund to failed.
 fn meet_fate(step: &mut Step<'_>, at: i64, id: &str) {
     let Some(mut refund) = step.book.refunds.get(id).cloned() else { return };
     let Some(fate) = refund.fate.filter(|fate| fate.at == at) else { return };

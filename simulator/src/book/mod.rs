@@ -1,7 +1,7 @@
-//! The books: what every account has, kept in memory and in the ledger.
+//! The in-memory state of each account.
 //!
-//! All state changes are [`Change`]s: the object as it is afterwards. A [`Step`] makes them for one request or one
-//! thing that fell due; the ledger keeps them, and at the next start they are applied again in the same order.
+//! Every mutation is a [`Change`] that holds the new value of an object. A [`Transaction`] groups the changes
+//! of one request or timer. The ledger persists them, and they are replayed in the same order at startup.
 
 mod account;
 mod change;

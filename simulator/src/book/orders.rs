@@ -1,30 +1,32 @@
-//! The numbers of intents: each is promised when a request that makes one is admitted, so that faults for it strike that
-//! request and no other that is under way.
+//! Allocates order numbers, the sequence numbers by which fault scripts select intents.
+//!
+//! A create request reserves its number on admission, so a fault for that number hits that request and not a
+//! concurrent one.
 
 use std::collections::BTreeSet;
 
-/// The numbers of intents, from 1.
+/// An allocator of order numbers, starting at 1.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Orders {
     last: u64,
     promised: BTreeSet<u64>,
-    /// Numbers not above `last` that nobody has: what they were promised to made no intent. No more than requests are
-    /// under way at once.
+    /// Numbers up to `last` that were reserved by a request that created no intent. The size is bounded by
+    /// the number of concurrent requests.
     free: BTreeSet<u64>,
 }
 
 impl Orders {
-    /// The numbers behind `last`.
+    /// Creates an allocator that continues after `last`.
     pub(crate) fn after(last: u64) -> Orders {
         Orders { last, ..Orders::default() }
     }
 
-    /// The highest number that was ever promised.
+    /// Returns the highest number ever reserved.
     pub(crate) fn last(&self) -> u64 {
         self.last
     }
 
-    /// Promises the lowest number that nobody has.
+    /// Reserves the lowest available number.
     pub(crate) fn promise(&mut self) -> u64 {
         let number = self.free.pop_first().unwrap_or_else(|| {
             self.last += 1;
@@ -34,12 +36,12 @@ impl Orders {
         number
     }
 
-    /// An intent has this number from now on.
+    /// Permanently assigns a reserved number to an intent.
     pub(crate) fn give(&mut self, number: u64) {
         self.promised.remove(&number);
     }
 
-    /// What this number was promised to is over: if no intent got it, another may.
+    /// Ends a reservation. The number becomes available again unless it was assigned.
     pub(crate) fn take_back(&mut self, number: u64) {
         if self.promised.remove(&number) {
             self.free.insert(number);

@@ -1,4 +1,4 @@
-//! Objects of one kind, in the order in which they were made.
+//! A table of objects of one type, in creation order.
 
 use std::collections::HashMap;
 
@@ -9,10 +9,10 @@ use crate::object::intent::Intent;
 use crate::object::method::Method;
 use crate::object::refund::Refund;
 
-/// Something with an id.
+/// An object that can be stored in an [`ObjectTable`].
 pub(crate) trait Object {
     fn id(&self) -> &str;
-    /// When it was made, in seconds since the Unix epoch.
+    /// Returns the creation time in seconds since the Unix epoch.
     fn created(&self) -> i64;
 }
 
@@ -32,7 +32,7 @@ macro_rules! objects {
 
 objects!(Intent, Charge, Refund, Event, Endpoint, Method);
 
-/// Objects by id and by age. Nothing is ever taken off.
+/// Objects in creation order, indexed by id. Objects are never removed.
 #[derive(Debug)]
 pub(crate) struct Shelf<T> {
     rows: Vec<T>,
@@ -50,7 +50,7 @@ impl<T: Object> Shelf<T> {
         self.places.get(id).and_then(|place| self.rows.get(*place))
     }
 
-    /// Replaces the object of that id, or adds it as the youngest.
+    /// Replaces the object with the same id, or appends a new one.
     pub(crate) fn put(&mut self, object: T) {
         match self.places.get(object.id()).and_then(|place| self.rows.get_mut(*place)) {
             Some(row) => *row = object,
@@ -61,12 +61,12 @@ impl<T: Object> Shelf<T> {
         }
     }
 
-    /// How old an object is in the order of the shelf.
+    /// Returns the index of an object in creation order.
     pub(crate) fn place(&self, id: &str) -> Option<usize> {
         self.places.get(id).copied()
     }
 
-    /// All of them, the oldest first.
+    /// Returns all objects, oldest first.
     pub(crate) fn rows(&self) -> &[T] {
         &self.rows
     }

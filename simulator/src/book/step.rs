@@ -1,4 +1,4 @@
-//! One step: the changes that one request, or one thing that fell due, makes together.
+//! Transactions: the changes that one request or timer makes atomically.
 
 use super::account::AccountBook;
 use super::change::{Change, Entry};
@@ -14,36 +14,36 @@ use crate::object::method::Method;
 use crate::object::refund::Refund;
 use crate::version::API_VERSION;
 
-/// How many deliveries one account may owe. Beyond, events are kept and not sent: an endpoint that never answers must
-/// not fill the memory.
+/// Maximum number of pending deliveries per account. Beyond it, events are stored but not sent, so that an
+/// unresponsive endpoint cannot exhaust memory.
 const OWED_MAX: usize = 100_000;
 
-/// Numbers that the whole simulator counts.
+/// Counters shared by all accounts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counters {
-    /// The last serial number given out.
+    /// Last serial number issued.
     pub(crate) serial: u64,
     pub(crate) orders: Orders,
 }
 
-/// On whose behalf a step is made.
+/// The inputs of a transaction: its time, originating request and injected fault.
 #[derive(Clone, Debug)]
 pub(crate) struct Writ {
-    /// Milliseconds of the simulator's clock.
+    /// Milliseconds on the simulator's clock.
     pub(crate) now: i64,
     pub(crate) seed: u64,
-    /// The request, if it is one.
+    /// Request id, if an API request started the transaction.
     pub(crate) request: Option<String>,
     pub(crate) key: Option<String>,
-    /// The number that was promised to the intent that it makes.
+    /// Order number reserved for the intent that the request creates.
     pub(crate) order: Option<u64>,
-    /// What a fault makes of it.
+    /// Outcome forced by a fault.
     pub(crate) twist: Option<Twist>,
-    /// Where this simulator is reached: what pages' addresses begin with.
+    /// Prefix of the URLs that the simulator generates.
     pub(crate) base: String,
 }
 
-/// A step under way. Changes are visible in the books at once; the ledger gets them when it ends.
+/// An open transaction. Changes apply to the store immediately and are appended to the ledger on commit.
 pub(crate) struct Step<'a> {
     pub(crate) book: &'a mut AccountBook,
     pub(crate) writ: &'a Writ,
@@ -62,25 +62,24 @@ impl<'a> Step<'a> {
         Step { book, writ, counters, faults, changes: Vec::new() }
     }
 
-    /// Seconds since the Unix epoch.
+    /// Returns the transaction's time in seconds since the Unix epoch.
     pub(crate) fn seconds(&self) -> i64 {
         self.writ.now.div_euclid(1_000)
     }
 
-    /// A new serial number and the id that goes with it.
+    /// Issues the next serial number and returns it with its object id.
     pub(crate) fn mint(&mut self, prefix: &str) -> (String, u64) {
         self.counters.serial += 1;
         (id::object(prefix, self.writ.seed, self.counters.serial), self.counters.serial)
     }
 
-    /// The last serial number that was given out.
     pub(crate) fn serial(&self) -> u64 {
         self.counters.serial
     }
 
-    /// The number of the intent that this step makes.
+    /// Assigns and returns the order number reserved for the new intent.
     pub(crate) fn order(&mut self) -> u64 {
-        let number = self.writ.order.expect("whoever makes an intent was promised a number");
+        let number = self.writ.order.expect("create request has a reserved order number");
         self.counters.orders.give(number);
         number
     }
@@ -110,7 +109,7 @@ impl<'a> Step<'a> {
         self.book.apply(change);
     }
 
-    /// Makes an event of what just happened, and owes it to those who want it.
+    /// Creates an event and schedules its delivery to every subscribed endpoint.
     pub(crate) fn emit(&mut self, kind: &str, object: Snapshot) {
         let order = self.order_of(&object);
         let (id, serial) = self.mint("evt");
@@ -141,7 +140,7 @@ impl<'a> Step<'a> {
         };
         for _ in 0..copies {
             if self.book.deliveries.len() >= OWED_MAX {
-                tracing::warn!(event, endpoint, "too many webhook deliveries are owed: this one is not sent");
+                tracing::warn!(event, endpoint, "too many pending webhook deliveries; dropping this one");
                 return;
             }
             self.counters.serial += 1;
@@ -166,7 +165,7 @@ impl<'a> Step<'a> {
         self.book.intents.get(intent).map_or(0, |intent| intent.order)
     }
 
-    /// What the ledger is to keep; `None` if nothing changed.
+    /// Returns the entry to append to the ledger, or `None` if nothing changed.
     pub(crate) fn end(self) -> Option<Entry> {
         (!self.changes.is_empty()).then(|| Entry {
             account: self.book.id.clone(),

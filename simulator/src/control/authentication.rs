@@ -1,4 +1,4 @@
-//! The page where a cardholder authenticates: for a browser with two buttons, for a script with one POST.
+//! The 3-D Secure page. A browser user clicks one of two buttons; a script sends one POST.
 
 use std::sync::Arc;
 
@@ -13,7 +13,8 @@ use crate::object::intent::{Intent, IntentStatus};
 use crate::provider::Provider;
 use crate::server::{Answer, Asked, Reaction};
 
-/// `GET` shows the page; `POST` with `outcome=succeed` or `outcome=fail` decides.
+/// Renders the page on `GET`. Completes the authentication on `POST` with `outcome=succeed` or
+/// `outcome=fail`.
 pub(super) async fn react(provider: &Arc<Provider>, asked: &Asked, rest: &str) -> Reaction {
     let answer = match (decide(provider, asked, rest), provider.ledger.last()) {
         (Err(error), _) => Answer::error(&error),
@@ -36,7 +37,9 @@ fn decide(provider: &Provider, asked: &Asked, rest: &str) -> Result<Answer, ApiE
             fields.finish()?;
             Some(outcome == "succeed")
         }
-        _ => return Err(ApiError { status: 405, ..ApiError::invalid("This page takes GET and POST.") }),
+        _ => {
+            return Err(ApiError { status: 405, ..ApiError::invalid("This page accepts only GET and POST.") });
+        }
     };
     let now = provider.clock.now_ms();
     let writ = provider.own_writ(now);
@@ -53,13 +56,13 @@ fn decide(provider: &Provider, asked: &Asked, rest: &str) -> Result<Answer, ApiE
     })
 }
 
-/// Whether the intent waits for the authentication that this token belongs to.
+/// Returns whether the intent is waiting for the authentication that `token` identifies.
 fn owes(intent: &Intent, token: &str) -> bool {
     let expected = intent.action.as_ref().map(|action| action.token.as_bytes()).unwrap_or_default();
     intent.status == IntentStatus::RequiresAction && bool::from(expected.ct_eq(token.as_bytes()))
 }
 
-/// Back to the shop, or to a page that says that the window may be closed.
+/// Redirects to the return URL or, without one, renders a completion page.
 fn leave(intent: &Intent, return_url: Option<String>) -> Answer {
     let Some(url) = return_url else {
         return Answer::text(200, "text/html; charset=utf-8", page::done(intent));
@@ -74,5 +77,8 @@ fn leave(intent: &Intent, return_url: Option<String>) -> Answer {
 }
 
 fn gone() -> ApiError {
-    ApiError { status: 404, ..ApiError::invalid("This authentication is over, or there never was one.") }
+    ApiError {
+        status: 404,
+        ..ApiError::invalid("This authentication has already completed or does not exist.")
+    }
 }

@@ -1,4 +1,4 @@
-//! The audit over HTTP, in pages.
+//! Paginated audit endpoints.
 
 use serde_json::{Value, json};
 
@@ -11,13 +11,13 @@ use crate::provider::Provider;
 const LIMIT_DEFAULT: i64 = 100;
 const LIMIT_MAX: i64 = 1_000;
 
-/// What the books of the caller's account come to.
+/// Returns the totals of the caller's account.
 pub(super) fn summary(provider: &Provider, account: usize, fields: Fields) -> Result<Value, ApiError> {
     fields.finish()?;
     read(provider, account, |book| json!({ "account": book.id, "totals": audit::totals(book) }))
 }
 
-/// A page of intents, the oldest first.
+/// Returns a page of intents, oldest first.
 pub(super) fn intents(provider: &Provider, account: usize, fields: Fields) -> Result<Value, ApiError> {
     let (from, limit) = page(fields)?;
     read(provider, account, |book| {
@@ -27,7 +27,7 @@ pub(super) fn intents(provider: &Provider, account: usize, fields: Fields) -> Re
     })
 }
 
-/// A page of idempotency keys, the oldest first.
+/// Returns a page of idempotency keys, oldest first.
 pub(super) fn keys(provider: &Provider, account: usize, fields: Fields) -> Result<Value, ApiError> {
     let (from, limit) = page(fields)?;
     read(provider, account, |book| {

@@ -1,5 +1,5 @@
-//! What a simulator offers beside the API: the page where a cardholder authenticates, the audit, the clock, and what
-//! the dashboard does at the provider.
+//! Routes outside the Stripe API: the 3-D Secure page, the audit, the clock, fault counts, and actions that
+//! Stripe offers only in its dashboard.
 
 mod authentication;
 mod ledger;
@@ -17,7 +17,7 @@ use crate::object::error::{ApiError, Kind};
 use crate::provider::Provider;
 use crate::server::{Answer, Asked, Reaction};
 
-/// Answers what is not the API's; `None` if it is.
+/// Handles a control request. Returns `None` if the path is not a control route.
 pub(crate) async fn react(provider: &Arc<Provider>, asked: &Asked) -> Option<Reaction> {
     if let Some(rest) = asked.path.strip_prefix("/redirect/authenticate/") {
         return Some(authentication::react(provider, asked, rest).await);
@@ -27,7 +27,7 @@ pub(crate) async fn react(provider: &Arc<Provider>, asked: &Asked) -> Option<Rea
         return Some(Reaction::Answer(Answer::json(200, &json!({ "ok": true }))));
     }
     Some(match operate(provider, asked, rest) {
-        // What was shown or done is on disk before it is told.
+        // Respond only once everything that the response reflects is durable.
         Ok(_) if provider.ledger.durable(provider.ledger.last()).await.is_err() => Reaction::Cut,
         Ok(value) => Reaction::Answer(Answer::json(200, &value)),
         Err(error) => Reaction::Answer(Answer::error(&error)),
@@ -37,7 +37,7 @@ pub(crate) async fn react(provider: &Arc<Provider>, asked: &Asked) -> Option<Rea
 fn operate(provider: &Provider, asked: &Asked, rest: &str) -> Result<Value, ApiError> {
     let caller = authenticate(&provider.accounts, &asked.headers)?;
     if caller.grant != Grant::Secret {
-        return Err(ApiError::new(403, Kind::InvalidRequest, "This takes a secret API key.")
+        return Err(ApiError::new(403, Kind::InvalidRequest, "This endpoint requires a secret API key.")
             .code("secret_key_required"));
     }
     let body = if asked.method == Method::POST { &asked.body[..] } else { asked.query.as_bytes() };
@@ -52,6 +52,6 @@ fn operate(provider: &Provider, asked: &Asked, rest: &str) -> Result<Value, ApiE
         ("GET", ["clock"]) => operate::clock(provider, fields),
         ("POST", ["clock", "advance"]) => operate::advance(provider, fields),
         ("POST", ["webhook_endpoints", id, "roll"]) => operate::roll(provider, account, id, fields),
-        _ => Err(ApiError { status: 404, ..ApiError::invalid("The simulator has no such address.") }),
+        _ => Err(ApiError { status: 404, ..ApiError::invalid("Unknown simulator endpoint.") }),
     }
 }

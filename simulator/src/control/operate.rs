@@ -1,4 +1,4 @@
-//! The clock, the faults, and rolling a webhook secret.
+//! Control endpoints for the clock, fault counts and webhook secret rotation.
 
 use std::time::Duration;
 
@@ -11,35 +11,37 @@ use crate::object::error::ApiError;
 use crate::provider::Provider;
 use crate::render;
 
-/// How far one call may move the clock: a year.
+/// Maximum clock advance per call: one year.
 const ADVANCE_MAX: i64 = 366 * 24 * 60 * 60;
-/// How long a rolled secret may go on signing: a day, as at the provider.
+/// Maximum time that a rolled secret keeps signing: one day, as at Stripe.
 const ROLL_MAX: i64 = 24 * 60 * 60;
 
-/// How often each rule of the script has struck.
+/// Returns how often each rule of the fault script has fired.
 pub(super) fn faults(provider: &Provider, fields: Fields) -> Result<Value, ApiError> {
     fields.finish()?;
     Ok(json!({ "struck": provider.lock().faults.struck() }))
 }
 
-/// What the clock shows.
+/// Returns the current time.
 pub(super) fn clock(provider: &Provider, fields: Fields) -> Result<Value, ApiError> {
     fields.finish()?;
     Ok(shown(provider))
 }
 
-/// Moves a virtual clock, and lets what is due happen.
+/// Advances a virtual clock and fires due timers.
 pub(super) fn advance(provider: &Provider, mut fields: Fields) -> Result<Value, ApiError> {
     let seconds = fields.integer_min("seconds", 1)?.ok_or_else(|| fields.absent("seconds"))?;
     fields.finish()?;
     if seconds > ADVANCE_MAX {
-        return Err(ApiError::invalid(format!("The clock moves by at most {ADVANCE_MAX} seconds at once."))
-            .param("seconds"));
+        return Err(ApiError::invalid(format!(
+            "The clock can advance by at most {ADVANCE_MAX} seconds per call."
+        ))
+        .param("seconds"));
     }
     let by = Duration::from_secs(seconds.unsigned_abs());
     provider.advance(by).ok_or_else(|| {
         ApiError::invalid(
-            "This simulator runs by the machine's clock, which nobody moves; start it with --virtual-clock.",
+            "This simulator uses the system clock, which cannot be advanced; start it with --virtual-clock.",
         )
     })?;
     Ok(shown(provider))
@@ -49,7 +51,7 @@ fn shown(provider: &Provider) -> Value {
     json!({ "now_ms": provider.clock.now_ms(), "virtual": provider.clock.is_virtual() })
 }
 
-/// Gives an endpoint a new secret; the old one goes on signing for a while beside it.
+/// Rolls the secret of an endpoint. The old secret also keeps signing for the requested number of seconds.
 pub(super) fn roll(
     provider: &Provider,
     account: usize,

@@ -1,11 +1,11 @@
-//! The pages themselves.
+//! HTML for the 3-D Secure page.
 
 use crate::currency::written;
 use crate::object::intent::Intent;
 
-/// Asks the cardholder.
+/// Renders the page on which the cardholder completes or fails authentication.
 pub(super) fn question(intent: &Intent) -> String {
-    // Everything that is put in was made by the simulator: an amount and an id.
+    // No escaping is needed: the simulator generates both the amount text and the id.
     let amount = written(intent.amount, &intent.currency);
     let id = &intent.id;
     html(&format!(
@@ -15,10 +15,10 @@ pub(super) fn question(intent: &Intent) -> String {
     ))
 }
 
-/// Nothing is left to do.
+/// Renders the page shown after authentication.
 pub(super) fn done(intent: &Intent) -> String {
     html(&format!(
-        "<h1>Done</h1><p>The payment is <code>{}</code>. This window may be closed.</p>",
+        "<h1>Done</h1><p>The payment status is <code>{}</code>. You can close this window.</p>",
         intent.status.word()
     ))
 }

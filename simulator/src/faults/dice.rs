@@ -1,6 +1,7 @@
-//! Dice that fall the same way for the same seed.
+//! Deterministic random numbers for fault probabilities.
 
-/// A number in `0.0..1.0` that depends on nothing but the seed, the rule and the throw (splitmix64).
+/// Returns a uniform value in `0.0..1.0` that depends only on the seed, rule number and sample number
+/// (SplitMix64).
 pub(super) fn throw(seed: u64, rule: u64, throw: u64) -> f64 {
     let mut bits =
         seed ^ rule.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ throw.wrapping_mul(0xD1B5_4A32_D192_ED03);

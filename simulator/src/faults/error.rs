@@ -1,36 +1,36 @@
-//! Why a script is not one.
+//! Fault script errors.
 
 use std::io;
 use std::path::PathBuf;
 
-/// Why a fault script is refused. Every message says which rule, and what it takes.
+/// An error in loading a fault script.
 #[derive(Debug, thiserror::Error)]
 pub enum ScriptError {
-    /// The file cannot be read.
+    /// The file could not be read.
     #[error("cannot read the fault script {path}: {source}", path = .path.display())]
     Read {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// It is no TOML, or has a key that is not known.
-    #[error("the fault script is not understood: {0}")]
+    /// The script is not valid TOML, or has an unknown or missing key.
+    #[error("cannot parse the fault script: {0}")]
     Syntax(String),
-    /// A rule says something that cannot be.
-    #[error("fault {number} of the script: {what}")]
+    /// A rule is invalid.
+    #[error("fault script rule {number}: {what}")]
     Rule {
-        /// Which of the `[[fault]]` tables, from 1.
+        /// Position of the `[[fault]]` table, starting at 1.
         number: usize,
-        /// What is wrong, and what it takes.
+        /// The problem and the accepted values.
         what: String,
     },
-    /// More rules than may be.
-    #[error("the fault script has {count} rules; it may have {max}")]
+    /// The script has too many rules.
+    #[error("the fault script has {count} rules; the maximum is {max}")]
     TooMany {
-        /// How many there are.
+        /// Number of rules in the script.
         count: usize,
-        /// How many there may be.
+        /// Maximum number of rules.
         max: usize,
     },
 }

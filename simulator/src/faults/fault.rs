@@ -1,41 +1,41 @@
-//! What a fault does.
+//! The faults that a script can inject.
 
 use std::time::Duration;
 
 use crate::card::Decline;
 use crate::object::refund::RefundStatus;
 
-/// What becomes of one request.
+/// A fault injected into one request.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Fault {
-    /// The connection is reset; nothing happened.
+    /// Resets the connection without executing the request.
     ResetBefore,
-    /// The connection is reset; it happened.
+    /// Executes the request, then resets the connection.
     ResetAfter,
-    /// It happens late.
+    /// Delays execution.
     DelayBefore(Duration),
-    /// It happens at once and is answered late.
+    /// Executes the request immediately and delays the response.
     DelayAfter(Duration),
-    /// Nothing is said for so long, then the connection is cut; nothing happened.
+    /// Stalls, then resets the connection without executing the request.
     StallBefore(Duration),
-    /// Nothing is said for so long, then the connection is cut; it happened.
+    /// Executes the request, stalls, then resets the connection.
     StallAfter(Duration),
-    /// 409; nothing happened.
+    /// Returns 409 without executing the request.
     Conflict,
-    /// 429, with a reason, or because of a lock without one; nothing happened.
+    /// Returns 429 without executing the request: a rate limit with this reason, or a lock timeout if `None`.
     Limited(Option<&'static str>),
-    /// 400 with this code, or without one; nothing happened.
+    /// Returns 400, with an optional error code, without executing the request.
     Refused(Option<String>),
-    /// 500, remembered; nothing happened.
+    /// Returns and stores a 500 without executing the request. The value is the `Stripe-Should-Retry` header.
     ErrorBefore(Option<bool>),
-    /// 500, remembered; it happened.
+    /// Like `ErrorBefore`, but executes the request first.
     ErrorAfter(Option<bool>),
-    /// It comes out otherwise.
+    /// Executes the request with a forced outcome.
     Twist(Twist),
 }
 
 impl Fault {
-    /// Whether it is about the connection alone: then it also strikes answers that are replayed.
+    /// Returns whether the fault affects only the connection. Such faults also apply to idempotent replays.
     pub(super) fn is_transport(&self) -> bool {
         matches!(
             self,
@@ -49,26 +49,26 @@ impl Fault {
     }
 }
 
-/// How a request comes out otherwise.
+/// A payment or refund outcome forced by a fault.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Twist {
     /// The card declines.
     Decline(Decline),
-    /// The card wants authentication.
+    /// The card requires authentication.
     Authenticate,
-    /// The refund ends like this, so many milliseconds later.
+    /// The refund starts as `initial` and changes to `eventual` after `delay_ms`.
     Refund { first: RefundStatus, then: RefundStatus, ms: i64 },
-    /// The hold ends so many seconds after the authorization.
+    /// The authorization expires after this many seconds.
     HoldEnds(i64),
 }
 
-/// What becomes of the deliveries of one event.
+/// A fault injected into the delivery of one event to one endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Notice {
-    /// It is never sent.
+    /// Never sends the event.
     Drop,
-    /// It is sent so many times.
+    /// Sends the event `copies` times.
     Duplicate { copies: u32 },
-    /// It is sent so many milliseconds later, after what happens meanwhile.
+    /// Delays the event by `ms` milliseconds, so that later events overtake it.
     Delay { ms: i64 },
 }

@@ -1,7 +1,7 @@
-//! Faults: scripted by order, step, count and probability, from a seed.
+//! Scripted fault injection. Rules select requests by order number, step, count and probability.
 //!
-//! A [`Script`] is read from TOML. [`Faults`] holds its rules with their counts; the same seed and the same requests in
-//! the same order give the same faults.
+//! A [`FaultScript`] is parsed from TOML, and [`FaultInjector`] holds its rules and their counters. The same
+//! seed and the same sequence of requests produce the same faults.
 
 mod dice;
 mod error;

@@ -1,4 +1,4 @@
-//! Rules: when a fault strikes.
+//! Fault rules and their matching.
 
 use std::collections::HashMap;
 
@@ -6,7 +6,7 @@ use super::dice::throw;
 use super::fault::{Fault, Notice};
 use super::script::Script;
 
-/// What a request is about to do, as scripts name it.
+/// The kind of API call, as selected by `step` in a fault script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verb {
     Create,
@@ -19,12 +19,12 @@ pub(crate) enum Verb {
     Refund,
     RetrieveRefund,
     ListRefunds,
-    /// Anything else.
+    /// Any other call.
     Other,
 }
 
 impl Verb {
-    /// Every verb with its word.
+    /// Every step with its name in scripts.
     pub(super) const ALL: &'static [(&'static str, Verb)] = &[
         ("create", Verb::Create),
         ("confirm", Verb::Confirm),
@@ -40,27 +40,27 @@ impl Verb {
     ];
 }
 
-/// A request, as rules see it.
+/// The properties of a request that rules match on.
 #[derive(Clone, Debug)]
 pub(crate) struct Point {
     pub(crate) account: String,
     pub(crate) verb: Verb,
-    /// It creates and confirms at once, so it counts as both.
+    /// Whether the request creates and confirms an intent, and so matches both steps.
     pub(crate) confirms: bool,
-    /// The number of the intent that it is about; of a new one the number it is promised.
+    /// Order number of the target intent or, for a new intent, the reserved number.
     pub(crate) order: Option<u64>,
-    /// It will be answered from memory.
+    /// Whether the response is an idempotent replay.
     pub(crate) replay: bool,
 }
 
-/// What a rule brings about.
+/// The fault that a rule injects.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Effect {
     Request(Fault),
     Notice(Notice),
 }
 
-/// When a rule strikes. What is not said does not matter; what is said must hold.
+/// The conditions of a rule. Every condition that is set must hold.
 #[derive(Clone, Debug, Default)]
 pub(super) struct When {
     pub(super) account: Option<String>,
@@ -75,7 +75,7 @@ pub(super) struct When {
     pub(super) times_per_order: Option<u64>,
 }
 
-/// A rule, and how often it was looked at.
+/// A rule and its counters.
 #[derive(Clone, Debug)]
 pub(super) struct Rule {
     pub(super) when: When,
@@ -90,7 +90,7 @@ impl Rule {
         Rule { when, effect, seen: 0, struck: 0, struck_orders: HashMap::new() }
     }
 
-    /// Counts a request that fits, and says whether the fault strikes it.
+    /// Counts a match and returns whether the rule fires for it.
     fn strikes(&mut self, seed: u64, number: u64, order: Option<u64>) -> bool {
         self.seen += 1;
         let when = &self.when;
@@ -134,7 +134,7 @@ impl Rule {
     }
 }
 
-/// The faults of one simulator. Counts begin anew at every start.
+/// The fault rules of a running simulator. Counters reset on restart.
 #[derive(Debug, Default)]
 pub(crate) struct Faults {
     seed: u64,
@@ -146,7 +146,7 @@ impl Faults {
         Faults { seed: script.seed().unwrap_or(seed), rules: script.into_rules() }
     }
 
-    /// What becomes of this request: the first rule that strikes.
+    /// Returns the fault of the first rule that fires for this request.
     pub(crate) fn draw(&mut self, point: &Point) -> Option<Fault> {
         let seed = self.seed;
         (1..).zip(&mut self.rules).find_map(|(number, rule)| {
@@ -155,7 +155,7 @@ impl Faults {
         })
     }
 
-    /// What becomes of an event's delivery to one endpoint.
+    /// Returns the fault of the first rule that fires for the delivery of an event to one endpoint.
     pub(crate) fn draw_notice(&mut self, account: &str, kind: &str, order: u64) -> Option<Notice> {
         let seed = self.seed;
         (1..).zip(&mut self.rules).find_map(|(number, rule)| {
@@ -165,7 +165,7 @@ impl Faults {
         })
     }
 
-    /// How often each rule has struck, in the script's order.
+    /// Returns how often each rule has fired, in script order.
     pub(crate) fn struck(&self) -> Vec<u64> {
         self.rules.iter().map(|rule| rule.struck).collect()
     }

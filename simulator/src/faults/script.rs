@@ -1,4 +1,4 @@
-//! The script: a TOML file of `[[fault]]` tables.
+//! Parses fault scripts: TOML files of `[[fault]]` tables.
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,17 +16,17 @@ const SECONDS_MAX: i64 = 31 * 24 * 60 * 60;
 const MILLISECONDS_MAX: u64 = 60 * 60 * 1_000;
 const COPIES_MAX: u32 = 100;
 const CODE_MAX: usize = 64;
-/// How long a stall lasts where nothing is said: as long as the official clients wait, by default.
+/// Default stall duration, equal to the default timeout of the official clients.
 const STALL: u64 = 80_000;
 
-/// A fault script that was read and found to make sense.
+/// A validated fault script.
 #[derive(Clone, Debug, Default)]
 pub struct Script {
     seed: Option<u64>,
     rules: Vec<Rule>,
 }
 
-/// The file as it is written.
+/// The script as deserialized, before validation.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
@@ -35,7 +35,7 @@ struct File {
     fault: Vec<Table>,
 }
 
-/// One `[[fault]]`.
+/// One `[[fault]]` table.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Table {
@@ -64,18 +64,18 @@ impl Script {
     ///
     /// # Errors
     ///
-    /// If the file cannot be read, or is not a script.
+    /// Fails if the file cannot be read or is not a valid script.
     pub fn read(path: &Path) -> Result<Script, ScriptError> {
         let text = std::fs::read_to_string(path)
             .map_err(|source| ScriptError::Read { path: path.to_owned(), source })?;
         Script::parse(&text)
     }
 
-    /// Reads a script from its text.
+    /// Parses a script.
     ///
     /// # Errors
     ///
-    /// If it has a key that is not known, a value that cannot be, or an option that its kind does not take.
+    /// Fails on an unknown key, an invalid value, or an option that the fault kind does not accept.
     pub fn parse(text: &str) -> Result<Script, ScriptError> {
         let file: File = toml::from_str(text).map_err(|error| ScriptError::Syntax(error.to_string()))?;
         if file.fault.len() > RULES_MAX {
@@ -104,7 +104,7 @@ impl Table {
         Ok(Rule::new(when, effect))
     }
 
-    /// What the rule does; takes the options that its kind has.
+    /// Parses the fault kind and consumes the options that it accepts.
     fn effect(&mut self) -> Result<Effect, String> {
         let fault = match self.kind.as_str() {
             "reset_before" => Fault::ResetBefore,
@@ -129,7 +129,7 @@ impl Table {
             "webhook_duplicate" => return self.duplicate(),
             "webhook_delay" => return Ok(Effect::Notice(Notice::Delay { ms: self.seconds(None)? * 1_000 })),
             other => {
-                return Err(format!("the kind {other:?} is not known; docs/simulator.md lists the kinds"));
+                return Err(format!("unknown kind {other:?}; see docs/simulator.md for the supported kinds"));
             }
         };
         Ok(Effect::Request(fault))
@@ -137,13 +137,13 @@ impl Table {
 
     fn when(self, effect: &Effect) -> Result<When, String> {
         let verb = match (&self.step, effect) {
-            (Some(_), Effect::Notice(_)) => return Err("a webhook fault takes `event`, not `step`".into()),
+            (Some(_), Effect::Notice(_)) => return Err("webhook faults use `event`, not `step`".into()),
             (Some(word), Effect::Request(fault)) => Some(verb(word, fault)?),
             (None, Effect::Request(Fault::Twist(twist))) => Some(home(twist)),
             (None, _) => None,
         };
         if self.event.is_some() && matches!(effect, Effect::Request(_)) {
-            return Err("`event` is for webhook faults; this kind takes `step`".into());
+            return Err("`event` applies only to webhook faults; use `step` for this kind".into());
         }
         for (name, number) in [
             ("order", self.order),
@@ -154,11 +154,11 @@ impl Table {
             ("times_per_order", self.times_per_order),
         ] {
             if number == Some(0) {
-                return Err(format!("`{name}` counts from 1"));
+                return Err(format!("`{name}` must be at least 1"));
             }
         }
         if self.probability.is_some_and(|chance| !(0.0..=1.0).contains(&chance)) {
-            return Err("`probability` takes a number from 0.0 to 1.0".into());
+            return Err("`probability` must be between 0.0 and 1.0".into());
         }
         Ok(When {
             account: self.account,
@@ -174,7 +174,7 @@ impl Table {
         })
     }
 
-    /// Refuses options that are left after the kind took its own.
+    /// Rejects options that the fault kind did not consume.
     fn unused(&self) -> Result<(), String> {
         let left = [
             ("milliseconds", self.milliseconds.is_some()),
@@ -186,7 +186,7 @@ impl Table {
             ("code", self.code.is_some()),
         ];
         match left.into_iter().find(|(_, given)| *given) {
-            Some((name, _)) => Err(format!("the kind {:?} takes no `{name}`", self.kind)),
+            Some((name, _)) => Err(format!("kind {:?} does not accept `{name}`", self.kind)),
             None => Ok(()),
         }
     }
@@ -195,13 +195,13 @@ impl Table {
         let given = self.milliseconds.take().or(default);
         let given = given.filter(|ms| (1..=MILLISECONDS_MAX).contains(ms));
         given.map(Duration::from_millis).ok_or_else(|| {
-            format!("the kind {:?} takes `milliseconds` from 1 to {MILLISECONDS_MAX}", self.kind)
+            format!("kind {:?} requires `milliseconds` between 1 and {MILLISECONDS_MAX}", self.kind)
         })
     }
 
     fn seconds(&mut self, default: Option<i64>) -> Result<i64, String> {
         let given = self.seconds.take().or(default).filter(|seconds| (0..=SECONDS_MAX).contains(seconds));
-        given.ok_or_else(|| format!("the kind {:?} takes `seconds` from 0 to {SECONDS_MAX}", self.kind))
+        given.ok_or_else(|| format!("kind {:?} requires `seconds` between 0 and {SECONDS_MAX}", self.kind))
     }
 
     fn refund(&mut self, first: RefundStatus, then: RefundStatus) -> Result<Fault, String> {
@@ -221,7 +221,7 @@ impl Table {
         REASONS
             .into_iter()
             .find(|reason| *reason == given)
-            .ok_or_else(|| format!("`reason` takes one of {}", REASONS.join(", ")))
+            .ok_or_else(|| format!("`reason` must be one of {}", REASONS.join(", ")))
     }
 
     fn code(&mut self) -> Result<Option<String>, String> {
@@ -230,37 +230,39 @@ impl Table {
                 && code.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_')
         };
         match self.code.take() {
-            Some(code) if !is_word(&code) => Err("`code` takes a word of small letters and _".into()),
+            Some(code) if !is_word(&code) => {
+                Err("`code` must consist of 1 to 64 lowercase letters or underscores".into())
+            }
             code => Ok(code),
         }
     }
 
     fn should_retry(&mut self) -> Result<Option<bool>, String> {
         match self.should_retry.take().as_deref() {
-            // What the official clients expect of a 500: it would only be replayed.
+            // The official clients expect `false` on a 500, since a retry would only replay the error.
             None | Some("false") => Ok(Some(false)),
             Some("true") => Ok(Some(true)),
             Some("absent") => Ok(None),
-            Some(_) => Err("`should_retry` takes \"true\", \"false\" or \"absent\"".into()),
+            Some(_) => Err("`should_retry` must be \"true\", \"false\" or \"absent\"".into()),
         }
     }
 
     fn decline(&mut self) -> Result<card::Decline, String> {
         let code = self.decline_code.take().unwrap_or_else(|| "generic_decline".into());
         card::decline_of(&code)
-            .ok_or_else(|| format!("`decline_code` takes one of {}", card::decline_codes().join(", ")))
+            .ok_or_else(|| format!("`decline_code` must be one of {}", card::decline_codes().join(", ")))
     }
 
     fn duplicate(&mut self) -> Result<Effect, String> {
         let copies = self.copies.take().unwrap_or(2);
         if !(2..=COPIES_MAX).contains(&copies) {
-            return Err(format!("`copies` takes a number from 2 to {COPIES_MAX}"));
+            return Err(format!("`copies` must be between 2 and {COPIES_MAX}"));
         }
         Ok(Effect::Notice(Notice::Duplicate { copies }))
     }
 }
 
-/// The step that a twist belongs to.
+/// Returns the only step that an outcome override can apply to.
 fn home(twist: &Twist) -> Verb {
     match twist {
         Twist::Decline(_) | Twist::Authenticate | Twist::HoldEnds(_) => Verb::Confirm,
@@ -272,11 +274,11 @@ fn verb(word: &str, fault: &Fault) -> Result<Verb, String> {
     let found = Verb::ALL.iter().find(|(name, _)| *name == word).map(|(_, verb)| *verb);
     let Some(found) = found else {
         let words: Vec<&str> = Verb::ALL.iter().map(|(name, _)| *name).collect();
-        return Err(format!("`step` takes one of {}", words.join(", ")));
+        return Err(format!("`step` must be one of {}", words.join(", ")));
     };
     match fault {
         Fault::Twist(twist) if home(twist) != found => {
-            Err(format!("this kind cannot strike the step {word:?}"))
+            Err(format!("this kind does not apply to step {word:?}"))
         }
         _ => Ok(found),
     }

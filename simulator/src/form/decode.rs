@@ -1,4 +1,4 @@
-//! From bytes to a tree of names.
+//! Decodes form bytes into a tree of parameters.
 
 use std::collections::BTreeMap;
 
@@ -6,26 +6,26 @@ use sha2::{Digest, Sha256};
 
 use crate::object::error::ApiError;
 
-/// How many pairs one request may have.
+/// Maximum number of parameters per request.
 const PAIRS_MAX: usize = 512;
-/// How long a name may be, brackets included.
+/// Maximum length of a parameter name in bytes, including brackets.
 const NAME_MAX: usize = 512;
-/// How deep brackets may nest.
+/// Maximum nesting depth of a parameter name.
 const DEPTH_MAX: usize = 6;
 
-/// A value, or more names.
+/// A string value or a nested object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Node {
     Text(String),
-    /// Names, or for a list its places as numbers; in both cases by name.
+    /// An object, or a list keyed by its indices.
     Branch(BTreeMap<String, Node>),
 }
 
-/// What a request brought.
+/// The decoded parameters of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Form {
     pub(crate) root: BTreeMap<String, Node>,
-    /// What two requests with the same parameters share, in whichever order they stood.
+    /// Hash of the parameters, independent of their order.
     pub(crate) digest: String,
 }
 
@@ -79,12 +79,12 @@ fn insert(
             .param(name)
     };
     let Some((head, rest)) = path.split_first() else { return Ok(()) };
-    // `expand[]` counts up; six digits keep the places in order.
+    // `expand[]` appends to a list. Zero padding keeps the indices sorted as strings.
     let key = if head.is_empty() { format!("{:06}", names.len()) } else { (*head).to_owned() };
     if rest.is_empty() {
         return match names.insert(key, Node::Text(value)) {
             Some(Node::Branch(_)) => Err(clash()),
-            // The last one of a repeated name counts.
+            // The last value of a repeated parameter wins.
             _ => Ok(()),
         };
     }
@@ -116,7 +116,8 @@ mod tests {
 
     #[test]
     fn brackets_nest_and_lists_count() {
-        let form = Form::decode(b"amount=5&metadata%5Border%5D=a+b&expand[]=x&expand[]=y").expect("a form");
+        let form =
+            Form::decode(b"amount=5&metadata%5Border%5D=a+b&expand[]=x&expand[]=y").expect("valid form");
         assert_eq!(form.root.get("amount"), Some(&text("5")));
         let Some(Node::Branch(metadata)) = form.root.get("metadata") else { panic!("{form:?}") };
         assert_eq!(metadata.get("order"), Some(&text("a b")));
@@ -126,7 +127,7 @@ mod tests {
 
     #[test]
     fn the_digest_ignores_order_and_nothing_else() {
-        let digest = |bytes: &[u8]| Form::decode(bytes).expect("a form").digest;
+        let digest = |bytes: &[u8]| Form::decode(bytes).expect("valid form").digest;
         assert_eq!(digest(b"a=1&b=2"), digest(b"b=2&a=1"));
         assert_ne!(digest(b"a=1&b=2"), digest(b"a=1&b=3"));
         assert_ne!(digest(b"a=1b&c=2"), digest(b"a=1&bc=2"));

@@ -1,4 +1,4 @@
-//! Reading a form field by field. What is left over at the end was not known.
+//! Typed access to form fields. Reading a field consumes it, and any field left at the end is unknown.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +7,13 @@ use crate::object::error::ApiError;
 use crate::object::intent::Metadata;
 use crate::version::Version;
 
-/// How long a text may be where nothing else is said.
+/// Default maximum length of a string, in bytes.
 const TEXT_MAX: usize = 5_000;
 const METADATA_KEYS_MAX: usize = 50;
 const METADATA_KEY_MAX: usize = 40;
 const METADATA_VALUE_MAX: usize = 500;
 
-/// Names that were given and not yet read.
+/// The fields of a request, or of a nested object, that have not been read yet.
 #[derive(Debug)]
 pub(crate) struct Fields {
     prefix: String,
@@ -22,27 +22,27 @@ pub(crate) struct Fields {
 }
 
 impl Fields {
-    /// The fields of a whole request, which is no version's.
+    /// Wraps the top-level fields of a request, using the default API version.
     pub(crate) fn new(root: BTreeMap<String, Node>) -> Fields {
         Fields::of(Version::default(), root)
     }
 
-    /// The fields of a whole request of this version.
+    /// Wraps the top-level fields of a request made with `version`.
     pub(crate) fn of(version: Version, root: BTreeMap<String, Node>) -> Fields {
         Fields { prefix: String::new(), left: root, version }
     }
 
-    /// The version of the API that decides which names there are.
+    /// Returns the API version, which determines the valid parameters.
     pub(crate) fn version(&self) -> Version {
         self.version
     }
 
-    /// The name of a field as the caller wrote it.
+    /// Returns the name of a field as it appears in the request, such as `card[number]`.
     fn full(&self, name: &str) -> String {
         if self.prefix.is_empty() { name.to_owned() } else { format!("{}[{name}]", self.prefix) }
     }
 
-    /// A text; empty means unset.
+    /// Reads a string that may be empty, which means "unset".
     pub(crate) fn text_or_unset(&mut self, name: &str) -> Result<Option<String>, ApiError> {
         match self.left.remove(name) {
             None => Ok(None),
@@ -54,7 +54,7 @@ impl Fields {
         }
     }
 
-    /// A text that cannot be unset.
+    /// Reads a non-empty string.
     pub(crate) fn text(&mut self, name: &str) -> Result<Option<String>, ApiError> {
         match self.text_or_unset(name)? {
             Some(text) if text.is_empty() => Err(self.empty(name)),
@@ -62,7 +62,7 @@ impl Fields {
         }
     }
 
-    /// A text of at most so many bytes.
+    /// Reads a non-empty string of at most `max` bytes.
     pub(crate) fn text_max(&mut self, name: &str, max: usize) -> Result<Option<String>, ApiError> {
         match self.text(name)? {
             Some(text) if text.len() > max => Err(self.too_long(name, max)),
@@ -70,12 +70,11 @@ impl Fields {
         }
     }
 
-    /// A text without which there is no request.
+    /// Reads a required, non-empty string.
     pub(crate) fn required(&mut self, name: &str) -> Result<String, ApiError> {
         self.text(name)?.ok_or_else(|| self.absent(name))
     }
 
-    /// An integer.
     pub(crate) fn integer(&mut self, name: &str) -> Result<Option<i64>, ApiError> {
         let Some(text) = self.text(name)? else { return Ok(None) };
         let number = text.parse().map_err(|_| {
@@ -86,7 +85,7 @@ impl Fields {
         Ok(Some(number))
     }
 
-    /// An integer that is at least `min`.
+    /// Reads an integer that is at least `min`.
     pub(crate) fn integer_min(&mut self, name: &str, min: i64) -> Result<Option<i64>, ApiError> {
         match self.integer(name)? {
             Some(number) if number < min => Err(ApiError::invalid(format!(
@@ -98,7 +97,6 @@ impl Fields {
         }
     }
 
-    /// `true` or `false`.
     pub(crate) fn boolean(&mut self, name: &str) -> Result<Option<bool>, ApiError> {
         match self.text(name)?.as_deref() {
             None => Ok(None),
@@ -108,7 +106,7 @@ impl Fields {
         }
     }
 
-    /// One of a few words.
+    /// Reads a string that must be one of `choices`.
     pub(crate) fn one_of(&mut self, name: &str, words: &[&str]) -> Result<Option<String>, ApiError> {
         match self.text(name)? {
             Some(word) if !words.contains(&word.as_str()) => {
@@ -119,7 +117,7 @@ impl Fields {
         }
     }
 
-    /// An object's own fields. They have to be finished too.
+    /// Reads a nested object. The caller must also call [`Fields::finish`] on it.
     pub(crate) fn branch(&mut self, name: &str) -> Result<Option<Fields>, ApiError> {
         match self.left.remove(name) {
             None => Ok(None),
@@ -130,7 +128,7 @@ impl Fields {
         }
     }
 
-    /// An object's own fields, if it is one; a plain value is left where it is.
+    /// Reads a field only if it is a nested object. A scalar value stays unread.
     pub(crate) fn branch_if_object(&mut self, name: &str) -> Result<Option<Fields>, ApiError> {
         match self.left.get(name) {
             Some(Node::Branch(_)) => self.branch(name),
@@ -138,7 +136,7 @@ impl Fields {
         }
     }
 
-    /// A list of texts, in the order of their places.
+    /// Reads a list of at most `max` strings, in index order.
     pub(crate) fn list(&mut self, name: &str, max: usize) -> Result<Option<Vec<String>>, ApiError> {
         let Some(branch) =
             self.branch(name).map_err(|error| ApiError { message: "Invalid array".into(), ..error })?
@@ -161,7 +159,7 @@ impl Fields {
         Ok(Some(places.into_iter().map(|(_, text)| text).collect()))
     }
 
-    /// Metadata to merge into what there is: an empty value removes its key. `None` if nothing is said.
+    /// Reads a metadata update for [`merge_metadata`]. Returns `None` if `metadata` is absent or empty.
     pub(crate) fn metadata(&mut self) -> Result<Option<Metadata>, ApiError> {
         if matches!(self.left.get("metadata"), Some(Node::Text(text)) if text.is_empty()) {
             self.left.remove("metadata");
@@ -197,7 +195,7 @@ impl Fields {
         Ok(Some(metadata))
     }
 
-    /// Refuses what nobody has read.
+    /// Rejects any field that has not been read.
     pub(crate) fn finish(self) -> Result<(), ApiError> {
         let unknown: Vec<String> = self.left.keys().map(|name| self.full(name)).collect();
         match unknown.as_slice() {
@@ -213,7 +211,7 @@ impl Fields {
         }
     }
 
-    /// The error of a parameter that had to be there.
+    /// Returns the error for a missing required parameter.
     pub(crate) fn absent(&self, name: &str) -> ApiError {
         ApiError::invalid(format!("Missing required param: {}.", self.full(name)))
             .code("parameter_missing")
@@ -235,7 +233,7 @@ impl Fields {
     }
 }
 
-/// Merges metadata as the API does: an empty value removes its key.
+/// Merges metadata as Stripe does: an empty value removes its key.
 pub(crate) fn merge(metadata: &mut Metadata, with: Metadata) -> Result<(), ApiError> {
     for (key, value) in with {
         if value.is_empty() {
@@ -251,7 +249,7 @@ pub(crate) fn merge(metadata: &mut Metadata, with: Metadata) -> Result<(), ApiEr
     Ok(())
 }
 
-/// Words as a sentence lists them.
+/// Formats choices as "a, b, or c".
 fn or(words: &[&str]) -> String {
     match words {
         [] => String::new(),

@@ -1,5 +1,6 @@
-//! Form bodies and query strings: `metadata[order]=7&expand[]=latest_charge`, decoded with bounds, and read so that what
-//! nobody asked for is an error that names it.
+//! Decodes Stripe-style form bodies and query strings, such as `metadata[order]=7&expand[]=latest_charge`.
+//!
+//! Input size is bounded, and a parameter that the handler does not read is reported as unknown.
 
 mod decode;
 mod fields;

@@ -1,55 +1,56 @@
-//! Why a ledger does not open.
+//! Ledger errors.
 
 use std::io;
 use std::path::PathBuf;
 
-/// Why a ledger does not open. Every message names the file.
+/// An error in opening the ledger. Every message includes the path.
 #[derive(Debug, thiserror::Error)]
 pub enum LedgerError {
-    /// The operating system refused something.
+    /// A file system operation failed.
     #[error("cannot {what} {path}: {source}", path = .path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// On which file or directory.
+        /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// Another simulator has it.
-    #[error("{path} is in use by another simulator: stop that one, or give another directory", path = .path.display())]
+    /// Another simulator holds the lock on the ledger.
+    #[error("{path} is in use by another simulator; stop it or use another directory", path = .path.display())]
     InUse {
-        /// The ledger.
+        /// Path of the ledger.
         path: PathBuf,
     },
-    /// The file is something else, or of a newer version.
-    #[error("{path} is no ledger of this version: give another directory", path = .path.display())]
+    /// The file is not a ledger, or has a newer format.
+    #[error("{path} is not a ledger in a supported format; use another directory", path = .path.display())]
     Unknown {
         /// The file.
         path: PathBuf,
     },
-    /// Bytes that had been synced are not what was written.
-    #[error("{path} is damaged at byte {offset}: {what}; restore it, or begin anew in another directory", path = .path.display())]
+    /// Data that was already synced is corrupt.
+    #[error("{path} is corrupt at byte {offset}: {what}; restore it or use another directory", path = .path.display())]
     Damaged {
-        /// The ledger.
+        /// Path of the ledger.
         path: PathBuf,
-        /// Where in it.
+        /// Byte offset of the corrupt frame.
         offset: u64,
-        /// What is wrong there.
+        /// Description of the corruption.
         what: String,
     },
-    /// It has an account that the options do not name.
-    #[error("{path} has the account {account}, which the options do not name: name it, or give another directory", path = .path.display())]
+    /// The ledger contains an account that is not configured.
+    #[error("{path} contains account {account}, which is not configured; add the account or use another \
+         directory", path = .path.display())]
     UnknownAccount {
-        /// The ledger.
+        /// The data directory.
         path: PathBuf,
-        /// The account.
+        /// Id of the unknown account.
         account: String,
     },
 }
 
 impl LedgerError {
-    /// For `map_err` on a call to the system.
+    /// Returns a `map_err` adapter that adds the operation and path to an I/O error.
     pub(super) fn io(what: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> LedgerError {
         let path = path.into();
         move |source| LedgerError::Io { what, path, source }

@@ -1,4 +1,4 @@
-//! Opening the file.
+//! Opens and recovers the ledger file.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -10,15 +10,14 @@ use super::replay::replay;
 use super::writer::Ledger;
 use crate::book::Entry;
 
-/// The ledger's name within its directory.
 const NAME: &str = "ledger";
 
-/// Opens the ledger in `directory`, hands every entry in it to `take`, and makes it ready for more.
+/// Opens the ledger in `directory`, passes each entry to `on_entry` and starts the writer.
 pub(crate) fn open(
     directory: &Path,
     take: impl FnMut(Entry) -> Result<(), LedgerError>,
 ) -> Result<Ledger, LedgerError> {
-    fs::create_dir_all(directory).map_err(LedgerError::io("make the directory", directory))?;
+    fs::create_dir_all(directory).map_err(LedgerError::io("create directory", directory))?;
     let path = directory.join(NAME);
     let mut file = OpenOptions::new()
         .read(true)
@@ -42,18 +41,18 @@ pub(crate) fn open(
         return Err(LedgerError::Unknown { path });
     }
     let end = replay(&path, &bytes, take)?;
-    file.set_len(end.length).map_err(LedgerError::io("cut the end of", &path))?;
+    file.set_len(end.length).map_err(LedgerError::io("truncate", &path))?;
     file.sync_all().map_err(LedgerError::io("sync", &path))?;
     file.seek(SeekFrom::Start(end.length)).map_err(LedgerError::io("write to", &path))?;
-    Ledger::start(file, end.next, path.clone()).map_err(LedgerError::io("start the writer of", &path))
+    Ledger::start(file, end.next, path.clone()).map_err(LedgerError::io("start the writer for", &path))
 }
 
-/// A new ledger, or one whose first write was torn.
+/// Writes the file header to a new ledger, or to one whose first write was torn.
 fn begin(file: &mut File, directory: &Path, path: &Path) -> Result<(), LedgerError> {
-    file.set_len(0).map_err(LedgerError::io("empty", path))?;
+    file.set_len(0).map_err(LedgerError::io("truncate", path))?;
     file.seek(SeekFrom::Start(0)).map_err(LedgerError::io("write to", path))?;
     file.write_all(HEADER).map_err(LedgerError::io("write to", path))?;
     file.sync_all().map_err(LedgerError::io("sync", path))?;
     let listed = File::open(directory).and_then(|directory| directory.sync_all());
-    listed.map_err(LedgerError::io("sync the directory", directory))
+    listed.map_err(LedgerError::io("sync directory", directory))
 }

@@ -1,16 +1,15 @@
-//! A frame: a mark, a length, a number and a checksum before the entries of one sync, a line of JSON each.
+//! The frame format: magic bytes, payload length, frame number and checksum, followed by the entries of one
+//! sync as JSON lines.
 
 use crate::book::Entry;
 
-/// What a file begins with: name and version of the format.
+/// Name and version of the file format.
 pub(super) const HEADER: &[u8; 8] = b"FSSIML01";
-/// How many bytes stand before a frame's payload.
 pub(super) const HEAD: usize = 20;
-/// How large a payload may be.
 pub(super) const PAYLOAD_MAX: usize = 64 << 20;
 const MARK: [u8; 4] = [0xf1, 0xa5, 0x5a, 0x1e];
 
-/// Puts a head before `payload`.
+/// Appends a frame that contains `payload` to `out`.
 pub(super) fn encode(number: u64, payload: &[u8], out: &mut Vec<u8>) {
     let length = u32::try_from(payload.len()).expect("payloads are bounded far below 4 GiB");
     out.extend_from_slice(&MARK);
@@ -20,13 +19,13 @@ pub(super) fn encode(number: u64, payload: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(payload);
 }
 
-/// The whole frame of this number at the beginning of `bytes`: its payload.
+/// Returns the payload if `bytes` starts with a valid frame that has this number.
 pub(super) fn decode(bytes: &[u8], number: u64) -> Option<&[u8]> {
     let (found, payload) = any(bytes)?;
     (found == number).then_some(payload)
 }
 
-/// Whether a whole frame of a later number than `number` is anywhere in `bytes`.
+/// Returns whether `bytes` contains, at any offset, a valid frame numbered higher than `number`.
 pub(super) fn has_later(bytes: &[u8], number: u64) -> bool {
     let marks = bytes.windows(MARK.len()).enumerate().filter(|(_, window)| *window == MARK);
     marks.filter_map(|(at, _)| any(bytes.get(at..)?)).any(|(found, _)| found > number)
@@ -50,7 +49,7 @@ fn checksum(length: u32, number: u64, payload: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c_append(sum, &number.to_le_bytes()), payload)
 }
 
-/// The entries of a payload, or what is wrong with it.
+/// Parses the entries in a payload.
 pub(super) fn entries(payload: &[u8]) -> Result<Vec<Entry>, String> {
     let lines = payload.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
     lines.map(|line| serde_json::from_slice(line).map_err(|error| error.to_string())).collect()

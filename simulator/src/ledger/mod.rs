@@ -1,7 +1,9 @@
-//! The ledger: every change, on disk before it is answered, and applied again at the next start.
+//! The ledger: a write-ahead log of all changes. Each change is synced before its response is sent, and
+//! replayed at startup.
 //!
-//! One file of frames. A frame holds the entries of one sync, so a damaged frame with a whole one after it was
-//! acknowledged and refuses to start, and a damaged frame at the end was never acknowledged and is cut.
+//! The ledger is one file of frames, with one frame per sync. A corrupt frame followed by a valid one was
+//! therefore acknowledged, and startup fails. A corrupt frame at the end was never acknowledged, and is
+//! truncated.
 
 mod error;
 mod file;

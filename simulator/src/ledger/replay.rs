@@ -1,4 +1,4 @@
-//! Reading a ledger from its beginning to where it ends, or was torn.
+//! Replays a ledger up to its end or its torn tail.
 
 use std::path::Path;
 
@@ -6,16 +6,16 @@ use super::error::LedgerError;
 use super::frame::{self, HEAD, HEADER};
 use crate::book::Entry;
 
-/// Where a ledger goes on.
+/// The position at which appending resumes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct End {
-    /// The length of what is whole.
+    /// Length of the valid prefix of the file.
     pub(super) length: u64,
     /// The number of the next frame.
     pub(super) next: u64,
 }
 
-/// Hands every entry to `take`, and says where the ledger ends.
+/// Passes each entry to `on_entry` and returns the end of the valid data.
 pub(super) fn replay(
     path: &Path,
     bytes: &[u8],
@@ -30,9 +30,9 @@ pub(super) fn replay(
     while let Some(rest) = bytes.get(offset..).filter(|rest| !rest.is_empty()) {
         let Some(payload) = frame::decode(rest, next) else {
             if frame::has_later(rest, next) {
-                return Err(damaged(offset, "a whole frame follows one that is not".into()));
+                return Err(damaged(offset, "invalid frame followed by a valid one".into()));
             }
-            tracing::warn!(path = %path.display(), offset, "cut the ledger's torn end: nobody was told of it");
+            tracing::warn!(path = %path.display(), offset, "truncating the ledger's torn tail, which was never acknowledged");
             break;
         };
         for entry in frame::entries(payload).map_err(|what| damaged(offset, what))? {

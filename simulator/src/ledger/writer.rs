@@ -1,4 +1,4 @@
-//! The writer: one thread that writes and syncs what has gathered since the last sync.
+//! The ledger writer: one thread that writes and syncs entries in batches (group commit).
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -11,18 +11,19 @@ use tokio::sync::watch;
 use super::frame;
 use crate::book::Entry;
 
-/// How many bytes of entries go into one frame at most, unless one entry alone is larger.
+/// Target payload size of a frame. A larger batch is split at the first line break past this size.
 const GATHERED_MAX: usize = 4 << 20;
 
-/// The ledger cannot be written any more: nobody knows what of the last changes is on disk.
+/// A ledger write failed, so it is unknown which recent changes are on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lost;
 
-/// Entries that wait for the writer. Bounded by the number of requests under way, since each waits for its own.
+/// Entries waiting for the writer. Each request waits for its own entry, so the size is bounded by the number
+/// of in-flight requests.
 #[derive(Debug, Default)]
 struct Gathered {
     lines: Vec<u8>,
-    /// How many entries were ever appended.
+    /// Total number of entries appended.
     appended: u64,
     closed: bool,
 }
@@ -39,12 +40,12 @@ impl Inbox {
     }
 }
 
-/// The ledger, open for more.
+/// A ledger that is open for appending.
 #[derive(Debug)]
 pub(crate) struct Ledger {
-    /// Without, nothing is kept.
+    /// `None` if the ledger discards its entries.
     inbox: Option<Arc<Inbox>>,
-    /// How many entries are on disk; `None` once that is not known any more.
+    /// Number of entries on disk, or `None` after a write failure.
     durable: watch::Receiver<Option<u64>>,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
@@ -59,16 +60,16 @@ impl Ledger {
         Ok(Ledger { inbox: Some(inbox), durable, thread: Mutex::new(Some(thread)) })
     }
 
-    /// A ledger that is written nowhere: what it is told is durable at once, and gone with the process.
+    /// Creates a ledger that discards its entries and reports them as durable immediately.
     pub(crate) fn nowhere() -> Ledger {
         let (_, durable) = watch::channel(Some(u64::MAX));
         Ledger { inbox: None, durable, thread: Mutex::default() }
     }
 
-    /// Appends an entry behind those before it. It is on disk once [`Ledger::durable`] says so.
+    /// Queues an entry. Use [`Ledger::wait_durable`] to wait until it is on disk.
     pub(crate) fn append(&self, entry: &Entry) {
         let Some(inbox) = &self.inbox else { return };
-        let line = serde_json::to_vec(entry).expect("entries are plain data with text keys");
+        let line = serde_json::to_vec(entry).expect("entries serialize to JSON");
         let mut gathered = inbox.lock();
         gathered.lines.extend_from_slice(&line);
         gathered.lines.push(b'\n');
@@ -76,26 +77,27 @@ impl Ledger {
         inbox.more.notify_one();
     }
 
-    /// The number of the last entry appended. What a reader saw is on disk once this entry is.
+    /// Returns the number of the last appended entry. Once that entry is durable, so is all state read before
+    /// this call.
     pub(crate) fn last(&self) -> u64 {
         self.inbox.as_ref().map_or(0, |inbox| inbox.lock().appended)
     }
 
-    /// Waits until the entry of this number is on disk.
+    /// Waits until the entry with this number is on disk.
     pub(crate) async fn durable(&self, number: u64) -> Result<(), Lost> {
         let mut durable = self.durable.clone();
         let reached = durable.wait_for(|durable| durable.is_none_or(|durable| durable >= number)).await;
         reached.ok().and_then(|durable| *durable).map(|_| ()).ok_or(Lost)
     }
 
-    /// Writes what is left and ends the writer. Blocks until that is done.
+    /// Flushes the queued entries and stops the writer, blocking until it exits.
     pub(crate) fn close(&self) {
         let Some(inbox) = &self.inbox else { return };
         inbox.lock().closed = true;
         inbox.more.notify_one();
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         if thread.is_some_and(|thread| thread.join().is_err()) {
-            tracing::error!("the thread that writes the simulator's ledger panicked");
+            tracing::error!("simulator ledger writer panicked");
         }
     }
 }
@@ -122,12 +124,12 @@ impl Writer {
             for part in parts(&lines) {
                 frame::encode(self.next, part, &mut frame);
                 self.next += 1;
-                // A frame is never begun before the one before it is on disk: then a damaged frame that is followed
-                // by a whole one had been acknowledged.
+                // Sync each frame before writing the next. Replay relies on this: a corrupt frame followed by
+                // a valid one must have been acknowledged.
                 let written = self.file.write_all(&frame).and_then(|()| self.file.sync_data());
                 frame.clear();
                 if let Err(error) = written {
-                    tracing::error!(path = %self.path.display(), %error, "the ledger cannot be written any more");
+                    tracing::error!(path = %self.path.display(), %error, "ledger write failed; no further changes can be stored");
                     let _ = self.tell.send(None);
                     return;
                 }
@@ -136,7 +138,7 @@ impl Writer {
         }
     }
 
-    /// What has gathered, as soon as there is something; `None` once there never will be.
+    /// Blocks until entries are queued and takes them. Returns `None` once the queue is closed and empty.
     fn gather(&self) -> Option<(Vec<u8>, u64)> {
         let gathered = self.inbox.lock();
         let waiting =
@@ -147,7 +149,7 @@ impl Writer {
     }
 }
 
-/// Cuts lines into payloads that a frame can hold.
+/// Splits a batch into frame payloads at line boundaries.
 fn parts(lines: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut rest = lines;
     std::iter::from_fn(move || {

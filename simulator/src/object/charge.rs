@@ -1,21 +1,21 @@
-//! Charges: one for every time that a card was asked.
+//! Charges. Each authorization attempt creates one.
 
 use serde::{Deserialize, Serialize};
 
 use super::intent::Metadata;
 
-/// How a charge came out.
+/// The status of a charge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ChargeStatus {
-    /// Authorized, and captured or not.
+    /// Authorized, whether or not captured.
     Succeeded,
     /// Declined.
     Failed,
 }
 
 impl ChargeStatus {
-    /// The word of the API.
+    /// Returns the status as the API spells it.
     pub fn word(self) -> &'static str {
         match self {
             ChargeStatus::Succeeded => "succeeded",
@@ -24,7 +24,6 @@ impl ChargeStatus {
     }
 }
 
-/// A charge.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Charge {
     pub(crate) id: String,
@@ -33,14 +32,14 @@ pub(crate) struct Charge {
     pub(crate) created: i64,
     pub(crate) amount: i64,
     pub(crate) amount_captured: i64,
-    /// What was given back, that which is still on its way included.
+    /// Amount refunded, including pending refunds.
     pub(crate) amount_refunded: i64,
     pub(crate) currency: String,
     pub(crate) status: ChargeStatus,
     pub(crate) captured: bool,
     pub(crate) payment_method: String,
     pub(crate) capture_before: Option<i64>,
-    /// The hold ended by itself.
+    /// Whether the authorization expired before capture.
     pub(crate) expired: bool,
     pub(crate) failure_code: Option<String>,
     pub(crate) failure_message: Option<String>,
@@ -55,7 +54,7 @@ pub(crate) struct Charge {
 }
 
 impl Charge {
-    /// What of the captured money could still be given back.
+    /// Returns the captured amount that has not been refunded.
     pub(crate) fn refundable(&self) -> i64 {
         if self.captured { self.amount_captured - self.amount_refunded } else { 0 }
     }

@@ -1,4 +1,4 @@
-//! Webhook endpoints: who wants to be told.
+//! Webhook endpoints and their signing secrets.
 
 use std::fmt;
 
@@ -6,25 +6,24 @@ use serde::{Deserialize, Serialize};
 
 use super::intent::Metadata;
 
-/// A secret that signs deliveries. Never printed.
+/// A webhook signing secret, redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Secret(pub(crate) String);
 
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Secret(…)")
+        f.write_str("SigningSecret(…)")
     }
 }
 
-/// A secret that was rolled and still signs, beside its successor.
+/// A rolled secret that still signs deliveries alongside its replacement.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Retiring {
     pub(crate) secret: Secret,
-    /// Until when, in milliseconds of the simulator's clock.
+    /// Expiry time in milliseconds on the simulator's clock.
     pub(crate) until: i64,
 }
 
-/// A webhook endpoint.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Endpoint {
     pub(crate) id: String,
@@ -34,7 +33,7 @@ pub(crate) struct Endpoint {
     pub(crate) enabled_events: Vec<String>,
     pub(crate) disabled: bool,
     pub(crate) deleted: bool,
-    /// What its events are told in, where that is not the account's.
+    /// API version of delivered events. `None` uses the account's version.
     pub(crate) api_version: Option<String>,
     pub(crate) description: Option<String>,
     pub(crate) metadata: Metadata,
@@ -43,14 +42,14 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
-    /// Whether it wants events of this type now.
+    /// Returns whether the endpoint is active and subscribed to this event type.
     pub(crate) fn wants(&self, kind: &str) -> bool {
         !self.disabled
             && !self.deleted
             && self.enabled_events.iter().any(|event| event == "*" || event == kind)
     }
 
-    /// The secrets that sign at `now`, the newest first.
+    /// Returns the secrets that are valid at `now`, newest first.
     pub(crate) fn secrets(&self, now: i64) -> Vec<&Secret> {
         let retiring = self.retiring.as_ref().filter(|retiring| now < retiring.until);
         std::iter::once(&self.secret).chain(retiring.map(|retiring| &retiring.secret)).collect()

@@ -1,4 +1,4 @@
-//! The error objects of the API, and the statuses that they travel with.
+//! Stripe API errors and their HTTP statuses.
 
 use serde_json::{Map, Value, json};
 
@@ -22,18 +22,18 @@ impl Kind {
     }
 }
 
-/// What an error about a payment carries.
+/// The additional fields of a payment error.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct About {
     pub(crate) decline_code: Option<String>,
     pub(crate) charge: Option<String>,
-    /// The intent as it is now, as a whole object.
+    /// The current intent, expanded.
     pub(crate) payment_intent: Option<Value>,
-    /// The payment method that was declined, as a whole object.
+    /// The declined payment method, expanded.
     pub(crate) payment_method: Option<Value>,
 }
 
-/// A request that came to nothing, or to a decline: status, body and the headers that tell a client what to do.
+/// An error response: status, body fields and retry headers.
 #[derive(Clone, Debug)]
 pub(crate) struct ApiError {
     pub(crate) status: u16,
@@ -41,11 +41,11 @@ pub(crate) struct ApiError {
     pub(crate) message: String,
     pub(crate) code: Option<String>,
     pub(crate) param: Option<String>,
-    /// What it is about; nothing for most errors.
+    /// Present only for errors that concern an intent.
     pub(crate) about: Option<Box<About>>,
-    /// What `Stripe-Should-Retry` says, where the provider has an opinion.
+    /// Value of the `Stripe-Should-Retry` header, if it is sent.
     pub(crate) should_retry: Option<bool>,
-    /// What `Stripe-Rate-Limited-Reason` says.
+    /// Value of the `Stripe-Rate-Limited-Reason` header.
     pub(crate) rate_limited: Option<&'static str>,
 }
 
@@ -63,19 +63,20 @@ impl ApiError {
         }
     }
 
-    /// A 400 of the most frequent type.
+    /// Returns a 400 `invalid_request_error`.
     pub(crate) fn invalid(message: impl Into<String>) -> ApiError {
         ApiError::new(400, Kind::InvalidRequest, message)
     }
 
-    /// No object of that id in this account. Named by the path it is a 404, named by a parameter a 400.
+    /// Returns a `resource_missing` error. The status is 404 for an id in the path, and usually 400 for an id
+    /// in a parameter.
     pub(crate) fn missing(status: u16, what: &str, id: &str, param: &str) -> ApiError {
         ApiError::new(status, Kind::InvalidRequest, format!("No such {what}: '{id}'"))
             .code("resource_missing")
             .param(param)
     }
 
-    /// A call that a publishable key does not do for.
+    /// Returns the error for a call that does not allow a publishable key.
     pub(crate) fn secret_key_required() -> ApiError {
         ApiError::new(
             403,
@@ -106,7 +107,7 @@ impl ApiError {
         self
     }
 
-    /// The body, as the API writes it.
+    /// Returns the JSON response body.
     pub(crate) fn body(&self) -> Value {
         let mut error = Map::new();
         let mut put = |name: &str, value: Value| {

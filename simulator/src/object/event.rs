@@ -1,4 +1,4 @@
-//! Events: what happened, with the object as it was then.
+//! Events. Each holds a snapshot of the object that changed.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,7 +6,7 @@ use super::charge::Charge;
 use super::intent::Intent;
 use super::refund::Refund;
 
-/// Every type of event that this simulator sends.
+/// All event types that the simulator emits.
 pub(crate) const TYPES: &[&str] = &[
     "charge.captured",
     "charge.expired",
@@ -25,7 +25,7 @@ pub(crate) const TYPES: &[&str] = &[
     "refund.updated",
 ];
 
-/// The object that an event is about, as it was.
+/// A snapshot of an object at the time of an event.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Snapshot {
@@ -34,7 +34,6 @@ pub(crate) enum Snapshot {
     Refund(Box<Refund>),
 }
 
-/// An event.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Event {
     pub(crate) id: String,
@@ -42,7 +41,8 @@ pub(crate) struct Event {
     pub(crate) created: i64,
     #[serde(rename = "type")]
     pub(crate) kind: String,
-    /// The account's when it was made: what the event is shown in, and told in where an endpoint has none of its own.
+    /// The account's API version when the event was created. Used for API responses, and for endpoints that
+    /// have no version of their own.
     pub(crate) api_version: String,
     pub(crate) request: Option<String>,
     pub(crate) idempotency_key: Option<String>,

@@ -1,32 +1,32 @@
-//! Payment intents: what is kept of one.
+//! Payment intents.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// Keys and values that a caller keeps with an object.
+/// Key-value pairs that a client attaches to an object.
 pub(crate) type Metadata = BTreeMap<String, String>;
 
-/// Where an intent stands.
+/// The status of a payment intent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum IntentStatus {
-    /// A payment method is wanted: the first, or another after a decline.
+    /// No payment method is attached, or the last attempt failed.
     RequiresPaymentMethod,
-    /// Everything is there, the confirmation is not.
+    /// Has a payment method and awaits confirmation.
     RequiresConfirmation,
-    /// The cardholder has to authenticate.
+    /// The cardholder must authenticate.
     RequiresAction,
-    /// Authorized, the hold is on the card.
+    /// Authorized and awaiting capture.
     RequiresCapture,
-    /// The money was taken.
+    /// Captured.
     Succeeded,
-    /// Ended without money.
+    /// Canceled without capturing funds.
     Canceled,
 }
 
 impl IntentStatus {
-    /// The word of the API.
+    /// Returns the status as the API spells it.
     pub fn word(self) -> &'static str {
         match self {
             IntentStatus::RequiresPaymentMethod => "requires_payment_method",
@@ -39,7 +39,7 @@ impl IntentStatus {
     }
 }
 
-/// When the money is taken after the authorization.
+/// When an authorized payment is captured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum CaptureMethod {
@@ -58,33 +58,33 @@ impl CaptureMethod {
     }
 }
 
-/// Which payment methods an intent takes.
+/// How an intent specified the payment methods that it accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Accepts {
-    /// `payment_method_types` named them: cards.
+    /// Cards, listed in `payment_method_types`.
     Named,
-    /// `allowed_payment_method_types` named what of the account's own choice is taken: cards.
+    /// Cards, selected from the account's methods by `allowed_payment_method_types`.
     Allowed,
-    /// The account's own choice, those that redirect included: confirming takes a `return_url`.
+    /// All of the account's methods, including those that redirect. Confirmation requires a `return_url`.
     Automatic,
-    /// The account's own choice without those that redirect.
+    /// The account's methods, except those that redirect.
     AutomaticWithoutRedirects,
 }
 
-/// The authentication that the cardholder still owes.
+/// A pending 3-D Secure authentication.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Action {
-    /// What the page's address carries, so that it cannot be guessed from the intent's id.
+    /// Random token in the page URL, so that the URL cannot be guessed from the intent id.
     pub(crate) token: String,
-    /// Where the browser goes afterwards; without it the client library shows the page.
+    /// Redirect target after authentication. Without it, the client SDK displays the page.
     pub(crate) return_url: Option<String>,
 }
 
-/// Why the last confirmation came to nothing.
+/// The reason that the last confirmation failed (`last_payment_error`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Failure {
-    /// Whether the card was declined, as opposed to the request being refused.
+    /// Whether this is a `card_error` rather than an `invalid_request_error`.
     pub(crate) card: bool,
     pub(crate) code: String,
     pub(crate) decline_code: Option<String>,
@@ -93,12 +93,11 @@ pub(crate) struct Failure {
     pub(crate) payment_method: String,
 }
 
-/// A payment intent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Intent {
     pub(crate) id: String,
     pub(crate) serial: u64,
-    /// The how-manieth intent of this simulator it is, from 1: what fault scripts call an order.
+    /// Sequence number across all accounts, starting at 1. Fault scripts select it with `order`.
     pub(crate) order: u64,
     pub(crate) secret: String,
     pub(crate) created: i64,
@@ -121,17 +120,17 @@ pub(crate) struct Intent {
     pub(crate) failure: Option<Failure>,
     pub(crate) canceled_at: Option<i64>,
     pub(crate) cancellation_reason: Option<String>,
-    /// Set by a fault: the hold ends this many seconds after the authorization, instead of after a week.
+    /// Authorization lifetime set by a fault, replacing the default of seven days.
     pub(crate) hold_seconds: Option<i64>,
 }
 
 impl Intent {
-    /// What may be captured: all of it, while the hold is on the card.
+    /// Returns the full amount while the intent awaits capture, and 0 otherwise.
     pub(crate) fn capturable(&self) -> i64 {
         if self.status == IntentStatus::RequiresCapture { self.amount } else { 0 }
     }
 
-    /// The secret that a buyer's client names the intent by.
+    /// Returns the secret with which the buyer's browser accesses the intent.
     pub(crate) fn client_secret(&self) -> String {
         format!("{}_secret_{}", self.id, self.secret)
     }

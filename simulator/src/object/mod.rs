@@ -1,4 +1,4 @@
-//! The objects of the API: what is kept of them. How they look to a caller is in [`crate::render`].
+//! The stored form of API objects. [`crate::render`] converts them to API JSON.
 
 pub(crate) mod charge;
 pub(crate) mod endpoint;

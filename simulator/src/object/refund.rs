@@ -1,23 +1,23 @@
-//! Refunds: money on its way back.
+//! Refunds.
 
 use serde::{Deserialize, Serialize};
 
 use super::intent::Metadata;
 
-/// Where a refund stands.
+/// The status of a refund.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RefundStatus {
-    /// Under way.
+    /// In progress.
     Pending,
-    /// The money is with the cardholder.
+    /// The cardholder has received the funds.
     Succeeded,
-    /// The bank sent it back; it counts as not refunded.
+    /// The bank returned the funds, so the amount counts as not refunded.
     Failed,
 }
 
 impl RefundStatus {
-    /// The word of the API.
+    /// Returns the status as the API spells it.
     pub fn word(self) -> &'static str {
         match self {
             RefundStatus::Pending => "pending",
@@ -27,15 +27,14 @@ impl RefundStatus {
     }
 }
 
-/// What becomes of a refund by itself.
+/// A scheduled status change of a refund.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Fate {
-    /// When, in milliseconds of the simulator's clock.
+    /// Due time in milliseconds on the simulator's clock.
     pub(crate) at: i64,
     pub(crate) status: RefundStatus,
 }
 
-/// A refund.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Refund {
     pub(crate) id: String,

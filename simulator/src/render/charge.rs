@@ -1,4 +1,4 @@
-//! Charges as the API shows them.
+//! Renders charges.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,6 @@ use crate::card::Card;
 use crate::object::charge::{Charge, ChargeStatus};
 
 impl View<'_> {
-    /// A charge.
     pub(crate) fn charge(&self, charge: &Charge, expand: &Expand) -> Value {
         let payment_intent = reference(Some(&charge.intent), expand, "payment_intent", |id, inner| {
             self.book.intents.get(id).map_or(Value::Null, |intent| self.intent(intent, inner))
@@ -47,7 +46,7 @@ impl View<'_> {
             "receipt_email": charge.receipt_email,
             "receipt_number": null,
             "receipt_url": null,
-            // Since 2025-03-31.basil a hold that is released, in whole or in part, is no refund.
+            // Since 2025-03-31.basil, releasing all or part of an authorization does not count as a refund.
             "refunded": charge.captured && charge.amount_refunded >= charge.amount_captured,
             "review": null,
             "shipping": null,

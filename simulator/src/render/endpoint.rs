@@ -1,10 +1,10 @@
-//! Webhook endpoints as the API shows them.
+//! Renders webhook endpoints.
 
 use serde_json::{Value, json};
 
 use crate::object::endpoint::Endpoint;
 
-/// A webhook endpoint. Its secret is shown once, when it is made.
+/// Renders a webhook endpoint. The secret is included only when it is created or rolled.
 pub(crate) fn endpoint(endpoint: &Endpoint, with_secret: bool) -> Value {
     if endpoint.deleted {
         return json!({ "id": endpoint.id, "object": "webhook_endpoint", "deleted": true });

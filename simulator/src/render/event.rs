@@ -1,4 +1,4 @@
-//! Events as the API shows them, and as webhooks carry them.
+//! Renders events for API responses and webhook bodies.
 
 use serde_json::{Value, json};
 
@@ -6,12 +6,12 @@ use super::{Expand, View};
 use crate::object::event::{Event, Snapshot};
 
 impl View<'_> {
-    /// An event, with its object as it was then.
+    /// Renders an event in the API version that it was created with.
     pub(crate) fn event(&self, event: &Event) -> Value {
         self.event_in(&event.api_version, event)
     }
 
-    /// An event as an endpoint is told of it that wants it in this version.
+    /// Renders an event for an endpoint that uses `version`.
     pub(crate) fn event_in(&self, version: &str, event: &Event) -> Value {
         let plain = Expand::default();
         let object = match &event.object {

@@ -1,32 +1,32 @@
-//! `expand[]`: ids that the caller wants as whole objects.
+//! The `expand[]` parameter, which replaces ids with full objects.
 
 use crate::form::Fields;
 use crate::object::error::ApiError;
 
-/// How many expansions one request may ask for.
+/// Maximum number of expansions per request.
 const COUNT_MAX: usize = 20;
-/// How deep an expansion may go, as at the provider.
+/// Maximum expansion depth, as at Stripe.
 const DEPTH_MAX: usize = 4;
 
-/// What kind of object is expanded.
+/// The type of object that an expansion path refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shape {
     Intent,
     Charge,
     Refund,
     Method,
-    /// Something in which nothing can be expanded.
+    /// A value with no expandable properties.
     Plain,
 }
 
 impl Shape {
-    /// What a property expands to, if it does.
+    /// Returns the type that a property expands to, or `None` if it is not expandable.
     fn property(self, name: &str) -> Option<Shape> {
         match (self, name) {
             (Shape::Intent, "latest_charge") | (Shape::Refund, "charge") => Some(Shape::Charge),
             (Shape::Intent, "payment_method") => Some(Shape::Method),
             (Shape::Charge | Shape::Refund, "payment_intent") => Some(Shape::Intent),
-            // Lists are entered by their data; what is always null expands to null.
+            // The following cannot be expanded further. All except `refunds` are always null.
             (Shape::Charge, "refunds") => Some(Shape::Plain),
             (Shape::Charge | Shape::Refund, "balance_transaction") => Some(Shape::Plain),
             (Shape::Intent, "customer" | "on_behalf_of" | "application") => Some(Shape::Plain),
@@ -35,17 +35,17 @@ impl Shape {
     }
 }
 
-/// The paths that are still to be expanded below an object.
+/// The property paths to expand, relative to an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Expand(Vec<Vec<String>>);
 
 impl Expand {
-    /// Reads what a request for one object wants expanded.
+    /// Reads `expand[]` for a single object.
     pub(crate) fn read(fields: &mut Fields, shape: Shape) -> Result<Expand, ApiError> {
         Expand::read_paths(fields, shape, None)
     }
 
-    /// Reads what a request for a list wants expanded: every path begins with `data`.
+    /// Reads `expand[]` for a list, where every path must start with `data`.
     pub(crate) fn read_list(fields: &mut Fields, shape: Shape) -> Result<Expand, ApiError> {
         Expand::read_paths(fields, shape, Some("data"))
     }
@@ -70,7 +70,7 @@ impl Expand {
         Ok(Expand(read))
     }
 
-    /// What is to be expanded within a property; `None` if it stays an id.
+    /// Returns the expansions nested under a property, or `None` if the property is not expanded.
     pub(crate) fn inside(&self, name: &str) -> Option<Expand> {
         let inner: Vec<Vec<String>> = self
             .0

@@ -1,4 +1,4 @@
-//! Payment intents as the API shows them.
+//! Renders payment intents.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,6 @@ use super::{Expand, View, reference};
 use crate::object::intent::{Accepts, Failure, Intent};
 
 impl View<'_> {
-    /// A payment intent.
     pub(crate) fn intent(&self, intent: &Intent, expand: &Expand) -> Value {
         let latest_charge =
             reference(intent.latest_charge.as_deref(), expand, "latest_charge", |id, inner| {
@@ -63,7 +62,7 @@ impl View<'_> {
         })
     }
 
-    /// Where the cardholder authenticates.
+    /// Returns the URL of the 3-D Secure page, if authentication is pending.
     pub(crate) fn page(&self, intent: &Intent) -> Option<String> {
         let action = intent.action.as_ref()?;
         Some(format!(

@@ -1,4 +1,4 @@
-//! Payment methods as the API shows them.
+//! Renders payment methods.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use super::View;
 use crate::card::Card;
 
 impl View<'_> {
-    /// The payment method of this id: one that was tokenised here, or a test card that every account knows.
+    /// Renders a tokenized payment method or a built-in test card. Returns null for an unknown id.
     pub(crate) fn method(&self, id: &str) -> Value {
         let kept = self.book.methods.get(id);
         let card = Card::named(kept.map_or(id, |method| method.card.as_str()));
@@ -40,7 +40,6 @@ impl View<'_> {
     }
 }
 
-/// An address of which nothing is known.
 pub(super) fn address() -> Value {
     json!({ "city": null, "country": null, "line1": null, "line2": null, "postal_code": null, "state": null })
 }

@@ -1,4 +1,4 @@
-//! How objects look to a caller: the JSON of the API, with what `expand` asked for in place.
+//! Renders stored objects as Stripe API JSON, applying `expand`.
 
 mod charge;
 mod endpoint;
@@ -15,15 +15,15 @@ pub(crate) use expand::{Expand, Shape};
 
 use crate::book::AccountBook;
 
-/// The books as they are shown to a caller.
+/// Renders the objects of one account.
 #[derive(Clone, Copy)]
 pub(crate) struct View<'a> {
     pub(crate) book: &'a AccountBook,
-    /// What addresses of pages begin with.
+    /// Prefix of the URLs that the simulator generates.
     pub(crate) base: &'a str,
 }
 
-/// An id, or the object itself if the caller asked for it.
+/// Renders an expandable field: the id, or the full object if `name` is expanded.
 fn reference(
     id: Option<&str>,
     expand: &Expand,
@@ -37,7 +37,7 @@ fn reference(
     }
 }
 
-/// A list object that is whole: nothing more to fetch.
+/// Builds a list object that has no further pages.
 fn whole_list(data: Vec<Value>, url: String) -> Value {
     serde_json::json!({ "object": "list", "data": data, "has_more": false, "url": url })
 }

@@ -1,4 +1,4 @@
-//! Refunds as the API shows them.
+//! Renders refunds.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,6 @@ use super::{Expand, View, reference};
 use crate::object::refund::Refund;
 
 impl View<'_> {
-    /// A refund.
     pub(crate) fn refund(&self, refund: &Refund, expand: &Expand) -> Value {
         let charge = reference(Some(&refund.charge), expand, "charge", |id, inner| {
             self.book.charges.get(id).map_or(Value::Null, |charge| self.charge(charge, inner))

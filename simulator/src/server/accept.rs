@@ -1,4 +1,4 @@
-//! Accepting connections until told to stop, then letting them finish.
+//! The accept loop and graceful shutdown.
 
 use std::io;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use tokio::task::JoinSet;
 use super::connection;
 use crate::provider::Provider;
 
-/// How many connections may be open. Further ones wait in the system's queue.
+/// Maximum number of open connections. Further ones wait in the listen backlog.
 const CONNECTIONS_MAX: usize = 1_024;
-/// How long to wait after accepting failed.
+/// Delay after a failed `accept`.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// How long connections may take to finish when the provider stops.
+/// Time allowed for connections to finish at shutdown.
 const DRAIN: Duration = Duration::from_secs(5);
 
-/// Serves until the provider stops. No connection outlives the call.
+/// Serves until the provider stops. All connections are closed when it returns.
 pub(crate) async fn serve(listener: TcpListener, provider: Arc<Provider>) {
     let mut connections = JoinSet::new();
     loop {
@@ -36,14 +36,14 @@ pub(crate) async fn serve(listener: TcpListener, provider: Arc<Provider>) {
     drop(listener);
     let finished = async { while connections.join_next().await.is_some() {} };
     if tokio::time::timeout(DRAIN, finished).await.is_err() {
-        tracing::warn!("connections were still busy, and were cut");
+        tracing::warn!("drain timeout elapsed; closing the remaining connections");
         connections.shutdown().await;
     }
 }
 
 async fn pause(error: io::Error) {
     if !matches!(error.kind(), io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset) {
-        tracing::warn!(%error, "accepting a connection failed");
+        tracing::warn!(%error, "failed to accept a connection");
         tokio::time::sleep(ACCEPT_PAUSE).await;
     }
 }

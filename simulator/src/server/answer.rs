@@ -1,4 +1,4 @@
-//! What a request comes to.
+//! HTTP responses.
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, LOCATION, WWW_AUTHENTICATE};
@@ -7,15 +7,15 @@ use serde_json::Value;
 
 use crate::object::error::ApiError;
 
-/// What a client gets to see.
+/// The result of handling a request.
 #[derive(Debug)]
 pub(crate) enum Reaction {
     Answer(Answer),
-    /// Nothing: the connection is reset.
+    /// Resets the connection without a response.
     Cut,
 }
 
-/// An answer.
+/// An HTTP response with a text body.
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
@@ -24,18 +24,16 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    /// JSON.
     pub(crate) fn json(status: u16, body: &Value) -> Answer {
-        let body = serde_json::to_string_pretty(body).expect("a JSON value is written");
+        let body = serde_json::to_string_pretty(body).expect("JSON values serialize");
         Answer::text(status, "application/json", body)
     }
 
-    /// A text of another type.
     pub(crate) fn text(status: u16, kind: &str, body: String) -> Answer {
         Answer { status, body, headers: vec![(CONTENT_TYPE, kind.to_owned())] }
     }
 
-    /// An error with its body, and the headers that say what to do.
+    /// Builds an error response, including its retry and authentication headers.
     pub(crate) fn error(error: &ApiError) -> Answer {
         let mut answer = Answer::json(error.status, &error.body());
         if let Some(should) = error.should_retry {
@@ -50,26 +48,24 @@ impl Answer {
         answer
     }
 
-    /// Where a browser goes next.
+    /// Builds a 303 redirect.
     pub(crate) fn see_other(location: &str) -> Answer {
         let mut answer = Answer::text(303, "text/plain; charset=utf-8", String::new());
         answer.headers.push((LOCATION, location.to_owned()));
         answer
     }
 
-    /// With another header.
     pub(crate) fn with(mut self, name: &'static str, value: impl Into<String>) -> Answer {
         self.headers.push((HeaderName::from_static(name), value.into()));
         self
     }
 
-    /// As it goes over the wire.
     pub(crate) fn into_response(self) -> Response<Bytes> {
         let mut response = Response::new(Bytes::from(self.body));
         *response.status_mut() =
             StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         for (name, value) in self.headers {
-            // What a client sent and cannot be a header is not sent back.
+            // Skip echoed client input that is not a valid header value.
             if let Ok(value) = HeaderValue::try_from(value) {
                 response.headers_mut().insert(name, value);
             }

@@ -1,9 +1,9 @@
-//! A request as it came in.
+//! Incoming HTTP requests.
 
 use bytes::Bytes;
 use http::{HeaderMap, Method, Request};
 
-/// A request as it came in, with its whole body.
+/// An unparsed request with its body fully read.
 #[derive(Debug)]
 pub(crate) struct Asked {
     pub(crate) method: Method,
@@ -27,12 +27,13 @@ impl From<Request<Bytes>> for Asked {
 }
 
 impl Asked {
-    /// A header as text, if it is there and is text.
+    /// Returns the value of a header, if it is present and is visible ASCII.
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).and_then(|value| value.to_str().ok())
     }
 
-    /// Whether the body is a form, or may be taken for one.
+    /// Returns whether the body can be decoded as a form: it is empty, or its content type is absent or
+    /// URL-encoded.
     pub(crate) fn is_form(&self) -> bool {
         self.body.is_empty()
             || self

@@ -1,4 +1,5 @@
-//! The way of a request: understood, admitted by its key, met by faults, executed, on disk, answered.
+//! The request pipeline: parse, check the idempotency key, inject faults, execute, sync the ledger and
+//! respond.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use crate::object::error::ApiError;
 use crate::provider::Provider;
 use crate::version::Version;
 
-/// What a request comes to.
+/// Handles one request.
 pub(crate) async fn react(provider: Arc<Provider>, asked: Asked) -> Reaction {
     if let Some(reaction) = control::react(&provider, &asked).await {
         return reaction;
@@ -38,7 +39,7 @@ pub(crate) async fn react(provider: Arc<Provider>, asked: Asked) -> Reaction {
     meet(&provider, admitted, &stamp).await
 }
 
-/// What every answer carries.
+/// The request properties that are echoed in response headers.
 pub(super) struct Stamp {
     pub(super) version: Version,
     pub(super) key: Option<String>,
@@ -54,7 +55,7 @@ impl Stamp {
         Reaction::Answer(answer)
     }
 
-    /// The answer that is remembered, now or again.
+    /// Builds the reply from a stored response, for the original request or a replay.
     fn remembered(&self, record: &Record, replayed: bool) -> Reaction {
         let mut answer = Answer::text(record.status, "application/json", record.body.clone());
         if let Some(should) = record.should_retry {
@@ -70,7 +71,7 @@ impl Stamp {
     }
 }
 
-/// Lets the fault do its part before and after what the request does.
+/// Executes a request, applying its fault before or after execution.
 async fn meet(provider: &Arc<Provider>, admitted: Admitted, stamp: &Stamp) -> Reaction {
     let fault = admitted.fault.clone();
     match &fault {
@@ -92,7 +93,8 @@ async fn meet(provider: &Arc<Provider>, admitted: Admitted, stamp: &Stamp) -> Re
         Some(Fault::ErrorBefore(should)) => remember_error(provider, admitted, stamp, *should),
         _ => execute(provider, admitted, stamp),
     };
-    // If the disk failed, nobody knows what is on it: so the client shall not know either.
+    // After a write failure it is unknown whether the change is on disk, so give the client no definite
+    // result.
     if provider.ledger.durable(upto).await.is_err() {
         return Reaction::Cut;
     }
@@ -108,16 +110,16 @@ async fn meet(provider: &Arc<Provider>, admitted: Admitted, stamp: &Stamp) -> Re
     stamp.remembered(&record, replayed)
 }
 
-/// What the provider would do, were the account or the request another.
+/// Returns a scripted 400, which stands in for Stripe rejecting the account or the request.
 fn refused(code: Option<&str>) -> ApiError {
-    let error = ApiError::invalid("The fault script refuses this request.");
+    let error = ApiError::invalid("This request was rejected by the fault script.");
     match code {
         Some(code) => error.code(code),
         None => error,
     }
 }
 
-/// Lets time pass; `false` if the provider stopped meanwhile.
+/// Sleeps for `duration`. Returns `false` if the provider stops first.
 async fn pass(provider: &Provider, time: Duration) -> bool {
     tokio::select! {
         () = tokio::time::sleep(time) => true,

@@ -1,4 +1,4 @@
-//! One connection.
+//! Serves one HTTP/1 connection.
 
 use std::io;
 use std::pin::pin;
@@ -21,21 +21,21 @@ use super::cut::Cuttable;
 use crate::object::error::ApiError;
 use crate::provider::Provider;
 
-/// How large a body may be.
+/// Maximum size of a request body.
 const BODY_MAX: usize = 64 << 10;
-/// How large all headers together may be.
+/// Maximum size of a request head.
 const HEAD_MAX: usize = 32 << 10;
-/// How long a connection may be silent between requests, and a request's head take.
+/// Timeout for reading a request head, including idle time between requests.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(75);
-/// How long a connection that has asked nothing yet is given to do so when the provider stops.
+/// Time that an unused connection gets at shutdown to send its first request.
 const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(200);
-/// How long a body may take.
+/// Timeout for reading a request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Serves a connection until it ends, or until the provider stops and its request under way is answered.
+/// Serves a connection until it closes, or until the provider stops and the in-flight request completes.
 pub(super) async fn run(stream: TcpStream, provider: Arc<Provider>) {
     if let Err(error) = stream.set_nodelay(true) {
-        tracing::debug!(%error, "a connection was gone before it began");
+        tracing::debug!(%error, "connection closed before setup");
         return;
     }
     let (stream, cut) = Cuttable::new(stream);
@@ -49,7 +49,7 @@ pub(super) async fn run(stream: TcpStream, provider: Arc<Provider>) {
                 return Ok(answer.into_response().map(Full::new));
             }
             cut.store(true, Ordering::Relaxed);
-            Err(io::Error::other("cut by a fault"))
+            Err(io::Error::other("connection reset by a fault"))
         }
     });
     let mut builder = http1::Builder::new();
@@ -63,7 +63,7 @@ pub(super) async fn run(stream: TcpStream, provider: Arc<Provider>) {
         ended = connection.as_mut() => ended,
         () = provider.stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
-            // Clients open connections in advance: one that has asked nothing yet is not waited for.
+            // Clients open connections in advance. Do not wait for one that has sent no request.
             match tokio::time::timeout(FIRST_REQUEST_GRACE, connection.as_mut()).await {
                 Ok(ended) => ended,
                 Err(_) if used.load(Ordering::Relaxed) => connection.await,
@@ -72,31 +72,28 @@ pub(super) async fn run(stream: TcpStream, provider: Arc<Provider>) {
         }
     };
     if let Err(error) = ended {
-        tracing::debug!(%error, "a connection ended early");
+        tracing::debug!(%error, "connection ended with an error");
     }
 }
 
-/// The answer to one request. It is worked on by a task of the provider's: what was begun is done, also if the client
-/// has given up meanwhile.
+/// Reads the body and handles the request in a separate task, so that it completes even if the client
+/// disconnects.
 async fn respond(provider: Arc<Provider>, request: Request<Incoming>) -> Reaction {
     let (head, body) = request.into_parts();
     let whole = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, BODY_MAX).collect()).await;
     let body = match whole {
         Ok(Ok(body)) => body.to_bytes(),
         Ok(Err(_)) => {
-            return refused(
-                413,
-                format!("The request's body was broken off, or has more than {BODY_MAX} bytes."),
-            );
+            return refused(413, format!("The request body is incomplete or larger than {BODY_MAX} bytes."));
         }
-        Err(_) => return refused(408, "The request's body took too long.".into()),
+        Err(_) => return refused(408, "Timed out reading the request body.".into()),
     };
     let asked = Asked::from(Request::from_parts(head, body));
     let calls = provider.calls.clone();
     match calls.spawn(react(provider, asked)).await {
         Ok(reaction) => reaction,
         Err(error) => {
-            tracing::error!(%error, "a request ended without an answer");
+            tracing::error!(%error, "request task failed without a response");
             Reaction::Cut
         }
     }

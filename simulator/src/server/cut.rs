@@ -1,4 +1,4 @@
-//! A connection that can be reset instead of closed.
+//! A TCP stream that can end with a reset (RST) instead of an orderly close.
 
 use std::io;
 use std::pin::Pin;
@@ -9,14 +9,14 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// A stream that ends with a reset once its flag is up.
+/// A stream that is reset on drop if its flag is set.
 pub(super) struct Cuttable {
     stream: TcpStream,
     cut: Arc<AtomicBool>,
 }
 
 impl Cuttable {
-    /// The stream, and the flag that makes its end a reset.
+    /// Wraps a stream and returns the flag that requests a reset.
     pub(super) fn new(stream: TcpStream) -> (Cuttable, Arc<AtomicBool>) {
         let cut = Arc::new(AtomicBool::new(false));
         (Cuttable { stream, cut: Arc::clone(&cut) }, cut)
@@ -28,7 +28,7 @@ impl Drop for Cuttable {
         if self.cut.load(Ordering::Relaxed)
             && let Err(error) = self.stream.set_zero_linger()
         {
-            tracing::debug!(%error, "a connection was closed where it was to be reset");
+            tracing::debug!(%error, "cannot reset the connection; closing it normally");
         }
     }
 }
@@ -65,7 +65,7 @@ impl AsyncWrite for Cuttable {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // An orderly end must not precede the reset.
+        // Do not send a FIN before the reset.
         if self.cut.load(Ordering::Relaxed) {
             return Poll::Ready(Ok(()));
         }

@@ -1,4 +1,5 @@
-//! Admission by the idempotency key, and execution: each under the lock, in one go.
+//! Admits a request by its idempotency key, then executes it. Each phase runs atomically under the state
+//! lock.
 
 use std::sync::Arc;
 
@@ -13,22 +14,22 @@ use crate::idempotency::{Begin, Record};
 use crate::object::error::{ApiError, Kind};
 use crate::provider::{Provider, World};
 
-/// How many objects a ledger may have: what fits into memory.
+/// Maximum number of objects in a ledger, so that the state fits in memory.
 const SERIAL_MAX: u64 = 20_000_000;
 
-/// A call that may be executed, or was before.
+/// A request that is ready to be executed or replayed.
 pub(super) struct Admitted {
     account: usize,
     operation: Box<dyn Operation>,
     in_flight: InFlight,
     path: String,
     digest: String,
-    /// The answer that is remembered, if this is its twin.
+    /// The stored response, if this request is a replay.
     pub(super) replay: Option<Record>,
     pub(super) fault: Option<Fault>,
 }
 
-/// A key in flight and a number promised to an intent, for as long as this lives.
+/// A guard that releases the request's idempotency key and reserved order number on drop.
 struct InFlight {
     provider: Arc<Provider>,
     account: usize,
@@ -46,7 +47,7 @@ impl Drop for InFlight {
     }
 }
 
-/// Admits a call by its key, and draws its fault.
+/// Checks the idempotency key, reserves an order number for a new intent and selects the fault to inject.
 pub(super) fn admit(
     provider: &Arc<Provider>,
     call: Call,
@@ -69,7 +70,7 @@ pub(super) fn admit(
     let fault = draw(&mut world, account, &call, promised, replay.as_ref());
     drop(world);
     if let Some(fault) = &fault {
-        tracing::info!(request = stamp.request, path, ?fault, "a fault strikes");
+        tracing::info!(request = stamp.request, path, ?fault, "injecting fault");
     }
     let key = call.key.filter(|_| replay.is_none());
     let in_flight = InFlight { provider: Arc::clone(provider), account, key, order: promised };
@@ -111,14 +112,16 @@ fn order_of(book: &AccountBook, subject: &Subject, replay: Option<&Record>) -> O
     book.intents.get(intent).map(|intent| intent.order)
 }
 
-/// The intent that a remembered answer tells of: one that was made, or one that was made and declined.
+/// Returns the id of the intent that a stored create response refers to, whether it succeeded or was
+/// declined.
 fn made(record: &Record) -> Option<String> {
     let body: Value = serde_json::from_str(&record.body).ok()?;
     let id = body.get("id").or_else(|| body.pointer("/error/payment_intent/id"))?;
     id.as_str().map(str::to_owned)
 }
 
-/// Executes an admitted call, or takes what is remembered. With it comes the entry that has to be on disk first.
+/// Executes a request or returns its stored response. Also returns the number of the ledger entry that must
+/// be durable before responding.
 pub(super) fn execute(provider: &Provider, admitted: Admitted, stamp: &Stamp) -> (Record, u64) {
     if let Some(record) = admitted.replay {
         return (record, provider.ledger.last());
@@ -136,7 +139,7 @@ pub(super) fn execute(provider: &Provider, admitted: Admitted, stamp: &Stamp) ->
     })
 }
 
-/// Answers with a 500 that is remembered, although nothing was done.
+/// Stores and returns a 500 without executing the request.
 pub(super) fn remember_error(
     provider: &Provider,
     admitted: Admitted,
@@ -177,7 +180,7 @@ fn finish(
     });
     let upto = provider.ledger.last();
     drop(world);
-    // What is in flight ends under a lock of its own.
+    // The guard locks the state on drop, so the lock must be released first.
     drop(in_flight);
     (record, upto)
 }
@@ -187,7 +190,7 @@ fn record(result: &Result<Value, ApiError>, path: String, digest: String) -> Rec
         Ok(value) => (200, value.clone(), None),
         Err(error) => (error.status, error.body(), error.should_retry),
     };
-    let body = serde_json::to_string_pretty(&body).expect("a JSON value is written");
+    let body = serde_json::to_string_pretty(&body).expect("JSON values serialize");
     Record { key: String::new(), path, digest, status, body, should_retry, request: String::new(), at: 0 }
 }
 
@@ -202,7 +205,7 @@ fn internal(should_retry: Option<bool>) -> ApiError {
 }
 
 fn full() -> ApiError {
-    ApiError::new(500, Kind::Api, "The simulator's ledger is full: begin anew in another directory.")
+    ApiError::new(500, Kind::Api, "The simulator's ledger is full; restart it with a new data directory.")
         .should_retry(false)
 }
 

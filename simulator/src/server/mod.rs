@@ -1,4 +1,4 @@
-//! The server: connections in, requests through the rules of the API, answers out, or none where a fault says so.
+//! The HTTP server: connection handling, the request pipeline and fault injection.
 
 mod accept;
 mod answer;

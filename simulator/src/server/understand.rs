@@ -1,4 +1,4 @@
-//! From a request to a call: who, what, with which parameters. What fails here was never executed.
+//! Authenticates, routes, rate-limits and parses a request. A request that fails here is never executed.
 
 use http::Method;
 use tokio::time::Instant;
@@ -12,18 +12,18 @@ use crate::object::error::ApiError;
 use crate::provider::Provider;
 use crate::version::Version;
 
-/// A request that was understood.
+/// An authenticated request with valid parameters.
 pub(super) struct Call {
     pub(super) caller: Caller,
     pub(super) route: &'static Route,
     pub(super) operation: Box<dyn Operation>,
-    /// The key of a POST that has one.
+    /// The idempotency key. Only POST requests have one.
     pub(super) key: Option<String>,
-    /// What the parameters come to.
+    /// Digest of the parameters.
     pub(super) digest: String,
 }
 
-/// Understands a request, in the order in which the provider looks at it.
+/// Parses a request, running the checks in the same order as Stripe.
 pub(super) fn understand(provider: &Provider, asked: &Asked, version: Version) -> Result<Call, ApiError> {
     let caller = authenticate(&provider.accounts, &asked.headers)?;
     let (route, id) = api::find(&asked.method, &asked.path)?;
@@ -38,7 +38,7 @@ pub(super) fn understand(provider: &Provider, asked: &Asked, version: Version) -
     Ok(Call { caller, route, operation, key, digest: form.digest })
 }
 
-/// The version that a request asks for, or else its account's.
+/// Returns the version in the `Stripe-Version` header, or the account's default.
 pub(super) fn version(asked: &Asked) -> Result<Version, ApiError> {
     match asked.headers.get("stripe-version").map(|name| String::from_utf8_lossy(name.as_bytes())) {
         Some(name) => Version::read(&name),
@@ -46,7 +46,7 @@ pub(super) fn version(asked: &Asked) -> Result<Version, ApiError> {
     }
 }
 
-/// Keys mean something to POSTs alone: everything else can be repeated anyway.
+/// Returns the idempotency key of a POST request. Other methods are already idempotent and ignore the header.
 fn idempotency_key(asked: &Asked) -> Result<Option<String>, ApiError> {
     if asked.method != Method::POST {
         return Ok(None);
@@ -71,7 +71,7 @@ fn decode(asked: &Asked) -> Result<Form, ApiError> {
         ));
     }
     if !asked.query.is_empty() {
-        return Err(ApiError::invalid("A POST takes its parameters in its body, not in its address."));
+        return Err(ApiError::invalid("POST parameters must be sent in the body, not in the query string."));
     }
     Form::decode(&asked.body)
 }

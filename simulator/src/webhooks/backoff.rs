@@ -1,10 +1,11 @@
-//! When a delivery is tried again.
+//! Exponential backoff for webhook retries.
 
 use std::time::Duration;
 
 use crate::options::Webhooks;
 
-/// When to try again after so many failures, in milliseconds; `None` to give up. The wait doubles every time.
+/// Returns the time of the next attempt in milliseconds, or `None` to give up. The delay doubles after each
+/// failure.
 pub(super) fn next(options: &Webhooks, since: i64, failures: u32, now: i64) -> Option<i64> {
     let doubled = options.first_retry.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
     let at = now.saturating_add(millis(doubled));

@@ -1,4 +1,4 @@
-//! The client that delivers: over HTTP, and over HTTPS where the endpoint's URL says so.
+//! The HTTP and HTTPS client for webhook deliveries.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,17 +15,16 @@ use rustls::{ClientConfig, RootCertStore};
 
 use crate::error::Error;
 
-/// Connections to endpoints. It follows nothing: an endpoint that redirects has not answered.
+/// A pooled client. It does not follow redirects, so a 3xx counts as a failed delivery.
 pub(crate) type Client = Pool<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
-/// Makes a client. It believes endpoints on the word of this machine's authorities, where it has any, and of those in the file
-/// `ca`.
+/// Creates a client that trusts the system root certificates, if any, and those in the file `ca`.
 pub(crate) fn client(ca: Option<&Path>) -> Result<Client, Error> {
     let mut http = HttpConnector::new();
     http.enforce_http(false);
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
-        .expect("ring has what the protocol versions take")
+        .expect("ring supports the default protocol versions")
         .with_root_certificates(authorities(ca)?)
         .with_no_client_auth();
     let connector = HttpsConnectorBuilder::new().with_tls_config(config);

@@ -1,4 +1,4 @@
-//! The courier: one task that lets what is due happen, and sends what is owed.
+//! The background task that fires timers and sends pending webhook deliveries.
 
 use std::sync::Arc;
 
@@ -10,16 +10,16 @@ use super::send::Parcel;
 use crate::book::{Change, Delivery};
 use crate::provider::{Provider, World};
 
-/// How many deliveries are under way at once. More than one, so their order is nobody's promise.
+/// Maximum number of concurrent deliveries. Because it exceeds 1, delivery order is not guaranteed.
 const UNDER_WAY_MAX: usize = 16;
 
-/// Runs until the provider stops. What is under way then is sent again after the next start.
+/// Runs until the provider stops. Deliveries in flight at that point are sent again after a restart.
 pub(crate) async fn run(provider: Arc<Provider>, client: Client) {
     let mut under_way = JoinSet::new();
     loop {
         let (parcels, next) = collect(&provider, UNDER_WAY_MAX - under_way.len());
         if !parcels.is_empty() {
-            // Nobody is told of what could still be forgotten.
+            // Never send an event that a crash could still lose.
             if provider.ledger.durable(provider.ledger.last()).await.is_err() {
                 return;
             }
@@ -35,13 +35,13 @@ pub(crate) async fn run(provider: Arc<Provider>, client: Client) {
                 Ok((account, delivery, acknowledged)) => {
                     settle(&provider, account, delivery, acknowledged);
                 }
-                Err(error) => tracing::error!(%error, "a delivery ended without a result"),
+                Err(error) => tracing::error!(%error, "webhook delivery task failed"),
             },
         }
     }
 }
 
-/// Lets what is due happen, packs up to `room` deliveries that are due, and says when the next thing is.
+/// Fires due timers and prepares up to `capacity` due deliveries. Also returns the next time to wake up.
 fn collect(provider: &Provider, room: usize) -> (Vec<Parcel>, Option<i64>) {
     let now = provider.clock.now_ms();
     let mut world = provider.lock();
@@ -60,12 +60,12 @@ fn collect(provider: &Provider, room: usize) -> (Vec<Parcel>, Option<i64>) {
             }
         }
     }
-    // With all hands full the next thing to wait for is a hand.
+    // With every slot in use, wait for a delivery to finish instead of for a due time.
     let next = (parcels.len() < room).then(|| soonest(&world)).flatten();
     (parcels, next)
 }
 
-/// Takes the next delivery that is due out of the post of an account.
+/// Removes and returns the next due delivery of an account, skipping stale queue entries.
 fn next_owed(world: &mut World, account: usize, now: i64) -> Option<Delivery> {
     let book = world.books.get_mut(account)?;
     while book.post.first().is_some_and(|(at, _)| *at <= now) {

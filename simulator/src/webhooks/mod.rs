@@ -1,4 +1,4 @@
-//! Webhooks: signed, sent at least once, in no order that anybody may rely on, and tried again for three days.
+//! Webhook delivery: signed, at least once, unordered, and retried for up to three days.
 
 mod backoff;
 mod client;

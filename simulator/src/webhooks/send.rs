@@ -1,4 +1,4 @@
-//! Sending one delivery.
+//! Sends one webhook delivery.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::book::{AccountBook, Delivery};
 use crate::clock::machine_ms;
 use crate::render::View;
 
-/// A delivery that is ready to go.
+/// A rendered and signed delivery.
 #[derive(Debug)]
 pub(super) struct Parcel {
     pub(super) account: usize,
@@ -23,7 +23,8 @@ pub(super) struct Parcel {
 }
 
 impl Parcel {
-    /// Packs a delivery; `None` if its endpoint is gone or wants nothing any more.
+    /// Renders and signs a delivery. Returns `None` if its endpoint is deleted, disabled or no longer
+    /// subscribed.
     pub(super) fn pack(
         account: usize,
         book: &AccountBook,
@@ -36,25 +37,27 @@ impl Parcel {
             book.endpoints.get(&delivery.endpoint).filter(|endpoint| endpoint.wants(&event.kind))?;
         let version = endpoint.api_version.as_deref().unwrap_or(&event.api_version);
         let body = serde_json::to_string_pretty(&View { book, base }.event_in(version, event)).ok()?;
-        // Receivers compare the signature's time with their own clock, which is not the simulator's virtual one.
+        // Sign with the system time: receivers check the timestamp against their own clock, not the virtual
+        // one.
         let signature = header(&endpoint.secrets(now), machine_ms().div_euclid(1_000), &body);
         Some(Parcel { account, delivery: delivery.clone(), url: endpoint.url.clone(), body, signature })
     }
 
-    /// Sends it and says whether it was acknowledged within a time.
+    /// Sends the request. Returns the account, the delivery and whether the endpoint responded with a 2xx
+    /// within `time_limit`.
     pub(super) async fn send(self, client: Client, within: Duration) -> (usize, Delivery, bool) {
         let Parcel { account, delivery, url, body, signature } = self;
         let why = match timeout(within, post(&client, &url, body, &signature)).await {
             Ok(Ok(status)) => return (account, delivery, status.is_success()),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no answer came within {within:?}"),
+            Err(_) => format!("no response within {within:?}"),
         };
-        tracing::debug!(event = %delivery.event, why, "a webhook was not delivered");
+        tracing::debug!(event = %delivery.event, why, "webhook delivery failed");
         (account, delivery, false)
     }
 }
 
-/// Posts an event, and reads the answer to its end, so that the connection can be used again.
+/// Posts an event and drains the response body so that the connection can be reused.
 async fn post(
     client: &Client,
     url: &str,

@@ -1,4 +1,4 @@
-//! `Stripe-Signature`: an HMAC-SHA256 over time and body, one for every secret that is valid now.
+//! The `Stripe-Signature` header: one HMAC-SHA256 of the timestamp and body per valid secret.
 
 use std::fmt::Write;
 
@@ -7,17 +7,17 @@ use sha2::Sha256;
 
 use crate::object::endpoint::Secret;
 
-/// The header for `body` sent at `seconds` since the Unix epoch.
+/// Returns the header value for `body`, sent at Unix time `seconds`.
 pub(super) fn header(secrets: &[&Secret], seconds: i64, body: &str) -> String {
     let mut header = format!("t={seconds}");
     for secret in secrets {
         let mut mac =
-            Hmac::<Sha256>::new_from_slice(secret.0.as_bytes()).expect("an HMAC takes keys of any length");
+            Hmac::<Sha256>::new_from_slice(secret.0.as_bytes()).expect("HMAC accepts keys of any length");
         mac.update(format!("{seconds}.").as_bytes());
         mac.update(body.as_bytes());
         header.push_str(",v1=");
         for byte in mac.finalize().into_bytes() {
-            write!(header, "{byte:02x}").expect("writing to a string does not fail");
+            write!(header, "{byte:02x}").expect("writing to a String cannot fail");
         }
     }
     header
@@ -27,7 +27,7 @@ pub(super) fn header(secrets: &[&Secret], seconds: i64, body: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Computed with Python's `hmac`.
+    /// The expected value was computed with Python's `hmac` module.
     #[test]
     fn the_signature_is_that_of_the_official_clients() {
         let secret = Secret("whsec_test".into());

@@ -1,4 +1,4 @@
-//! Accounts and their keys.
+//! Accounts and API keys.
 
 use crate::fixture::{Fixture, PLAIN, pay};
 

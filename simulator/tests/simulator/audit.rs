@@ -24,7 +24,7 @@ async fn the_audit_says_what_happened() {
     assert_eq!((account.keys[0].key.as_str(), account.keys[0].path.as_str()), ("refund-1", "/v1/refunds"));
 
     let summary = client.get("/_simulator/audit").await.is(200);
-    assert_eq!(summary.body["totals"], serde_json::to_value(&account.totals).expect("JSON"));
+    assert_eq!(summary.body["totals"], serde_json::to_value(&account.totals).expect("serialize totals"));
     let page = client.get("/_simulator/audit/intents?limit=2").await.is(200);
     assert_eq!((page.at("/data/0/id"), page.number("/next")), (id.as_str(), 2));
     let rest = client.get("/_simulator/audit/intents?from=2").await.is(200);

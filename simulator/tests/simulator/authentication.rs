@@ -27,7 +27,7 @@ async fn a_cardholder_authenticates_on_a_page() {
         page.text.contains("$20.00") && page.header("content-type").is_some_and(|kind| kind.contains("html"))
     );
     let back = browser.post(url, &[("outcome", "succeed")]).await.is(303);
-    let location = back.header("location").expect("a location");
+    let location = back.header("location").expect("Location header");
     assert!(location.starts_with("http://shop.test/back?cart=7&payment_intent=pi_"), "{location}");
     let paid = client.get(&format!("/v1/payment_intents/{}", waiting.at("/id"))).await.is(200);
     assert_eq!(paid.at("/status"), "requires_capture");

@@ -1,8 +1,7 @@
-//! A client that hides nothing: status, headers and body as they came.
+//! A thin HTTP client that exposes the raw status, headers and body.
 
 use serde_json::Value;
 
-/// An answer.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
@@ -13,31 +12,30 @@ pub(crate) struct Answer {
 
 impl Answer {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        self.headers.get(name).map(|value| value.to_str().expect("a header of text"))
+        self.headers.get(name).map(|value| value.to_str().expect("ASCII header value"))
     }
 
-    /// A text in the body, by its path.
+    /// Returns the string at a JSON pointer in the body.
     #[track_caller]
     pub(crate) fn at(&self, pointer: &str) -> &str {
         let found = self.body.pointer(pointer).and_then(Value::as_str);
-        found.unwrap_or_else(|| panic!("no text at {pointer} in {:#}", self.body))
+        found.unwrap_or_else(|| panic!("no string at {pointer} in {:#}", self.body))
     }
 
-    /// A number in the body, by its path.
+    /// Returns the integer at a JSON pointer in the body.
     #[track_caller]
     pub(crate) fn number(&self, pointer: &str) -> i64 {
         let found = self.body.pointer(pointer).and_then(Value::as_i64);
-        found.unwrap_or_else(|| panic!("no number at {pointer} in {:#}", self.body))
+        found.unwrap_or_else(|| panic!("no integer at {pointer} in {:#}", self.body))
     }
 
-    /// Asserts the status, and gives the answer back.
     #[track_caller]
     pub(crate) fn is(self, status: u16) -> Answer {
         assert_eq!(self.status, status, "{}", self.text);
         self
     }
 
-    /// Asserts status and code of an error.
+    /// Asserts the status and the error code.
     #[track_caller]
     pub(crate) fn fails(self, status: u16, code: &str) -> Answer {
         let answer = self.is(status);
@@ -46,7 +44,7 @@ impl Answer {
     }
 }
 
-/// A caller with a key.
+/// A client that sends an API key, unless the key is empty.
 #[derive(Clone)]
 pub(crate) struct Client {
     http: reqwest::Client,
@@ -58,41 +56,40 @@ pub(crate) struct Client {
 impl Client {
     pub(crate) fn new(url: &str, key: &str) -> Client {
         let http = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).no_proxy();
-        let http = http.pool_max_idle_per_host(0).build().expect("a client");
+        let http = http.pool_max_idle_per_host(0).build().expect("build HTTP client");
         Client { http, url: url.to_owned(), key: key.to_owned(), extra: Vec::new() }
     }
 
-    /// The same, using connections again.
+    /// Returns a copy that reuses connections.
     pub(crate) fn keeping_connections(&self) -> Client {
         let http = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).no_proxy();
-        Client { http: http.build().expect("a client"), ..self.clone() }
+        Client { http: http.build().expect("build HTTP client"), ..self.clone() }
     }
 
-    /// The same with a header more.
+    /// Returns a copy that sends an additional header.
     pub(crate) fn with(&self, name: &str, value: &str) -> Client {
         let mut other = self.clone();
         other.extra.push((name.to_owned(), value.to_owned()));
         other
     }
 
-    /// The same with an idempotency key.
     pub(crate) fn keyed(&self, key: &str) -> Client {
         self.with("idempotency-key", key)
     }
 
     pub(crate) async fn get(&self, path: &str) -> Answer {
-        self.send(self.http.get(self.address(path))).await.expect("an answer")
+        self.send(self.http.get(self.address(path))).await.expect("GET request failed")
     }
 
     pub(crate) async fn delete(&self, path: &str) -> Answer {
-        self.send(self.http.delete(self.address(path))).await.expect("an answer")
+        self.send(self.http.delete(self.address(path))).await.expect("DELETE request failed")
     }
 
     pub(crate) async fn post(&self, path: &str, form: &[(&str, &str)]) -> Answer {
-        self.try_post(path, form).await.expect("an answer")
+        self.try_post(path, form).await.expect("POST request failed")
     }
 
-    /// A post whose connection may be cut.
+    /// Sends a POST and returns transport errors, such as a reset, instead of panicking.
     pub(crate) async fn try_post(&self, path: &str, form: &[(&str, &str)]) -> Result<Answer, reqwest::Error> {
         let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish();
         self.post_body(path, "application/x-www-form-urlencoded", body).await

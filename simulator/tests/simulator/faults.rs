@@ -1,4 +1,4 @@
-//! Faults, as a client meets them.
+//! Fault injection as seen by a client.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,7 @@ async fn status(client: &Client, id: &str) -> String {
     client.get(&format!("/v1/payment_intents/{id}")).await.is(200).at("/status").to_owned()
 }
 
-/// What the first and the second capture under one key come to, and the status in between.
+/// Captures twice with one idempotency key. Returns each result, followed by the intent's status after it.
 async fn twice(fault: &str) -> (Result<u16, ()>, String, Result<u16, ()>, String) {
     let fixture = Fixture::faulty(&format!("[[fault]]\nstep = 'capture'\ntimes = 1\n{fault}")).await;
     let client = fixture.client();
@@ -41,7 +41,7 @@ async fn each_fault_has_its_effect_or_none() {
         ("kind = 'conflict'", Ok(409), held, Ok(200), taken),
         ("kind = 'rate_limit'", Ok(429), held, Ok(200), taken),
         ("kind = 'lock_timeout'", Ok(429), held, Ok(200), taken),
-        // Remembered: the same key will never capture this intent.
+        // The 500 is stored, so a retry with the same key can never capture this intent.
         ("kind = 'error_before'", Ok(500), held, Ok(500), held),
         ("kind = 'error_after'", Ok(500), taken, Ok(500), taken),
     ] {
@@ -168,15 +168,18 @@ async fn each_of_two_that_are_created_at_once_meets_its_own_fault() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(10), struck).await.expect("the first order's fault strikes it");
+    tokio::time::timeout(Duration::from_secs(10), struck).await.expect("fault for order 1 did not fire");
     fixture.client().post("/v1/payment_intents", PLAIN).await.is(400);
     fixture.client().post("/v1/payment_intents", PLAIN).await.is(200);
-    // What was lost is asked for again, and is not taken for a fourth.
+    // A retry after a lost response keeps order number 3 and does not create a fourth intent.
     let keyed = fixture.client().keyed("third");
-    assert!(keyed.try_post("/v1/payment_intents", PLAIN).await.is_err(), "the answer is lost");
-    assert!(keyed.try_post("/v1/payment_intents", PLAIN).await.is_err(), "and so is that of its twin");
+    assert!(keyed.try_post("/v1/payment_intents", PLAIN).await.is_err(), "first response should be lost");
+    assert!(
+        keyed.try_post("/v1/payment_intents", PLAIN).await.is_err(),
+        "replayed response should be lost too"
+    );
     assert_eq!(fixture.running.faults_struck(), [1, 1, 2]);
-    let first = slow.await.expect("it ends");
+    let first = slow.await.expect("delayed request panicked");
     let intents = fixture.running.audit().accounts.remove(0).intents;
     let mut numbered: Vec<_> = intents.into_iter().map(|intent| (intent.order, intent.id)).collect();
     numbered.sort_unstable();
@@ -184,7 +187,7 @@ async fn each_of_two_that_are_created_at_once_meets_its_own_fault() {
     assert_eq!(numbered[0].1, first);
 }
 
-/// Which of fifty orders are declined by this seed.
+/// Returns which of 50 payments are declined with this seed.
 async fn declined(seed: u64) -> Vec<bool> {
     let fixture =
         Fixture::faulty(&format!("seed = {seed}\n[[fault]]\nkind = 'decline'\nprobability = 0.3")).await;
@@ -214,7 +217,7 @@ async fn what_was_begun_is_done_although_its_client_gave_up() {
     assert!(tokio::time::timeout(Duration::from_millis(50), impatient).await.is_err());
     let deadline = Instant::now() + Duration::from_secs(20);
     while fixture.running.audit().accounts[0].intents.is_empty() {
-        assert!(Instant::now() < deadline, "the intent was never made");
+        assert!(Instant::now() < deadline, "intent was never created");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

@@ -1,4 +1,4 @@
-//! A simulator to test, in a directory of its own.
+//! A test simulator with its own temporary directory.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use crate::client::{Answer, Client};
 
-/// When virtual clocks begin: 2026-11-01.
+/// Start time of the virtual clock: 2026-11-01.
 pub(crate) const BEGIN_MS: i64 = 1_793_491_200_000;
 
 /// A running simulator and its directory.
@@ -17,7 +17,7 @@ pub(crate) struct Fixture {
     pub(crate) directory: TempDir,
 }
 
-/// Options on a free port, without rate limits, on a virtual clock.
+/// Returns options with a free port, no rate limits and a virtual clock.
 pub(crate) fn options(directory: &TempDir) -> Options {
     let connected = Account { platform: Some(Account::numbered(1).id), ..Account::numbered(3) };
     Options {
@@ -34,30 +34,29 @@ impl Fixture {
         Fixture::with(|_| {}).await
     }
 
-    /// With these faults.
     pub(crate) async fn faulty(script: &str) -> Fixture {
-        let faults = Script::parse(script).expect("a script");
+        let faults = Script::parse(script).expect("valid fault script");
         Fixture::with(|options| options.faults = faults).await
     }
 
     pub(crate) async fn with(change: impl FnOnce(&mut Options)) -> Fixture {
-        let directory = tempfile::tempdir().expect("a directory");
+        let directory = tempfile::tempdir().expect("create temp dir");
         let mut options = options(&directory);
         change(&mut options);
-        let running = Simulator::start(options).await.expect("a simulator");
+        let running = Simulator::start(options).await.expect("start simulator");
         Fixture { running, directory }
     }
 
-    /// Stops it in good order and starts it again from its ledger, at the same address.
+    /// Shuts down cleanly and restarts from the ledger at the same address.
     pub(crate) async fn restarted(self) -> Fixture {
         let listen = self.running.address;
         self.running.shutdown().await;
         let options = Options { listen, ..options(&self.directory) };
-        let running = Simulator::start(options).await.expect("a simulator");
+        let running = Simulator::start(options).await.expect("restart simulator");
         Fixture { running, directory: self.directory }
     }
 
-    /// A caller with the first account's secret key.
+    /// Returns a client with the first account's secret key.
     pub(crate) fn client(&self) -> Client {
         self.caller("sk_test_flashsale_0001")
     }
@@ -67,11 +66,11 @@ impl Fixture {
     }
 
     pub(crate) fn advance(&self, seconds: u64) {
-        self.running.advance(Duration::from_secs(seconds)).expect("a virtual clock");
+        self.running.advance(Duration::from_secs(seconds)).expect("clock is virtual");
     }
 }
 
-/// An intent for cards, captured by hand, that is not confirmed.
+/// Parameters for an unconfirmed card intent with manual capture.
 pub(crate) const PLAIN: &[(&str, &str)] = &[
     ("amount", "2000"),
     ("currency", "usd"),
@@ -79,13 +78,13 @@ pub(crate) const PLAIN: &[(&str, &str)] = &[
     ("payment_method_types[0]", "card"),
 ];
 
-/// Creates and confirms an intent with this card, to be captured by hand.
+/// Creates and confirms a manual-capture intent with this card.
 pub(crate) async fn pay(client: &Client, card: &str) -> Answer {
     let form = [PLAIN, &[("payment_method", card), ("confirm", "true")]].concat();
     client.post("/v1/payment_intents", &form).await
 }
 
-/// A captured intent of this card.
+/// Authorizes and captures a payment with this card. Returns the intent id.
 pub(crate) async fn captured(client: &Client, card: &str) -> String {
     let id = pay(client, card).await.is(200).at("/id").to_owned();
     client.post(&format!("/v1/payment_intents/{id}/capture"), &[]).await.is(200);

@@ -33,7 +33,7 @@ async fn another_request_under_the_key_is_an_error() {
     assert_eq!(client.post(&path, &[]).await.is(400).at("/error/type"), "idempotency_error");
     let elsewhere = fixture.caller("sk_test_flashsale_0002").keyed("order-1");
     let own = elsewhere.post("/v1/payment_intents", PLAIN).await.is(200);
-    assert_ne!(own.at("/id"), first.at("/id"), "keys belong to an account");
+    assert_ne!(own.at("/id"), first.at("/id"), "keys are scoped to an account");
 }
 
 #[tokio::test]
@@ -71,15 +71,18 @@ async fn a_twin_in_flight_is_a_conflict() {
             client.try_post("/v1/payment_intents", PLAIN).await.map(|answer| answer.status)
         })
     };
-    // The first is in flight once its fault has struck, and stays so until the simulator stops.
+    // Once the fault has fired, the first request stays in flight until the simulator stops.
     let deadline = Instant::now() + Duration::from_secs(20);
     while fixture.running.faults_struck() != [1] {
-        assert!(Instant::now() < deadline, "the first request never came");
+        assert!(Instant::now() < deadline, "first request never arrived");
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     client.post("/v1/payment_intents", PLAIN).await.fails(409, "idempotency_key_in_use");
     fixture.running.shutdown().await;
-    assert!(first.await.expect("a task").is_err(), "what a stop interrupts is not answered");
+    assert!(
+        first.await.expect("request task panicked").is_err(),
+        "request interrupted by shutdown should get no response"
+    );
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! The life of an intent.
+//! The payment intent lifecycle.
 
 use crate::client::Client;
 use crate::fixture::{BEGIN_MS, Fixture, PLAIN, captured, pay};
@@ -61,7 +61,7 @@ async fn the_accounts_own_choice_of_methods_wants_a_return_url() {
     assert_eq!(
         fixture.running.audit().accounts[0].intents.len(),
         1,
-        "what cannot be confirmed is not created"
+        "invalid confirmation should not create an intent"
     );
 }
 
@@ -121,7 +121,7 @@ async fn every_open_status_can_be_cancelled() {
         client.post(&path, &[]).await.fails(400, "payment_intent_unexpected_state");
     }
     let refunds = client.get("/v1/events?type=charge.refunded").await.is(200);
-    assert_eq!(refunds.body["data"], serde_json::json!([]), "a hold that is released is no refund");
+    assert_eq!(refunds.body["data"], serde_json::json!([]), "releasing an authorization is not a refund");
 }
 
 #[tokio::test]

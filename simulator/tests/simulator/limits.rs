@@ -6,7 +6,7 @@ use crate::fixture::{Fixture, PLAIN};
 
 #[tokio::test]
 async fn one_request_too_many_is_refused_with_its_reason() {
-    // So slow that no token comes back within the test.
+    // Low enough that the requests below outpace the refill.
     let rates = Rates { account: Some(3), endpoint: Some(2) };
     let fixture = Fixture::with(|options| options.rates = rates).await;
     let client = fixture.client().keyed("k");
@@ -18,7 +18,9 @@ async fn one_request_too_many_is_refused_with_its_reason() {
             200 => let_through += 1,
             _ => {
                 let answer = answer.fails(429, "rate_limit");
-                reasons.push(answer.header("stripe-rate-limited-reason").expect("a reason").to_owned());
+                reasons.push(
+                    answer.header("stripe-rate-limited-reason").expect("rate limit reason header").to_owned(),
+                );
             }
         }
     }

@@ -1,12 +1,12 @@
-//! Lists: pages, both ways, and filters.
+//! List pagination and filters.
 
 use crate::client::Client;
 use crate::fixture::{BEGIN_MS, Fixture, PLAIN, captured};
 
 async fn ids(client: &Client, query: &str) -> (Vec<String>, bool) {
     let page = client.get(&format!("/v1/payment_intents?{query}")).await.is(200);
-    let data = page.body["data"].as_array().expect("a list");
-    let ids = data.iter().map(|intent| intent["id"].as_str().expect("an id").to_owned()).collect();
+    let data = page.body["data"].as_array().expect("data is an array");
+    let ids = data.iter().map(|intent| intent["id"].as_str().expect("id is a string").to_owned()).collect();
     (ids, page.body["has_more"] == true)
 }
 

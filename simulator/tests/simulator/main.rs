@@ -1,4 +1,4 @@
-//! The simulator from outside: real HTTP over loopback.
+//! Black-box tests of the simulator over HTTP on loopback.
 
 mod accounts;
 mod audit;

@@ -1,4 +1,4 @@
-//! Parameters: what is not known, missing or wrong is an error that names it, and is not remembered.
+//! Parameter validation. The error names the offending parameter and is not stored under the idempotency key.
 
 use crate::fixture::{Fixture, PLAIN};
 
@@ -51,7 +51,7 @@ async fn every_wrong_parameter_is_named() {
             client.post("/v1/payment_intents", &[("amount", amount), ("currency", currency)]).await.is(400);
         assert_eq!(refused.at("/error/param"), "amount", "{}", refused.text);
     }
-    // None of these was remembered under the key.
+    // None of the errors was stored under the key.
     client.keyed("same").post("/v1/payment_intents", PLAIN).await.is(200);
 }
 
@@ -59,12 +59,14 @@ async fn every_wrong_parameter_is_named() {
 async fn bodies_are_forms_of_bounded_size() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
-    let json =
-        client.post_body("/v1/payment_intents", "application/json", "{}".into()).await.expect("an answer");
+    let json = client
+        .post_body("/v1/payment_intents", "application/json", "{}".into())
+        .await
+        .expect("POST request failed");
     assert!(json.is(400).at("/error/message").contains("content type"));
     let large = format!("description={}", "x".repeat(100_000));
     let form = "application/x-www-form-urlencoded";
-    client.post_body("/v1/payment_intents", form, large).await.expect("an answer").is(413);
+    client.post_body("/v1/payment_intents", form, large).await.expect("POST request failed").is(413);
     let many: Vec<(String, String)> = (0..51).map(|n| (format!("metadata[k{n}]"), "v".to_owned())).collect();
     let many: Vec<(&str, &str)> = many.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
     let refused = client.post("/v1/payment_intents", &[PLAIN, &many].concat()).await.is(400);

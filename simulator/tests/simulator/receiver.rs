@@ -1,4 +1,4 @@
-//! An endpoint that takes webhooks, and answers as it is told.
+//! A webhook receiver that responds with scripted statuses.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -16,7 +16,7 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-/// A webhook as it came.
+/// A received webhook.
 #[derive(Debug)]
 pub(crate) struct Delivery {
     pub(crate) body: String,
@@ -26,15 +26,14 @@ pub(crate) struct Delivery {
 
 impl Delivery {
     pub(crate) fn kind(&self) -> &str {
-        self.event["type"].as_str().expect("a type")
+        self.event["type"].as_str().expect("event has a type")
     }
 
     pub(crate) fn id(&self) -> &str {
-        self.event["id"].as_str().expect("an id")
+        self.event["id"].as_str().expect("event has an id")
     }
 }
 
-/// An endpoint.
 pub(crate) struct Receiver {
     pub(crate) url: String,
     statuses: Arc<Mutex<VecDeque<u16>>>,
@@ -50,31 +49,31 @@ impl Drop for Receiver {
 
 impl Receiver {
     pub(crate) async fn new() -> Receiver {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let url = format!("http://{}/hook", listener.local_addr().expect("an address"));
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind listener");
+        let url = format!("http://{}/hook", listener.local_addr().expect("local address"));
         let statuses: Arc<Mutex<VecDeque<u16>>> = Arc::default();
         let (send, deliveries) = mpsc::unbounded_channel();
         let task = tokio::spawn(accept(listener, Arc::clone(&statuses), send));
         Receiver { url, statuses, deliveries, task }
     }
 
-    /// Answers the next deliveries with these statuses, then with 200 again.
+    /// Queues the statuses for the next deliveries. Later deliveries get 200.
     pub(crate) fn answer(&self, statuses: &[u16]) {
-        self.statuses.lock().expect("no panic").extend(statuses);
+        self.statuses.lock().expect("lock is not poisoned").extend(statuses);
     }
 
-    /// The next delivery; there has to be one.
+    /// Waits for the next delivery and panics on timeout.
     pub(crate) async fn next(&mut self) -> Delivery {
         let next = tokio::time::timeout(Duration::from_secs(20), self.deliveries.recv()).await;
-        next.expect("a delivery in time").expect("a delivery")
+        next.expect("timed out waiting for a delivery").expect("receiver task stopped")
     }
 
-    /// A delivery, if one comes within a moment.
+    /// Waits briefly for a delivery.
     pub(crate) async fn soon(&mut self) -> Option<Delivery> {
         tokio::time::timeout(Duration::from_millis(20), self.deliveries.recv()).await.ok().flatten()
     }
 
-    /// The next deliveries, in the order of their events' ids.
+    /// Waits for `count` deliveries and returns them sorted by event id.
     pub(crate) async fn take(&mut self, count: usize) -> Vec<Delivery> {
         let mut taken = Vec::new();
         for _ in 0..count {
@@ -84,7 +83,7 @@ impl Receiver {
         taken
     }
 
-    /// Whether nothing has come.
+    /// Returns whether no delivery is waiting. Consumes one if there is.
     pub(crate) fn is_empty(&mut self) -> bool {
         self.deliveries.try_recv().is_err()
     }
@@ -111,11 +110,12 @@ async fn take(
     statuses: Arc<Mutex<VecDeque<u16>>>,
     send: mpsc::UnboundedSender<Delivery>,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
-    let signature = request.headers()["stripe-signature"].to_str().expect("text").to_owned();
-    let body = request.into_body().collect().await.expect("a body").to_bytes();
-    let body = String::from_utf8(body.to_vec()).expect("text");
-    let event = serde_json::from_str(&body).expect("JSON");
-    let status = statuses.lock().expect("no panic").pop_front().unwrap_or(200);
+    let signature =
+        request.headers()["stripe-signature"].to_str().expect("ASCII signature header").to_owned();
+    let body = request.into_body().collect().await.expect("read body").to_bytes();
+    let body = String::from_utf8(body.to_vec()).expect("UTF-8 body");
+    let event = serde_json::from_str(&body).expect("JSON body");
+    let status = statuses.lock().expect("lock is not poisoned").pop_front().unwrap_or(200);
     let _ = send.send(Delivery { body, signature, event });
-    Ok(Response::builder().status(status).body(Full::default()).expect("a response"))
+    Ok(Response::builder().status(status).body(Full::default()).expect("build response"))
 }

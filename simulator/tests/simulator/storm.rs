@@ -1,5 +1,6 @@
-//! A storm: every step of every payment may be reset or stalled, by impatient clients, and replays too. Each key comes
-//! to an end all the same: whoever asks again until there is an answer gets one, and everything happened once.
+//! Stress test in which any request, including a replay, may be reset or stalled while clients time out
+//! early. A client that keeps retrying with the same key must get a response, and each operation must execute
+//! exactly once.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,9 +14,9 @@ use crate::fixture::{Fixture, PLAIN};
 
 const PAYMENTS: usize = 240;
 const AT_ONCE: usize = 80;
-/// Shorter than a stall: the client has gone while the simulator is still at it.
+/// Shorter than a stall, so that the client disconnects while the simulator is still handling its request.
 const PATIENCE: Duration = Duration::from_millis(60);
-/// Long after the longest row of faults that is at all likely.
+/// Far longer than any likely sequence of faults.
 const DONE_WITHIN: Duration = Duration::from_secs(30);
 
 const SCRIPT: &str = r#"
@@ -46,7 +47,7 @@ async fn no_key_stays_in_use() {
     let client = fixture.client().keeping_connections();
     let (places, mut payments) = (Arc::new(Semaphore::new(AT_ONCE)), JoinSet::new());
     for number in 0..PAYMENTS {
-        let place = Arc::clone(&places).acquire_owned().await.expect("it is never closed");
+        let place = Arc::clone(&places).acquire_owned().await.expect("semaphore is never closed");
         let client = client.clone();
         payments.spawn(async move {
             pay(&client, number).await;
@@ -54,11 +55,11 @@ async fn no_key_stays_in_use() {
         });
     }
     payments.join_all().await;
-    assert!(fixture.running.faults_struck().iter().all(|struck| *struck > 50), "it was no storm");
+    assert!(fixture.running.faults_struck().iter().all(|struck| *struck > 50), "too few faults fired");
     assert_done_once(&fixture.running);
 }
 
-/// Creates, confirms and captures, each until it is done.
+/// Creates, confirms and captures one payment, retrying each call until it succeeds.
 async fn pay(client: &Client, number: usize) {
     let form = [PLAIN, &[("payment_method", "pm_card_visa")]].concat();
     let id = until_done(client, &format!("create-{number}"), "/v1/payment_intents", &form).await;
@@ -68,7 +69,7 @@ async fn pay(client: &Client, number: usize) {
     }
 }
 
-/// Asks under one key until the answer is definite. Gives the intent's id.
+/// Retries a request with one idempotency key until the response is definite. Returns the intent id.
 async fn until_done(client: &Client, key: &str, path: &str, form: &[(&str, &str)]) -> String {
     let (client, began) = (client.keyed(key), Instant::now());
     let mut heard = Vec::new();
@@ -77,9 +78,9 @@ async fn until_done(client: &Client, key: &str, path: &str, form: &[(&str, &str)
             Ok(Ok(answer)) if answer.status != 409 => return answer.is(200).at("/id").to_owned(),
             Ok(Ok(answer)) => heard.push(answer.status.to_string()),
             Ok(Err(_)) => heard.push("reset".to_owned()),
-            Err(_) => heard.push("silence".to_owned()),
+            Err(_) => heard.push("timeout".to_owned()),
         }
-        assert!(began.elapsed() < DONE_WITHIN, "{key} is never answered: {heard:?}");
+        assert!(began.elapsed() < DONE_WITHIN, "no definite response for {key}: {heard:?}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

@@ -1,4 +1,4 @@
-//! Versions of the API: asked for, echoed, refused, and what differs between them.
+//! API version selection and the differences between versions.
 
 use simulator::API_VERSION;
 
@@ -27,7 +27,7 @@ async fn the_version_that_is_asked_for_is_echoed_and_else_the_account_s() {
     let answer = client.post("/v1/payment_intents", PLAIN).await.is(200);
     assert_eq!(answer.header("stripe-version"), Some(API_VERSION));
     let refused = asking(&client, ENDIVE).get("/v1/events/evt_none").await.is(404);
-    assert_eq!(refused.header("stripe-version"), Some(ENDIVE), "errors are of a version, too");
+    assert_eq!(refused.header("stripe-version"), Some(ENDIVE), "error responses also carry the version");
 }
 
 #[tokio::test]
@@ -40,7 +40,7 @@ async fn a_version_that_is_not_served_is_refused_and_nothing_happens() {
         assert!(refused.at("/error/message").contains(version), "{}", refused.text);
         assert!(refused.header("request-id").is_some_and(|id| id.starts_with("req_")));
     }
-    // None of these was remembered under the key.
+    // None of the errors was stored under the key.
     let made = client.post("/v1/payment_intents", PLAIN).await.is(200);
     assert_eq!(made.header("idempotent-replayed"), None);
     let listed = fixture.client().get("/v1/payment_intents").await.is(200);
@@ -93,12 +93,12 @@ async fn events_are_of_the_account_s_version_or_their_endpoint_s() {
     let refused = subscribe(&pinned.url, &[("api_version", "2025-09-30.acacia")]).await.is(400);
     assert_eq!(refused.at("/error/param"), "api_version");
 
-    // Whatever version the request was of that it happened by.
+    // The version of the request that caused an event does not affect the event's version.
     asking(&client, ENDIVE).post("/v1/payment_intents", BARE).await.is(200);
     let (told, told_pinned) = (plain.next().await, pinned.next().await);
     assert_eq!(told.id(), told_pinned.id());
     assert_eq!(told.event["api_version"], API_VERSION);
     assert_eq!(told_pinned.event["api_version"], DAHLIA);
     let shown = asking(&client, ENDIVE).get(&format!("/v1/events/{}", told.id())).await.is(200);
-    assert_eq!(shown.at("/api_version"), API_VERSION, "an event stays what it was");
+    assert_eq!(shown.at("/api_version"), API_VERSION, "event keeps its original version");
 }

@@ -13,14 +13,14 @@ async fn subscribe(client: &Client, url: &str, events: &str) -> Answer {
     client.post("/v1/webhook_endpoints", &[("url", url), ("enabled_events[]", events)]).await.is(200)
 }
 
-/// Whether one of the signatures is that of this secret.
+/// Returns whether one of the delivery's signatures was made with `secret`.
 fn signed(delivery: &Delivery, secret: &str) -> bool {
-    let (time, signatures) = delivery.signature.split_once(',').expect("a time and signatures");
-    let time = time.strip_prefix("t=").expect("a time");
-    let sent: u64 = time.parse().expect("seconds");
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs();
-    assert!(now.abs_diff(sent) < 300, "the receiver's tolerance");
-    let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("a key");
+    let (time, signatures) = delivery.signature.split_once(',').expect("timestamp and signatures");
+    let time = time.strip_prefix("t=").expect("t= prefix");
+    let sent: u64 = time.parse().expect("numeric timestamp");
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("system time is after 1970").as_secs();
+    assert!(now.abs_diff(sent) < 300, "signature timestamp is outside the tolerance");
+    let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("valid HMAC key");
     mac.update(format!("{time}.{}", delivery.body).as_bytes());
     let expected: String = mac.finalize().into_bytes().iter().map(|byte| format!("{byte:02x}")).collect();
     signatures.split(',').any(|signature| signature == format!("v1={expected}"))
@@ -51,7 +51,7 @@ async fn events_are_delivered_signed() {
     let kept = client.get(&format!("/v1/events/{}", deliveries[4].id())).await.is(200);
     assert_eq!(kept.body["data"], deliveries[4].event["data"]);
     let shown = client.get(&format!("/v1/webhook_endpoints/{}", endpoint.at("/id"))).await.is(200);
-    assert!(shown.body.get("secret").is_none(), "a secret is shown once");
+    assert!(shown.body.get("secret").is_none(), "secret should be returned only on creation");
 }
 
 #[tokio::test]
@@ -69,10 +69,10 @@ async fn what_is_not_acknowledged_comes_again_for_three_days() {
     while client.get("/_simulator/audit").await.is(200).number("/totals/deliveries_owed") > 0 {
         fixture.advance(60 * 60);
         hours += 1;
-        assert!(hours < 1_000, "it was never given up");
+        assert!(hours < 1_000, "delivery was never abandoned");
         tries += u32::from(receiver.soon().await.is_some());
     }
-    assert!(tries > 3, "{tries} tries in {hours} hours");
+    assert!(tries > 3, "{tries} attempts in {hours} hours");
 }
 
 #[tokio::test]
@@ -90,13 +90,14 @@ async fn a_delivery_that_failed_is_sent_again_as_it_was() {
     let mut looks = 0;
     while client.get("/_simulator/audit").await.is(200).number("/totals/deliveries_owed") > 0 {
         looks += 1;
-        assert!(looks < 5_000, "it was never acknowledged");
+        assert!(looks < 5_000, "delivery was never acknowledged");
     }
     fixture.advance(4 * 24 * 60 * 60);
-    assert!(receiver.is_empty(), "what was acknowledged does not come again");
+    assert!(receiver.is_empty(), "acknowledged delivery should not be retried");
 }
 
-/// The next delivery, while the clock is moved on: when a failure is noted is the simulator's business.
+/// Advances the clock until a delivery arrives. One advance may not be enough, because the simulator records
+/// the previous failure asynchronously.
 async fn next_moving(fixture: &Fixture, receiver: &mut Receiver) -> Delivery {
     for _ in 0..500 {
         fixture.advance(10);
@@ -104,7 +105,7 @@ async fn next_moving(fixture: &Fixture, receiver: &mut Receiver) -> Delivery {
             return delivery;
         }
     }
-    panic!("it was never sent again");
+    panic!("delivery was never retried");
 }
 
 #[tokio::test]

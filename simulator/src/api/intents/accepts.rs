@@ -1,16 +1,17 @@
-//! Which payment methods an intent takes: three ways to say it, of which a version of the API has two or three.
+//! Parses which payment methods an intent accepts. There are three mutually exclusive parameters, and each
+//! API version supports two or three of them.
 
 use crate::form::Fields;
 use crate::object::error::ApiError;
 use crate::object::intent::Accepts;
 
-/// How many payment method types may be named.
+/// Maximum number of payment method types in a request.
 const TYPES_MAX: usize = 20;
 
-/// Which payment methods are taken: cards, named, allowed, or as the account's own choice.
+/// Reads `payment_method_types`, `allowed_payment_method_types` or `automatic_payment_methods`.
 pub(super) fn accepts(fields: &mut Fields) -> Result<Option<Accepts>, ApiError> {
     let named = named(fields)?;
-    // Versions before it know no such parameter, and refuse it with all else that nobody has read.
+    // In older versions the parameter stays unread, so `Fields::finish` rejects it as unknown.
     let allowed = if fields.version().allows_types() { allowed(fields)? } else { None };
     let automatic = automatic(fields)?;
     let given = [
@@ -46,7 +47,7 @@ fn named(fields: &mut Fields) -> Result<Option<Accepts>, ApiError> {
     }
 }
 
-/// What the account does not take is passed over, as long as something is left.
+/// Reads `allowed_payment_method_types`. Unsupported types are ignored as long as `card` is listed.
 fn allowed(fields: &mut Fields) -> Result<Option<Accepts>, ApiError> {
     const NAME: &str = "allowed_payment_method_types";
     let Some(types) = fields.list(NAME, TYPES_MAX)? else { return Ok(None) };
@@ -59,7 +60,7 @@ fn allowed(fields: &mut Fields) -> Result<Option<Accepts>, ApiError> {
 
 fn no_such_type(kind: &str) -> ApiError {
     ApiError::invalid(format!(
-        "The payment method type provided: {kind} is invalid. The simulator's accounts take cards alone."
+        "The payment method type provided: {kind} is invalid. The simulator's accounts accept only cards."
     ))
     .code("payment_intent_invalid_parameter")
 }

@@ -1,4 +1,4 @@
-//! Asking a card: it pays, declines, or wants its holder to authenticate.
+//! Card authorization: the card succeeds, declines or requires authentication.
 
 use super::confirm::Confirmation;
 use crate::book::Step;
@@ -11,10 +11,10 @@ use crate::object::event::Snapshot;
 use crate::object::intent::{Action, CaptureMethod, Failure, Intent, IntentStatus};
 use crate::render::Expand;
 
-/// How long a hold stays on a card: seven days.
+/// How long an uncaptured authorization stays valid.
 const HOLD_SECONDS: i64 = 7 * 24 * 60 * 60;
 
-/// Asks `card` to pay for `intent`, which may be confirmed.
+/// Authorizes `intent` on `card`. The caller has checked that the intent can be confirmed.
 pub(super) fn ask(
     step: &mut Step<'_>,
     mut intent: Intent,
@@ -36,7 +36,7 @@ pub(super) fn ask(
     let authenticates = match card.manner {
         Manner::Authenticates | Manner::AuthenticatesThenDeclines(_) => true,
         Manner::AuthenticatesOnRequest => intent.request_three_d_secure != "automatic",
-        // A card that declines does so before anybody is asked to authenticate.
+        // A declining card declines before any authentication, even if a fault requests one.
         Manner::Declines(_) => false,
         _ => step.writ.twist == Some(Twist::Authenticate),
     };
@@ -51,7 +51,7 @@ pub(super) fn ask(
     }
 }
 
-/// The card pays: now, or as a hold.
+/// Records a successful charge, and captures it unless the capture method is manual.
 pub(super) fn pay(step: &mut Step<'_>, mut intent: Intent) -> Intent {
     let manual = intent.capture_method == CaptureMethod::Manual;
     let mut charge = charge_of(step, &intent);
@@ -68,7 +68,6 @@ pub(super) fn pay(step: &mut Step<'_>, mut intent: Intent) -> Intent {
     intent.latest_charge = Some(charge.id.clone());
     intent.action = None;
     intent.failure = None;
-    // The intent goes first: the charge's hold falls due only for an intent that waits for its capture.
     step.put_intent(intent.clone());
     step.put_charge(charge.clone());
     step.emit("charge.succeeded", Snapshot::Charge(Box::new(charge)));
@@ -77,7 +76,7 @@ pub(super) fn pay(step: &mut Step<'_>, mut intent: Intent) -> Intent {
     intent
 }
 
-/// The card declines: the intent waits for another, and the error says why.
+/// Records a declined charge, fails the payment and returns the card error.
 pub(super) fn decline_with(step: &mut Step<'_>, mut intent: Intent, decline: Decline) -> ApiError {
     let mut charge = charge_of(step, &intent);
     charge.status = ChargeStatus::Failed;
@@ -98,7 +97,7 @@ pub(super) fn decline_with(step: &mut Step<'_>, mut intent: Intent, decline: Dec
     fail(step, intent, failure)
 }
 
-/// The intent waits for another payment method.
+/// Moves the intent back to `requires_payment_method` and returns the error for the response.
 pub(super) fn fail(step: &mut Step<'_>, mut intent: Intent, failure: Failure) -> ApiError {
     let kind = if failure.card { Kind::Card } else { Kind::InvalidRequest };
     let error = ApiError::new(402, kind, &failure.message).code(&failure.code);

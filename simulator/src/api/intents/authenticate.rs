@@ -1,4 +1,4 @@
-//! The cardholder authenticates, or does not, on the page that the intent's next action names.
+//! Applies the result of the 3-D Secure page that an intent's `next_action` points to.
 
 use super::ask::{decline_with, fail, pay};
 use super::terms::card;
@@ -6,14 +6,15 @@ use crate::book::Step;
 use crate::card::Manner;
 use crate::object::intent::{Failure, Intent};
 
-/// What comes of an authentication. The intent waits for one.
+/// Completes the authentication of an intent in `requires_action` and returns the updated intent.
 pub(crate) fn authenticate(step: &mut Step<'_>, intent: Intent, authentic: bool) -> Intent {
     let id = intent.id.clone();
     let method = intent.payment_method.clone().unwrap_or_default();
     let manner = card(step, &method).map(|card| card.manner);
     match manner {
         _ if !authentic => {
-            // What went wrong is told to the buyer's client through the intent, not through this answer.
+            // The client learns of the failure from the intent's `last_payment_error`, not from this
+            // response.
             let _ = fail(step, intent, unauthentic(method));
         }
         Ok(Manner::AuthenticatesThenDeclines(decline)) => {
@@ -21,7 +22,7 @@ pub(crate) fn authenticate(step: &mut Step<'_>, intent: Intent, authentic: bool)
         }
         _ => return pay(step, intent),
     }
-    step.book.intents.get(&id).cloned().expect("an intent that was just put is there")
+    step.book.intents.get(&id).cloned().expect("intent was just stored")
 }
 
 fn unauthentic(payment_method: String) -> Failure {

@@ -1,4 +1,4 @@
-//! Cancelling: no card will be asked any more, and what is held is released.
+//! Cancels an intent, which prevents further confirmation and releases any authorization.
 
 use serde_json::Value;
 

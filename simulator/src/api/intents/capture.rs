@@ -1,4 +1,4 @@
-//! Capturing: the money that is held is taken, in whole or in part. What is not taken is released.
+//! Captures all or part of an authorization and releases the remainder.
 
 use serde_json::Value;
 
@@ -79,7 +79,7 @@ impl Operation for Capture {
         let amount = self.check(step, &intent)?;
         self.terms.apply(&mut intent)?;
         let charge = intent.latest_charge.as_deref().and_then(|id| step.book.charges.get(id)).cloned();
-        let mut charge = charge.expect("an intent whose money is held has a charge");
+        let mut charge = charge.expect("authorized intent has a charge");
         charge.captured = true;
         charge.amount_captured = amount;
         intent.amount_received = amount;

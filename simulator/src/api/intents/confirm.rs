@@ -1,4 +1,4 @@
-//! Confirming: the card is asked.
+//! Confirms an intent, which starts the card authorization.
 
 use serde_json::Value;
 
@@ -13,18 +13,19 @@ use crate::object::error::ApiError;
 use crate::object::intent::{Accepts, CaptureMethod, Intent};
 use crate::render::{Expand, Shape};
 
-/// What is said when an intent is confirmed, be it with its creation.
+/// Confirmation parameters, shared by the confirm call and by create with `confirm=true`.
 #[derive(Debug, Default)]
 pub(super) struct Confirmation {
     pub(super) payment_method: Option<String>,
     pub(super) return_url: Option<String>,
-    /// The cardholder is not there: what wants authentication is declined.
+    /// Whether the cardholder is absent. If so, a card that requires authentication is declined.
     pub(super) off_session: bool,
     pub(super) error_on_requires_action: bool,
 }
 
 impl Confirmation {
-    /// Reads what both calls have in common but the payment method. Whether anything was said comes with it.
+    /// Reads all confirmation parameters except the payment method. Also returns the name of the first one
+    /// that was present.
     pub(super) fn read(fields: &mut Fields) -> Result<(Confirmation, Option<&'static str>), ApiError> {
         let return_url = fields.text_max("return_url", 2_048)?;
         let off_session = off_session(fields)?;
@@ -38,7 +39,7 @@ impl Confirmation {
         ];
         let confirmation = Confirmation {
             payment_method: None,
-            // A client that handles actions itself does not want to be sent anywhere.
+            // A client that handles actions through the SDK must not be redirected.
             return_url: return_url.filter(|_| use_stripe_sdk != Some(true)),
             off_session: off_session.unwrap_or(false),
             error_on_requires_action: error_on_requires_action.unwrap_or(false),
@@ -46,7 +47,7 @@ impl Confirmation {
         Ok((confirmation, said.into_iter().find(|(said, _)| *said).map(|(_, name)| name)))
     }
 
-    /// What the card is, or why it cannot be asked. Changes nothing.
+    /// Checks that the intent can be confirmed and returns the card to charge.
     pub(super) fn check(&self, step: &Step<'_>, intent: &Intent) -> Result<&'static Card, ApiError> {
         if !is_open(intent.status) {
             return Err(unexpected(step, intent, closed(intent)));
@@ -92,7 +93,7 @@ fn closed(intent: &Intent) -> String {
     )
 }
 
-/// `true`, `false`, or a word for the kind of payment.
+/// Reads `off_session`. The values `one_off` and `recurring` count as `true`.
 fn off_session(fields: &mut Fields) -> Result<Option<bool>, ApiError> {
     let word = fields.one_of("off_session", &["true", "false", "one_off", "recurring"])?;
     Ok(word.map(|word| word != "false"))

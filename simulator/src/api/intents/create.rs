@@ -1,4 +1,4 @@
-//! Creating an intent, and confirming it at once if asked to.
+//! Creates an intent and optionally confirms it.
 
 use serde_json::Value;
 
@@ -31,7 +31,7 @@ pub(in crate::api) fn create(_: &str, mut fields: Fields) -> Result<Box<dyn Oper
     let amount = fields.integer_min("amount", 1)?.ok_or_else(|| fields.absent("amount"))?;
     let currency = currency(&mut fields)?.ok_or_else(|| fields.absent("currency"))?;
     check_amount(amount, &currency)?;
-    // The other method makes the server confirm a second time after an action; nothing here needs it.
+    // `manual` requires a second confirmation after an action, which the simulator does not need to support.
     fields.one_of("confirmation_method", &["automatic"])?;
     let confirm = fields.boolean("confirm")?.unwrap_or(false);
     let (confirmation, said) = Confirmation::read(&mut fields)?;
@@ -90,7 +90,7 @@ impl Operation for Create {
             hold_seconds: None,
         };
         self.terms.apply(&mut intent)?;
-        // What cannot be confirmed is not created either.
+        // Check before storing anything, so that an invalid confirmation creates no intent.
         let card = match &self.confirmation {
             Some(confirmation) => {
                 Some(confirmation.check(step, &intent).map_err(|error| ApiError { about: None, ..error })?)

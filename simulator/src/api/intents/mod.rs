@@ -1,5 +1,4 @@
-//! Payment intents: one file for what each call does; what they share is how a card is asked, and what may be said
-//! about an intent.
+//! Payment intent endpoints: one module per call, plus shared authorization and parameter parsing.
 
 mod accepts;
 mod ask;

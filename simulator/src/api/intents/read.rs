@@ -1,4 +1,4 @@
-//! Reading intents.
+//! Retrieves and lists intents.
 
 use serde_json::Value;
 use subtle::ConstantTimeEq;
@@ -11,7 +11,7 @@ use crate::form::Fields;
 use crate::object::error::ApiError;
 use crate::render::{Expand, Shape};
 
-/// What a publishable key gets to see: what the provider's reference marks so.
+/// Fields that Stripe's API reference marks as retrievable with a publishable key.
 const PUBLIC: &[&str] = &[
     "id",
     "object",
@@ -44,7 +44,7 @@ struct Retrieve {
     id: String,
     client_secret: Option<String>,
     expand: Expand,
-    /// Whether a buyer's browser asks, and not the shop.
+    /// Whether the request used a publishable key.
     public: bool,
 }
 
@@ -59,7 +59,7 @@ pub(in crate::api) fn retrieve(id: &str, mut fields: Fields) -> Result<Box<dyn O
     Ok(Box::new(retrieve))
 }
 
-/// The buyer's browser asks: it has to know the intent's client secret.
+/// Parses a retrieve request made with a publishable key, which requires the intent's client secret.
 pub(in crate::api) fn retrieve_as_buyer(
     id: &str,
     mut fields: Fields,

@@ -1,4 +1,4 @@
-//! What may be said about an intent when it is made, changed or confirmed.
+//! Parameters shared by the calls that create, update, confirm or capture an intent.
 
 use crate::book::Step;
 use crate::card::Card;
@@ -11,7 +11,7 @@ const DESCRIPTION_MAX: usize = 1_000;
 const DESCRIPTOR_MAX: usize = 22;
 const EMAIL_MAX: usize = 512;
 
-/// What describes an intent and decides nothing.
+/// Descriptive fields of an intent, which do not affect the payment.
 #[derive(Debug, Default)]
 pub(super) struct Terms {
     description: Option<String>,
@@ -40,13 +40,13 @@ impl Terms {
         })
     }
 
-    /// Of all this a confirmation takes the address for the receipt alone.
+    /// Reads `receipt_email`, the only one of these fields that the confirm call accepts.
     pub(super) fn with_receipt_email(mut self, fields: &mut Fields) -> Result<Terms, ApiError> {
         self.receipt_email = fields.text_max("receipt_email", EMAIL_MAX)?;
         Ok(self)
     }
 
-    /// A capture takes metadata and what stands on the cardholder's statement.
+    /// Reads the fields that the capture call accepts: metadata and statement descriptors.
     pub(super) fn for_capture(fields: &mut Fields) -> Result<Terms, ApiError> {
         Ok(Terms {
             metadata: fields.metadata()?,
@@ -56,7 +56,7 @@ impl Terms {
         })
     }
 
-    /// Says it about an intent.
+    /// Applies the fields to an intent. An empty string unsets a field.
     pub(super) fn apply(self, intent: &mut Intent) -> Result<(), ApiError> {
         if let Some(metadata) = self.metadata {
             merge(&mut intent.metadata, metadata)?;
@@ -76,7 +76,7 @@ impl Terms {
     }
 }
 
-/// A currency that there is, in lower case.
+/// Reads a supported currency and converts it to lowercase.
 pub(super) fn currency(fields: &mut Fields) -> Result<Option<String>, ApiError> {
     let Some(given) = fields.text("currency")? else { return Ok(None) };
     let currency = given.to_ascii_lowercase();
@@ -89,7 +89,7 @@ pub(super) fn currency(fields: &mut Fields) -> Result<Option<String>, ApiError> 
     .param("currency"))
 }
 
-/// Refuses amounts that the provider does not take in this currency.
+/// Rejects amounts that Stripe does not accept in this currency.
 pub(super) fn check_amount(amount: i64, currency: &str) -> Result<(), ApiError> {
     let min = currency::amount_min(currency);
     if amount < min {
@@ -116,7 +116,6 @@ pub(super) fn check_amount(amount: i64, currency: &str) -> Result<(), ApiError> 
     Ok(())
 }
 
-/// When the money is to be taken.
 pub(super) fn capture_method(fields: &mut Fields) -> Result<Option<CaptureMethod>, ApiError> {
     let word = fields.one_of("capture_method", &["automatic", "automatic_async", "manual"])?;
     Ok(word.map(|word| match word.as_str() {
@@ -126,7 +125,7 @@ pub(super) fn capture_method(fields: &mut Fields) -> Result<Option<CaptureMethod
     }))
 }
 
-/// Whether the merchant asks for authentication.
+/// Reads `payment_method_options[card][request_three_d_secure]`.
 pub(super) fn three_d_secure(fields: &mut Fields) -> Result<Option<String>, ApiError> {
     let Some(mut options) = fields.branch("payment_method_options")? else { return Ok(None) };
     let mut asked = None;
@@ -138,7 +137,7 @@ pub(super) fn three_d_secure(fields: &mut Fields) -> Result<Option<String>, ApiE
     Ok(asked)
 }
 
-/// The test card behind a payment method of this account.
+/// Returns the test card behind a payment method of this account.
 pub(super) fn card(step: &Step<'_>, method: &str) -> Result<&'static Card, ApiError> {
     let kept = step.book.methods.get(method);
     Card::named(kept.map_or(method, |method| method.card.as_str()))

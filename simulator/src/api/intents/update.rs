@@ -1,4 +1,4 @@
-//! Changing what was said about an intent.
+//! Updates an intent.
 
 use serde_json::Value;
 
@@ -41,7 +41,8 @@ pub(in crate::api) fn update(id: &str, mut fields: Fields) -> Result<Box<dyn Ope
 }
 
 impl Update {
-    /// What of it decides something, and so is only for an intent that no card has paid.
+    /// Returns the first given parameter that affects the payment. Such parameters can change only while the
+    /// intent can still be confirmed.
     fn decisive(&self) -> Option<&'static str> {
         let given = [
             (self.amount.is_some(), "amount"),
