@@ -1,20 +1,21 @@
 # syntax=docker/dockerfile:1
-# From the root of the project: docker build -f deploy/Dockerfile -t flashsale .
+# Build from the repository root: docker build -f deploy/Dockerfile -t flashsale .
 
 FROM rust:1.95-slim-trixie AS build
 WORKDIR /src
 COPY . .
-# With `--build-arg BUILD="deploy/build target/production/flashsale"` it takes more than twice as long, and an attempt less CPU time.
+# For a profile-guided binary, pass `--build-arg BUILD="deploy/build target/production/flashsale"`. It uses less CPU per
+# request, but takes more than twice as long to build.
 ARG BUILD="cargo build --profile production --locked"
-# What was downloaded and compiled stays for the next build; the binary has to leave the cache.
+# Cache mounts are not part of the layer, so the binary is copied out of the cache.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
     $BUILD && cp target/production/flashsale /flashsale
 
-# The same release of Debian as above, for the same C library. The shell is for the start of a pod
+# Use the same Debian release as the build stage, so that the C library matches. The pod's start command needs a shell
 # (deploy/kubernetes/nodes.yaml).
 FROM debian:trixie-slim
-# By these the payment provider is believed.
+# Root certificates, for verifying the payment provider.
 # hadolint ignore=DL3008
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends ca-certificates \
@@ -25,7 +26,7 @@ RUN apt-get update \
 COPY --from=build /flashsale /usr/local/bin/flashsale
 USER 10001:10001
 WORKDIR /var/lib/flashsale
-# Clients, operators, other nodes.
+# The http, admin and peer listeners.
 EXPOSE 8080 7080 9080
 ENTRYPOINT ["flashsale"]
 CMD ["--help"]

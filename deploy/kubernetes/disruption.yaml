@@ -1,4 +1,4 @@
-# A cluster of three goes on while any two run: whoever drains machines takes one node at a time.
+# Three nodes need two for a quorum, so evict at most one pod at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -1,4 +1,4 @@
-# kubectl apply -k deploy/kubernetes, once the two secrets are there: deploy/README.md has the steps.
+# Create the two secrets (deploy/README.md), then run: kubectl apply -k deploy/kubernetes
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
@@ -9,7 +9,7 @@ resources:
 labels:
   - pairs:
       app.kubernetes.io/name: flashsale
-# Its name has a hash of its content, so a pod keeps the one that it was made with until it is deleted.
+# The generated name includes a content hash, so a pod keeps its configuration until it is deleted.
 configMapGenerator:
   - name: flashsale
     files:

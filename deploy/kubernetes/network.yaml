@@ -1,5 +1,5 @@
-# Clients come from anywhere; operators and who gathers metrics from this namespace; other nodes are nodes. Certificates and
-# tokens hold without this: it is a second fence. Probes come from the pod's own machine, which is always let in.
+# Opens the client port to all sources, the admin port to this namespace, and the peer port to flashsale pods. This is
+# defense in depth on top of certificates and tokens. Probes come from the pod's host, which is always allowed.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

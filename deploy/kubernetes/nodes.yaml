@@ -1,5 +1,5 @@
-# Which node each pod runs. A node that lost its data never comes back under its id: a new id in the place of the old one here
-# puts another in that pod (deploy/README.md).
+# Maps pod ordinals to node ids. A node that lost its data cannot rejoin under its id, so give its pod a new id here
+# (deploy/README.md).
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -18,10 +18,10 @@ spec:
   replicas: 3
   ordinals:
     start: 1
-  # None is ready before a majority is there, so none can wait for the one before.
+  # No pod is ready without a quorum, so ordered startup would deadlock.
   podManagementPolicy: Parallel
-  # An operator deletes one pod after the other, each while all others are ready (deploy/README.md). The controller would not wait
-  # for that: it may delete a healthy pod while another is down, and one node alone serves nobody.
+  # The operator deletes pods one at a time (deploy/README.md). A rolling update could delete a healthy pod while
+  # another is down, and lose the quorum.
   updateStrategy:
     type: OnDelete
   selector:
@@ -34,7 +34,7 @@ spec:
     spec:
       affinity:
         podAntiAffinity:
-          # Two nodes on one machine are lost together.
+          # Two nodes on one host would fail together.
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
@@ -49,8 +49,7 @@ spec:
               app.kubernetes.io/name: flashsale
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # It hands its shards over, takes connections for `limits.drain_notice` (10 s) while it says that it is not ready, and has
-      # ten more to finish what is under way.
+      # Covers the leadership transfer, `limits.drain_notice` (10 s) and up to 10 s for in-flight requests.
       terminationGracePeriodSeconds: 90
       securityContext:
         runAsNonRoot: true
@@ -78,10 +77,9 @@ spec:
               containerPort: 7080
             - name: peers
               containerPort: 9080
-          # There is no preStop: a hook that sleeps would keep a node leading meanwhile, and it has a notice of its own.
-          # Probes ask the listener for operators, which has room of its own: the other one may be full of buyers, and a node that has
-          # so many is not to be restarted for it.
-          # Reading a long log comes before the first answer.
+          # No preStop hook: a sleep would delay the leadership transfer, and `limits.drain_notice` has the same purpose.
+          # Probes use the admin listener, so that a saturated public listener does not cause a restart.
+          # The startup probe allows time to replay a long log.
           startupProbe:
             httpGet:
               scheme: HTTPS

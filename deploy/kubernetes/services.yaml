@@ -1,4 +1,4 @@
-# Where clients reach the nodes that are ready. Operators' routes and metrics are not there.
+# Routes clients to ready nodes. It does not expose operator routes or metrics.
 apiVersion: v1
 kind: Service
 metadata:
@@ -11,7 +11,7 @@ spec:
       port: 443
       targetPort: https
 ---
-# The name of each node. Nodes look for each other before any is ready.
+# Gives each node a DNS name. Nodes must resolve each other before any of them is ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,11 +1,11 @@
-# The alerts of a flashsale cluster. Whoever is woken finds what to do in docs/operations.md, where `runbook` points.
+# Alerts for a flashsale cluster. Each `runbook` annotation links to a section of docs/operations.md.
 #
-#   critical   P0: nothing is sold, or what is sold may be wrong. Somebody gets up.
-#   warning    P1: buyers notice, or will soon. Somebody looks within the hour.
-#   info       P2: something is not as it should be. Somebody looks tomorrow.
+#   critical   P0: sales have stopped or may be incorrect. Respond at once.
+#   warning    P1: buyers are affected, or soon will be. Respond within an hour.
+#   info       P2: needs attention. Respond by the next day.
 #
-# A job is a cluster: whoever watches several gives each a job of its own, whose name begins with flashsale. The metrics are
-# those of docs/metrics.md; `deploy/prometheus/check` holds the two together and tries every alert.
+# Use one job per cluster, with a name that starts with flashsale. `deploy/prometheus/check` tests every alert and
+# checks its metrics against docs/metrics.md.
 groups:
   - name: flashsale-p0
     rules:
@@ -14,31 +14,31 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }}: {{ $value }} nodes answer, which is no majority: nothing is sold"
-          runbook: docs/operations.md#lost-majority
+          summary: "{{ $labels.job }}: quorum lost, sales have stopped (nodes up: {{ $value }})"
+          runbook: docs/operations.md#lost-quorum
 
       - alert: FlashsaleShardWithoutLeader
         expr: max by (job, shard) (flashsale_raft_is_leader) == 0
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }}: shard {{ $labels.shard }} has no leader: none of its products is sold"
-          runbook: docs/operations.md#a-shard-without-a-leader
+          summary: "{{ $labels.job }}: shard {{ $labels.shard }} has no leader; its products cannot be sold"
+          runbook: docs/operations.md#shard-without-a-leader
 
       - alert: FlashsaleReplicasDiffer
-        # The node that is wrong ends itself within seconds: whoever scrapes seldom must not miss it.
+        # A diverged node exits within seconds, so keep the alert firing after the gauge resets.
         expr: max by (job, shard) (max_over_time(flashsale_raft_differing_replicas[5m])) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }}: replicas of shard {{ $labels.shard }} have different states"
-          runbook: docs/operations.md#a-node-that-differs-from-the-others
+          summary: "{{ $labels.job }}: replicas of shard {{ $labels.shard }} have diverged"
+          runbook: docs/operations.md#diverged-replica
 
       - alert: FlashsaleProductFrozen
         expr: max by (job, shard) (flashsale_frozen_products) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }}: the books of {{ $value }} products of shard {{ $labels.shard }} do not add up, and they are out of sale"
-          runbook: docs/operations.md#a-frozen-product
+          summary: "{{ $labels.job }}: {{ $value }} products in shard {{ $labels.shard }} are frozen by inconsistent accounting"
+          runbook: docs/operations.md#frozen-product
 
   - name: flashsale-p1
     rules:
@@ -47,8 +47,8 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} does not answer; sales need a majority of the nodes"
-          runbook: docs/operations.md#a-node-that-is-down
+          summary: "{{ $labels.job }}: {{ $labels.instance }} is down; sales continue only with a quorum"
+          runbook: docs/operations.md#node-down
 
       - alert: FlashsaleCommitSlow
         expr: >
@@ -57,14 +57,13 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: one in a hundred commits of shard {{ $labels.shard }} takes {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.job }}: p99 commit latency of shard {{ $labels.shard }} is {{ $value | humanizeDuration }}"
           runbook: docs/operations.md#slow-commits
 
       - alert: FlashsalePaymentsFail
-        # A payment is created and then confirmed. Each card that the provider did not take counts, and each time that it could not
-        # be asked for either; not what it put off. With a key that is wrong nothing is ever confirmed: what failed is counted, and
-        # divided by itself and what did not. Of a few payments one proves nothing: these are
-        # twenty, of two calls each.
+        # Failures are declined cards and failed create or confirm calls, excluding calls that the provider deferred.
+        # The denominator is failures plus successful confirmations, because a wrong key produces no confirmations.
+        # The minimum of 40 calls (20 payments) avoids alerts on small samples.
         expr: >
           sum by (job) (rate(flashsale_payment_calls_total{endpoint=~"create_intent|confirm_intent",result!~"done|requires_action|in_use|lock_timeout|rate_limited"}[5m]))
             / sum by (job) (
@@ -74,38 +73,38 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: of all tries to pay {{ $value | humanizePercentage }} fail"
-          runbook: docs/operations.md#payments-that-fail
+          summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of payment attempts are failing"
+          runbook: docs/operations.md#failing-payments
 
       - alert: FlashsalePaymentAlarm
         expr: max by (job, shard, kind) (flashsale_payment_alarms) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: {{ $value }} payments are {{ $labels.kind }}: money is not where it should be"
-          runbook: docs/operations.md#an-open-payment-alarm
+          summary: "{{ $labels.job }}: {{ $value }} payment alarms of kind {{ $labels.kind }} are open"
+          runbook: docs/operations.md#open-payment-alarm
 
       - alert: FlashsalePaymentStuck
         expr: flashsale_payment_oldest_task_age_seconds{leg=~"capture|cancel"} > 900
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: the {{ $labels.leg }} of a payment has been under way for {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#payments-that-get-stuck
+          summary: "{{ $labels.job }}: a payment {{ $labels.leg }} has been pending for {{ $value | humanizeDuration }}"
+          runbook: docs/operations.md#stuck-payments
 
       - alert: FlashsaleEventsUntaken
         expr: max by (job, webhook, shard) (flashsale_event_delivery_failures) >= 10
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: the webhook {{ $labels.webhook }} takes no events of shard {{ $labels.shard }}: {{ $value }} tries failed in a row"
-          runbook: docs/operations.md#events-that-are-not-taken
+          summary: "{{ $labels.job }}: {{ $value }} consecutive deliveries from shard {{ $labels.shard }} to webhook {{ $labels.webhook }} failed"
+          runbook: docs/operations.md#webhook-delivery-failures
 
       - alert: FlashsaleEventsMissed
         expr: sum by (job, webhook) (increase(flashsale_events_missed_total[15m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: {{ $value | humanize }} events are lost to the webhook {{ $labels.webhook }}"
-          runbook: docs/operations.md#events-that-are-not-taken
+          summary: "{{ $labels.job }}: {{ $value | humanize }} events for webhook {{ $labels.webhook }} were dropped"
+          runbook: docs/operations.md#webhook-delivery-failures
 
       - alert: FlashsaleOverloaded
         expr: >
@@ -114,7 +113,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: {{ $value | humanize }} requests a second are turned away for want of capacity"
+          summary: "{{ $labels.job }}: overloaded, shedding {{ $value | humanize }} requests per second"
           runbook: docs/operations.md#overload
 
       - alert: FlashsaleAttemptsUnsettled
@@ -124,30 +123,30 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of all attempts get no definite answer"
-          runbook: docs/operations.md#attempts-without-an-answer
+          summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of attempts get no definite result"
+          runbook: docs/operations.md#attempts-without-a-definite-result
 
       - alert: FlashsaleFaults
         expr: sum by (job, instance) (increase(flashsale_http_request_panics_total[10m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} met a fault of its own while it answered a request"
-          runbook: docs/operations.md#faults-of-the-server
+          summary: "{{ $labels.job }}: a request handler panicked on {{ $labels.instance }}"
+          runbook: docs/operations.md#handler-panics
 
       - alert: FlashsaleLogShortOfRoom
         expr: flashsale_log_short_of_room == 1
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} is full: it leads nothing, and is about to end"
-          runbook: docs/operations.md#a-full-disk
+          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} is full; the node is giving up leadership and will exit"
+          runbook: docs/operations.md#full-disk
 
       - alert: FlashsaleClocksApart
         expr: max by (job) (flashsale_clock_spread_seconds) > 1
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: the nodes' clocks lie {{ $value | humanizeDuration }} apart"
-          runbook: docs/operations.md#clocks-that-lie-apart
+          summary: "{{ $labels.job }}: node clocks differ by {{ $value | humanizeDuration }}"
+          runbook: docs/operations.md#clock-skew
 
   - name: flashsale-p2
     rules:
@@ -157,22 +156,22 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: node {{ $labels.node }} is {{ $value }} entries behind in shard {{ $labels.shard }}"
-          runbook: docs/operations.md#a-replica-that-is-behind
+          runbook: docs/operations.md#replica-lag
 
       - alert: FlashsaleApplyBehind
         expr: flashsale_raft_apply_lag_entries > 1000
         for: 2m
         labels: { severity: info }
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} has {{ $value }} entries of shard {{ $labels.shard }} in its log and not in its state"
-          runbook: docs/operations.md#a-replica-that-is-behind
+          summary: "{{ $labels.job }}: {{ $labels.instance }} has {{ $value }} unapplied entries in shard {{ $labels.shard }}"
+          runbook: docs/operations.md#replica-lag
 
       - alert: FlashsaleElections
         expr: max by (job, shard) (changes(flashsale_raft_term[10m])) > 3
         labels: { severity: info }
         annotations:
-          summary: "{{ $labels.job }}: shard {{ $labels.shard }} elected {{ $value }} times in ten minutes"
-          runbook: docs/operations.md#many-elections
+          summary: "{{ $labels.job }}: shard {{ $labels.shard }} held {{ $value }} elections in 10 minutes"
+          runbook: docs/operations.md#frequent-elections
 
       - alert: FlashsaleDiskSlow
         expr: >
@@ -181,7 +180,7 @@ groups:
         for: 5m
         labels: { severity: info }
         annotations:
-          summary: "{{ $labels.job }}: one in a hundred syncs of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.job }}: p99 log sync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           runbook: docs/operations.md#slow-commits
 
       - alert: FlashsaleDiskFilling
@@ -189,27 +188,27 @@ groups:
         for: 5m
         labels: { severity: info }
         annotations:
-          summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is left"
-          runbook: docs/operations.md#a-full-disk
+          summary: "{{ $labels.job }}: {{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk space left"
+          runbook: docs/operations.md#full-disk
 
       - alert: FlashsaleFilesShort
         expr: process_open_fds{job=~"flashsale.*"} / process_max_fds > 0.9
         for: 1m
         labels: { severity: info }
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} has {{ $value | humanizePercentage }} of all the files and sockets open that it may"
-          runbook: docs/operations.md#too-few-files
+          summary: "{{ $labels.job }}: {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptor limit"
+          runbook: docs/operations.md#file-descriptor-limit
 
       - alert: FlashsaleCertificateExpires
         expr: flashsale_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         labels: { severity: info }
         annotations:
-          summary: "{{ $labels.job }}: the certificate that {{ $labels.instance }} shows to {{ $labels.to }} expires in {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#renew-them
+          summary: "{{ $labels.job }}: the certificate that {{ $labels.instance }} presents to {{ $labels.to }} expires in {{ $value | humanizeDuration }}"
+          runbook: docs/operations.md#renew-certificates
 
       - alert: FlashsaleEventsRefused
         expr: sum by (job) (increase(flashsale_webhooks_total{outcome="refused"}[15m])) > 20
         labels: { severity: info }
         annotations:
-          summary: "{{ $labels.job }}: {{ $value | humanize }} events that came in the payment provider's name were refused in a quarter of an hour"
-          runbook: docs/operations.md#refused-events
+          summary: "{{ $labels.job }}: {{ $value | humanize }} payment provider events were rejected in 15 minutes"
+          runbook: docs/operations.md#rejected-provider-events

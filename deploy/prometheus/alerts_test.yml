@@ -1,11 +1,10 @@
-# `promtool test rules`: what makes each alert fire, when, and that a sale as it should be makes none. Firing alerts are
-# compared as a whole, so nothing may fire beside what is expected.
+# Tests for `promtool test rules`. Each compares the full set of firing alerts, so an unexpected alert fails it.
 rule_files:
   - alerts.yml
 evaluation_interval: 15s
 
 tests:
-  - name: a sale as it should be, with a failover, cards that are declined, and a refund that takes a while
+  - name: a healthy sale with a failover, declined cards and a slow refund fires nothing
     interval: 15s
     input_series:
       - { series: 'up{job="flashsale", instance="a"}', values: '1x120' }
@@ -44,13 +43,13 @@ tests:
     promql_expr_test:
       - { expr: 'count_over_time(ALERTS{alertstate="firing"}[30m])', eval_time: 30m, exp_samples: [] }
 
-  - name: two of three nodes are gone
+  - name: two of three nodes are down
     interval: 15s
     input_series:
       - { series: 'up{job="flashsale", instance="a"}', values: '1x40' }
       - { series: 'up{job="flashsale", instance="b"}', values: '1x10 0x30' }
       - { series: 'up{job="flashsale", instance="c"}', values: '1x10 0x30' }
-      # Who is left takes itself for the leader, and has no majority.
+      # The remaining node has no quorum, so it stops reporting leadership.
       - { series: 'flashsale_raft_is_leader{job="flashsale", instance="a", shard="0"}', values: '1x10 0x30' }
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 3m, exp_samples: [] }
@@ -67,10 +66,10 @@ tests:
         exp_alerts:
           - exp_labels: { job: flashsale, severity: critical }
             exp_annotations:
-              summary: "flashsale: 1 nodes answer, which is no majority: nothing is sold"
-              runbook: docs/operations.md#lost-majority
+              summary: "flashsale: quorum lost, sales have stopped (nodes up: 1)"
+              runbook: docs/operations.md#lost-quorum
 
-  - name: a replica went astray, was seen once, and ended itself; another cluster is well
+  - name: a divergence seen in one scrape fires for that cluster only
     interval: 15s
     input_series:
       - { series: 'flashsale_raft_differing_replicas{job="flashsale-eu", instance="a", shard="1"}', values: '0x10 1 0x40' }
@@ -82,7 +81,7 @@ tests:
           - { labels: 'ALERTS{alertname="FlashsaleReplicasDiffer", alertstate="firing", job="flashsale-eu", shard="1", severity="critical"}', value: 1 }
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 10m, exp_samples: [] }
 
-  - name: a product's books do not add up, as all replicas say
+  - name: all replicas report a frozen product
     interval: 15s
     input_series:
       - { series: 'flashsale_frozen_products{job="flashsale", instance="a", shard="2"}', values: '0x3 1x5' }
@@ -93,7 +92,7 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="FlashsaleProductFrozen", alertstate="firing", job="flashsale", shard="2", severity="critical"}', value: 1 }
 
-  - name: a slow disk makes commits slow
+  - name: a slow disk slows commits
     interval: 15s
     input_series:
       - { series: 'flashsale_stage_duration_seconds_bucket{job="flashsale", instance="a", shard="0", stage="commit", le="0.1"}', values: '0+90x60' }
@@ -109,14 +108,14 @@ tests:
           - { labels: 'ALERTS{alertname="FlashsaleCommitSlow", alertstate="firing", job="flashsale", shard="0", severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleDiskSlow", alertstate="firing", job="flashsale", instance="a", severity="info"}', value: 1 }
 
-  - name: every third card is not taken; of three payments, one proves nothing
+  - name: a third of payments fail; 3-D Secure and small samples do not fire
     interval: 15s
     input_series:
       - { series: 'flashsale_payment_calls_total{job="flashsale", instance="a", endpoint="create_intent", result="done"}', values: '0+6x40' }
       - { series: 'flashsale_payment_calls_total{job="flashsale", instance="a", endpoint="confirm_intent", result="done"}', values: '0+4x40' }
       - { series: 'flashsale_payment_calls_total{job="flashsale", instance="a", endpoint="confirm_intent", result="declined"}', values: '0+1x40' }
       - { series: 'flashsale_payment_calls_total{job="flashsale", instance="b", endpoint="confirm_intent", result="timed_out"}', values: '0+1x40' }
-      # Where banks ask nearly every buyer first, that is no failure.
+      # A high share of 3-D Secure is not a failure.
       - { series: 'flashsale_payment_calls_total{job="flashsale-asked", instance="a", endpoint="create_intent", result="done"}', values: '0+20x40' }
       - { series: 'flashsale_payment_calls_total{job="flashsale-asked", instance="a", endpoint="confirm_intent", result="requires_action"}', values: '0+18x40' }
       - { series: 'flashsale_payment_calls_total{job="flashsale-asked", instance="a", endpoint="confirm_intent", result="declined"}', values: '0+2x40' }
@@ -128,11 +127,11 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="FlashsalePaymentsFail", alertstate="firing", job="flashsale", severity="warning"}', value: 1 }
 
-  - name: with a wrong key, or a provider that cannot be reached, no payment is created; one buyer who tries proves nothing
+  - name: a wrong key or an unreachable provider fails payment creation; one buyer does not fire
     interval: 15s
     input_series:
       - { series: 'flashsale_payment_calls_total{job="flashsale-key", instance="a", endpoint="create_intent", result="unauthorized"}', values: '0+5x80' }
-      # It went well until the tenth minute.
+      # Healthy for the first ten minutes.
       - { series: 'flashsale_payment_calls_total{job="flashsale-cut-off", instance="a", endpoint="create_intent", result="done"}', values: '0+5x40 200x40' }
       - { series: 'flashsale_payment_calls_total{job="flashsale-cut-off", instance="a", endpoint="confirm_intent", result="done"}', values: '0+5x40 200x40' }
       - { series: 'flashsale_payment_calls_total{job="flashsale-cut-off", instance="b", endpoint="create_intent", result="unreachable"}', values: '_x40 0+5x40' }
@@ -153,10 +152,10 @@ tests:
         exp_alerts:
           - exp_labels: { job: flashsale-key, severity: warning }
             exp_annotations:
-              summary: "flashsale-key: of all tries to pay 100% fail"
-              runbook: docs/operations.md#payments-that-fail
+              summary: "flashsale-key: 100% of payment attempts are failing"
+              runbook: docs/operations.md#failing-payments
 
-  - name: payments are created, and no card is taken
+  - name: payments are created but every card is declined
     interval: 15s
     input_series:
       - { series: 'flashsale_payment_calls_total{job="flashsale", instance="a", endpoint="create_intent", result="done"}', values: '0+5x40' }
@@ -167,7 +166,7 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="FlashsalePaymentsFail", alertstate="firing", job="flashsale", severity="warning"}', value: 1 }
 
-  - name: money that does not get where it belongs
+  - name: an open payment alarm and a stuck capture
     interval: 1m
     input_series:
       - { series: 'flashsale_payment_alarms{job="flashsale", instance="a", shard="0", kind="unsettled"}', values: '1x60' }
@@ -181,7 +180,7 @@ tests:
           - { labels: 'ALERTS{alertname="FlashsalePaymentAlarm", alertstate="firing", job="flashsale", shard="0", kind="unsettled", severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsalePaymentStuck", alertstate="firing", job="flashsale", instance="a", leg="capture", severity="warning"}', value: 1 }
 
-  - name: more than the cluster can carry, and a shard that does not answer
+  - name: load shedding and unknown outcomes
     interval: 15s
     input_series:
       - { series: 'flashsale_http_requests_shed_total{job="flashsale", instance="a"}', values: '0+300x20' }
@@ -195,7 +194,7 @@ tests:
           - { labels: 'ALERTS{alertname="FlashsaleOverloaded", alertstate="firing", job="flashsale", severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleAttemptsUnsettled", alertstate="firing", job="flashsale", severity="warning"}', value: 1 }
 
-  - name: a webhook that is away, then told what it missed, beside one that refuses now and then
+  - name: a webhook outage with dropped events fires; occasional failures do not
     interval: 15s
     input_series:
       - { series: 'flashsale_event_delivery_failures{job="flashsale", instance="a", webhook="books", shard="0"}', values: '0+1x80' }
@@ -213,7 +212,7 @@ tests:
           - { labels: 'ALERTS{alertname="FlashsaleEventsMissed", alertstate="firing", job="flashsale", webhook="books", severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleEventsUntaken", alertstate="firing", job="flashsale", webhook="books", shard="0", severity="warning"}', value: 1 }
 
-  - name: a node with a full disk, a wrong clock, too few files and a fault
+  - name: a full disk, clock skew, few file descriptors and a panic
     interval: 15s
     input_series:
       - { series: 'flashsale_log_short_of_room{job="flashsale", instance="a"}', values: '0x20 1x20' }
@@ -234,7 +233,7 @@ tests:
           - { labels: 'ALERTS{alertname="FlashsaleFilesShort", alertstate="firing", job="flashsale", instance="a", severity="info"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleFaults", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
 
-  - name: a replica that cannot keep up, elections without end, forged events, and a certificate of six days
+  - name: replica lag, frequent elections, forged events and a certificate that expires in six days
     interval: 15s
     input_series:
       - { series: 'flashsale_raft_replication_lag_entries{job="flashsale", instance="a", shard="0", node="3"}', values: '0+500x60' }
