@@ -77,7 +77,7 @@ spec:
               containerPort: 7080
             - name: peers
               containerPort: 9080
-          # No preStop hook: a sleep would delay the leadership transfer, and `limits.drain_notice` has the same purpose.
+          # No preStop hook: a sleep would delay the leadership transfer, and `limits.drain_notice` replaces it.
           # Probes use the admin listener, so that a saturated public listener does not cause a restart.
           # The startup probe allows time to replay a long log.
           startupProbe:
