@@ -1,17 +1,19 @@
-//! What does it cost to refuse an attempt, beside the least that a web server can do?
+//! Measures the cost of refusing an attempt, compared with a minimal web server.
 //!
-//! The three nodes of a cluster that has sold out are sent attempts, each of another buyer with another key. In turns with them,
-//! in the same run, a bare axum server is sent the same: it parses the same body, reads the same two headers, and gives an
-//! answer of the same length. All are on this machine, and so is the client; what counts is the servers' CPU time.
+//! A sold-out three-node cluster receives attempts, each with a new buyer and idempotency key. In alternating
+//! rounds, a bare axum server receives the same load: it parses the same body, reads the same two headers and
+//! returns a response of the same length. The servers and the client share this machine, so the figure to
+//! compare is server CPU time.
 //!
-//! `cargo bench --bench attempts`. `-- --quick` sees within seconds that it runs, `--json` prints one object, `--against PATH`
-//! takes another build of flashsale into the run, and `--limited` the same one with every limit on; `--stages` tells where the time goes.
+//! Run with `cargo bench --bench attempts`. After `--`, `--quick` runs a smoke test, `--json` prints one JSON
+//! object, `--against PATH` adds another flashsale build, `--limited` adds this build with all limits
+//! enabled, and `--stages` breaks CPU time down by stage.
 
 #![allow(
     clippy::print_stdout,
     clippy::unwrap_used,
     missing_docs,
-    reason = "a bench prints, and ends where it cannot go on"
+    reason = "benchmarks print results and panic on errors"
 )]
 
 mod rivals;
@@ -31,12 +33,12 @@ struct Options {
     against: Against,
     #[command(flatten)]
     detail: Detail,
-    /// A cluster with every limit on as well.
+    /// Also measure a cluster with all rate and connection limits enabled.
     #[arg(long)]
     limited: bool,
 }
 
-/// Every limit, and none that anybody runs into.
+/// Enables every limit, with thresholds that the load never reaches.
 const LIMITS: [(&str, &str); 5] = [
     ("FLASHSALE__LIMITS__PER_IP", "1000000/s burst 1000000"),
     ("FLASHSALE__LIMITS__PER_BUYER", "1000/s burst 1000"),
@@ -57,7 +59,7 @@ fn main() {
         contestants.push(Contestant::new("with limits", Server::cluster(&own, &LIMITS), REFUSED));
     }
     contestants.extend(options.against.start(REFUSED));
-    // What a cluster has to begin with is sold in this.
+    // The warm-up sells out the sample product.
     contestants.iter().for_each(|contestant| contestant.warm_up(&options.common));
     let bare = Rival::Bare.start(answer_bytes(contestants[0].server.doors[0]));
     contestants.extend(bare.map(|bare| Contestant::new("bare axum", bare, REFUSED)));

@@ -1,18 +1,20 @@
-//! What does it cost to hold a unit, beside what others would build for it?
+//! Measures the cost of a hold, compared with Redis and PostgreSQL implementations.
 //!
-//! The three nodes of a cluster grant holds, each to another buyer with another key, and each on a majority's disk before it is
-//! told. In turns with them, in the same run, an axum server does the same job by a script in Redis that syncs each write, and
-//! another by a function in PostgreSQL that locks the product's row; both on one disk only. They give answers of the same length.
-//! All are on this machine, and so is the client.
+//! A three-node cluster grants holds, each with a new buyer and idempotency key, and each durable on a quorum
+//! before the response. In alternating rounds, two axum servers do the same job: one with a Redis script that
+//! syncs every write, the other with a PostgreSQL function that locks the product's row. Both write to a
+//! single disk and return responses of the same length as flashsale's. The servers and the client share this
+//! machine.
 //!
-//! `cargo bench --bench holds`. `-- --quick` sees within seconds that it runs, `--json` prints one object. Redis and PostgreSQL are
-//! taken from this machine (Debian's `redis-server` and `postgresql`); what is not there is left out, and said.
+//! Run with `cargo bench --bench holds`. After `--`, `--quick` runs a smoke test and `--json` prints one JSON
+//! object. Redis and PostgreSQL must be installed locally (Debian's `redis-server` and `postgresql`); a
+//! missing one is skipped and reported.
 
 #![allow(
     clippy::print_stdout,
     clippy::unwrap_used,
     missing_docs,
-    reason = "a bench prints, and ends where it cannot go on"
+    reason = "benchmarks print results and panic on errors"
 )]
 
 mod rivals;
@@ -34,7 +36,7 @@ struct Options {
     detail: Detail,
 }
 
-/// More than are bought in a run, and no more than a product may have.
+/// More stock than a run can hold, but within the per-product maximum.
 const UNITS: u32 = 999_000_000;
 const GRANTED: u16 = 201;
 

@@ -1,16 +1,17 @@
-//! What does a cluster take that nobody asks anything?
+//! Measures the CPU usage of an idle cluster.
 //!
-//! Three nodes with three shards, left to themselves: the CPU time of each, in percent of one processor.
+//! Starts three nodes with three shards and reports each node's CPU time as a percentage of one core.
 //!
-//! `cargo bench --bench idle`. `-- --quick` sees within seconds that it runs, `--json` prints one object.
+//! Run with `cargo bench --bench idle`. After `--`, `--quick` runs a smoke test and `--json` prints one JSON
+//! object.
 
-#![allow(clippy::print_stdout, missing_docs, reason = "a bench prints")]
+#![allow(clippy::print_stdout, missing_docs, reason = "benchmarks print results")]
 
 use clap::Parser;
 use harness::{Pace, Server, measured, spent, spread};
 use serde_json::json;
 
-/// As a bench is called by cargo.
+/// Benchmark options.
 #[derive(Parser)]
 struct Options {
     #[command(flatten)]
@@ -20,7 +21,7 @@ struct Options {
 fn main() {
     let Options { pace } = Options::parse();
     let cluster = Server::cluster(&measured(env!("CARGO_BIN_EXE_flashsale")), &[]);
-    // Until what a start brings with it is over.
+    // Wait for startup work to finish.
     std::thread::sleep(pace.round());
     let used = || cluster.processes.iter().map(|&process| spent::total(process)).collect::<Vec<_>>();
     let mut rounds = Vec::new();
@@ -36,6 +37,6 @@ fn main() {
         return println!("{}", json!({ "idle": nodes.collect::<Vec<_>>() }));
     }
     for (node, [least, median, most]) in (1..).zip(nodes) {
-        println!("node {node} {median:>5.1} % of a processor   ({least:.1} to {most:.1})");
+        println!("node {node} {median:>5.1} % of a core   ({least:.1} to {most:.1})");
     }
 }

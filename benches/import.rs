@@ -1,11 +1,12 @@
-//! Does the time of `product import` grow linearly with the number of rows?
+//! Checks that the duration of `product import` grows linearly with the number of rows.
 //!
-//! Imports 10,000 and 100,000 Shopify rows, each into a new three-node cluster, and then again with new prices. Linear
-//! growth gives a ratio of 10.
+//! Imports 10,000 and 100,000 Shopify rows, each into a new three-node cluster, and then again with new
+//! prices. Linear growth gives a ratio of 10.
 //!
-//! `cargo bench --bench import`. `-- --quick` uses a hundredth of the rows, `--json` prints one object.
+//! Run with `cargo bench --bench import`. After `--`, `--quick` uses a hundredth of the rows and `--json`
+//! prints one JSON object.
 
-#![allow(clippy::print_stdout, missing_docs, reason = "a bench prints")]
+#![allow(clippy::print_stdout, missing_docs, reason = "benchmarks print results")]
 
 use std::process::Command;
 use std::time::Instant;
@@ -43,11 +44,11 @@ fn main() {
     }
 }
 
-/// The seconds that each phase takes.
+/// Returns the duration of each phase in seconds.
 fn measure(rows: usize) -> [f64; 2] {
     let binary = measured(env!("CARGO_BIN_EXE_flashsale"));
     let cluster = Server::cluster(&binary, &[]);
-    let file = tempfile::NamedTempFile::new().expect("a file");
+    let file = tempfile::NamedTempFile::new().expect("failed to create a temporary file");
     PHASES.map(|(name, price)| {
         let mut text =
             "Handle,Title,Body (HTML),Option1 Value,Variant SKU,Variant Price,Variant Inventory Qty\n"
@@ -56,7 +57,7 @@ fn measure(rows: usize) -> [f64; 2] {
             let article = if row % 4 == 0 { "Shirt,<p>Soft &amp; warm.</p>" } else { "," };
             text += &format!("shirt-{},{article},Size {},SKU {row},{price},10\n", row / 4, row % 4);
         }
-        std::fs::write(&file, text).expect("written");
+        std::fs::write(&file, text).expect("failed to write the CSV file");
         let start = Instant::now();
         let output = Command::new(&binary)
             .args([
@@ -70,7 +71,7 @@ fn measure(rows: usize) -> [f64; 2] {
             .arg(file.path())
             .env("FLASHSALE_TOKEN", cluster.token())
             .output()
-            .expect("the binary runs");
+            .expect("failed to run flashsale");
         assert!(String::from_utf8_lossy(&output.stdout).contains(&format!("{rows} {name}")), "{output:?}");
         start.elapsed().as_secs_f64()
     })

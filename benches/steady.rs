@@ -1,37 +1,38 @@
-//! What does a buyer wait while attempts come at four fifths of the rate that a cluster can bear?
+//! Measures latency at 80% of a cluster's peak throughput.
 //!
-//! First clients ask as fast as they are answered, which tells that rate. Then attempts come at four fifths of it, however those
-//! before them fare: what one waits counts from when it was to come, so that a standstill counts for all who came meanwhile. One of
-//! a thousand is granted, the others are refused. The nodes and the client share this machine.
+//! A closed-loop phase finds the peak rate, and an open-loop phase then sends attempts at 80% of it. Latency
+//! counts from each attempt's scheduled time, so a stall affects every attempt that was due during it (no
+//! coordinated omission). One attempt in 1,000 is granted and the rest are refused. The nodes and the client
+//! share this machine.
 //!
-//! `cargo bench --bench steady`. `-- --quick` sees within seconds that it runs, `--json` prints one object, `--connections` says
-//! over how many.
+//! Run with `cargo bench --bench steady`. After `--`, `--quick` runs a smoke test, `--json` prints one JSON
+//! object and `--connections` sets the number of connections.
 
 #![allow(
     clippy::print_stdout,
     clippy::unwrap_used,
     missing_docs,
-    reason = "a bench prints, and ends where it cannot go on"
+    reason = "benchmarks print results and panic on errors"
 )]
 
 use clap::Parser;
 use harness::{Clients, Options, PLENTY, Server, measured, put_on_sale, spread};
 use serde_json::{Map, Value, json};
 
-/// As a bench is called by cargo.
+/// Benchmark options.
 #[derive(Parser)]
 struct Told {
     #[command(flatten)]
     common: Options,
 }
 
-/// What was measured in a round, in the order in which it is told.
+/// The measurements of one round, in the order of [`METRICS`].
 type Round = [f64; 8];
 const FIGURES: [&str; 8] =
     ["peak/s", "rate/s", "p50 ms", "p99 ms", "p99.9 ms", "most ms", "CPU µs", "the client's"];
-/// Of the peak.
+/// Open-loop rate as a fraction of the peak rate.
 const SHARE: f64 = 0.8;
-/// More than are bought in a run.
+/// More stock than a run can hold.
 const UNITS: u32 = 999_000_000;
 const REFUSED: u16 = 409;
 
@@ -39,7 +40,7 @@ fn main() {
     let Told { common } = Told::parse();
     let cluster = Server::cluster(&measured(env!("CARGO_BIN_EXE_flashsale")), &[]);
     put_on_sale(&cluster, &[PLENTY.to_owned()], UNITS);
-    // What a cluster has to begin with is sold in this.
+    // Sell out the sample product.
     Clients::connect(&cluster.doors, common.connections).press(common.pace.round(), REFUSED);
     let rounds: Vec<Round> = (0..common.pace.rounds()).map(|_| measure(&cluster, &common)).collect();
     let figures = FIGURES.iter().enumerate().map(|(at, name)| (*name, spread(&rounds, |round| round[at])));
@@ -59,7 +60,7 @@ fn measure(cluster: &Server, common: &Options) -> Round {
     let peak = peak.answered as f64 / peak.took.as_secs_f64();
     let before = cluster.cpu();
     let load = clients.steady(common.pace.round(), SHARE * peak);
-    assert_eq!(load.others, 0, "of {} answers some had another status than was expected", load.answered);
+    assert_eq!(load.others, 0, "{} responses had the expected status, but others did not", load.answered);
     let answered = load.answered as f64;
     let waited = |quantile| load.waited.value_at_quantile(quantile) as f64 / 1e3;
     let micros = |nanos: u64| nanos as f64 / 1e3 / answered;

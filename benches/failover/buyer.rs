@@ -1,4 +1,4 @@
-//! Somebody who asks without a pause.
+//! A client that detects outages by sending requests back to back.
 
 use std::time::{Duration, Instant};
 
@@ -6,26 +6,26 @@ use cluster::{Api, Placing};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-/// A buyer of one unit after the other, each for somebody else.
+/// A task that reserves one unit after another, each for a new buyer.
 pub(crate) struct Buyer {
     leaves: oneshot::Sender<()>,
     asking: JoinHandle<Duration>,
 }
 
 impl Buyer {
-    /// Asks these nodes in turns from now on. Returns when the first answer is there.
+    /// Starts sending requests to `nodes` and waits for the first definite response.
     pub(crate) async fn enter(api: Api, nodes: [u64; 2], product: &str) -> Buyer {
         let (leaves, left) = oneshot::channel();
         let (begins, began) = oneshot::channel();
         let asking = tokio::spawn(ask(api, nodes, product.to_owned(), begins, left));
-        began.await.expect("it asks until it is told to leave");
+        began.await.expect("probe task exited early");
         Buyer { leaves, asking }
     }
 
-    /// Leaves with the answer to an ask that begins after this. The longest time between two answers.
+    /// Stops after one more complete request and returns the longest gap between two definite responses.
     pub(crate) async fn leave(self) -> Duration {
-        self.leaves.send(()).expect("it asks until it is told to leave");
-        self.asking.await.expect("it asks until it is told to leave")
+        self.leaves.send(()).expect("probe task exited early");
+        self.asking.await.expect("probe task panicked")
     }
 }
 
@@ -45,7 +45,7 @@ async fn ask(
         let errand = Placing { product: product.clone(), buyer, key: "hold".to_owned() }.errand();
         let mut turns = nodes.into_iter().cycle();
         loop {
-            let node = turns.next().expect("they take turns for ever");
+            let node = turns.next().expect("a cycle never ends");
             if api.door.send(node, &errand).await.is_ok_and(|answer| answer.is_definite()) {
                 break;
             }
@@ -53,11 +53,11 @@ async fn ask(
         let now = Instant::now();
         longest = longest.max(last.map_or(Duration::ZERO, |last| now - last));
         last = Some(now);
-        // Whoever waits for it may be gone.
+        // The receiver may have been dropped.
         begins.take().map(|begins| begins.send(()));
         if leaves {
             return longest;
         }
     }
-    unreachable!("there is a number for every ask")
+    unreachable!("request numbers are never exhausted")
 }

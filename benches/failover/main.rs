@@ -1,11 +1,12 @@
-//! How long does a shard stay without an answer when its leader is killed, and when it is told to stop?
+//! Measures how long a shard is unavailable after its leader is killed or shut down gracefully.
 //!
-//! A buyer asks the other two nodes of a cluster, one ask after the other and each at once, with the timers that a cluster has by
-//! default. What counts is the longest time from one definite answer to the next.
+//! A client sends back-to-back requests to the other two nodes of a cluster with default timeouts. The outage
+//! is the longest gap between two definite responses.
 //!
-//! `cargo bench --bench failover`. `-- --times 3` does it less often, `--json` prints one object.
+//! Run with `cargo bench --bench failover`. After `--`, `--times 3` sets the number of repetitions and
+//! `--json` prints one JSON object.
 
-#![allow(clippy::print_stdout, missing_docs, reason = "a bench prints, and ends where it cannot go on")]
+#![allow(clippy::print_stdout, missing_docs, reason = "benchmarks print results and panic on errors")]
 
 mod buyer;
 
@@ -17,13 +18,13 @@ use serde_json::{Value, json};
 
 use buyer::Buyer;
 
-/// As a bench is called by cargo, which adds `--bench`.
+/// Benchmark options.
 #[derive(Parser)]
 struct Options {
-    /// How often each is done.
+    /// Number of repetitions of each scenario.
     #[arg(long, default_value_t = 20)]
     times: usize,
-    /// One JSON object.
+    /// Print the results as one JSON object.
     #[arg(long)]
     json: bool,
     #[arg(long, hide = true)]
@@ -44,7 +45,7 @@ async fn main() {
     tell(&[("killed", killed), ("told to stop", stopped)], options.json);
 }
 
-/// What becomes of a leader.
+/// Ways to stop a node.
 trait Ends {
     async fn ends_at_once(&mut self, node: u64);
     async fn ends_in_order(&mut self, node: u64);
@@ -57,11 +58,11 @@ impl Ends for Cluster {
 
     async fn ends_in_order(&mut self, node: u64) {
         let status = self.stop(node).await;
-        assert!(status.success(), "it ends in order: {status}");
+        assert!(status.success(), "graceful shutdown failed: {status}");
     }
 }
 
-/// Lets the product's leader end, measures, and starts it again.
+/// Stops the product's leader, measures the outage and restarts the node.
 async fn outage(
     cluster: &mut Cluster,
     product: &Product,
@@ -88,7 +89,7 @@ fn tell(all: &[(&str, Vec<Duration>)], as_json: bool) {
             .collect();
         return println!("{}", json!({ "failover": all }));
     }
-    println!("{:<13} {:>5} {:>9} {:>9} {:>9}", "the leader is", "times", "least ms", "median ms", "most ms");
+    println!("{:<13} {:>5} {:>9} {:>9} {:>9}", "leader", "times", "min ms", "median ms", "max ms");
     for (leader, outages) in all {
         let [least, median, most] = harness::spread(outages, millis);
         println!("{leader:<13} {:>5} {least:>9.0} {median:>9.0} {most:>9.0}", outages.len());

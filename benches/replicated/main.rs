@@ -1,18 +1,19 @@
-//! What does a replicated hold cost, without HTTP?
+//! Measures the cost of a replicated hold without HTTP.
 //!
-//! A client that the three nodes of a cluster take for one of theirs hands holds to a shard's leader, as nodes do, in chunks of
-//! different sizes and from as many callers at once. Each hold is another buyer's, with another key, and is on a majority's disks
-//! before its caller hears. All are on this machine, and so is the client, whose CPU time counts as well. What is more than
-//! may wait for a leader is turned away, and costs time all the same.
+//! A client uses the peer protocol to send holds to a shard leader of a three-node cluster, for several chunk
+//! sizes and numbers of concurrent callers. Each hold has a new buyer and idempotency key, and is durable on
+//! a quorum before the response. The nodes and the client share this machine, and the client's CPU time is
+//! included. Holds that exceed the leader's queue limit are rejected but still cost CPU time.
 //!
-//! `cargo bench --bench replicated`. `-- --quick` sees within seconds that it runs, `--json` prints one object, `--callers` and
-//! `--chunks` say which sizes, `--against PATH` takes another build into the run, and `--stages` tells where the nodes' time goes.
+//! Run with `cargo bench --bench replicated`. After `--`, `--quick` runs a smoke test, `--json` prints one
+//! JSON object, `--callers` and `--chunks` select the sizes, `--against PATH` adds another build, and
+//! `--stages` breaks the nodes' CPU time down by stage.
 
 #![allow(
     clippy::print_stdout,
     clippy::unwrap_used,
     missing_docs,
-    reason = "a bench prints, and ends where it cannot go on"
+    reason = "benchmarks print results and panic on errors"
 )]
 
 mod table;
@@ -25,7 +26,7 @@ use clap::Parser;
 use harness::{Against, Detail, Insider, Pace, Profile, Server, Then, counters, measured, spent};
 use table::{Round, Row};
 
-/// A node's: the client stands for one.
+/// The allocator that nodes use, since the client stands in for a node.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -37,26 +38,26 @@ struct Options {
     against: Against,
     #[command(flatten)]
     detail: Detail,
-    /// How many callers wait for an answer at once.
+    /// Numbers of concurrent callers to measure.
     #[arg(long, value_delimiter = ',', default_value = "1,8,256")]
     callers: Vec<usize>,
-    /// How many holds each hands over together.
+    /// Chunk sizes (holds per call) to measure.
     #[arg(long, value_delimiter = ',', default_value = "1,100,1000,8189")]
     chunks: Vec<usize>,
 }
 
-/// More than are held in a run, and no more than a product may have.
+/// More stock than a run can hold, but within the per-product maximum.
 const UNITS: u32 = 999_000_000;
-/// For how long a new cluster is pressed before it is measured.
+/// Duration of the unmeasured load on a new cluster.
 const WARM_UP: Duration = Duration::from_millis(500);
-/// What is read off the nodes: bytes written, syncs and entries of their logs.
+/// Metrics for the log's bytes written, syncs and entries.
 const COUNTED: [&str; 3] = [
     "flashsale_log_written_bytes_total",
     "flashsale_log_sync_duration_seconds_count",
     "flashsale_batch_commands_count",
 ];
 
-/// A build of flashsale that runs, and its client.
+/// A running cluster of one flashsale build, and its client.
 struct Build {
     client: Insider,
     cluster: Server,
@@ -73,7 +74,7 @@ fn main() {
     table::print(&rows, sync_micros, options.pace.json);
 }
 
-/// Measures a row on clusters of its own, so that it does not carry the holds of the rows before it.
+/// Measures a row on new clusters, so that holds from earlier rows do not affect it.
 fn filled(mut row: Row, options: &Options) -> Row {
     let own = start(&measured(env!("CARGO_BIN_EXE_flashsale")));
     let other = options.against.against.as_deref().map(start);
@@ -107,7 +108,7 @@ fn measure(Build { client, cluster }: &Build, row: &Row, time: Duration) -> Roun
     let [nodes, client] = [0, 1].map(|at| (after[at] as f64 - before[at] as f64) / 1e3);
     let counts = counters(cluster, COUNTED);
     let [bytes, syncs, entries] = std::array::from_fn(|at| counts[at] - counted[at]);
-    assert!(load.held > 0, "nothing was held, and {} holds were turned away", load.turned_away);
+    assert!(load.held > 0, "no hold was granted and {} were rejected", load.turned_away);
     let (held, seconds) = (load.held as f64, load.took.as_secs_f64());
     let waited = |quantile| load.waited.value_at_quantile(quantile) as f64 / 1e3;
     Round {

@@ -1,27 +1,29 @@
-//! What is told in the end.
+//! Prints the results as a table or as JSON.
 
 use harness::Profile;
 use serde_json::{Value, json};
 
-/// A number of callers and the size of their chunks, with what was measured.
+/// The measurements for one combination of caller count and chunk size.
 pub(crate) struct Row {
     pub(crate) callers: usize,
     pub(crate) chunk: usize,
     pub(crate) rounds: Vec<Round>,
-    /// Those of another build, in turns with them; none without one.
+    /// Rounds of the `--against` build, interleaved with `rounds`. Empty without that option.
     pub(crate) others: Vec<Round>,
     pub(crate) profile: Option<Profile>,
 }
 
-/// Holds a second, the part that was turned away, milliseconds for a chunk, CPU microseconds and bytes a hold over all nodes,
-/// and entries and syncs a second.
+/// The results of one round.
+///
+/// `rate`, `entries` and `syncs` are per second. Latencies are in milliseconds per chunk. `cpu` (in
+/// microseconds, for the nodes and the client) and `bytes` (written by all nodes) are per hold.
 pub(crate) struct Round {
     pub(crate) rate: f64,
     pub(crate) turned_away: f64,
     pub(crate) p50: f64,
     pub(crate) p99: f64,
     pub(crate) cpu: f64,
-    /// The client's part of `cpu`.
+    /// The client's share of `cpu`.
     pub(crate) client: f64,
     pub(crate) bytes: f64,
     pub(crate) entries: f64,
@@ -33,7 +35,7 @@ impl Row {
         Row { callers, chunk, rounds: Vec::new(), others: Vec::new(), profile: None }
     }
 
-    /// The least, the median and the most of a figure.
+    /// Returns the minimum, median and maximum of `metric`.
     fn spread(&self, figure: impl Fn(&Round) -> f64) -> [f64; 3] {
         harness::spread(&self.rounds, figure)
     }
@@ -42,7 +44,7 @@ impl Row {
         self.spread(figure)[1]
     }
 
-    /// Holds a second, CPU time and p99, each divided by the other build's.
+    /// Returns the median ratios of throughput, CPU time and p99 latency to those of the `--against` build.
     fn against(&self) -> Option<[f64; 3]> {
         let figures: [fn(&Round) -> f64; 3] = [|round| round.rate, |round| round.cpu, |round| round.p99];
         (!self.others.is_empty())
@@ -51,11 +53,11 @@ impl Row {
 
     fn print_details(&self) {
         let Row { callers, chunk, .. } = self;
-        println!("{callers} × {chunk}: the client {:.2} µs", self.median(|round| round.client));
+        println!("{callers} × {chunk}: client {:.2} µs", self.median(|round| round.client));
         if let Some([holds, cpu, p99]) = self.against() {
             println!("{callers} × {chunk}: ÷ against: holds/s {holds:.2}, CPU {cpu:.2}, p99 {p99:.2}");
         }
-        self.profile.iter().for_each(|profile| println!("{callers} × {chunk}: the nodes {profile}"));
+        self.profile.iter().for_each(|profile| println!("{callers} × {chunk}: nodes {profile}"));
     }
 
     fn json(&self) -> Value {
@@ -77,31 +79,31 @@ impl Row {
     }
 }
 
-/// Prints all rows, and how long the disk takes for a page.
+/// Prints all rows and the disk's sync latency.
 pub(crate) fn print(rows: &[Row], sync_micros: f64, as_json: bool) {
     if as_json {
         let rows: Vec<Value> = rows.iter().map(Row::json).collect();
         return println!("{}", json!({ "replicated": rows, "fdatasync_us": sync_micros }));
     }
     println!(
-        "{:>7} {:>6} {:>10} {:>20} {:>8} {:>8} {:>7} {:>15} {:>7} {:>9} {:>8} {:>6}",
+        "{:>7} {:>6} {:>10} {:>20} {:>8} {:>8} {:>7} {:>15} {:>7} {:>9} {:>8} {:>8}",
         "callers",
         "chunk",
         "holds/s",
-        "(least to most)",
+        "(min to max)",
         "p50 ms",
         "p99 ms",
         "CPU µs",
-        "(least to most)",
+        "(min to max)",
         "bytes",
         "entries/s",
         "syncs/s",
-        "away"
+        "rejected"
     );
     for row in rows {
         let ([least, rate, most], cpu) = (row.spread(|round| round.rate), row.spread(|round| round.cpu));
         println!(
-            "{:>7} {:>6} {rate:>10.0} {:>20} {:>8.2} {:>8.2} {:>7.2} {:>15} {:>7.0} {:>9.0} {:>8.0} {:>5.1}%",
+            "{:>7} {:>6} {rate:>10.0} {:>20} {:>8.2} {:>8.2} {:>7.2} {:>15} {:>7.0} {:>9.0} {:>8.0} {:>7.1}%",
             row.callers,
             row.chunk,
             format!("{least:.0} to {most:.0}"),

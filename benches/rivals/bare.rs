@@ -1,11 +1,11 @@
-//! The least that a web server does for a refusal.
+//! Baseline that does the minimum work needed to refuse an attempt over HTTP.
 
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::{Json, Router};
 
 use super::front::{self, Body, HEAD_BYTES};
 
-/// Refuses, with answers of `bytes` in all.
+/// Returns a router that refuses attempts with responses of `response_bytes`, including headers.
 pub(super) fn app(bytes: usize) -> Router {
     let body: &'static str = "x".repeat(bytes.saturating_sub(HEAD_BYTES)).leak();
     front::route(async move |headers: HeaderMap, Json(attempt): Json<Body>| {

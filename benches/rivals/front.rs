@@ -1,4 +1,4 @@
-//! What all rivals have in front: axum.
+//! The axum front end shared by all baselines.
 
 use std::io::Write;
 use std::time::Duration;
@@ -12,24 +12,24 @@ use axum::{Json, routing::post};
 use serde::Deserialize;
 use uuid::Uuid;
 
-/// About what axum puts in front of a body.
+/// Approximate size of axum's status line and headers.
 pub(super) const HEAD_BYTES: usize = 127;
-/// How often, and with what pauses, a store is tried that was started just now.
+/// Retry policy for connecting to a database that has just been started.
 const TRIES: u32 = 1_000;
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// The body of an attempt.
+/// The request body of an attempt.
 #[derive(Deserialize)]
 pub(super) struct Body {
     pub(super) quantity: u32,
 }
 
-/// An attempt to hold, as the product's own server gets it.
+/// A parsed reservation attempt, with the same inputs that flashsale receives.
 pub(super) struct Attempt {
     pub(super) buyer: String,
     pub(super) key: String,
     pub(super) quantity: u32,
-    /// The hold's, if it is granted.
+    /// The id that the hold gets if it is granted.
     pub(super) id: String,
 }
 
@@ -51,7 +51,8 @@ fn text(headers: &HeaderMap, name: &str) -> Result<String, StatusCode> {
 }
 
 impl Attempt {
-    /// The answer, of `bytes` in all, once the store gave the id of a hold, or said why there is none.
+    /// Builds the response from `db_result`, which is a hold id or a refusal reason. A granted response is
+    /// padded to `response_bytes`.
     pub(super) fn answer(&self, said: &str, bytes: usize) -> Response {
         if Uuid::try_parse(said).is_err() {
             return (StatusCode::CONFLICT, said.to_owned()).into_response();
@@ -67,12 +68,12 @@ impl Attempt {
     }
 }
 
-/// The one route that is measured.
+/// Returns a router with only the reservation route.
 pub(super) fn route<T: 'static>(handler: impl Handler<T, ()>) -> Router {
     Router::new().route("/v1/products/{id}/reservations", post(handler))
 }
 
-/// Serves until it is killed, and says where.
+/// Prints the address and process id, then serves until the process is killed.
 pub(super) async fn serve(app: Router) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     println!("http://{}  pid {}", listener.local_addr().unwrap(), std::process::id());
@@ -82,7 +83,7 @@ pub(super) async fn serve(app: Router) {
     axum::serve(listener, app).await.unwrap();
 }
 
-/// Connects to a store that may not listen yet.
+/// Connects to a database, retrying while it starts up.
 pub(super) async fn patiently<T, E: std::fmt::Debug>(connect: impl AsyncFn() -> Result<T, E>) -> T {
     for _ in 1..TRIES {
         if let Ok(connected) = connect().await {

@@ -1,4 +1,4 @@
-//! What others would build for the same job, each as a server of its own that this program can be.
+//! Alternative implementations to compare with. The benchmark executable runs each one as a child process.
 
 mod bare;
 mod front;
@@ -12,32 +12,33 @@ use clap::{Args, ValueEnum};
 
 use harness::Server;
 
-/// A server that does the same by other means.
+/// An alternative implementation of the reservation endpoint.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum Rival {
-    /// Refuses, and does nothing else.
+    /// Refuses every attempt without doing any work.
     Bare,
-    /// Holds by a script in Redis.
+    /// Grants holds with a Redis script.
     Redis,
-    /// Holds by a function in PostgreSQL.
+    /// Grants holds with a PostgreSQL function.
     Postgres,
 }
 
-// That this program is to be one of them now. As a docstring it would be what `--help` says of the bench.
+// Hidden options that make this process serve a baseline. Not a doc comment, because clap would use it as the
+// benchmark's `--help` text.
 #[derive(Args)]
 pub(crate) struct Disguise {
     #[arg(long, value_name = "RIVAL", hide = true, requires = "answer_bytes")]
     serve: Option<Rival>,
-    /// How long its answers are, with all that stands before the body.
+    /// Response length, including headers.
     #[arg(long, value_name = "BYTES", hide = true)]
     answer_bytes: Option<usize>,
-    /// The directory of what it keeps things in, if anything.
+    /// Directory of the baseline's database, if it has one.
     #[arg(long, value_name = "PATH", hide = true)]
     store: Option<PathBuf>,
 }
 
 impl Rival {
-    /// Starts it; `None` if this machine does not have what it keeps things in.
+    /// Starts the server. Returns `None` if its database is not available on this machine.
     pub(crate) fn start(self, answer_bytes: usize) -> Option<Server> {
         let store = match self {
             Rival::Bare => None,
@@ -53,7 +54,7 @@ impl Rival {
 }
 
 impl Disguise {
-    /// Serves until it is killed, if it is to.
+    /// Serves until the process is killed if `--serve` was given. Otherwise returns `false`.
     pub(crate) fn wear(&self) -> bool {
         let (Some(rival), Some(bytes)) = (self.serve, self.answer_bytes) else { return false };
         let store = self.store.as_deref().unwrap_or(Path::new(""));

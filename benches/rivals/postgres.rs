@@ -1,4 +1,4 @@
-//! Holds in PostgreSQL: one function does all of it in a transaction, with the product's row locked.
+//! PostgreSQL baseline: one function grants a hold in a transaction that locks the product's row.
 
 use std::os::unix::fs::chown;
 use std::os::unix::process::CommandExt;
@@ -13,12 +13,12 @@ use tokio_postgres::{Config, NoTls, Statement};
 use super::front::{self, Attempt};
 use harness::Store;
 
-/// Where Debian has the programs, which are not on the path there.
+/// Debian's installation directory, which is not on `PATH`.
 const DEBIAN: &str = "/usr/lib/postgresql";
-/// More do not help: attempts at one product wait for each other.
+/// More connections do not help, because attempts on one product serialize on its row lock.
 const CONNECTIONS: usize = 16;
 
-/// Starts a server of its own; `None` if PostgreSQL is not installed.
+/// Starts a private PostgreSQL server. Returns `None` if PostgreSQL is not installed or `initdb` fails.
 pub(super) fn start() -> Option<Store> {
     let home = tempfile::tempdir().unwrap();
     let data = home.path().join("data");
@@ -42,14 +42,15 @@ pub(super) fn start() -> Option<Store> {
     Some(Store { child, home })
 }
 
-/// The newest of Debian's, or whichever is on the path.
+/// Returns the program from Debian's newest installed version, falling back to `PATH`.
 fn find(name: &str) -> std::path::PathBuf {
     let versions = std::fs::read_dir(DEBIAN).into_iter().flatten().flatten();
     let programs = versions.map(|version| version.path().join("bin").join(name));
     programs.filter(|program| program.exists()).max().unwrap_or_else(|| name.into())
 }
 
-/// The user that Debian has for it, and the user's group: root may not run it.
+/// Returns the uid and gid of the `postgres` user when running as root, because PostgreSQL refuses to run as
+/// root.
 fn instead_of_root() -> Option<(u32, u32)> {
     if !rustix::process::geteuid().is_root() {
         return None;

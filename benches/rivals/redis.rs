@@ -1,4 +1,4 @@
-//! Holds in Redis: one script does all of it at once, and what it did is on disk before it is told.
+//! Redis baseline: one script grants a hold atomically, and Redis syncs the write before it responds.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -11,10 +11,10 @@ use super::front::{self, Attempt};
 use harness::Store;
 
 const SOCKET: &str = "redis.sock";
-/// More than anybody buys.
+/// More stock than a run can hold.
 const UNITS: u32 = 1_000_000_000;
 
-/// Starts a server of its own; `None` if Redis is not installed.
+/// Starts a private Redis server. Returns `None` if Redis is not installed.
 pub(super) fn start() -> Option<Store> {
     let home = tempfile::tempdir().unwrap();
     let mut command = Command::new("redis-server");
@@ -26,7 +26,7 @@ pub(super) fn start() -> Option<Store> {
 
 pub(super) async fn app(home: &Path, answer_bytes: usize) -> Router {
     let client = Client::open(format!("redis+unix://{}", home.join(SOCKET).display())).unwrap();
-    // As long as it takes: a slow answer is to be measured, and not to be an error.
+    // No timeout: a slow response should be measured, not fail.
     let patient = AsyncConnectionConfig::new().set_response_timeout(None);
     let connect = async || client.get_multiplexed_async_connection_with_config(&patient).await;
     let mut connection = front::patiently(connect).await;

@@ -1,36 +1,36 @@
-//! What grows, and how that is measured.
+//! The scaling dimensions and how each is measured.
 
 use clap::ValueEnum;
 use harness::{Clients, Insider, Pace, Server, Then, id_on, measured, put_on_sale};
 
 use crate::row::Round;
 
-/// What grows.
+/// The quantity that is scaled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Dimension {
-    /// Holds that are live.
+    /// Live holds.
     Holds,
-    /// Products that are bought, all on one shard.
+    /// Products receiving holds, all on one shard.
     Products,
-    /// Shards of the cluster, all equally busy.
+    /// Shards, all under equal load.
     Shards,
-    /// Clients with a connection each, all of them refused.
+    /// HTTP connections, whose attempts are all refused.
     Connections,
 }
 
-/// Who hands holds over, and how many at a time.
+/// Number of concurrent callers, and holds per call.
 const CALLERS: usize = 16;
 const CHUNK: usize = 100;
-/// How many at a time where only their number is of interest.
+/// Holds per call when creating the initial live holds.
 const LARGE: usize = 8_189;
-/// The shards of a cluster where these do not grow.
+/// Shard count when another dimension is scaled.
 const SHARDS: u16 = 3;
-/// More than are held of a product in a run.
+/// More stock per product than a run can hold.
 const UNITS: u32 = 999_000_000;
 const REFUSED: u16 = 409;
 
 impl Dimension {
-    /// From small to large.
+    /// Returns the sizes to measure, in ascending order.
     pub(crate) fn sizes(self) -> &'static [usize] {
         match self {
             Dimension::Holds => &[1_000, 10_000, 100_000, 1_000_000, 10_000_000],
@@ -40,7 +40,7 @@ impl Dimension {
         }
     }
 
-    /// Measures a cluster of this size.
+    /// Starts a cluster and measures it at `size`.
     pub(crate) fn measure(self, size: usize, pace: &Pace) -> Vec<Round> {
         let own = measured(env!("CARGO_BIN_EXE_flashsale"));
         let shards = if self == Dimension::Shards { u16::try_from(size).unwrap() } else { SHARDS };
@@ -66,7 +66,7 @@ fn held(cluster: &Server, insider: &Insider, pace: &Pace) -> Round {
     let before = cluster.cpu();
     let held = insider.press(CALLERS, CHUNK, pace.round(), Then::GiveBack);
     let count = held.held as f64;
-    assert_eq!(held.turned_away, 0, "of {count} holds some were turned away");
+    assert_eq!(held.turned_away, 0, "{count} holds were granted, but others were rejected");
     Round {
         rate: count / held.took.as_secs_f64(),
         p50: held.waited.value_at_quantile(0.5) as f64 / 1e3,
@@ -77,13 +77,13 @@ fn held(cluster: &Server, insider: &Insider, pace: &Pace) -> Round {
 
 fn refused(cluster: &Server, connections: usize, pace: &Pace) -> Vec<Round> {
     let mut clients = Clients::connect(&cluster.doors, connections);
-    // What a cluster has to begin with is sold in this.
+    // Sell out the sample product.
     clients.press(pace.round(), REFUSED);
     let round = |_| {
         let before = cluster.cpu();
         let load = clients.press(pace.round(), REFUSED);
         let count = load.answered as f64;
-        assert_eq!(load.others, 0, "of {count} answers some had another status than {REFUSED}");
+        assert_eq!(load.others, 0, "{count} responses had status {REFUSED}, but others did not");
         Round {
             rate: count / load.took.as_secs_f64(),
             p50: load.waited.value_at_quantile(0.5) as f64 / 1e3,

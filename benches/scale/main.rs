@@ -1,17 +1,20 @@
-//! What becomes of speed as everything grows: live holds, products, shards and connections, each by itself.
+//! Measures how performance scales with the number of live holds, products, shards and connections, one at a
+//! time.
 //!
-//! Holds are handed to leaders as nodes do it, by sixteen callers in chunks of a hundred, and given back at once: what is told is of
-//! both together. What was given back stays on record, as ever. Connections are those of clients over
-//! HTTP who are all refused. Each size has a cluster of its own, of three nodes; all are on this machine, and so is the client.
+//! Sixteen callers send holds to the leaders over the peer protocol in chunks of 100 and cancel them
+//! immediately. Throughput and CPU time cover the hold and its cancellation together, and cancelled
+//! reservations stay in the state as usual. The connections dimension instead uses HTTP clients whose
+//! attempts are all refused. Each size gets a new three-node cluster, which shares this machine with the
+//! client.
 //!
-//! `cargo bench --bench scale`. `-- --quick` sees that it runs, with the least of each only, `--json` prints one object, and
-//! `--only holds` leaves the others out.
+//! Run with `cargo bench --bench scale`. After `--`, `--quick` runs a smoke test with the smallest sizes,
+//! `--json` prints one JSON object and `--only holds` selects one dimension.
 
 #![allow(
     clippy::print_stdout,
     clippy::unwrap_used,
     missing_docs,
-    reason = "a bench prints, and ends where it cannot go on"
+    reason = "benchmarks print results and panic on errors"
 )]
 
 mod dimension;
@@ -27,7 +30,7 @@ use row::Row;
 struct Options {
     #[command(flatten)]
     pace: Pace,
-    /// Only this.
+    /// Measure only this dimension.
     #[arg(long, value_enum)]
     only: Option<Dimension>,
 }

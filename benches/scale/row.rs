@@ -1,18 +1,19 @@
-//! What is told in the end.
+//! Prints the results as a table or as JSON.
 
 use clap::ValueEnum;
 use serde_json::{Value, json};
 
 use crate::dimension::Dimension;
 
-/// A size of something, with what was measured.
+/// The measurements for one size of one dimension.
 pub(crate) struct Row {
     pub(crate) dimension: Dimension,
     pub(crate) size: usize,
     pub(crate) rounds: Vec<Round>,
 }
 
-/// Answers a second, how long half and 99 of 100 waited at most, in milliseconds, and the nodes' CPU microseconds an answer.
+/// The results of one round: responses per second, latencies in milliseconds, and node CPU microseconds per
+/// response.
 pub(crate) struct Round {
     pub(crate) rate: f64,
     pub(crate) p50: f64,
@@ -25,7 +26,7 @@ impl Row {
         self.dimension.to_possible_value().unwrap().get_name().to_owned()
     }
 
-    /// The least, the median and the most of a figure.
+    /// Returns the minimum, median and maximum of `metric`.
     fn spread(&self, figure: impl Fn(&Round) -> f64) -> [f64; 3] {
         harness::spread(&self.rounds, figure)
     }
@@ -42,7 +43,6 @@ impl Row {
     }
 }
 
-/// Prints all rows.
 pub(crate) fn print(rows: &[Row], as_json: bool) {
     if as_json {
         let rows: Vec<Value> = rows.iter().map(Row::json).collect();
@@ -50,7 +50,7 @@ pub(crate) fn print(rows: &[Row], as_json: bool) {
     }
     println!(
         "{:<12} {:>10} {:>10} {:>20} {:>8} {:>8} {:>8}",
-        "what grows", "to", "answers/s", "(least to most)", "p50 ms", "p99 ms", "CPU µs"
+        "dimension", "size", "ops/s", "(min to max)", "p50 ms", "p99 ms", "CPU µs"
     );
     for row in rows {
         let [least, rate, most] = row.spread(|round| round.rate);

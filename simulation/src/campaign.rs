@@ -1,4 +1,4 @@
-//! Many runs: each a process of its own, several at once.
+//! Runs many seeds in parallel, each in its own process.
 
 use std::collections::BTreeMap;
 use std::process::{Command, ExitCode};
@@ -12,35 +12,38 @@ use serde::Serialize;
 use crate::command::Campaign;
 use crate::world::Report;
 
-/// After how many seeds it is told how far it is, where there is no terminal for a bar.
+/// Number of seeds between progress lines when there is no terminal for a progress bar.
 const TOLD_EVERY: u64 = 500;
 
-/// What many runs came to.
+/// The aggregated results of a campaign.
 #[derive(Debug, Default, Serialize)]
 struct Figures {
     seeds: u64,
-    /// How long the worlds went on, in seconds of their own.
+    /// Total virtual time of all runs.
     simulated_seconds: u64,
-    /// How long it took here.
+    /// Real time that the campaign took.
     seconds: u64,
     counts: BTreeMap<String, u64>,
-    /// The seeds that show a violation, with the first of it.
+    /// The first violation of each failing seed.
     violations: BTreeMap<u64, String>,
 }
 
-/// A run that did not come to its end.
+/// A run that did not produce a report.
 struct Broken {
     seed: u64,
     why: String,
 }
 
-/// Runs the seeds, and tells what they came to.
+/// Runs the seeds and prints a summary.
 pub(crate) fn run(what: &Campaign) -> ExitCode {
     let began = Instant::now();
     let jobs = what.jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
     let (next, end) = (AtomicU64::new(what.from), what.from.saturating_add(what.seeds));
     let bar = ProgressBar::new(what.seeds);
-    bar.set_style(ProgressStyle::with_template("{pos}/{len} seeds, {eta} left {msg}").expect("a template"));
+    bar.set_style(
+        ProgressStyle::with_template("{pos}/{len} seeds, {eta} left {msg}")
+            .expect("the progress template is valid"),
+    );
     let mut figures = Figures::default();
     std::thread::scope(|scope| {
         let (tell, told) = channel();
@@ -85,7 +88,7 @@ fn one(what: &Campaign, seed: u64) -> Result<Report, Broken> {
     let run = run.output().map_err(|error| broken(error.to_string()))?;
     serde_json::from_slice(&run.stdout).map_err(|_| {
         let said = String::from_utf8_lossy(&run.stderr);
-        broken(format!("the run ended with {} and no report: {}", run.status, said.trim()))
+        broken(format!("run ended without a report ({}): {}", run.status, said.trim()))
     })
 }
 
@@ -104,7 +107,8 @@ fn take_in(what: &Campaign, figures: &mut Figures, result: Result<Report, Broken
     if let Some(violation) = violation {
         let bug = what.bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
         let told = format!(
-            "seed {seed}: {violation}\n    again: cargo run --release -p simulation -- replay {seed} --nodes {}{bug} --story",
+            "seed {seed}: {violation}\n    reproduce: cargo run --release -p simulation -- replay {seed} \
+             --nodes {}{bug} --story",
             what.nodes
         );
         bar.suspend(|| eprintln!("{told}"));
@@ -114,16 +118,13 @@ fn take_in(what: &Campaign, figures: &mut Figures, result: Result<Report, Broken
 
 fn print(figures: &Figures, json: bool) {
     if json {
-        println!("{}", serde_json::to_string(figures).expect("figures are plain data"));
+        println!("{}", serde_json::to_string(figures).expect("the summary is serializable"));
         return;
     }
-    println!(
-        "{} seeds, {} s of their own, in {} s",
-        figures.seeds, figures.simulated_seconds, figures.seconds
-    );
+    println!("{} seeds, {} s simulated in {} s", figures.seeds, figures.simulated_seconds, figures.seconds);
     figures.counts.iter().for_each(|(kind, count)| println!("  {count:>10}  {kind}"));
     for (seed, violation) in &figures.violations {
         println!("VIOLATION seed {seed}: {violation}");
     }
-    println!("{} of {} seeds show a violation", figures.violations.len(), figures.seeds);
+    println!("{} of {} seeds had a violation", figures.violations.len(), figures.seeds);
 }

@@ -1,9 +1,9 @@
-//! Reproducible chance: the same seed, the same story.
+//! Seeded random number generator. The same seed reproduces the same run.
 
 use std::cell::Cell;
 use std::ops::RangeInclusive;
 
-/// A stream of numbers from a seed (splitmix64).
+/// A splitmix64 generator.
 #[derive(Debug)]
 pub(crate) struct Chance(Cell<u64>);
 
@@ -12,7 +12,7 @@ impl Chance {
         Chance(Cell::new(seed))
     }
 
-    /// A stream of its own: what is drawn from it does not move this one.
+    /// Derives a generator for `purpose`. Drawing from it does not advance this one.
     pub(crate) fn fork(&self, purpose: &str) -> Chance {
         let named = purpose
             .bytes()
@@ -28,31 +28,30 @@ impl Chance {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `bound`, which is at least 1.
+    /// Returns a number less than `bound`, which must be at least 1.
     pub(crate) fn below(&self, bound: u64) -> u64 {
         self.next() % bound
     }
 
-    /// A number of a range that is not empty.
+    /// Returns a number in `range`, which must not be empty.
     pub(crate) fn within(&self, range: RangeInclusive<u64>) -> u64 {
         range.start() + self.below(range.end() - range.start() + 1)
     }
 
-    /// True `percent` times of a hundred.
+    /// Returns `true` with a probability of `percent`%.
     pub(crate) fn percent(&self, percent: u64) -> bool {
         self.below(100) < percent
     }
 
-    /// One of some things, of which there is at least one.
+    /// Returns a random element of `items`, which must not be empty.
     pub(crate) fn pick<'a, T>(&self, things: &'a [T]) -> &'a T {
-        let at = usize::try_from(self.below(things.len() as u64)).expect("below a length");
+        let at = usize::try_from(self.below(things.len() as u64)).expect("an index fits in usize");
         &things[at]
     }
 
-    /// Any order.
     pub(crate) fn shuffle<T>(&self, things: &mut [T]) {
         for last in (1..things.len()).rev() {
-            let other = usize::try_from(self.below(last as u64 + 1)).expect("below a length");
+            let other = usize::try_from(self.below(last as u64 + 1)).expect("an index fits in usize");
             things.swap(last, other);
         }
     }

@@ -1,12 +1,12 @@
-//! The time of the simulated world, in milliseconds since it began.
+//! Virtual time, in milliseconds since the start of the simulation.
 
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// What the wall clocks of all nodes show when the world begins, unless somebody set them: 2026-01-01.
+/// Wall-clock time at the start of the simulation, in Unix milliseconds (2026-01-01).
 pub(crate) const EPOCH: u64 = 1_767_225_600_000;
 
-/// The world's clock. Clones are the same clock.
+/// The virtual clock. Clones share the same time.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Clock(Rc<Cell<u64>>);
 

@@ -1,4 +1,4 @@
-//! A runtime in this thread, whose time passes only when the world lets it.
+//! A current-thread tokio runtime whose time advances only when the simulation steps it.
 
 use std::future::Future;
 use std::time::Duration;
@@ -7,13 +7,12 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::LocalSet;
 use tokio::time::{Instant, advance, sleep_until};
 
-/// A runtime that is moved on a millisecond at a time.
+/// A runtime that advances one millisecond per step.
 pub(crate) struct Clockwork {
-    // Before the runtime, whose tasks it holds.
+    // Declared before `runtime` so that its tasks are dropped first.
     local: LocalSet,
     runtime: Runtime,
     began: Instant,
-    /// How many milliseconds it has run.
     ran: u64,
 }
 
@@ -23,31 +22,31 @@ impl Clockwork {
             .enable_time()
             .start_paused(true)
             .build()
-            .expect("a runtime without threads takes nothing of the system");
+            .expect("a current-thread runtime without IO needs no system resources");
         let began = runtime.block_on(async { Instant::now() });
         Clockwork { local: LocalSet::new(), runtime, began, ran: 0 }
     }
 
-    /// Has a task run from the next step on.
+    /// Spawns a task, which first runs in the next step.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + 'static) {
         self.local.spawn_local(task);
     }
 
-    /// Lets a millisecond pass, with all that is due in it.
+    /// Advances time by one millisecond and runs all tasks that are due.
     pub(crate) fn step(&mut self) {
         self.ran += 1;
         let until = self.began + Duration::from_millis(self.ran);
         self.runtime.block_on(self.local.run_until(async { sleep_until(until).await }));
     }
 
-    /// It stood still for so many milliseconds: all that was due meanwhile is late.
+    /// Resumes after a pause of `millis`. Timers that expired during the pause fire late.
     pub(crate) fn wake_after(&mut self, millis: u64) {
         self.ran += millis;
         let stood_still = async { advance(Duration::from_millis(millis)).await };
         self.runtime.block_on(self.local.run_until(stood_still));
     }
 
-    /// Takes all tasks down where they stand.
+    /// Drops all tasks without running them further.
     pub(crate) fn end(self) {
         let Clockwork { local, runtime, .. } = self;
         let in_runtime = runtime.enter();

@@ -1,4 +1,4 @@
-//! The command line.
+//! Command-line interface.
 
 use std::process::ExitCode;
 
@@ -8,8 +8,9 @@ use engine::planted::{self, Bug};
 use crate::world::{Report, World};
 use crate::{campaign, entropy, panics};
 
-/// Simulates a flashsale cluster: real engine, shard actors, Raft, log, snapshots, peers and router, on simulated disks
-/// and network, under virtual time, with faults drawn from a seed. Each run is checked as it goes on, and as a whole.
+/// Simulates a flashsale cluster under virtual time, with faults derived from a seed. Runs the real engine,
+/// shard actors, Raft, log, snapshots, peer protocol and router on simulated disks and a simulated network.
+/// Invariants are checked during each run and over its full history.
 #[derive(Parser)]
 #[command(name = "simulation", version)]
 struct Command {
@@ -19,72 +20,72 @@ struct Command {
 
 #[derive(Subcommand)]
 enum What {
-    /// Run many seeds, several at once, and sum up what they came to. Exits with 1 if any run shows a violation.
+    /// Run many seeds in parallel and print a summary. Exits with status 1 if any run has a violation.
     Run(Campaign),
-    /// Run one seed again: the same seed of the same build is the same run.
+    /// Run one seed. The same seed and build always produce the same run.
     Replay(Replay),
 }
 
-/// How many runs.
+/// Arguments of the `run` subcommand.
 #[derive(Args)]
 pub(crate) struct Campaign {
-    /// How many seeds
+    /// Number of seeds
     #[arg(long, default_value_t = 200)]
     pub(crate) seeds: u64,
-    /// The first seed
+    /// First seed
     #[arg(long, default_value_t = 1)]
     pub(crate) from: u64,
     /// Number of nodes: 1, 3, 5 or 7
     #[arg(long, default_value_t = 3, value_parser = size)]
     pub(crate) nodes: u64,
-    /// How many runs at once; as many as there are cores by default
+    /// Number of parallel runs; defaults to the number of cores
     #[arg(long)]
     pub(crate) jobs: Option<usize>,
-    /// Plant a bug, which the runs should find
+    /// Inject a bug that the runs should detect
     #[arg(long, value_parser = bug)]
     pub(crate) bug: Option<Bug>,
-    /// End with the first run that shows a violation
+    /// Stop after the first run with a violation
     #[arg(long)]
     pub(crate) until_found: bool,
-    /// Print the figures as JSON, one object
+    /// Print the summary as one JSON object
     #[arg(long)]
     pub(crate) json: bool,
 }
 
 #[derive(Args)]
 struct Replay {
-    /// The seed
+    /// Seed to run
     seed: u64,
     /// Number of nodes: 1, 3, 5 or 7
     #[arg(long, default_value_t = 3, value_parser = size)]
     nodes: u64,
-    /// Plant a bug, which the run may find
+    /// Inject a bug that the run may detect
     #[arg(long, value_parser = bug)]
     bug: Option<Bug>,
-    /// Tell the story as it happens, on stderr
+    /// Print the timeline of events to stderr during the run
     #[arg(long)]
     story: bool,
-    /// What the nodes log, on stderr, as RUST_LOG has it: `info`, or `raft=debug,openraft=info`
+    /// Print node logs to stderr, filtered as with RUST_LOG: for example `info` or `raft=debug,openraft=info`
     #[arg(long)]
     log: Option<String>,
-    /// Print the report as JSON, one object
+    /// Print the report as one JSON object
     #[arg(long)]
     json: bool,
 }
 
 fn size(text: &str) -> Result<u64, &'static str> {
-    text.parse().ok().filter(|nodes| [1, 3, 5, 7].contains(nodes)).ok_or("a cluster has 1, 3, 5 or 7 nodes")
+    text.parse().ok().filter(|nodes| [1, 3, 5, 7].contains(nodes)).ok_or("expected 1, 3, 5 or 7 nodes")
 }
 
 fn bug(name: &str) -> Result<Bug, String> {
     let names = Bug::ALL.map(Bug::name).join(", ");
-    Bug::named(name).ok_or_else(|| format!("the bugs are {names}"))
+    Bug::named(name).ok_or_else(|| format!("unknown bug; expected one of {names}"))
 }
 
-/// As much as a program's first thread has.
+/// Stack size of the simulation thread, the same as a main thread's.
 const STACK: usize = 8 << 20;
 
-/// Does what the command line says.
+/// Parses the command line and runs the subcommand.
 pub(crate) fn run() -> ExitCode {
     match Command::parse().what {
         What::Run(what) => campaign::run(&what),
@@ -100,21 +101,23 @@ fn replay(what: &Replay) -> ExitCode {
     }
     let report = world_of(what.seed, what.nodes, what.story);
     if what.json {
-        println!("{}", serde_json::to_string(&report).expect("a report is plain data"));
+        println!("{}", serde_json::to_string(&report).expect("the report is serializable"));
     } else {
         tell(&report, what.story);
     }
     ExitCode::from(u8::from(!report.violations.is_empty()))
 }
 
-/// The world of a seed, in a thread of its own: hash maps are seeded by thread, one after the other, and what the command
-/// line and the log made of them before is not to make the run another.
+/// Runs the simulation for `seed` in a new thread.
+///
+/// Hash map seeds come from thread-local state that changes with every map created. A new thread keeps the
+/// maps made by argument parsing and log setup from changing the run.
 fn world_of(seed: u64, nodes: u64, aloud: bool) -> Report {
     entropy::begin(seed);
     let run = move || World::of(seed, nodes, aloud).run(seed);
     let world = std::thread::Builder::new().name("world".to_owned()).stack_size(STACK).spawn(run);
-    let report = world.expect("the system that runs this gives it one more thread").join();
-    report.expect("panics of the world are violations, and are caught where they happen")
+    let report = world.expect("failed to spawn the simulation thread").join();
+    report.expect("the simulation thread panicked outside a task")
 }
 
 fn tell(report: &Report, was_told: bool) {

@@ -1,15 +1,14 @@
-//! The one source of entropy of this process: the seed.
+//! Makes the seed the only source of entropy in this process.
 //!
-//! Hash maps, the runtime's choice between ready branches, ids and election timeouts all begin with `getrandom(2)`, by
-//! way of the C library's function of that name. The standard library looks it up as a weak symbol, so that programs can
-//! put their own in its place: this one does. Every run is a process of its own, so that nothing of one is left to the
-//! next.
+//! Hash map seeds, tokio's `select!` order, ids and election timeouts all derive from the C library's
+//! `getrandom`. The standard library looks it up as a weak symbol so that programs can replace it, which this
+//! module does. Each run has its own process, so no state carries over between runs.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 static STATE: AtomicU64 = AtomicU64::new(0x5eed);
 
-/// What is random in this process follows from `seed` from now on. To be called before anything is.
+/// Seeds the process's entropy. Must be called before the run uses any randomness.
 pub(crate) fn begin(seed: u64) {
     STATE.store(seed ^ 0x0123_4567_89ab_cdef, Ordering::Relaxed);
 }
@@ -21,19 +20,20 @@ fn next() -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// `getrandom(2)` for this process.
+/// Deterministic replacement for `getrandom(2)`.
 ///
 /// # Safety
-/// `buffer` is valid for writes of `length` bytes, as callers of the C function promise.
+/// `buffer` must be valid for writes of `length` bytes, as for the C function.
 #[expect(
     unsafe_code,
-    reason = "the only way to the entropy of libraries; it writes where its caller says, no further"
+    reason = "the only way to control the entropy of libraries; writes only to the caller's buffer"
 )]
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: u32) -> isize {
     for at in 0..length {
         let byte = next().to_le_bytes()[0];
-        // SAFETY: the caller promises `length` writable bytes from `buffer` on, and `at` is below `length`.
+        // SAFETY: the caller guarantees `length` writable bytes at `buffer`, and `offset` is less than
+        // `length`.
         unsafe { buffer.add(at).write(byte) };
     }
     isize::try_from(length).unwrap_or(isize::MAX)

@@ -1,4 +1,5 @@
-//! A whole cluster in one thread, under virtual time and one seed, with everything going wrong.
+//! Deterministic simulation of a whole cluster in one thread, with virtual time and faults derived from one
+//! seed.
 
 mod bank;
 mod campaign;

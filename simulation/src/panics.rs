@@ -1,4 +1,4 @@
-//! Panics, wherever they are: a task that panics may go unnoticed, and a run must not.
+//! Records panics, so that a panic in a spawned task fails the run instead of going unnoticed.
 
 use std::cell::RefCell;
 
@@ -6,7 +6,7 @@ thread_local! {
     static TOLD: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Listens from now on.
+/// Installs a panic hook that prints and records each panic.
 pub(crate) fn listen() {
     std::panic::set_hook(Box::new(|panic| {
         eprintln!("{panic}");
@@ -14,7 +14,7 @@ pub(crate) fn listen() {
     }));
 }
 
-/// What was heard since the last time.
+/// Returns the panics recorded on this thread since the last call.
 pub(crate) fn take() -> Vec<String> {
     TOLD.take()
 }

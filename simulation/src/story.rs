@@ -1,4 +1,4 @@
-//! What happened, in order: as a hash, by which two runs are compared, and as lines, for whoever wants to read them.
+//! Records the events of a run as readable lines and as a hash, which is used to compare runs.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -7,10 +7,10 @@ use std::fmt::{Arguments, Write};
 
 use crate::clock::Clock;
 
-/// How many of the last lines are kept when nobody reads along.
+/// Number of recent lines kept for the report.
 const KEPT: usize = 400;
 
-/// The story of a run.
+/// The event log, trace hash and counters of a run.
 #[derive(Debug)]
 pub(crate) struct Story {
     clock: Clock,
@@ -21,7 +21,7 @@ pub(crate) struct Story {
 }
 
 impl Story {
-    /// A story that is told line by line as it happens if `aloud`.
+    /// Creates a timeline. If `is_verbose`, each line is also printed to stderr.
     pub(crate) fn new(clock: Clock, aloud: bool) -> Story {
         Story {
             clock,
@@ -32,11 +32,11 @@ impl Story {
         }
     }
 
-    /// Something happened that is worth a line.
+    /// Appends a timestamped line and adds it to the hash.
     pub(crate) fn tell(&self, line: Arguments<'_>) {
         let mut text = String::with_capacity(96);
-        write!(text, "{:>7} ", self.clock.now()).expect("a string takes everything");
-        text.write_fmt(line).expect("a string takes everything");
+        write!(text, "{:>7} ", self.clock.now()).expect("writing to a String cannot fail");
+        text.write_fmt(line).expect("writing to a String cannot fail");
         self.trace(text.as_bytes());
         if self.aloud {
             eprintln!("{text}");
@@ -48,7 +48,7 @@ impl Story {
         lines.push_back(text);
     }
 
-    /// Something happened that only the hash knows of.
+    /// Adds `bytes` to the hash without logging a line.
     pub(crate) fn trace(&self, bytes: &[u8]) {
         let hash = bytes
             .iter()
@@ -56,33 +56,30 @@ impl Story {
         self.hash.set(hash);
     }
 
-    /// The same for numbers, with the time.
+    /// Adds the current time and `numbers` to the hash.
     pub(crate) fn trace_numbers(&self, numbers: &[u64]) {
         self.trace(&self.clock.now().to_le_bytes());
         numbers.iter().for_each(|number| self.trace(&number.to_le_bytes()));
     }
 
-    /// One more of a kind.
     pub(crate) fn count(&self, kind: &'static str) {
         self.count_more(kind, 1);
     }
 
-    /// So many more of a kind.
     pub(crate) fn count_more(&self, kind: &'static str, more: u64) {
         *self.counts.borrow_mut().entry(kind).or_default() += more;
     }
 
-    /// How many there were of each kind.
     pub(crate) fn counts(&self) -> BTreeMap<&'static str, u64> {
         self.counts.borrow().clone()
     }
 
-    /// The hash of all that happened.
+    /// Returns the hash of all events so far.
     pub(crate) fn hash(&self) -> u64 {
         self.hash.get()
     }
 
-    /// The last lines.
+    /// Returns the most recent lines.
     pub(crate) fn lines(&self) -> Vec<String> {
         self.lines.borrow().iter().cloned().collect()
     }

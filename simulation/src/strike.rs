@@ -1,11 +1,13 @@
-//! Faults that were drawn, and whether they took effect. Many do not: the node that is to be killed is down already, a link
-//! is cut over which nothing goes, or what was laid for a process ends with it.
+//! Counts injected faults and how many of them take effect.
+//!
+//! Many have no effect: the node to kill is already down, a cut link carries no traffic, or a process exits
+//! before its scheduled fault.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// How many faults were drawn, and how many took effect, by their names. Clones count together.
+/// Injected and effective fault counts by fault name. Clones share the counts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Toll(Arc<Mutex<BTreeMap<&'static str, Counts>>>);
 
@@ -20,23 +22,24 @@ impl Toll {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A fault was drawn.
+    /// Counts an injected fault and returns a handle for reporting its effect.
     pub(crate) fn draw(&self, name: &'static str) -> Strike {
         self.map().entry(name).or_default().drawn += 1;
         Strike(Arc::new(Drawn { name, toll: self.clone(), has_landed: AtomicBool::new(false) }))
     }
 
-    /// Whether any fault was drawn. Of the few of a quiet world none may take effect.
+    /// Returns whether any fault was injected, with or without effect.
     pub(crate) fn has_drawn(&self) -> bool {
         self.map().values().any(|counts| counts.drawn > 0)
     }
 
-    /// Whether any fault took effect.
+    /// Returns whether any fault took effect.
     pub(crate) fn has_struck(&self) -> bool {
         self.map().values().any(|counts| counts.struck > 0)
     }
 
-    /// What came of all of them, as kinds and counts.
+    /// Returns the report's counters: `drawn: NAME` for injected faults and `struck: NAME` for effective
+    /// ones.
     pub(crate) fn counts(&self) -> Vec<(String, u64)> {
         let map = self.map();
         let each = map.iter().flat_map(|(name, counts)| {
@@ -46,7 +49,7 @@ impl Toll {
     }
 }
 
-/// A fault that was drawn. Clones are the same one.
+/// A handle to one injected fault. Clones refer to the same fault.
 #[derive(Clone, Debug)]
 pub(crate) struct Strike(Arc<Drawn>);
 
@@ -58,7 +61,7 @@ struct Drawn {
 }
 
 impl Strike {
-    /// It took effect: which counts once, however long it does.
+    /// Records that the fault took effect. Only the first call counts.
     pub(crate) fn lands(&self) {
         if !self.0.has_landed.swap(true, Ordering::Relaxed) {
             self.0.toll.map().entry(self.0.name).or_default().struck += 1;

@@ -1,6 +1,6 @@
-//! What is on its way: comes out when it arrives.
+//! A queue of in-flight messages that become available at their arrival time.
 
-/// Things on their way, each with when it arrives.
+/// In-flight items with their arrival times.
 #[derive(Debug)]
 pub(crate) struct Transit<T>(Vec<(u64, T)>);
 
@@ -15,7 +15,7 @@ impl<T> Transit<T> {
         self.0.push((arrives, thing));
     }
 
-    /// What has arrived by `now`, in the order in which it was sent.
+    /// Removes and returns the items that are due at `now`, in insertion order.
     pub(crate) fn arrived(&mut self, now: u64) -> Vec<T> {
         self.0.extract_if(.., |(arrives, _)| *arrives <= now).map(|(_, thing)| thing).collect()
     }

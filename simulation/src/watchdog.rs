@@ -1,24 +1,24 @@
-//! Ends a run that stands still: code that never waits lets no time pass, and nothing else could end it.
+//! Aborts a stalled run. A task that never yields stops virtual time, so no simulated timeout can fire.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
-/// How often the run is looked at, in real time.
+/// Real time between progress checks.
 const EVERY: Duration = Duration::from_secs(20);
 
-/// Counts what the world does.
+/// A counter of simulated milliseconds that a background thread monitors.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pulse(Arc<AtomicU64>);
 
 impl Pulse {
-    /// A millisecond of the world has passed.
+    /// Records that one simulated millisecond has passed.
     pub(crate) fn beat(&self) {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Watches from now on: if nothing passes from one look to the next, the process ends with 3.
+    /// Starts a thread that exits the process with status 3 if there is no progress between two checks.
     pub(crate) fn watch(&self) {
         let beats = Arc::clone(&self.0);
         thread::spawn(move || {
@@ -27,7 +27,7 @@ impl Pulse {
                 thread::sleep(EVERY);
                 let now = beats.load(Ordering::Relaxed);
                 if before.replace(now) == Some(now) {
-                    eprintln!("the world stands still at {now} ms: some task never waits");
+                    eprintln!("simulation stalled at {now} ms: a task never yields");
                     std::process::exit(3);
                 }
             }

@@ -1,4 +1,5 @@
-//! Planted bugs: the simulation finds each of them, by the invariant that it breaks, within so many seeds.
+//! Verifies that the simulation detects each injected bug, through the expected invariant and within a
+//! bounded number of seeds.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -11,18 +12,20 @@ struct Figures {
     violations: BTreeMap<String, String>,
 }
 
-/// Runs seeds until one shows a violation, and gives the violations that were seen.
+/// Runs seeds until one has a violation and returns the violations found.
 fn found(nodes: u64, bug: &str, seeds: u64) -> Vec<String> {
     let run = Command::new(env!("CARGO_BIN_EXE_simulation"))
         .args(["run", "--bug", bug, "--until-found", "--json", "--seeds", &seeds.to_string()])
         .args(["--nodes", &nodes.to_string()])
         .output();
-    let figures: Figures = serde_json::from_slice(&run.expect("the program runs").stdout).expect("figures");
-    assert!(!figures.violations.is_empty(), "{bug} was not found in {} seeds", figures.seeds);
+    let figures: Figures =
+        serde_json::from_slice(&run.expect("failed to run the simulation").stdout).expect("invalid summary");
+    assert!(!figures.violations.is_empty(), "{bug} was not detected in {} seeds", figures.seeds);
     figures.violations.into_values().collect()
 }
 
-/// Finds the bug, by violations of which each begins like one of these, but for the node that it names.
+/// Asserts that the bug is detected and that every violation starts with one of `prefixes`, ignoring a
+/// leading node id.
 fn is_found(bug: &str, seeds: u64, by: &[&str]) {
     is_found_with(3, bug, seeds, by);
 }
@@ -33,7 +36,7 @@ fn is_found_with(nodes: u64, bug: &str, seeds: u64, by: &[&str]) {
     assert!(violations.iter().all(is_known), "{bug}: {violations:#?}");
 }
 
-/// What is said of a node, without its number.
+/// Strips a leading "node N" from a violation.
 fn without_node(violation: &str) -> &str {
     violation
         .strip_prefix("node ")
@@ -42,12 +45,12 @@ fn without_node(violation: &str) -> &str {
 
 #[test]
 fn an_acknowledgement_before_the_sync_is_found() {
-    is_found("ack-before-sync", 40, &["I3/I8: ", "I3: ", "does not start: "]);
+    is_found("ack-before-sync", 40, &["I3/I8: ", "I3: ", "failed to start: "]);
 }
 
 #[test]
 fn a_vote_that_is_not_written_down_is_found() {
-    is_found("vote-forgotten", 40, &["I3/I8: ", "ended by itself: ", "a panic: "]);
+    is_found("vote-forgotten", 40, &["I3/I8: ", "exited unexpectedly: ", "panic: "]);
 }
 
 #[test]
@@ -77,7 +80,7 @@ fn units_that_are_given_back_twice_are_found() {
 
 #[test]
 fn keys_that_are_missing_in_snapshots_are_found() {
-    is_found("keys-not-in-snapshot", 40, &["does not start: ", "I7: ", "I8: "]);
+    is_found("keys-not-in-snapshot", 40, &["failed to start: ", "I7: ", "I8: "]);
 }
 
 #[test]
@@ -97,7 +100,7 @@ fn a_charge_that_is_taken_again_since_no_answer_came_is_found() {
 
 #[test]
 fn a_missing_sync_is_found_with_one_node() {
-    is_found_with(1, "ack-before-sync", 40, &["I3/I8: ", "I3: ", "does not start: "]);
+    is_found_with(1, "ack-before-sync", 40, &["I3/I8: ", "I3: ", "failed to start: "]);
 }
 
 #[test]

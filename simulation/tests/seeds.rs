@@ -1,11 +1,11 @@
-//! Seeds, run by the program as anybody would run them.
+//! Runs seeds through the simulation's command line.
 
 use std::collections::BTreeMap;
 use std::process::Command;
 
 use serde::Deserialize;
 
-/// What the program prints of many runs.
+/// The JSON output of `run`.
 #[derive(Debug, Deserialize)]
 struct Figures {
     seeds: u64,
@@ -13,7 +13,7 @@ struct Figures {
     violations: BTreeMap<String, String>,
 }
 
-/// What it prints of one.
+/// The JSON output of `replay`.
 #[derive(Debug, Deserialize)]
 struct Report {
     trace: u64,
@@ -22,16 +22,16 @@ struct Report {
 
 fn program(arguments: &[&str]) -> Vec<u8> {
     let run = Command::new(env!("CARGO_BIN_EXE_simulation")).args(arguments).arg("--json").output();
-    run.expect("the program runs").stdout
+    run.expect("failed to run the simulation").stdout
 }
 
 fn campaign(arguments: &[&str]) -> Figures {
     let printed = program(&[&["run"], arguments].concat());
-    serde_json::from_slice(&printed).expect("figures")
+    serde_json::from_slice(&printed).expect("invalid summary")
 }
 
 fn replay(seed: &str) -> Report {
-    serde_json::from_slice(&program(&["replay", seed])).expect("a report")
+    serde_json::from_slice(&program(&["replay", seed])).expect("invalid report")
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn two_hundred_seeds_show_no_violation_and_every_kind_of_fault() {
     assert_eq!(struck.clone().count(), 20, "{:#?}", figures.counts);
     assert!(struck.map(|(_, count)| *count).all(|count| count >= 5), "{:#?}", figures.counts);
     let quiet = figures.counts["worlds in which no fault struck"];
-    assert!(quiet < 5, "{quiet} of the worlds show nothing: {:#?}", figures.counts);
+    assert!(quiet < 5, "{quiet} runs had no effective fault: {:#?}", figures.counts);
     for kind in [
         "answers: done",
         "answers: limit reached",
@@ -70,8 +70,8 @@ fn one_five_and_seven_nodes_show_no_violation() {
     }
 }
 
-/// Seeds that once showed something, among those of the first test or beyond. What they showed has tests of its own: a
-/// seed is another run in another build.
+/// Seeds that exposed bugs in earlier builds. A seed produces a different run in a different build, so each
+/// of those bugs also has its own test.
 const ONCE_FOUND: [&str; 11] =
     ["33", "44", "54", "66", "841", "1041", "1529", "2571", "2749", "3062", "3484"];
 

@@ -1,4 +1,4 @@
-//! A server, and what was measured of it.
+//! A server under test and its measurements.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,17 +11,17 @@ use super::profile::Profile;
 use super::server::Server;
 use super::spent;
 
-/// A server with what was measured of it.
+/// A server under test and its measurements.
 pub struct Contestant {
     pub name: &'static str,
     pub server: Server,
-    /// The status that it answers with.
     answers: u16,
     rounds: Vec<Round>,
     pub(crate) profile: Option<Profile>,
 }
 
-/// A round: attempts a second, microseconds that clients waited, and microseconds of CPU time an attempt.
+/// The results of one round. `rate` is in attempts per second, latencies are in microseconds, and CPU times
+/// are in microseconds per attempt.
 pub struct Round {
     pub rate: f64,
     pub p50: f64,
@@ -32,7 +32,7 @@ pub struct Round {
 }
 
 impl Round {
-    /// What all of the server's processes took together.
+    /// Returns the CPU time of all the server's processes.
     pub fn cpu(&self) -> f64 {
         self.processes.iter().sum()
     }
@@ -43,7 +43,7 @@ impl Contestant {
         Contestant { name, server, answers, rounds: Vec::new(), profile: None }
     }
 
-    /// Puts it under load without measuring, whatever it answers, and for long enough to buy what it has to begin with.
+    /// Applies unmeasured load, ignoring response statuses, for long enough to sell out the sample product.
     pub fn warm_up(&self, options: &Options) {
         let time = options.pace.round().max(Duration::from_secs(1));
         self.clients(options).press(time, self.answers);
@@ -53,20 +53,21 @@ impl Contestant {
         Clients::connect(&self.server.doors, options.connections)
     }
 
-    /// Measures a round.
+    /// Runs and records one round.
     pub fn measure(&mut self, options: &Options) {
         let spent = || self.server.processes.iter().map(|&process| spent::by(process)).collect::<Vec<_>>();
         let mut clients = self.clients(options);
         let before = spent();
         let load = clients.press(options.pace.round(), self.answers);
         let after = spent();
-        assert_eq!(load.others, 0, "{}: answers other than {}", self.name, self.answers);
+        assert_eq!(load.others, 0, "{}: some responses had a status other than {}", self.name, self.answers);
         let attempts = load.answered as f64;
         let (mut processes, mut parts) = (Vec::new(), BTreeMap::new());
         for (before, after) in before.iter().zip(after) {
             let mut process = 0.0;
             for (part, spent) in after {
-                // What a thread had used goes over to the rest when it ends.
+                // The CPU time of a thread that exits moves to the "rest" group, so a group's time can
+                // decrease.
                 let before = before.get(part).copied().unwrap_or(0);
                 let micros = (spent as f64 - before as f64) / 1e3 / attempts;
                 process += micros;
@@ -85,14 +86,14 @@ impl Contestant {
         });
     }
 
-    /// Finds out where the CPU time goes that was measured.
+    /// Runs an extra round under `perf` to break down the measured CPU time.
     pub(crate) fn sample(&mut self, options: &Options, time: Duration) {
         let mut clients = self.clients(options);
         let load = || drop(clients.press(time, self.answers));
         self.profile = Some(Profile::of(&self.server.processes, self.median(Round::cpu), time, load));
     }
 
-    /// The least, the median and the most of a figure.
+    /// Returns the minimum, median and maximum of `metric`.
     pub fn spread(&self, figure: impl Fn(&Round) -> f64) -> [f64; 3] {
         crate::spread(&self.rounds, figure)
     }
@@ -101,24 +102,24 @@ impl Contestant {
         self.spread(figure)[1]
     }
 
-    /// How a figure compares to that of `other`, round by round: the least, the median and the most.
+    /// Returns the minimum, median and maximum of the per-round ratios of `metric` to that of `other`.
     pub fn beside(&self, other: &Contestant, figure: impl Fn(&Round) -> f64) -> [f64; 3] {
         crate::ratio(&self.rounds, &other.rounds, figure)
     }
 
-    /// The CPU time of each process.
+    /// Returns the median CPU time of each process.
     pub fn by_process(&self) -> Vec<f64> {
         (0..self.server.processes.len())
             .map(|process| self.median(|round| round.processes[process]))
             .collect()
     }
 
-    /// The CPU time of all processes, by what their threads are for.
+    /// Returns the median CPU time of each thread group, summed over all processes.
     pub fn by_part(&self) -> BTreeMap<&'static str, f64> {
         self.rounds[0].parts.keys().map(|&part| (part, self.median(|round| round.parts[part]))).collect()
     }
 
-    /// All of it, and how it compares to each of `beside` in the same round.
+    /// Returns all measurements as JSON, with ratios to each of `baselines`.
     pub fn json(&self, beside: &[&Contestant]) -> Value {
         let ratios = beside.iter().map(|other| {
             let ratio = |figure: fn(&Round) -> f64| self.beside(other, figure);

@@ -1,8 +1,8 @@
-//! What the nodes of a cluster count.
+//! Reads counters from the nodes' `/metrics` endpoints.
 
 use super::server::Server;
 
-/// What each of these metrics comes to, over all labels and nodes.
+/// Returns the value of each named metric, summed over all labels and nodes.
 pub fn counters<const COUNT: usize>(server: &Server, names: [&str; COUNT]) -> [f64; COUNT] {
     let client = reqwest::blocking::Client::builder().no_proxy().build().unwrap();
     let mut sums = [0.0; COUNT];

@@ -1,4 +1,4 @@
-//! How fast the disk is that the servers write to: figures of holds mean little without it.
+//! Measures disk sync latency, which is needed to interpret hold throughput.
 
 use std::os::unix::fs::FileExt;
 use std::time::Instant;
@@ -6,7 +6,7 @@ use std::time::Instant;
 const PAGE: usize = 4_096;
 const PAGES: usize = 256;
 
-/// The median of the microseconds that it takes to write a page of a file anew and `fdatasync` it.
+/// Returns the median time in microseconds to overwrite one page of a file and `fdatasync` it.
 pub fn sync_micros() -> f64 {
     let file = tempfile::tempfile().unwrap();
     let write_all = |byte| {
@@ -18,7 +18,7 @@ pub fn sync_micros() -> f64 {
         };
         (0..PAGES).map(timed).collect::<Vec<_>>()
     };
-    // As a segment of the log, the file has its blocks before it counts.
+    // Allocate the file's blocks before measuring, as the log does for its segments.
     write_all(0);
     crate::spread(&write_all(1), |took| took.as_secs_f64() * 1e6)[1]
 }

@@ -1,4 +1,4 @@
-//! A client that nodes take for one of theirs: it hands holds to a shard's leader as they do, without HTTP.
+//! A client that uses the peer protocol to send holds directly to shard leaders, bypassing HTTP.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -21,54 +21,55 @@ use tokio::task::{JoinSet, LocalSet};
 use crate::load::digits;
 use crate::server::Server;
 
-/// No node has this id.
+/// The client's node id, which no real node uses.
 const ID: u64 = 1_000;
-/// What `up` calls a cluster.
+/// The cluster name that `flashsale up` uses.
 const CLUSTER: &str = "local";
-/// When the ids are from that it makes: they are told apart by their numbers.
+/// Fixed timestamp for generated ids, which differ only in their sequence number.
 const MILLIS: u64 = 1_767_225_600_000;
-/// How long an answer may take, with the wait for room on the connection.
+/// Timeout of a call, including the wait for capacity on the connection.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A client of the leaders of shards, which holds units of products there.
+/// A client that reserves units directly at shard leaders.
 pub struct Insider {
-    /// One for each shard that has products.
+    /// One per shard that has products.
     callers: Vec<Rc<Caller>>,
     runtime: Runtime,
 }
 
-/// What all go by who call the leader of one shard.
+/// State shared by all tasks that call one shard's leader.
 struct Caller {
     peers: Peers,
     shard: ShardId,
-    /// Each with the scope of the last attempt at it, whose texts are written over for the next.
+    /// Each product with an idempotency scope whose strings are overwritten for every attempt, to avoid
+    /// allocating.
     products: Vec<(ProductId, RefCell<Scope>)>,
-    /// What the leader said last of its leadership, with what time it was there at least.
+    /// The leader's latest term and a lower bound on its log time.
     told: Cell<Told>,
-    /// Every hold has a number of its own.
+    /// Sequence number of the next hold.
     next: Cell<u64>,
 }
 
-/// What becomes of a chunk of holds.
+/// The action taken after a chunk of holds is granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Then {
-    /// They stay.
+    /// Keep the holds.
     Keep,
-    /// They are given back at once, so that there are never more than before.
+    /// Cancel the holds immediately, so that the number of live holds does not grow.
     GiveBack,
 }
 
-/// What became of the holds that were asked for.
+/// The result of a load run.
 pub struct Held {
     pub held: u64,
     pub turned_away: u64,
     pub took: Duration,
-    /// For a chunk, in microseconds.
+    /// Latency per chunk, in microseconds.
     pub waited: Histogram<u64>,
 }
 
 impl Insider {
-    /// Finds the leaders of those of the cluster's `shards` that `products` are on.
+    /// Connects to the leaders of the shards that own `products`. `shards` is the cluster's shard count.
     pub fn of(cluster: &Server, products: &[&str], shards: u16) -> Insider {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let addresses: Vec<SocketAddr> = cluster.peers();
@@ -92,9 +93,10 @@ impl Insider {
         Insider { callers: callers.collect(), runtime }
     }
 
-    /// Lets so many callers, dealt out among the shards, hand over chunks of holds for as long as `time`, and do that `then` with each.
+    /// Sends chunks of holds for `duration` from `callers` concurrent tasks, distributed over the shards.
     pub fn press(&self, callers: usize, chunk: usize, time: Duration, then: Then) -> Held {
-        // What was told before a pause is of a time that is long past, and so would the deadlines be.
+        // Refresh the cached log time. After a pause it is stale, and deadlines derived from it would already
+        // have passed.
         for caller in &self.callers {
             caller.told.set(self.runtime.block_on(leader(&caller.peers, caller.shard)));
         }
@@ -111,8 +113,8 @@ impl Insider {
         Held { took: began.elapsed(), ..Rc::into_inner(load).unwrap().into_inner() }
     }
 
-    /// Holds at least so many units, in chunks of `chunk`, and leaves them held. What is turned away, as by a leader that has just
-    /// lost its shard, is made up for.
+    /// Creates at least `count` holds in chunks of `chunk` and keeps them. Replaces holds that are rejected,
+    /// for example by a leader that just lost its shard.
     pub fn hold_all(&self, count: usize, chunk: usize) {
         let mut missing = count;
         self.runtime.block_on(async {
@@ -122,13 +124,13 @@ impl Insider {
                     return;
                 }
             }
-            panic!("of {count} units {missing} could not be held");
+            panic!("failed to hold {missing} of {count} units");
         });
     }
 }
 
 impl Caller {
-    /// Hands over one chunk after the other until `end`, and notes in `load` what became of them.
+    /// Sends chunks back to back until `deadline` and records the outcomes in `result`.
     async fn press(&self, chunk: usize, end: Instant, then: Then, load: &RefCell<Held>) {
         while let asked = Instant::now()
             && asked < end
@@ -147,7 +149,7 @@ impl Caller {
         }
     }
 
-    /// Holds a chunk, the first of which has the number that this gives, with how many were held.
+    /// Sends one chunk of holds. Returns the first hold's sequence number and the number granted.
     async fn hold(&self, chunk: usize) -> (u64, usize) {
         let first = self.next.replace(self.next.get() + chunk as u64);
         (first, self.ask((first..).take(chunk).map(|number| self.reserve(number))).await)
@@ -159,10 +161,10 @@ impl Caller {
             Ask::Command(Command::Cancel(Cancel { reservation, buyer: None }), None)
         };
         let done = self.ask((first..).take(chunk).map(cancel)).await;
-        assert_eq!(done, chunk, "some were not given back");
+        assert_eq!(done, chunk, "some holds were not cancelled");
     }
 
-    /// How many of `asks` were done.
+    /// Sends `ops` to the leader and returns how many succeeded.
     async fn ask(&self, asks: impl Iterator<Item = Ask<Fingerprint>>) -> usize {
         let Told { leadership, now, .. } = self.told.get();
         let not_after = LogTime(now.0 + 10_000);
@@ -173,7 +175,7 @@ impl Caller {
         let ForwardReply { told, replies } = codec::decode(&answer).unwrap();
         let told = match told {
             Some(told) => told,
-            // Machines that stand still lose their shards to others.
+            // The node is no longer the leader, which can happen when the machine stalls.
             None => leader(&self.peers, self.shard).await,
         };
         self.told.set(Told { now: told.now.max(self.told.get().now), ..told });
@@ -205,13 +207,14 @@ impl Caller {
     }
 }
 
-/// That of attempts at a product, with only the first letter of buyer and key.
+/// Returns an idempotency scope for attempts on `product`, with only the one-letter prefixes of the buyer and
+/// key.
 fn scope(product: &str) -> Scope {
     let route = format!("POST /v1/products/{product}/reservations");
     Scope { principal: "b".to_owned(), route, key: "k".to_owned() }
 }
 
-/// What the leader of a shard tells.
+/// Polls the nodes until one responds as the leader of `shard`.
 async fn leader(peers: &Peers, shard: ShardId) -> Told {
     loop {
         for node in 1..=3 {

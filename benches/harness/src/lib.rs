@@ -1,9 +1,10 @@
-//! What the benches of whole servers have in common: servers in processes of their own, measured in turns under the same load.
+//! Harness for end-to-end benchmarks. Runs servers as child processes and measures them in alternating rounds
+//! under the same load.
 #![allow(
     missing_docs,
     clippy::print_stdout,
     clippy::unwrap_used,
-    reason = "benches print, and end where they cannot go on; the fields of what they measure say by their names what they are"
+    reason = "benchmarks print results and panic on errors; result fields are self-explanatory"
 )]
 
 mod contestant;
@@ -29,20 +30,23 @@ pub use products::{id_on, put_on_sale};
 pub use profile::Profile;
 pub use server::{Server, Store, measured};
 
-/// The least, the median and the most of a figure over all rounds.
+/// Returns the minimum, median and maximum of `metric` over all rounds.
 pub fn spread<R>(rounds: &[R], figure: impl Fn(&R) -> f64) -> [f64; 3] {
     let mut figures: Vec<f64> = rounds.iter().map(figure).collect();
     figures.sort_by(f64::total_cmp);
     [figures[0], figures[figures.len() / 2], figures[figures.len() - 1]]
 }
 
-/// How a figure compares to that of `others`: the least, the median and the most of what each round says, since the machine's speed changes with time.
+/// Returns the minimum, median and maximum ratio of `metric` to its value in `baseline`.
+///
+/// Ratios are taken round by round because the machine's speed drifts.
 pub fn ratio<R>(rounds: &[R], others: &[R], figure: impl Fn(&R) -> f64) -> [f64; 3] {
     let pairs: Vec<_> = rounds.iter().zip(others).collect();
     spread(&pairs, |(own, others)| figure(own) / figure(others))
 }
 
-/// Measures all in turns, and prints what came of it, beside those that are named. `missing` could not take part.
+/// Measures all targets in alternating rounds and prints the results, with ratios to the targets named in
+/// `baselines`. `missing` names the targets that could not be started.
 pub fn run(
     bench: &str,
     mut contestants: Vec<Contestant>,
@@ -54,7 +58,8 @@ pub fn run(
     let sync_micros = sync_micros();
     for _ in 0..options.pace.rounds() {
         contestants.iter_mut().for_each(|contestant| contestant.measure(options));
-        // Back and forth, so that what one leaves to be done does not always fall on the same other.
+        // Alternate the order, so that one target's leftover work does not always slow down the same other
+        // target.
         contestants.reverse();
     }
     if options.pace.rounds() % 2 == 1 {

@@ -1,5 +1,5 @@
-//! The clients: each asks, waits for its answer, and asks again. All on one thread, and lean: they share the machine with the
-//! servers.
+//! HTTP load generator. All clients run on one thread and do minimal work, because they share the machine
+//! with the servers.
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
@@ -14,16 +14,16 @@ use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::task::{JoinSet, LocalSet};
 
-/// What came of a load.
+/// The result of a load run.
 pub struct Load {
-    /// Answers with the status that was expected.
+    /// Number of responses with the expected status.
     pub answered: u64,
-    /// Answers with another.
+    /// Number of responses with any other status.
     pub others: u64,
     pub took: Duration,
-    /// The clients' own CPU time, in nanoseconds.
+    /// CPU time of the clients, in nanoseconds.
     pub client_cpu: u64,
-    /// In microseconds.
+    /// Latency in microseconds.
     pub waited: Histogram<u64>,
 }
 
@@ -31,36 +31,37 @@ const ATTEMPT: &str = "POST /v1/products/sample/reservations HTTP/1.1\r\nhost: s
     idempotency-key: k000000000000\r\ncontent-type: application/json\r\ncontent-length: 14\r\n\r\n{\"quantity\":1}";
 const DIGITS: usize = 12;
 
-/// A product that there is plenty of, for those who come steadily. Its name is as long as that of the other.
+/// The product that stays in stock during open-loop runs. Its id has the same length as `sample`, so header
+/// offsets match.
 pub const PLENTY: &str = "plenty";
-/// One of so many who come steadily wants it.
+/// One in this many open-loop attempts is for the in-stock product.
 const WANTS_PLENTY: u64 = 1_000;
 const GRANTED: u16 = 201;
 const REFUSED: u16 = 409;
 
-/// Every attempt has a number of its own.
+/// Sequence number that makes each attempt's buyer and key unique.
 static NEXT: AtomicU64 = AtomicU64::new(0);
 
-/// What the clients of a load have in common.
+/// State shared by the clients of one load run.
 struct Crowd {
     began: Instant,
     time: Duration,
-    /// The status that is expected.
     status: u16,
-    /// How many attempts come in a second, however those before them fare; else each client asks once it has its answer.
+    /// Attempts per second in an open-loop run; `None` in a closed-loop run.
     rate: Option<f64>,
     come: Cell<u64>,
     load: RefCell<Load>,
 }
 
-/// Connections that are open before a load and after it, so that making and ending them is no part of what is measured.
+/// Connections that stay open across runs, so that connection setup and teardown are not measured.
 pub struct Clients {
     streams: Vec<TcpStream>,
     runtime: Runtime,
 }
 
 impl Clients {
-    /// So many, at all doors alike. Each has had an answer, and so was taken on.
+    /// Opens `count` connections, spread evenly over `addresses`. Completes one request on each to ensure
+    /// that it was accepted.
     pub fn connect(doors: &[SocketAddr], count: usize) -> Clients {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let connecting = doors.iter().copied().cycle().take(count).map(connect);
@@ -68,13 +69,15 @@ impl Clients {
         Clients { streams, runtime }
     }
 
-    /// Lets all ask for as long as `time`, and expect this status.
+    /// Sends requests back to back on every connection for `duration`, expecting `expected_status`.
     pub fn press(&mut self, time: Duration, status: u16) -> Load {
         self.load(time, status, None)
     }
 
-    /// Lets so many attempts a second come for as long as `time`. What one waits counts from when it was to come, to a millisecond.
-    /// One of a thousand is granted, the others are refused.
+    /// Sends `rate` attempts per second for `duration`. One in 1,000 is expected to be granted and the rest
+    /// refused.
+    ///
+    /// Latency counts from each attempt's scheduled time and is accurate to a millisecond.
     pub fn steady(&mut self, time: Duration, rate: f64) -> Load {
         self.load(time, REFUSED, Some(rate))
     }
@@ -96,7 +99,7 @@ impl Clients {
 }
 
 impl Crowd {
-    /// Waits for the next turn: when it was due, unless it is over.
+    /// Waits until the next request is due and returns its scheduled time, or `None` if the run is over.
     async fn turn(&self) -> Option<Instant> {
         let due = match self.rate {
             None => Instant::now(),
@@ -148,7 +151,7 @@ async fn ask(mut stream: TcpStream, crowd: Rc<Crowd>) -> TcpStream {
     stream
 }
 
-/// Writes a number into the buyer's id and the key.
+/// Makes the request unique by writing `tag` into its buyer id and idempotency key.
 fn number(attempt: &mut [u8], number: u64) {
     let digits = digits(number);
     for name in ["buyer-id: b", "idempotency-key: k"] {
@@ -157,7 +160,7 @@ fn number(attempt: &mut [u8], number: u64) {
     }
 }
 
-/// A number with zeros before it, as it stands in a buyer's id and in a key.
+/// Formats `number` as zero-padded decimal digits.
 pub(crate) fn digits(mut number: u64) -> [u8; DIGITS] {
     let mut digits = [b'0'; DIGITS];
     for digit in digits.iter_mut().rev() {
@@ -167,11 +170,11 @@ pub(crate) fn digits(mut number: u64) -> [u8; DIGITS] {
     digits
 }
 
-/// Receives an answer to its end.
+/// Reads one complete HTTP response.
 async fn receive(stream: &mut TcpStream, answer: &mut Vec<u8>) {
     answer.clear();
     loop {
-        assert!(stream.read_buf(answer).await.unwrap() > 0, "the server hung up");
+        assert!(stream.read_buf(answer).await.unwrap() > 0, "the server closed the connection");
         let mut headers = [httparse::EMPTY_HEADER; 32];
         let mut response = httparse::Response::new(&mut headers);
         if let httparse::Status::Complete(head) = response.parse(answer).unwrap() {
@@ -185,7 +188,7 @@ async fn receive(stream: &mut TcpStream, answer: &mut Vec<u8>) {
     }
 }
 
-/// How long an answer is, with all that stands before the body.
+/// Sends one attempt and returns the length of the response, including its headers.
 pub fn answer_bytes(door: SocketAddr) -> usize {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {

@@ -1,4 +1,4 @@
-//! What a bench is told on its command line.
+//! Command-line options shared by the benchmarks.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,19 +8,20 @@ use clap::Args;
 use super::contestant::Contestant;
 use super::server::Server;
 
-/// For how long it measures, and how it tells. As a bench is called by cargo, which adds `--bench`.
+/// Run length and output options. Also accepts `--bench`, which cargo passes.
 #[derive(Args)]
 pub struct Pace {
-    /// One short round.
+    /// Run one short round as a smoke test.
     #[arg(long)]
     quick: bool,
-    /// How often everything is measured.
+    /// Number of rounds.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
-    /// How many seconds a round takes. Many short rounds tell small differences apart where the machine's speed changes.
+    /// Length of a round in seconds. If the machine's speed drifts, many short rounds resolve small
+    /// differences better.
     #[arg(long, default_value_t = 4.0, value_parser = seconds)]
     seconds: f64,
-    /// One JSON object.
+    /// Print the results as one JSON object.
     #[arg(long)]
     pub json: bool,
     #[arg(long, hide = true)]
@@ -28,17 +29,17 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// Whether it is only to be seen that it runs.
+    /// Returns whether this run is only a smoke test.
     pub fn is_quick(&self) -> bool {
         self.quick
     }
 
-    /// How often everything is measured.
+    /// Returns the number of rounds.
     pub fn rounds(&self) -> usize {
         if self.quick { 1 } else { self.rounds.into() }
     }
 
-    /// For how long each time.
+    /// Returns the length of one round.
     pub fn round(&self) -> Duration {
         Duration::from_secs_f64(if self.quick { 0.5 } else { self.seconds })
     }
@@ -46,44 +47,44 @@ impl Pace {
 
 fn seconds(text: &str) -> Result<f64, String> {
     let seconds = text.parse().ok().filter(|seconds| (0.1..=3600.0).contains(seconds));
-    seconds.ok_or_else(|| "a number from 0.1 to 3600 is needed".to_owned())
+    seconds.ok_or_else(|| "expected a number from 0.1 to 3600".to_owned())
 }
 
-/// The same for servers that answer HTTP.
+/// Options for benchmarks of HTTP servers.
 #[derive(Args)]
 pub struct Options {
     #[command(flatten)]
     pub pace: Pace,
-    /// How many clients ask at once, each by a connection of its own.
+    /// Number of concurrent clients, each with its own connection.
     #[arg(long, default_value_t = 64)]
     pub connections: usize,
 }
 
-/// How much is told of CPU time.
+/// CPU profiling options.
 #[derive(Args)]
 pub struct Detail {
-    /// CPU time by stage and by function as well, from one more round in which `perf` takes samples.
+    /// Run an extra round under `perf` and report CPU time by stage and by function.
     #[arg(long)]
     stages: bool,
 }
 
 impl Detail {
-    /// For how long samples are taken, if they are.
+    /// Returns how long to sample, or `None` if profiling is off.
     pub fn sampling(&self) -> Option<Duration> {
         self.stages.then_some(Duration::from_secs(5))
     }
 }
 
-/// What else is measured beside this build.
+/// Options for comparing with another build.
 #[derive(Args)]
 pub struct Against {
-    /// Another build of flashsale.
+    /// Path to another flashsale binary to compare with.
     #[arg(long, value_name = "PATH")]
     pub against: Option<PathBuf>,
 }
 
 impl Against {
-    /// A cluster of the other build, which answers with `status`, if one is named.
+    /// Starts a cluster of the other build, if one was given.
     pub fn start(&self, status: u16) -> Option<Contestant> {
         let other = self.against.as_ref()?;
         Some(Contestant::new("against", Server::cluster(other, &[]), status))

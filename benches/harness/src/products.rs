@@ -1,21 +1,21 @@
-//! Products beside the one that a cluster has to begin with.
+//! Creates products in addition to a new cluster's sample product.
 
 use engine::{ProductId, ShardId};
 use serde_json::json;
 
 use crate::server::Server;
 
-/// How many are put on sale at a time.
+/// Maximum number of threads that create products.
 const AT_ONCE: usize = 16;
 
-/// The id of product `number` on a shard.
+/// Returns a product id that contains `number` and hashes to `shard`.
 pub fn id_on(shard: u16, shards: u16, number: usize) -> String {
     let ids = (0_u32..).map(|try_| format!("product-{number}-{try_}"));
     let is_there = |id: &String| ShardId::of_product(&ProductId::new(id).unwrap(), shards).0 == shard;
     ids.into_iter().find(is_there).unwrap()
 }
 
-/// Puts products on sale, each with `units`.
+/// Creates the products, each with `units` in stock.
 pub fn put_on_sale(cluster: &Server, ids: &[String], units: u32) {
     let client = reqwest::blocking::Client::builder().no_proxy().build().unwrap();
     std::thread::scope(|scope| {

@@ -1,4 +1,4 @@
-//! Where the CPU time of processes goes, stage by stage and function by function, as `perf` samples it.
+//! Breaks down CPU time by stage and by function using `perf`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,20 +9,22 @@ use serde_json::{Value, json};
 
 use super::stage;
 
-/// Samples a second: a prime, so that they do not fall in step with a timer.
+/// Sampling frequency in Hz. A prime, so that samples do not synchronize with timers.
 const FREQUENCY: &str = "4999";
-/// How many functions are named.
+/// Number of functions to report.
 const FUNCTIONS: usize = 20;
 
-/// Microseconds of CPU time an attempt, the largest first.
+/// CPU microseconds per attempt, in descending order.
 pub struct Profile {
     stages: Vec<(String, f64)>,
     functions: Vec<(String, f64)>,
 }
 
 impl Profile {
-    /// Samples `processes` while `load` presses them for `time`. Sampling takes CPU time itself, so it only tells how the `micros`
-    /// are shared out that an attempt took without it.
+    /// Samples `pids` while `run_load` runs for `duration`.
+    ///
+    /// Sampling adds overhead, so the samples only apportion `micros`, the CPU time per attempt measured
+    /// without it.
     pub fn of(processes: &[i32], micros: f64, time: Duration, load: impl FnOnce()) -> Profile {
         let home = tempfile::tempdir().unwrap();
         let perf = |arguments: &[&str]| {
@@ -35,15 +37,15 @@ impl Profile {
             perf(&["record", "-q", "-N", "-o", "samples", "-e", "cpu-clock", "-F", FREQUENCY])
                 .args(["-p", &processes, "--", "sleep", &time.as_secs_f64().to_string()])
                 .spawn()
-                .expect("--stages takes perf, which is Debian's linux-perf");
+                .expect("--stages requires perf (Debian package linux-perf)");
         load();
-        assert!(recording.wait().unwrap().success(), "perf may not sample: see kernel.perf_event_paranoid");
+        assert!(recording.wait().unwrap().success(), "perf record failed; check kernel.perf_event_paranoid");
         let report =
             perf(&["report", "-i", "samples", "--stdio", "--fields", "sample,sym"]).output().unwrap();
         Profile::read(&String::from_utf8_lossy(&report.stdout), micros)
     }
 
-    /// Reads lines like `12  [k] tcp_ack`.
+    /// Parses lines such as `12  [k] tcp_ack`.
     fn read(report: &str, micros: f64) -> Profile {
         let rows = report.lines().filter_map(|line| {
             let (samples, rest) = line.split_once('[')?;
@@ -52,7 +54,7 @@ impl Profile {
             Some((stage, function, samples.trim().parse::<f64>().ok()?))
         });
         let all: f64 = rows.clone().map(|(_, _, samples)| samples).sum();
-        assert!(all > 0.0, "perf took no samples");
+        assert!(all > 0.0, "perf recorded no samples");
         let stages = summed(rows.clone().map(|(stage, _, samples)| (stage, samples / all * micros)));
         let mut functions = summed(rows.map(|(_, function, samples)| (function, samples / all * micros)));
         functions.truncate(FUNCTIONS);
@@ -64,7 +66,7 @@ impl Profile {
     }
 }
 
-/// The sum for each name, the largest first.
+/// Sums the values by name and sorts the sums in descending order.
 fn summed<'a>(figures: impl Iterator<Item = (&'a str, f64)>) -> Vec<(String, f64)> {
     let mut sums = BTreeMap::<String, f64>::new();
     figures.for_each(|(name, figure)| *sums.entry(name.to_owned()).or_default() += figure);
@@ -77,7 +79,7 @@ impl fmt::Display for Profile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let stages: Vec<_> =
             self.stages.iter().map(|(stage, micros)| format!("{stage} {micros:.2}")).collect();
-        write!(f, "by stages {}", stages.join(", "))?;
+        write!(f, "by stage: {}", stages.join(", "))?;
         self.functions.iter().try_for_each(|(function, micros)| write!(f, "\n{micros:>8.2} {function}"))
     }
 }

@@ -1,10 +1,10 @@
-//! What is told in the end: medians, and how far the rounds lie apart.
+//! Prints benchmark results as medians and ranges over the rounds.
 
 use serde_json::{Value, json};
 
 use super::contestant::{Contestant, Round};
 
-/// Prints all under the bench's name, and how each compares to those of `beside`.
+/// Prints the results of all targets, with ratios to those named in `baselines`.
 pub(crate) fn print(
     bench: &str,
     contestants: &[Contestant],
@@ -20,7 +20,7 @@ pub(crate) fn print(
         return println!("{}", json!({ bench: all, "missing": missing, "fdatasync_us": sync_micros }));
     }
     print_table(contestants, &beside);
-    missing.iter().for_each(|name| println!("{name:<12} is missing: not installed, or does not start"));
+    missing.iter().for_each(|name| println!("{name:<12} skipped: not installed or failed to start"));
     if let Some(own) = contestants.first() {
         beside.iter().for_each(|other| print_spread(own, other));
     }
@@ -38,7 +38,7 @@ fn print_table(contestants: &[Contestant], beside: &[&Contestant]) {
     let titles: String = beside.iter().map(|other| format!(" {}", title(other))).collect();
     println!(
         "{:<12} {:>10}{titles} {:>16} {:>9}{titles} {:>16} {:>8} {:>8}",
-        "", "attempts/s", "(least to most)", "CPU µs", "(least to most)", "p50 µs", "p99 µs"
+        "", "attempts/s", "(min to max)", "CPU µs", "(min to max)", "p50 µs", "p99 µs"
     );
     for one in contestants {
         let [least, cpu, most] = one.spread(Round::cpu);
@@ -56,7 +56,7 @@ fn print_table(contestants: &[Contestant], beside: &[&Contestant]) {
     }
 }
 
-/// How far the ratios of single rounds lie apart.
+/// Prints the range of the per-round ratios.
 fn print_spread(one: &Contestant, other: &Contestant) {
     let ([slowest, _, fastest], [least, _, most]) =
         (one.beside(other, |round| round.rate), one.beside(other, Round::cpu));
@@ -71,7 +71,7 @@ fn print_details(one: &Contestant) {
     let parts: Vec<String> = one.by_part().iter().map(|(part, cpu)| format!("{part} {cpu:.2}")).collect();
     let processes: Vec<String> = one.by_process().iter().map(|cpu| format!("{cpu:.2}")).collect();
     println!(
-        "{}: by threads {}; by processes {}; the client {:.2}",
+        "{}: by thread group: {}; by process: {}; client: {:.2}",
         one.name,
         parts.join(", "),
         processes.join(", "),
@@ -80,7 +80,7 @@ fn print_details(one: &Contestant) {
     one.profile.iter().for_each(|profile| println!("{}: {profile}", one.name));
 }
 
-/// Over the column of what is divided by this one's figure.
+/// Returns the header of a column of ratios to `baseline`.
 fn title(other: &Contestant) -> String {
     format!("÷ {}", other.name)
 }

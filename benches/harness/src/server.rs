@@ -1,4 +1,4 @@
-//! The servers that are measured, each in processes of its own.
+//! Starts and stops the servers under test as child processes.
 
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader};
@@ -11,29 +11,29 @@ use tempfile::TempDir;
 
 use super::spent;
 
-/// A server, which ends with this.
+/// A running server, stopped on drop.
 pub struct Server {
     pub doors: Vec<SocketAddr>,
     pub processes: Vec<i32>,
     home: TempDir,
     child: Child,
-    /// What it keeps things in, which ends after it.
+    /// The server's database, if any. Stopped after the server.
     _store: Option<Store>,
 }
 
-/// A process that keeps things for a server, and its directory. It ends with this.
+/// A database process and its data directory. Stopped on drop.
 pub struct Store {
     pub child: Child,
     pub home: TempDir,
 }
 
-/// The flashsale that is measured: `FLASHSALE_BIN`, else `own`, which was built with the bench.
+/// Returns the flashsale binary to measure: `FLASHSALE_BIN` if set, otherwise `default`.
 pub fn measured(own: &str) -> PathBuf {
     PathBuf::from(std::env::var_os("FLASHSALE_BIN").unwrap_or_else(|| own.into()))
 }
 
 impl Server {
-    /// Three nodes by `flashsale up`, with more settings from the environment.
+    /// Starts a three-node cluster with `flashsale up`, passing `settings` as environment variables.
     pub fn cluster(binary: &Path, settings: &[(&str, &str)]) -> Server {
         let home = tempfile::tempdir().unwrap();
         let mut command = Command::new(binary);
@@ -42,20 +42,20 @@ impl Server {
             .arg(home.path().join("cluster"));
         command.envs(settings.iter().copied());
         if settings.iter().any(|(name, _)| name.starts_with("FLASHSALE__LIMITS__")) {
-            // Otherwise nothing limits who comes from this machine.
+            // Without this flag, `up` does not limit local clients.
             command.arg("--limits");
         }
         Server::start(command, home, None)
     }
 
-    /// Another server that this program can be, by these arguments.
+    /// Starts the benchmark executable itself as a server, with `arguments`.
     pub fn own(arguments: &[&OsStr], store: Option<Store>) -> Server {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(arguments);
         Server::start(command, tempfile::tempdir().unwrap(), store)
     }
 
-    /// All say where they are and which processes they have, and then that they are ready.
+    /// Spawns `command` and reads addresses and process ids from its stdout until it prints `ready`.
     fn start(mut command: Command, home: TempDir, store: Option<Store>) -> Server {
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
@@ -73,28 +73,28 @@ impl Server {
             }
         }
         assert!(is_ready, "{command:?} did not start");
-        // Those of the store are all there once the server is ready.
+        // All database processes exist once the server is ready.
         processes.extend(store.iter().flat_map(Store::processes));
         Server { doors, processes, home, child, _store: store }
     }
 
-    /// Where the nodes of a cluster answer each other: `up` has that a thousand above.
+    /// Returns the nodes' peer addresses. `up` sets each peer port to the HTTP port plus 1000.
     pub fn peers(&self) -> Vec<SocketAddr> {
         self.doors.iter().map(|door| SocketAddr::new(door.ip(), door.port() + 1_000)).collect()
     }
 
-    /// What all of its processes have used until now, in nanoseconds of CPU time.
+    /// Returns the total CPU time of the server's processes, in nanoseconds.
     pub fn cpu(&self) -> u64 {
         self.processes.iter().map(|&process| spent::total(process)).sum()
     }
 
-    /// The token of a cluster's operators.
+    /// Returns the cluster's admin token.
     pub fn token(&self) -> String {
         let token = std::fs::read_to_string(self.home.path().join("cluster/admin.token")).unwrap();
         token.trim().to_owned()
     }
 
-    /// Puts units into the product that a cluster has to begin with.
+    /// Adds `units` to the stock of the sample product.
     pub fn stock(&self, binary: &Path, units: u32) {
         let done = Command::new(binary)
             .args(["product", "adjust", "sample", "--reason", "a bench", "--delta", &units.to_string()])
@@ -102,12 +102,12 @@ impl Server {
             .env("FLASHSALE_TOKEN", self.token())
             .stdout(Stdio::null())
             .status();
-        assert!(done.unwrap().success(), "the stock could not be adjusted");
+        assert!(done.unwrap().success(), "failed to adjust the stock");
     }
 }
 
 impl Store {
-    /// The process and its children, of which PostgreSQL has one for each connection.
+    /// Returns the ids of the process and its children. PostgreSQL forks one child per connection.
     fn processes(&self) -> Vec<i32> {
         let own = i32::try_from(self.child.id()).unwrap();
         let others = procfs::process::all_processes().unwrap().flatten();
@@ -124,18 +124,19 @@ impl Drop for Server {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        // To PostgreSQL the other one means to wait for its clients.
+        // On SIGTERM, PostgreSQL would wait for its clients to disconnect.
         end(&mut self.child, Signal::INT);
     }
 }
 
 fn end(child: &mut Child, signal: Signal) {
-    // It may be gone already.
+    // The process may have exited already.
     let _ = kill_process(Pid::from_child(child), signal);
     let _ = child.wait();
 }
 
-/// The first of three free ports, with more 1000 and 2000 above, as `up` takes them.
+/// Returns a base port for `up`, which needs three consecutive ports, the three 1000 above them, and one 2000
+/// above.
 fn free_port() -> u16 {
     let taken = |first: u16| {
         [0, 1, 2, 1_000, 1_001, 1_002, 2_000].map(|above| TcpListener::bind(("127.0.0.1", first + above)))

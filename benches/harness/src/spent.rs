@@ -1,18 +1,18 @@
-//! The CPU time of processes, by what their threads are for.
+//! Reads the CPU time of processes from procfs, grouped by thread purpose.
 
 use std::collections::BTreeMap;
 
 use procfs::process::Process;
 
-/// Nanoseconds of CPU time, by what for.
+/// CPU time in nanoseconds per thread group.
 pub type Spent = BTreeMap<&'static str, u64>;
 
-/// What a process has used up until now. That of threads which have ended is told as the rest, to a hundredth of a second.
+/// Returns a process's CPU time so far. Threads that have exited count as `rest`, with a resolution of 10 ms.
 pub fn by(process: i32) -> Spent {
     let mut spent = Spent::new();
     let process = Process::new(process).unwrap();
     for task in process.tasks().unwrap().flatten() {
-        // A thread may end meanwhile.
+        // The thread may have exited since it was listed.
         if let (Ok(stat), Ok(times)) = (task.stat(), task.schedstat()) {
             *spent.entry(part(&stat.comm)).or_default() += times.sum_exec_runtime;
         }
@@ -23,12 +23,11 @@ pub fn by(process: i32) -> Spent {
     spent
 }
 
-/// The same, whatever for.
+/// Returns a process's total CPU time so far, in nanoseconds.
 pub fn total(process: i32) -> u64 {
     by(process).into_values().sum()
 }
 
-/// What is done by the thread of this name.
 fn part(thread: &str) -> &'static str {
     match thread {
         "flashsale" => "node",

@@ -1,22 +1,24 @@
-//! Which stage of an attempt's way a function belongs to.
+//! Maps profiled functions to stages of the request path.
 
-/// Stages, each with how the paths of its functions begin. Of several that fit, the first counts.
+/// Stages with the path prefixes of their functions. The first match wins.
 const STAGES: [(&str, &[&str]); 11] = [
     ("HTTP", &["hyper", "http", "axum", "matchit", "tower"]),
     ("gateway", &["gateway", "flashsale", "serde", "meters", "sha2", "uuid", "humantime"]),
-    ("route", &["raft::route", "engine::vocabulary::idempotency"]),
+    ("route", &["raft::route", "engine::types::idempotency"]),
     ("peers", &["raft::peer", "raft::node"]),
     ("disk", &["raft::log", "raft::disk", "raft::snapshot", "engine::snapshot", "crc32c"]),
     ("actor", &["raft", "actix"]),
-    ("codec", &["bincode", "engine::codec", "engine::vocabulary", "smol_str"]),
+    ("codec", &["bincode", "engine::codec", "engine::types", "smol_str"]),
     ("engine", &["engine"]),
     ("openraft", &["openraft"]),
     ("runtime", &["tokio", "mio", "futures", "core::future"]),
     ("memory", &["mi_", "_mi_", "malloc", "_int_", "cfree", "__mem"]),
 ];
 
-/// The stage of a function outside of the kernel, by the first path in its name that tells: a generic function of the standard
-/// library counts for the type that it works on. What was inlined counts for the function that it stands in.
+/// Returns the stage of a user-space function, based on the first recognized path in its symbol name.
+///
+/// A generic standard library function is thus attributed to its type argument. Inlined code is attributed to
+/// its caller.
 pub(crate) fn of(function: &str) -> &'static str {
     let stage =
         |path: &str| STAGES.iter().find(|(_, known)| known.iter().any(|known| path.starts_with(known)));
@@ -31,7 +33,7 @@ mod tests {
             ("<hyper::proto::h1::role::Server as hyper::proto::h1::Http1Transaction>::parse", "HTTP"),
             ("core::ptr::drop_in_place<bincode::error::DecodeError>", "codec"),
             ("raft::peer::stream::write::write_frames::{{closure}}", "peers"),
-            ("raft::shard::credit::Credit::take", "actor"),
+            ("raft::shard::claims::PendingClaims::acquire", "actor"),
             ("openraft::core::raft_core::RaftCore<C,NF,LS,SM>::handle_notification", "openraft"),
             ("core::str::converts::from_utf8", "other"),
         ] {

@@ -1,4 +1,4 @@
-//! The bank itself.
+//! Runs the provider simulator in process.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -18,7 +18,7 @@ use crate::clock::{Clock, EPOCH};
 use crate::clockwork::Clockwork;
 use crate::machine::Life;
 
-/// The bank. Nothing befalls it but what its script of faults says, and what befalls the way to it.
+/// The simulated payment provider. Its only faults come from its fault script and from the link to it.
 pub(crate) struct Bank {
     runtime: RefCell<Clockwork>,
     provider: Rc<InProcess>,
@@ -26,23 +26,23 @@ pub(crate) struct Bank {
     clock: Clock,
     config: Config,
     ledger: RefCell<Rc<Audit>>,
-    /// Of when `ledger` is.
+    /// The simulator's change count when `ledger` was read.
     changes: Cell<u64>,
 }
 
 impl Bank {
-    /// A bank with these faults.
+    /// Creates a provider with the fault script `faults`.
     pub(crate) fn open(clock: Clock, chance: &Chance, faults: &str, short_patience: bool) -> Rc<Bank> {
-        let faults = Script::parse(faults).expect("the script is made as scripts are");
+        let faults = Script::parse(faults).expect("the generated fault script is valid");
         let options = Options {
             seed: chance.next(),
             faults,
-            clock: Time::Virtual(Some(i64::try_from(EPOCH).expect("a moment of this century"))),
+            clock: Time::Virtual(Some(i64::try_from(EPOCH).expect("the epoch fits in i64"))),
             accounts: config::accounts(),
             ..Options::new("")
         };
         let config = config::config(&format!("http://{}", options.listen), short_patience);
-        let provider = InProcess::new(options).expect("its accounts differ");
+        let provider = InProcess::new(options).expect("account ids are unique");
         let ledger = RefCell::new(Rc::new(provider.audit()));
         Rc::new(Bank {
             runtime: RefCell::new(Clockwork::new()),
@@ -55,7 +55,7 @@ impl Bank {
         })
     }
 
-    /// Lets a millisecond pass.
+    /// Advances time by one millisecond.
     pub(crate) fn step(&self) {
         self.provider.advance(Duration::from_millis(1));
         let mut runtime = self.runtime.borrow_mut();
@@ -67,32 +67,31 @@ impl Bank {
         self.counter.go_out();
     }
 
-    /// What the way to it is like.
     pub(crate) fn counter(&self) -> &Counter {
         &self.counter
     }
 
-    /// A process' till. Wants its runtime.
+    /// Creates the provider handle for a node's process. Must be called inside that process's runtime.
     pub(crate) fn till(&self, life: &Arc<Life>) -> Till {
         Till::over(Arc::new(Line::of(self.counter.clone(), Arc::clone(life))), &self.config)
     }
 
-    /// Anybody's way to it.
+    /// Returns a transport that is not tied to a process, for use by buyers.
     pub(crate) fn line(&self) -> Line {
         Line::open(self.counter.clone())
     }
 
-    /// The account that a buyer pays at.
+    /// Returns the account that handles the buyer's payments.
     pub(crate) fn account_of(&self, buyer: &BuyerId) -> AccountName {
         self.config.accounts.of_buyer(buyer).name.clone()
     }
 
-    /// How many changes its books have seen: the ledger is the same for as long as this stays.
+    /// Returns the simulator's change count. The ledger changes only when this does.
     pub(crate) fn changes(&self) -> u64 {
         self.provider.changes()
     }
 
-    /// Its books. Cheap where nothing has changed.
+    /// Returns the ledger, cached until the next change.
     pub(crate) fn ledger(&self) -> Rc<Audit> {
         let changes = self.changes();
         if self.changes.replace(changes) != changes {

@@ -1,4 +1,4 @@
-//! The bank's counter: requests come in, answers go out, each a little later; or nothing does.
+//! The network link to the provider, which delays or drops requests and responses.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -11,26 +11,23 @@ use crate::chance::Chance;
 use crate::strike::Strike;
 use crate::transit::Transit;
 
-/// What whoever asked gets to hear.
+/// The result of a call, as the caller sees it.
 pub(super) type Heard = Result<Response<Bytes>, Reason>;
-/// Whoever asked.
 pub(super) type Asker = oneshot::Sender<Heard>;
 
-/// What the way to the bank is like.
+/// The current behavior of the link to the provider.
 #[derive(Clone, Debug)]
 pub(crate) struct Weather {
-    /// Nobody reaches it.
     pub(crate) away: bool,
-    /// So many requests, and so many answers, of a hundred are lost.
+    /// Percentage of requests, and of responses, that are lost.
     pub(crate) lost_percent: u64,
-    /// How long either takes, in milliseconds, from and to.
+    /// Minimum and maximum one-way latency in milliseconds.
     pub(crate) under_way: (u64, u64),
-    /// The fault by which it is so.
+    /// The fault that caused these conditions.
     pub(crate) fault: Option<Strike>,
 }
 
 impl Weather {
-    /// When all is well.
     pub(crate) const FAIR: Weather =
         Weather { away: false, lost_percent: 0, under_way: (5, 60), fault: None };
 
@@ -39,7 +36,7 @@ impl Weather {
     }
 }
 
-/// The counter. Clones are the same one.
+/// The link to the provider. Clones share its state.
 #[derive(Clone, Debug)]
 pub(crate) struct Counter(Arc<Mutex<State>>);
 
@@ -91,12 +88,11 @@ impl Counter {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// From now on the way is like this.
     pub(crate) fn change(&self, weather: Weather) {
         self.state().weather = weather;
     }
 
-    /// Somebody asks.
+    /// Sends a request to the provider.
     pub(super) fn ask(&self, request: Request<Bytes>, asker: Asker) {
         let mut state = self.state();
         if state.weather.away {
@@ -110,26 +106,26 @@ impl Counter {
         state.requests.send(arrives, (request, asker));
     }
 
-    /// The bank has answered; it resets the connection with `None`.
+    /// Sends the provider's response to the caller. `None` resets the connection.
     pub(super) fn answered(&self, answer: Option<Response<Bytes>>, asker: Asker) {
         let mut state = self.state();
         let is_lost = state.loses();
         state.answer(answer.filter(|_| !is_lost).ok_or(Reason::Reset), asker);
     }
 
-    /// It is `now`: what has come in.
+    /// Advances to `now` and returns the requests that have reached the provider.
     pub(super) fn come_in(&self, now: u64) -> Vec<(Request<Bytes>, Asker)> {
         let mut state = self.state();
         state.now = now;
         state.requests.arrived(now)
     }
 
-    /// Brings answers to those who asked.
+    /// Delivers the responses that are due.
     pub(super) fn go_out(&self) {
         let mut state = self.state();
         let now = state.now;
         for (heard, asker) in state.answers.arrived(now) {
-            // Whoever asked may have given up.
+            // The caller may have timed out.
             drop(asker.send(heard));
         }
     }

@@ -1,4 +1,4 @@
-//! A line to the bank: a node's, which ends with the life of its process, or anybody's.
+//! The payment client's transport over the simulated provider link.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use super::counter::Counter;
 use crate::machine::Life;
 
-/// A line.
+/// A transport to the provider for a node or a buyer.
 #[derive(Debug)]
 pub(crate) struct Line {
     counter: Counter,
@@ -19,12 +19,12 @@ pub(crate) struct Line {
 }
 
 impl Line {
-    /// The line of a process.
+    /// Creates a transport that stops sending when the process crashes.
     pub(super) fn of(counter: Counter, life: Arc<Life>) -> Line {
         Line { counter, life: Some(life) }
     }
 
-    /// Anybody's.
+    /// Creates a transport that is not tied to a process.
     pub(super) fn open(counter: Counter) -> Line {
         Line { counter, life: None }
     }
@@ -34,7 +34,7 @@ impl Transport for Line {
     fn exchange(&self, request: Request<Bytes>, _answer_max: usize) -> Exchange<'_> {
         Box::pin(async move {
             if self.life.as_ref().is_some_and(|life| !life.acts()) {
-                // What a process does once its life is over gets nowhere.
+                // A crashed process sends nothing.
                 return pending().await;
             }
             let (asker, heard) = oneshot::channel();

@@ -1,10 +1,10 @@
-//! The bank's own faults, as a script of the simulator's.
+//! Generates fault scripts for the provider simulator.
 
 use std::fmt::Write as _;
 
 use crate::chance::Chance;
 
-/// What may go wrong at the bank, but for what goes wrong on the way to it.
+/// Faults inside the provider, as opposed to faults of the link to it.
 const KINDS: [&str; 16] = [
     "kind = \"reset_before\"",
     "kind = \"reset_after\"",
@@ -24,17 +24,17 @@ const KINDS: [&str; 16] = [
     "kind = \"refund_pends_then_fails\"\nseconds = 2",
 ];
 
-/// How often a fault strikes at most: in the end everything must come to its end.
+/// Maximum number of times that a fault fires. Bounded so that every payment can finish eventually.
 const TIMES_MAX: u64 = 12;
 
-/// A script of faults: none, or a few.
+/// Returns a script with up to five random faults.
 pub(crate) fn mishaps(chance: &Chance) -> String {
     let mut script = format!("seed = {}\n", chance.below(1 << 32));
     for _ in 0..chance.below(6) {
         let (kind, percent, times) =
             (*chance.pick(&KINDS), chance.within(3..=30), chance.within(1..=TIMES_MAX));
         write!(script, "\n[[fault]]\n{kind}\nprobability = 0.{percent:02}\ntimes = {times}\n")
-            .expect("a string takes everything");
+            .expect("writing to a String cannot fail");
     }
     script
 }

@@ -1,6 +1,6 @@
-//! The payment provider: its simulator, in this thread and under the world's time, and the ways to it.
+//! The payment provider simulator, run in this thread under virtual time, and the network link to it.
 
-#[expect(clippy::module_inception, reason = "a bank is what this is")]
+#[expect(clippy::module_inception, reason = "the module is named after its main type")]
 mod bank;
 mod config;
 mod counter;

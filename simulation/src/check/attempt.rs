@@ -1,10 +1,10 @@
-//! Attempts: commands that want units.
+//! Extracts the reservation attempt from a command or operation.
 
 use engine::Command;
 use engine::command::Reserve;
 use raft::shard::request::Ask;
 
-/// What a command wants reserved, if it does.
+/// Returns the reservation that `command` requests, if any.
 pub(crate) fn wanted(command: &Command) -> Option<&Reserve> {
     match command {
         Command::Reserve(reserve) => Some(reserve),
@@ -13,7 +13,7 @@ pub(crate) fn wanted(command: &Command) -> Option<&Reserve> {
     }
 }
 
-/// What an ask wants reserved, if it does.
+/// Returns the reservation that `op` requests, if any.
 pub(crate) fn asked<K>(ask: &Ask<K>) -> Option<&Reserve> {
     match ask {
         Ask::Command(command, _) => wanted(command),

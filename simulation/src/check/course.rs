@@ -1,4 +1,4 @@
-//! The course of a shard: every entry that any replica has applied, once, and a replica of the watch's own that goes by it.
+//! The reference copy of a shard: every entry that any replica has applied, and the state that results.
 
 use std::collections::BTreeMap;
 
@@ -10,56 +10,55 @@ use super::attempt;
 use super::mark::Mark;
 use super::taken::Taken;
 
-/// An entry, as it was first applied anywhere.
+/// A log entry as it was first applied by any replica.
 #[derive(Debug)]
 pub(crate) struct Entry {
     pub(crate) log_id: LogId,
-    /// When any replica first had it applied: since then it can be seen.
+    /// Time of the first apply. Clients can observe the entry from then on.
     pub(crate) at: u64,
-    /// What every state must hash to behind it.
+    /// Expected state hash after this entry.
     pub(crate) hash: u64,
     batch: Option<Batch>,
 }
 
-/// How a reservation came about.
+/// The log index and outcome of a reservation attempt.
 #[derive(Clone, Debug)]
 pub(crate) struct Attempted {
     pub(crate) index: u64,
     pub(crate) outcome: Outcome,
 }
 
-/// What a value was, by the index since which it was that.
+/// The successive values of something, each with the log index at which it took effect.
 pub(crate) type Past<T> = Vec<(u64, T)>;
 
-/// The course of a shard.
+/// The reference log and state of a shard, indexed for the history checks.
 pub(crate) struct Course {
     own: Shard,
     entries: BTreeMap<u64, Entry>,
-    /// What became of attempts that got into the log, by the id that each brought: more than once, if what carried it
-    /// there was made twice.
+    /// Logged attempts by reservation id. An id has several if its request was sent more than once.
     pub(crate) attempted: BTreeMap<ReservationId, Vec<Attempted>>,
-    /// At which index things were done that somebody may be told of.
+    /// The log index of each write that can be acknowledged to a client.
     pub(crate) marks: BTreeMap<Mark, u64>,
     pub(crate) stocks: BTreeMap<ProductId, Past<Stock>>,
     pub(crate) reservations: BTreeMap<ReservationId, Past<ReservationStatus>>,
-    /// At which index orders came to be.
+    /// The log index at which each order was created.
     pub(crate) orders: BTreeMap<OrderId, u64>,
-    /// How many units each buyer has of each product, held or bought.
+    /// Held and purchased units per buyer and product.
     pub(crate) taken: Taken,
 }
 
-/// What an entry brought about.
+/// The effects of a newly applied entry.
 pub(crate) struct News<'a> {
     pub(crate) leader: raft::types::LeaderId,
     pub(crate) batch: &'a Batch,
     pub(crate) outcomes: Vec<Outcome>,
     pub(crate) events: Vec<Event>,
     pub(crate) touched: Vec<engine::view::ProductView>,
-    /// Who has more of something now than one may have.
+    /// Violations of the per-buyer limit.
     pub(crate) too_many: Vec<String>,
 }
 
-/// An entry that cannot be: why.
+/// A description of how an applied entry conflicts with the reference log.
 pub(crate) struct Impossible(pub(crate) String);
 
 impl Course {
@@ -76,23 +75,23 @@ impl Course {
         }
     }
 
-    /// The state that all replicas must come to.
+    /// Returns the state that all replicas must reach.
     pub(crate) fn own(&self) -> &Shard {
         &self.own
     }
 
-    /// The newest index that any replica has applied; 0 before there is one.
+    /// Returns the highest index that any replica has applied, or 0 if there is none.
     pub(crate) fn last(&self) -> u64 {
         self.entries.last_key_value().map_or(0, |(index, _)| *index)
     }
 
-    /// The newest index that any replica had applied at `time`.
+    /// Returns the highest index that any replica had applied at `time`.
     pub(crate) fn last_at(&self, time: u64) -> u64 {
         let mut known = self.entries.iter().rev().skip_while(|(_, entry)| entry.at > time);
         known.next().map_or(0, |(index, _)| *index)
     }
 
-    /// The first index of `from..=to` at which apply refused an attempt.
+    /// Returns the first index in `from..=to` at which the state machine refused the attempt.
     pub(crate) fn refused(&self, reservation: ReservationId, from: u64, to: u64) -> Option<u64> {
         let attempts = self.attempted.get(&reservation)?.iter();
         let mut refused = attempts.filter(|attempt| matches!(attempt.outcome, Outcome::Refused(_)));
@@ -103,7 +102,8 @@ impl Course {
         self.entries.get(&index)
     }
 
-    /// A replica has applied an entry. What it brought about, if no other had before.
+    /// Records that a replica applied an entry. Returns its effects if it has a batch and no replica applied
+    /// it before.
     pub(crate) fn applied(
         &mut self,
         now: u64,
@@ -116,18 +116,21 @@ impl Course {
             return if same {
                 Ok(None)
             } else {
-                Err(Impossible(format!("{} is {log_id} elsewhere", known.log_id)))
+                Err(Impossible(format!(
+                    "conflicting entries at one index: {} was applied first, then {log_id}",
+                    known.log_id
+                )))
             };
         }
         if let Some((last, _)) = self.entries.last_key_value().filter(|(last, _)| **last + 1 != index) {
             return Err(Impossible(format!(
-                "{log_id} is applied, and nobody has applied what follows {last}"
+                "{log_id} was applied, but no replica has applied the entry after {last}"
             )));
         }
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
         if let Some(batch) = batch {
             self.own.apply(batch, &mut outcomes, &mut events);
-            // Nobody carries them out here, and what has changed must not pile up.
+            // The reference copy runs no payment tasks. Discard the updates so that they do not accumulate.
             drop(self.own.take_changed_tasks());
         }
         let entry = Entry { log_id, at: now, hash: self.own.hash(), batch: batch.cloned() };
@@ -184,7 +187,7 @@ pub(super) fn remember<T: PartialEq>(past: &mut Past<T>, index: u64, value: T) {
     }
 }
 
-/// The first index of `from..=to` at which a value was one that fits.
+/// Returns the first index in `from..=to` at which the value satisfied `predicate`.
 pub(crate) fn first_fit<T>(past: &Past<T>, from: u64, to: u64, fits: impl Fn(&T) -> bool) -> Option<u64> {
     let before = past.partition_point(|(index, _)| *index <= from).saturating_sub(1);
     let fitting =

@@ -1,4 +1,4 @@
-//! What buyers asked, and what they were told.
+//! The history of client operations and their results.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -16,12 +16,13 @@ use crate::clock::Clock;
 use crate::machine::Said;
 use crate::story::Story;
 
-/// One send of an ask.
+/// One transmission of an operation. Each retry has its own record.
 #[derive(Clone, Debug)]
 pub(crate) struct Sent {
     pub(crate) shard: ShardId,
     pub(crate) ask: Ask,
-    /// When its caller asked, when it was at a node's machine, and when the caller heard.
+    /// Times at which the client sent the request, it reached the node's machine, and the client got a
+    /// result.
     pub(crate) asked: u64,
     reached: Option<u64>,
     pub(crate) heard: Option<u64>,
@@ -29,7 +30,7 @@ pub(crate) struct Sent {
 }
 
 impl Sent {
-    /// A send that was answered so.
+    /// Creates a completed record.
     #[cfg(test)]
     pub(super) fn told(ask: Ask, said: Said) -> Sent {
         Sent { shard: ShardId(0), ask, asked: 0, reached: Some(0), heard: Some(0), said: Some(said) }
@@ -42,12 +43,12 @@ impl Sent {
         }
     }
 
-    /// When it was at a node's machine, which may not have run just then.
+    /// Returns when the request reached the node's machine. A paused node reads it later.
     pub(super) fn reached(&self) -> Option<u64> {
         self.reached
     }
 
-    /// The id that it would give a reservation.
+    /// Returns the id of the reservation that this request would create.
     pub(crate) fn reservation(&self) -> Option<ReservationId> {
         attempt::asked(&self.ask).map(|reserve| reserve.reservation)
     }
@@ -59,7 +60,7 @@ impl Sent {
         }
     }
 
-    /// What its caller was told was done.
+    /// Returns the write that the response acknowledged, if any.
     pub(crate) fn mark(&self) -> Option<Mark> {
         match &self.ask {
             Ask::Command(command, _) => Mark::told(command, self.answer()?),
@@ -75,7 +76,7 @@ impl Sent {
     }
 }
 
-/// The history of all buyers.
+/// The operations of all clients.
 pub(crate) struct History {
     clock: Clock,
     story: Rc<Story>,
@@ -88,7 +89,7 @@ impl History {
         Rc::new(History { clock, story, watch, sends: RefCell::default() })
     }
 
-    /// Somebody asks; the number of the send.
+    /// Records that a client sent `op` and returns the record's id.
     pub(crate) fn asked(&self, shard: ShardId, ask: &Ask) -> usize {
         let now = self.clock.now();
         if let Some(reserve) = attempt::asked(ask) {
@@ -99,12 +100,12 @@ impl History {
         sends.len() - 1
     }
 
-    /// A node took in what somebody asks.
+    /// Records that the request reached a node's machine.
     pub(crate) fn reached(&self, number: usize) {
         self.sends.borrow_mut()[number].reached = Some(self.clock.now());
     }
 
-    /// Somebody heard. What is said of a reservation must be in the log by now.
+    /// Records the client's result and checks that an acknowledged write has already been applied.
     pub(crate) fn heard(&self, number: usize, node: u64, said: &Said) {
         let now = self.clock.now();
         self.story.trace_numbers(&[2, number as u64, node]);
@@ -119,7 +120,7 @@ impl History {
         }
     }
 
-    /// Checks the whole of it: I7 and I9.
+    /// Checks I7 and I9 over the full history.
     pub(crate) fn check(&self) {
         let sends = self.sends.borrow();
         let mut violations = keys::violations(&sends, &self.watch.borrow());
@@ -142,9 +143,9 @@ fn kind(said: &Said) -> &'static str {
     }
 }
 
-/// I3: what is acknowledged was applied somewhere, and so is on a majority's disks.
+/// Checks I3: an acknowledged write was applied by some replica, so it is durable on a quorum.
 fn unfounded(send: &Sent, watch: &Watch) -> Option<String> {
     let mark = send.mark()?;
     let is_known = watch.course(send.shard).marks.contains_key(&mark);
-    (!is_known).then(|| format!("I3: {mark:?} was acknowledged, and nobody has applied it"))
+    (!is_known).then(|| format!("I3: {mark:?} was acknowledged, but no replica has applied it"))
 }

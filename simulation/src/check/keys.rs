@@ -1,5 +1,7 @@
-//! I7: one key, one answer; another body under it is refused without effect; and a definite answer settles every earlier
-//! send of its key.
+//! Checks I7 for idempotency keys.
+//!
+//! A key has at most one effect and one successful response. A different body under the same key is refused
+//! without effect. Once a request is refused, no earlier request with the same key and body may be granted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +13,7 @@ use super::history::Sent;
 use super::mark::Mark;
 use super::watch::Watch;
 
-/// What is wrong with what was sent under keys.
+/// Returns the violations among requests that have an idempotency key.
 pub(super) fn violations(sends: &[Sent], watch: &Watch) -> Vec<String> {
     let mut by_scope: BTreeMap<(ShardId, String), Vec<&Sent>> = BTreeMap::new();
     for send in sends {
@@ -33,28 +35,28 @@ fn violations_of(sends: &[&Sent], marks: &BTreeMap<Mark, u64>) -> Vec<String> {
     let granted: Vec<&&Sent> = sends.iter().filter(is_granted).collect();
     let done: BTreeSet<Mark> = granted.iter().filter_map(|send| own(send)).collect();
     if done.len() > 1 {
-        violations.push(format!("did {done:?}"));
+        violations.push(format!("caused several writes: {done:?}"));
     }
     let told: BTreeSet<Mark> = sends.iter().filter_map(|send| send.mark()).collect();
     if told.len() > 1 {
-        violations.push(format!("was answered by {told:?}"));
+        violations.push(format!("was acknowledged with different writes: {told:?}"));
     }
     for granted in granted {
         violations.extend(sends.iter().filter_map(|send| contradiction(send, granted)));
     }
     let bodies: BTreeSet<String> = sends.iter().map(|send| body(send)).collect();
     if bodies.len() == 1 && sends.iter().any(|send| send.refusal() == Some(&Refusal::KeyReused)) {
-        violations.push(format!("was refused as used for something else, and was not: {bodies:?}"));
+        violations.push(format!("was refused as reused, but all its requests had the same body: {bodies:?}"));
     }
     violations
 }
 
-/// What speaks against a send, where another of its key was granted.
+/// Checks a request against the granted request with the same key.
 fn contradiction(send: &Sent, granted: &Sent) -> Option<String> {
     let is_same = body(send) == body(granted);
     if !is_same && send.mark().is_some() {
         return Some(format!(
-            "was answered {:?} to {}, and stands for {}",
+            "acknowledged {:?} for request {}, but was granted for request {}",
             send.mark(),
             body(send),
             body(granted)
@@ -63,14 +65,16 @@ fn contradiction(send: &Sent, granted: &Sent) -> Option<String> {
     let refusal = send.refusal().filter(|refusal| **refusal != Refusal::KeyReused)?;
     (is_same && send.reached() > granted.reached()).then(|| {
         format!(
-            "was granted by what arrived at {:?}, although what arrived at {:?} was refused: {refusal:?}",
+            "was granted for the request that arrived at {:?}, although the later one at {:?} was refused: \
+             {refusal:?}",
             granted.reached(),
             send.reached()
         )
     })
 }
 
-/// What a send leaves in the log if it is done, and no other of its key.
+/// Returns the write that this request would cause. Its id distinguishes the request from others with the
+/// same key.
 pub(super) fn own(send: &Sent) -> Option<Mark> {
     match &send.ask {
         Ask::Command(Command::AdjustStock(adjust), _) => Some(Mark::Adjusted(adjust.id)),
@@ -80,7 +84,7 @@ pub(super) fn own(send: &Sent) -> Option<Mark> {
     }
 }
 
-/// What is asked for, but for the ids that each send makes.
+/// Describes the request's body, without the ids that differ between retries.
 fn body(send: &Sent) -> String {
     match &send.ask {
         Ask::Command(Command::AdjustStock(adjust), _) => format!("{} of {}", adjust.delta, adjust.product),

@@ -1,11 +1,13 @@
-//! I9: the history is linearizable, checked with the log as the witness.
+//! Checks I9: the history is linearizable, using the log as a witness.
 //!
-//! What changes a shard stands in its log, so the log's order must be the order in which changes took effect; what only
-//! looks (a question, a refusal that is in no log) must have looked at a state between two entries. A history is
-//! linearizable by this order if every look can be placed at an index that is no smaller than that of anything whose
-//! caller had heard before the looker asked, and that some replica had applied by the time the looker heard. To take the
-//! smallest such index each time is best: it constrains later looks the least. With the order of changes given, this is
-//! exact, and costs O(n log n); without it the question is NP-complete (Gibbons and Korach, 1997).
+//! Every write is in the log, so the log fixes the order of writes. A read (a query, or a refusal that was
+//! not logged) must observe the state at some log index. That index must be at least the index of every
+//! operation that completed before the read was invoked, and some replica must have applied it by the time
+//! the read completed. Choosing the smallest valid index is optimal because it constrains later reads the
+//! least.
+//!
+//! Given the write order, this check is exact and takes O(n log n). Without it, the problem is NP-complete
+//! (Gibbons and Korach, 1997).
 
 use engine::command::Reserve;
 use engine::{Answer, Command, ProductId, Query, Refusal, ReservationId, ShardId};
@@ -16,25 +18,25 @@ use super::course::{Course, first_fit};
 use super::history::Sent;
 use super::watch::Watch;
 
-/// What a send says of the order: at which index it took effect, or what it saw.
+/// The constraint that an operation's result places on its position in the log.
 enum Effect<'a> {
-    /// It took effect with this entry.
+    /// A write that took effect at this index.
     At(u64),
-    /// It saw a state in which this product had fewer units available.
+    /// The product had fewer than this many units available.
     SoldOut(&'a ProductId, u32),
-    /// It saw a state in which the buyer had so many units that these and those made more than the limit.
+    /// The buyer's units plus the requested quantity exceeded this limit.
     Limit(&'a Reserve, u32),
-    /// It saw a state in which something was not there that is since this index; or never is.
+    /// The object did not exist. It is created at this index, or never.
     Absent(Option<u64>),
-    /// It saw this stock.
+    /// The product had this stock.
     Stock(&'a ProductId, engine::Stock),
-    /// It saw a reservation like this.
+    /// The reservation had this status.
     Reservation(ReservationId, engine::view::ReservationStatus),
-    /// It says nothing that is checked here.
+    /// The result places no constraint that is checked here.
     Nothing,
 }
 
-/// What contradicts the order of the logs.
+/// Returns the operations that are inconsistent with the log order.
 pub(crate) fn violations(sends: &[Sent], watch: &Watch) -> Vec<String> {
     watch.courses().flat_map(|(shard, course)| of_shard(shard, course, sends)).collect()
 }
@@ -46,7 +48,7 @@ fn of_shard(shard: ShardId, course: &Course, sends: &[Sent]) -> Vec<String> {
         moments.push((send.asked, false, number, send));
         moments.push((send.heard.unwrap_or(send.asked), true, number, send));
     }
-    // Of one millisecond, whoever asks did so before anybody heard: nothing is concluded from a tie.
+    // Within a millisecond, invocations sort before completions, so tied operations count as concurrent.
     moments.sort_by_key(|(at, hears, number, _)| (*at, *hears, *number));
     let (mut known, mut floors, mut violations) = (0, std::collections::BTreeMap::new(), Vec::new());
     for (at, hears, number, send) in moments {
@@ -59,7 +61,8 @@ fn of_shard(shard: ShardId, course: &Course, sends: &[Sent]) -> Vec<String> {
             Ok(Some(index)) => known = known.max(index),
             Ok(None) => {}
             Err(why) => violations.push(format!(
-                "I9: shard {shard}, asked at {} and heard at {at}: {why}, at no index from {floor} to {}",
+                "I9: shard {shard}, invoked at {} and completed at {at}: {why}, which matches no index from \
+                 {floor} to {}",
                 send.asked,
                 course.last_at(at)
             )),
@@ -68,11 +71,11 @@ fn of_shard(shard: ShardId, course: &Course, sends: &[Sent]) -> Vec<String> {
     violations
 }
 
-/// The smallest index at which a send can have taken effect; nothing if it says nothing.
+/// Returns the smallest index at which the operation can take effect, or `None` if it is unconstrained.
 fn place(course: &Course, send: &Sent, from: u64, to: u64) -> Result<Option<u64>, String> {
     let found = match effect(course, send) {
         Effect::Nothing => return Ok(None),
-        // Done under this key by an earlier send, it stands where that one took effect.
+        // No lower bound: a replayed response refers to the write of an earlier request with the same key.
         Effect::At(index) => (index <= to).then_some(index),
         Effect::SoldOut(product, quantity) => course
             .stocks
@@ -93,14 +96,15 @@ fn place(course: &Course, send: &Sent, from: u64, to: u64) -> Result<Option<u64>
             course.reservations.get(&id).and_then(|past| first_fit(past, from, to, |status| *status == seen))
         }
     };
-    // Or apply refused it, in the middle of an entry.
+    // The state machine may also have refused the attempt partway through an entry, in a state that no index
+    // shows.
     let refused = send.refusal().and(send.reservation()).and_then(|id| course.refused(id, from, to));
     found
         .into_iter()
         .chain(refused)
         .min()
         .map(Some)
-        .ok_or_else(|| format!("{:?} was answered {:?}", send.ask, send.said))
+        .ok_or_else(|| format!("{:?} returned {:?}", send.ask, send.said))
 }
 
 fn effect<'a>(course: &Course, send: &'a Sent) -> Effect<'a> {
@@ -130,7 +134,11 @@ fn effect<'a>(course: &Course, send: &'a Sent) -> Effect<'a> {
     }
 }
 
-/// Since when what is asked for is there. Everybody asks for what is theirs, and nothing is forgotten for a day.
+/// Returns the index at which the target of `op` was created: `Some(None)` if it never was, and `None` if
+/// this kind of operation is not checked.
+///
+/// There is no other cause of "not found": clients request only their own objects, and records are retained
+/// for a day.
 fn absent(course: &Course, ask: &Ask) -> Option<Option<u64>> {
     let product = |id| course.stocks.get(id).and_then(|past| past.first()).map(|(index, _)| *index);
     let reservation = |id| course.reservations.get(id).and_then(|past| past.first()).map(|(index, _)| *index);
@@ -175,7 +183,7 @@ mod tests {
             reservation: reservation(),
             order: OrderId::new(ShardId(0), 1, 1),
             product: product.clone(),
-            buyer: "ann".parse().expect("a buyer's id"),
+            buyer: "ann".parse().expect("valid buyer id"),
             quantity,
             metadata: Default::default(),
             reference: None,
@@ -183,14 +191,14 @@ mod tests {
         })
     }
 
-    /// A course in which a product is put (2), all of it that one may have is reserved (3), and cancelled (4); and the
-    /// product.
+    /// Returns a product and a shard that creates it (index 2), reserves the per-buyer maximum (3) and
+    /// cancels that (4).
     fn course() -> (Course, ProductId) {
         let shelf = Shelf::of(&Chance::new(1), 1, false);
         let mut put = shelf.products[0].put.clone();
         (put.description.stock, put.description.max_per_buyer) = (9, 2);
         let product = put.product.clone();
-        let buyer = Some("ann".parse().expect("a buyer's id"));
+        let buyer = Some("ann".parse().expect("valid buyer id"));
         let commands = [
             Command::Found(Found { secret: [7; 16] }),
             Command::PutProduct(Box::new(put)),
@@ -203,7 +211,7 @@ mod tests {
             let batch =
                 Batch { now: LogTime(index), rules: INITIAL_RULES, proposals: vec![Proposal::of(command)] };
             let Ok(Some(news)) = course.applied(index, log_id, Some(&batch)) else {
-                panic!("{index} is new")
+                panic!("entry {index} was not accepted as new")
             };
             assert!(matches!(news.outcomes[..], [engine::Outcome::Done(_)]), "{:?}", news.outcomes);
         }
@@ -219,11 +227,14 @@ mod tests {
         let (course, product) = course();
         let look = refused(Ask::Query(Query::Reservation(reservation(), None)), Refusal::NotFound);
         assert_eq!(place(&course, &look, 2, 4), Ok(Some(2)));
-        assert!(place(&course, &look, 3, 4).is_err(), "it was known to be there");
+        assert!(place(&course, &look, 3, 4).is_err(), "the reservation exists from index 3");
         let look = refused(Ask::Query(Query::Product(product)), Refusal::NotFound);
         assert_eq!(place(&course, &look, 1, 4), Ok(Some(1)));
         assert!(place(&course, &look, 2, 4).is_err());
-        let never = refused(Ask::Query(Query::Product("no.such".parse().expect("an id"))), Refusal::NotFound);
+        let never = refused(
+            Ask::Query(Query::Product("no.such".parse().expect("valid product id"))),
+            Refusal::NotFound,
+        );
         assert_eq!(place(&course, &never, 4, 4), Ok(Some(4)));
     }
 
@@ -235,8 +246,8 @@ mod tests {
             refused(Ask::Command(reserve(&product, quantity), None), refusal)
         };
         assert_eq!(place(&course, &of(1), 1, 3), Ok(Some(3)));
-        assert!(place(&course, &of(1), 1, 2).is_err(), "not yet");
-        assert!(place(&course, &of(1), 4, 4).is_err(), "not any more");
-        assert_eq!(place(&course, &of(3), 1, 1), Ok(Some(1)), "more than anybody may have");
+        assert!(place(&course, &of(1), 1, 2).is_err(), "the buyer holds nothing before index 3");
+        assert!(place(&course, &of(1), 4, 4).is_err(), "the hold was cancelled at index 4");
+        assert_eq!(place(&course, &of(3), 1, 1), Ok(Some(1)), "the quantity alone exceeds the limit");
     }
 }

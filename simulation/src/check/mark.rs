@@ -1,23 +1,23 @@
-//! Marks: what a definite yes must have left in the log.
+//! Identifies writes, so that acknowledgements can be matched with log entries.
 
 use engine::{AdjustmentId, Answer, Command, Done, RefundId, ReservationId};
 
 use super::attempt::wanted;
 
-/// What was done, by what it is known by.
+/// The kind and id of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Mark {
     Reserved(ReservationId),
     Cancelled(ReservationId),
     Confirmed(ReservationId),
-    /// A try to pay by the provider began.
+    /// The start of a numbered payment attempt at the provider.
     Paying(ReservationId, u8),
     Refunded(RefundId),
     Adjusted(AdjustmentId),
 }
 
 impl Mark {
-    /// What a command left that came to this.
+    /// Returns the write that a successfully applied command made.
     pub(super) fn left(command: &Command, done: &Done) -> Option<Mark> {
         if let Some(reserve) = wanted(command) {
             return Some(Mark::Reserved(reserve.reservation));
@@ -32,7 +32,7 @@ impl Mark {
         }
     }
 
-    /// What whoever asked was told was done.
+    /// Returns the write that a response acknowledges.
     pub(super) fn told(command: &Command, answer: &Answer) -> Option<Mark> {
         match (command, answer) {
             (Command::Reserve(_) | Command::Purchase(_), Answer::Reservation(view)) => {

@@ -1,4 +1,6 @@
-//! What must hold, and the watch that sees to it: as the world goes on, and of the whole history at its end.
+//! Invariant checks, run after each applied entry and over the full history at the end of a run.
+//!
+//! The invariants I1 to I12 are listed in `docs/reliability.md`.
 
 mod attempt;
 mod course;

@@ -1,4 +1,4 @@
-//! I4 and I5: nobody is charged twice, and money and orders go together; by the bank's own books.
+//! Checks I4 and I5 against the provider's ledger: no reservation is charged twice, and charges match orders.
 
 use std::collections::BTreeMap;
 
@@ -6,14 +6,13 @@ use engine::view::{Capture, OrderStatus, OrderView};
 use engine::{Event, Fact, OrderId};
 use simulator::{Audit, AuditedIntent, IntentStatus, RefundStatus};
 
-/// All orders, as they are by now.
+/// The latest state of every order.
 #[derive(Debug, Default)]
 pub(crate) struct Money {
     orders: BTreeMap<OrderId, OrderView>,
 }
 
 impl Money {
-    /// Takes in what happened.
     pub(crate) fn happened(&mut self, events: &[Event]) {
         for event in events {
             if let Fact::Order(view) = &event.fact {
@@ -22,7 +21,7 @@ impl Money {
         }
     }
 
-    /// What is wrong when all is settled.
+    /// Compares the orders with `ledger`. Call this only after all payments have settled.
     pub(crate) fn violations(&self, books: &Audit) -> Vec<String> {
         let mut violations = charged_twice(books);
         let paid: Vec<&OrderView> =
@@ -30,30 +29,33 @@ impl Money {
         let by_payment: BTreeMap<&str, &OrderView> =
             paid.iter().map(|order| (payment(order), *order)).collect();
         if by_payment.len() != paid.len() {
-            violations.push("I5: two orders are paid by one charge".to_owned());
+            violations.push("I5: two orders share one charge".to_owned());
         }
         for account in &books.accounts {
-            violations.extend(account.totals.violations.iter().map(|what| format!("the bank: {what}")));
+            violations.extend(account.totals.violations.iter().map(|what| format!("provider: {what}")));
         }
         for intent in intents(books) {
             if intent.status == IntentStatus::RequiresCapture {
-                violations.push(format!("I5: money is on hold when all is settled: {intent:?}"));
+                violations.push(format!(
+                    "I5: authorization is still uncaptured after payments settled: {intent:?}"
+                ));
             }
             if net(intent) > 0 && !by_payment.contains_key(intent.id.as_str()) {
-                violations.push(format!("I5: charged, and there is no order: {intent:?}"));
+                violations.push(format!("I5: charge without an order: {intent:?}"));
             }
         }
         for order in paid {
             let intent = intents(books).find(|intent| intent.id == payment(order));
             if !intent.is_some_and(|intent| agree(order, intent)) {
-                violations.push(format!("I5: an order is not what was charged: {order:?}, {intent:?}"));
+                violations.push(format!("I5: order does not match its charge: {order:?}, {intent:?}"));
             }
         }
         violations
     }
 }
 
-/// I4: at most one charge of a reservation was captured and not given back, and there is none of nobody.
+/// Checks I4: a reservation has at most one charge that is captured and not fully refunded, and every such
+/// charge belongs to a reservation.
 pub(crate) fn charged_twice(books: &Audit) -> Vec<String> {
     let mut charged: BTreeMap<Option<&String>, Vec<&AuditedIntent>> = BTreeMap::new();
     for intent in intents(books).filter(|intent| net(intent) > 0) {
@@ -62,11 +64,13 @@ pub(crate) fn charged_twice(books: &Audit) -> Vec<String> {
     charged
         .into_iter()
         .filter(|(reservation, intents)| reservation.is_none() || intents.len() > 1)
-        .map(|(reservation, intents)| format!("I4: for {reservation:?} were charged {intents:?}"))
+        .map(|(reservation, intents)| {
+            format!("I4: duplicate or unattributed charges for reservation {reservation:?}: {intents:?}")
+        })
         .collect()
 }
 
-/// Whether something will still happen to money by itself.
+/// Returns whether the ledger has no uncaptured authorizations and no pending refunds.
 pub(crate) fn is_settled(books: &Audit) -> bool {
     intents(books).all(|intent| {
         let pending = intent.refunds.iter().any(|refund| refund.status == RefundStatus::Pending);
@@ -78,7 +82,7 @@ fn intents(books: &Audit) -> impl Iterator<Item = &AuditedIntent> {
     books.accounts.iter().flat_map(|account| &account.intents)
 }
 
-/// What the shop has of an intent.
+/// Returns the amount that was captured and not refunded.
 fn net(intent: &AuditedIntent) -> i64 {
     intent.captured - intent.refunded
 }

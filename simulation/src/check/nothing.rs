@@ -1,4 +1,5 @@
-//! I7: whoever is told that nothing happened can rely on it, and buy elsewhere.
+//! Checks I7 for "not executed" errors: the request must have had no effect, so that the buyer can safely buy
+//! elsewhere.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use super::mark::Mark;
 use super::watch::Watch;
 use crate::machine::Said;
 
-/// What was done, by the logs, although all who asked for it were told that nothing happened.
+/// Returns the writes that were applied although every request for them was reported as not executed.
 pub(super) fn violations(sends: &[Sent], watch: &Watch) -> Vec<String> {
     denied(sends, |shard, mark| watch.course(shard).marks.contains_key(mark))
 }
@@ -26,7 +27,9 @@ fn denied(sends: &[Sent], is_done: impl Fn(ShardId, &Mark) -> bool) -> Vec<Strin
         sends.iter().all(|send| was_told_nothing(send)) && is_done(*shard, mark)
     });
     denied
-        .map(|((_, mark), _)| format!("I7: {mark:?} was done, and its caller told that nothing happened"))
+        .map(|((_, mark), _)| {
+            format!("I7: {mark:?} was applied, but was reported to the client as not executed")
+        })
         .collect()
 }
 
@@ -45,9 +48,9 @@ mod tests {
     fn told(unsettled: Unsettled) -> Sent {
         let adjust = AdjustStock {
             id: AdjustmentId([1; 16]),
-            product: "shoe".parse().expect("an id"),
+            product: "shoe".parse().expect("valid product id"),
             delta: 1,
-            reason: "found one".parse().expect("a reason"),
+            reason: "found one".parse().expect("valid reason"),
         };
         Sent::told(Ask::Command(Command::AdjustStock(adjust), None), Said::Unsettled(unsettled))
     }

@@ -1,4 +1,5 @@
-//! I11: within a leadership, units of a product are granted in the order in which the leader received the attempts.
+//! Checks I11: within a leader term, units of a product are granted in the order in which the leader received
+//! the attempts.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,7 @@ use raft::shard::request::{Leadership, Request};
 use super::attempt;
 use super::course::News;
 
-/// When attempts came to leaders, and the last that was granted.
+/// The arrival order of attempts at each leader, and the position of the last attempt granted per product.
 #[derive(Debug, Default)]
 pub(crate) struct Order {
     count: u64,
@@ -17,7 +18,7 @@ pub(crate) struct Order {
 }
 
 impl Order {
-    /// Requests came to a node.
+    /// Records the arrival order of the attempts that are addressed to `node` as leader.
     pub(crate) fn arrived<'a>(
         &mut self,
         node: u64,
@@ -33,7 +34,7 @@ impl Order {
         }
     }
 
-    /// What an entry granted, in its order.
+    /// Checks that an entry's grants follow arrival order.
     pub(crate) fn violations(&mut self, shard: ShardId, news: &News<'_>) -> Vec<String> {
         let leadership = Leadership::from(news.leader);
         let mut violations = Vec::new();
@@ -44,14 +45,16 @@ impl Order {
             let arrivals = self.arrived.get(&(shard, leadership, reserve.reservation));
             let Some(arrivals) = arrivals else {
                 let id = reserve.reservation;
-                violations.push(format!("I11: {id} was granted in {leadership:?}, to which it never came"));
+                violations.push(format!(
+                    "I11: {id} was granted in {leadership:?}, but that leader never received it"
+                ));
                 continue;
             };
             let last = self.granted.entry((shard, leadership, reserve.product.clone())).or_default();
             match arrivals.iter().find(|arrival| **arrival > *last) {
                 Some(arrival) => *last = *arrival,
                 None => violations.push(format!(
-                    "I11: {} of {} was granted behind one that came later, in {leadership:?}",
+                    "I11: {} of {} was granted after an attempt that arrived later, in {leadership:?}",
                     reserve.reservation, reserve.product
                 )),
             }

@@ -1,47 +1,49 @@
-//! I6: no hold ends early by more than a thousandth of its length, in the world's time, nor late by more than a second
-//! while all is well.
+//! Checks I6: measured in virtual time, no hold expires early by more than 0.1% of its duration, or late by
+//! more than a second while the cluster is healthy.
 //!
-//! A new leader learns from others what time it is, and cannot tell how long their words were under way: so where links are
-//! slow, holds that see two elections may end early by as much, there and back. A wall clock that is wrong excuses nothing.
+//! A new leader gets the time from other nodes and cannot tell how long their messages were delayed. On slow
+//! links, a hold that spans two elections may therefore expire early by up to one round trip. A wrong wall
+//! clock earns no extra tolerance.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::view::{ReservationStatus, ReservationView};
 use engine::{Event, Fact, ReservationId};
 
-/// How much late a hold may end while all is well, in milliseconds, beside a thousandth of its length.
+/// Maximum lateness in a healthy cluster, in addition to 0.1% of the hold's duration.
 const LATE_MAX: u64 = 1_000;
-/// How long all must have been well for that: until a leader is there, and its clock is anchored.
+/// How long the cluster must be healthy before lateness is checked: enough to elect a leader and anchor its
+/// clock.
 const WELL_FOR: u64 = 3_000;
-/// What rounding to milliseconds may come to, with a message under way.
+/// Tolerance for rounding to milliseconds and for one message delay.
 const ROUNDING: u64 = 5;
 
-/// When holds began.
+/// The timing of every hold.
 #[derive(Debug, Default)]
 pub(crate) struct Punctual {
-    /// When whoever wants it asked for the first time.
+    /// When the client first requested each hold.
     asked: BTreeMap<ReservationId, u64>,
-    /// When any replica first had it applied.
+    /// When a replica first applied each hold.
     begun: BTreeMap<ReservationId, u64>,
-    /// Those that are being paid.
+    /// Reservations with a payment in progress.
     paying: BTreeSet<ReservationId>,
-    /// When a payment last came to nothing, and the hold went on.
+    /// When each reservation last returned to `Held` after a failed payment.
     resumed: BTreeMap<ReservationId, u64>,
-    /// How long words were under way, at worst, in milliseconds.
+    /// Largest message delay that a fault has allowed so far, in milliseconds.
     pub(crate) slowest: u64,
-    /// Since when nothing is wrong; nothing while something is.
+    /// Start of the current fault-free period, or `None` during a fault.
     pub(crate) well_since: Option<u64>,
-    /// How many were looked at for being late.
+    /// Number of holds that were checked for lateness.
     pub(crate) timed: u64,
 }
 
 impl Punctual {
-    /// Somebody asks for a hold, and will keep asking under the same id or another.
+    /// Records a request for a hold. Retries with the same id keep the first time.
     pub(crate) fn asked(&mut self, reservation: ReservationId, now: u64) {
         self.asked.entry(reservation).or_insert(now);
     }
 
-    /// Takes in what was applied at `now`.
+    /// Processes events applied at `now` and returns any violations.
     pub(crate) fn violations(&mut self, now: u64, events: &[Event]) -> Vec<String> {
         let mut violations = Vec::new();
         for event in events {
@@ -70,20 +72,20 @@ impl Punctual {
         let (id, lasted) = (view.id, now - asked);
         if lasted + slack + 2 * self.slowest < length {
             return Some(format!(
-                "I6: hold {id} of {length} ms ended after {lasted} ms since it was asked for"
+                "I6: hold {id} of {length} ms expired early, {lasted} ms after it was requested"
             ));
         }
         if self.paying.contains(&view.id) {
-            // The end of a payment is not the hold's.
+            // During a payment, the payment's deadline applies instead of the hold's.
             return None;
         }
         let begun = *self.begun.get(&view.id)?;
-        // A payment may have come to nothing when the hold was over already.
+        // A payment may fail after the hold's original deadline.
         let due = (begun + length).max(self.resumed.get(&view.id).copied().unwrap_or_default());
         let was_well = self.well_since.is_some_and(|since| since + WELL_FOR <= due);
         self.timed += u64::from(was_well);
         let late = now.saturating_sub(due);
         (was_well && late > LATE_MAX + slack)
-            .then(|| format!("I6: hold {id} of {length} ms ended {late} ms late, while all was well"))
+            .then(|| format!("I6: hold {id} of {length} ms expired {late} ms late in a healthy cluster"))
     }
 }

@@ -1,5 +1,5 @@
-//! I12: no buyer has more of a product than one may have; counted from what reservations and orders came to, not from what
-//! the shard counts.
+//! Checks I12: no buyer exceeds a product's per-buyer limit. Units are counted from reservation and order
+//! events, independently of the shard's counters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,21 +8,21 @@ use engine::{BuyerId, Event, Fact, OrderId, ProductId, ReservationId};
 
 use super::course::{Past, remember};
 
-/// How many units each buyer has of each product, held or bought, and had.
+/// The history of held and purchased units per product and buyer.
 #[derive(Debug, Default)]
 pub(crate) struct Taken {
     units: BTreeMap<(ProductId, BuyerId), Past<u64>>,
-    /// The reservations whose units count.
+    /// Reservations whose units count towards the limit.
     counted: BTreeSet<ReservationId>,
-    /// Orders whose units go back once all of their money is back, and those that did.
+    /// Orders that restock once they are fully refunded, and orders that have restocked.
     returning: BTreeSet<OrderId>,
     returned: BTreeSet<OrderId>,
-    /// Who has more or less since it was last looked.
+    /// Entries of `units` that changed since the last check.
     touched: BTreeSet<(ProductId, BuyerId)>,
 }
 
 impl Taken {
-    /// Takes in what happened at `index`.
+    /// Processes an event of the entry at `index`.
     pub(super) fn happened(&mut self, index: u64, event: &Event) {
         match &event.fact {
             Fact::Reservation(view) => self.moved(index, view),
@@ -42,7 +42,7 @@ impl Taken {
         }
     }
 
-    /// What is bought goes on counting until it is given back.
+    /// Releases an order's units when it restocks. Until then, purchased units count towards the limit.
     fn undone(&mut self, index: u64, order: &OrderView) {
         let is_over = order.status == OrderStatus::Cancelled || order.refunded >= order.price.amount;
         let returns = order.status == OrderStatus::Cancelled || self.returning.contains(&order.id);
@@ -61,20 +61,19 @@ impl Taken {
         self.touched.insert(whose);
     }
 
-    /// Who has more than one may have, of those whose units changed since this was last asked.
+    /// Checks the buyers whose units changed since the last call.
     pub(super) fn violations(&mut self, products: &[ProductView]) -> Vec<String> {
         let touched = std::mem::take(&mut self.touched);
         let too_many = touched.into_iter().filter_map(|(product, buyer)| {
             let limit = products.iter().find(|view| view.id == product)?.description.max_per_buyer;
             let units = self.units_of(&product, &buyer)?.last()?.1;
-            (units > u64::from(limit)).then(|| {
-                format!("I12: {buyer} has {units} units of {product}, of which one may have {limit}")
-            })
+            (units > u64::from(limit))
+                .then(|| format!("I12: {buyer} has {units} units of {product}, but the limit is {limit}"))
         });
         too_many.collect()
     }
 
-    /// How many units a buyer had of a product; nothing if never any.
+    /// Returns the history of a buyer's units of a product, or `None` if the buyer never had any.
     pub(super) fn units_of(&self, product: &ProductId, buyer: &BuyerId) -> Option<&Past<u64>> {
         self.units.get(&(product.clone(), buyer.clone()))
     }
@@ -92,10 +91,10 @@ mod tests {
         let id = ReservationId::new(ShardId(0), 1, number);
         let view = ReservationView {
             id,
-            product: "thing0.a".parse().expect("a product's id"),
-            buyer: "ann".parse().expect("a buyer's id"),
+            product: "thing0.a".parse().expect("valid product id"),
+            buyer: "ann".parse().expect("valid buyer id"),
             quantity: 2,
-            price: Money { amount: 200, currency: "usd".parse().expect("a currency") },
+            price: Money { amount: 200, currency: "usd".parse().expect("valid currency") },
             metadata: Default::default(),
             reference: None,
             status,
@@ -129,7 +128,7 @@ mod tests {
         assert_eq!(violations(1, 1, ReservationStatus::Held), 0);
         assert_eq!(violations(2, 1, ReservationStatus::Expired), 0);
         assert_eq!(violations(3, 2, ReservationStatus::Held), 0);
-        assert_eq!(violations(4, 2, ReservationStatus::Paid), 0, "it counts once");
+        assert_eq!(violations(4, 2, ReservationStatus::Paid), 0, "a paid hold counts only once");
         assert_eq!(violations(5, 3, ReservationStatus::Held), 1);
     }
 }

@@ -1,5 +1,5 @@
-//! I1 and I2: never oversold, and no unit appears or goes astray; counted from what reservations came to, not from the
-//! counters that the shard keeps.
+//! Checks I1 and I2: stock is never oversold, and no unit is created or lost. Units are counted from events,
+//! independently of the shard's counters.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +8,11 @@ use engine::view::{
 };
 use engine::{Event, Fact, OrderId, ProductId, ProductStatus, ReservationId};
 
-/// The units of all products, counted reservation by reservation.
+/// Held and sold units per product, derived from reservation, order and refund events.
 #[derive(Debug, Default)]
 pub(crate) struct Units {
     reservations: BTreeMap<ReservationId, ReservationStatus>,
-    /// Orders whose units go back on sale once all of their money is back, and whether they did.
+    /// Orders that restock once they are fully refunded, and whether each has restocked.
     returning: BTreeMap<OrderId, bool>,
     products: BTreeMap<ProductId, Counted>,
 }
@@ -24,7 +24,7 @@ struct Counted {
 }
 
 impl Units {
-    /// Takes in what happened, and then looks at the products that were touched.
+    /// Processes `events`, then checks the stock of the `touched` products.
     pub(crate) fn violations(&mut self, events: &[Event], touched: &[ProductView]) -> Vec<String> {
         let mut violations = Vec::new();
         for event in events {
@@ -54,17 +54,20 @@ impl Units {
             ReservationStatus::Expired | ReservationStatus::Cancelled => {}
         }
         let was_final = before.filter(|before| !before.is_live() && *before != view.status);
-        was_final.map(|before| format!("I6: reservation {} was {before:?} and is {:?}", view.id, view.status))
+        was_final.map(|before| {
+            format!("I6: reservation {} changed from final status {before:?} to {:?}", view.id, view.status)
+        })
     }
 
-    /// Units go back with money, if they were to.
+    /// Marks the order for restocking if a successful refund requests it.
     fn given_back(&mut self, refund: &RefundView) {
         if refund.restock && refund.status == RefundStatus::Succeeded {
             self.returning.entry(refund.order).or_insert(false);
         }
     }
 
-    /// Units of an order go back once: with its money, or since that could not be taken.
+    /// Restocks an order's units once: after a full refund with restocking, or after a failed capture cancels
+    /// the order.
     fn undone(&mut self, order: &OrderView) {
         if order.status == OrderStatus::Cancelled {
             self.returning.entry(order.id).or_insert(false);
@@ -88,11 +91,11 @@ impl Units {
         let adds_up = stock.available + stock.held + stock.sold == stock.total;
         let agrees = stock.held == counted.held && stock.sold == counted.sold;
         (oversold || !adds_up || !agrees).then(|| {
-            format!("I1/I2: product {} has {stock:?}, and its reservations come to {counted:?}", view.id)
+            format!("I1/I2: product {} has {stock:?}, but its reservations add up to {counted:?}", view.id)
         })
     }
 
-    /// Reservations that are not final.
+    /// Returns the reservations that are not in a final status.
     pub(crate) fn live(&self) -> impl Iterator<Item = ReservationId> + '_ {
         self.reservations.iter().filter(|(_, status)| status.is_live()).map(|(id, _)| *id)
     }

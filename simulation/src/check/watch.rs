@@ -1,4 +1,4 @@
-//! The watch: is told what every replica does, and checks it at once.
+//! Observes every replica and checks invariants as entries and snapshots are applied.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,10 +17,10 @@ use super::units::Units;
 use crate::clock::{Clock, EPOCH};
 use crate::story::Story;
 
-/// How many violations are kept: the first ones tell the most.
+/// Maximum number of violations kept. The first ones are the most informative.
 const KEPT: usize = 20;
 
-/// The watch.
+/// The online invariant checker, which also collects the run's violations.
 pub(crate) struct Watch {
     clock: Clock,
     story: Rc<Story>,
@@ -29,7 +29,7 @@ pub(crate) struct Watch {
     order: Order,
     pub(crate) punctual: Punctual,
     pub(crate) money: Money,
-    /// How far each replica is, since its process began.
+    /// The last entry that each replica has applied in its current process.
     positions: BTreeMap<(u64, ShardId), LogId>,
     violations: Vec<String>,
 }
@@ -50,7 +50,6 @@ impl Watch {
         }
     }
 
-    /// Something is not as it must be.
     pub(crate) fn violated(&mut self, what: String) {
         self.story.tell(format_args!("VIOLATION {what}"));
         if self.violations.len() < KEPT {
@@ -63,24 +62,24 @@ impl Watch {
     }
 
     pub(crate) fn course(&self, shard: ShardId) -> &Course {
-        self.courses.get(&shard).expect("there is a course for each shard")
+        self.courses.get(&shard).expect("every shard has a reference copy")
     }
 
     pub(crate) fn courses(&self) -> impl Iterator<Item = (ShardId, &Course)> {
         self.courses.iter().map(|(shard, course)| (*shard, course))
     }
 
-    /// Reservations that are not final yet.
+    /// Returns the reservations that are not in a final status.
     pub(crate) fn live(&self) -> impl Iterator<Item = ReservationId> + '_ {
         self.units.values().flat_map(Units::live)
     }
 
-    /// How far a replica is, since its process began.
+    /// Returns the last entry that a replica has applied in its current process.
     pub(crate) fn position(&self, node: u64, shard: ShardId) -> Option<LogId> {
         self.positions.get(&(node, shard)).copied()
     }
 
-    /// A process begins: its replicas begin wherever what they kept ends.
+    /// Forgets a node's applied positions, because a new process resumes from its durable state.
     pub(crate) fn began(&mut self, node: u64) {
         self.positions.retain(|(of, _), _| *of != node);
     }
@@ -100,10 +99,12 @@ impl Watch {
         if let Some(before) = self.positions.insert((node, shard), log_id)
             && before.index + 1 != log_id.index
         {
-            self.violated(format!("I8: node {node} applied {log_id} of shard {shard} behind {before}"));
+            self.violated(format!(
+                "I8: node {node} applied {log_id} of shard {shard} directly after {before}"
+            ));
         }
         let batch = entry.batch.as_ref().map(|numbered| &numbered.batch);
-        let course = self.courses.get_mut(&shard).expect("there is a course for each shard");
+        let course = self.courses.get_mut(&shard).expect("every shard has a reference copy");
         let mut violations = Vec::new();
         match course.applied(now, log_id, batch) {
             Err(Impossible(why)) => violations.push(format!("I3/I8: node {node}, shard {shard}: {why}")),
@@ -112,10 +113,10 @@ impl Watch {
                 self.story.count("entries with commands");
                 let behind = i128::from(EPOCH + now) - i128::from(news.batch.now.0);
                 self.story.tell(format_args!(
-                    "shard {shard} {log_id}, {behind} ms behind: {}",
+                    "shard {shard} {log_id}, log time lag {behind} ms: {}",
                     Told(&news.outcomes)
                 ));
-                let units = self.units.get_mut(&shard).expect("units are counted for each shard");
+                let units = self.units.get_mut(&shard).expect("every shard has an inventory check");
                 violations.extend(units.violations(&news.events, &news.touched));
                 violations.extend(self.order.violations(shard, &news));
                 violations.extend(self.punctual.violations(now, &news.events));
@@ -125,20 +126,19 @@ impl Watch {
         }
         let known = self.course(shard).entry(log_id.index).map(|entry| entry.hash);
         violations.extend(known.filter(|known| *known != hash).map(|known| {
-            format!("I8: node {node}, shard {shard} at {log_id}: the state hashes to {hash:x}, not {known:x}")
+            format!("I8: node {node}, shard {shard} at {log_id}: state hash is {hash:x}, expected {known:x}")
         }));
         violations.into_iter().for_each(|violation| self.violated(violation));
     }
 
     pub(crate) fn installed(&mut self, node: u64, shard: ShardId, applied: LogId, hash: u64) {
-        self.story.tell(format_args!("node {node} installs a snapshot of shard {shard} up to {applied}"));
+        self.story.tell(format_args!("node {node} installed a snapshot of shard {shard} up to {applied}"));
         self.story.count("snapshots installed");
         self.stands_at(node, shard, applied, hash);
     }
 
     pub(crate) fn restored(&mut self, node: u64, shard: ShardId, applied: LogId, hash: u64) {
-        self.story
-            .tell(format_args!("node {node} begins with its snapshot of shard {shard} up to {applied}"));
+        self.story.tell(format_args!("node {node} loaded its snapshot of shard {shard} up to {applied}"));
         self.story.count("snapshots loaded");
         self.stands_at(node, shard, applied, hash);
     }
@@ -148,19 +148,20 @@ impl Watch {
         let known = self.course(shard).entry(applied.index).map(|entry| (entry.log_id, entry.hash));
         if known != Some((applied, hash)) {
             self.violated(format!(
-                "I8: node {node}, shard {shard}: the snapshot up to {applied} hashes to {hash:x}, not {known:x?}"
+                "I8: node {node}, shard {shard}: snapshot up to {applied} has hash {hash:x}, expected \
+                 {known:x?}"
             ));
         }
     }
 }
 
-/// Outcomes in few words.
+/// Formats outcomes compactly for the timeline.
 struct Told<'a>(&'a [Outcome]);
 
 impl fmt::Display for Told<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0.is_empty() {
-            return f.write_str("a tick");
+            return f.write_str("tick");
         }
         for outcome in self.0 {
             match outcome {
@@ -169,7 +170,7 @@ impl fmt::Display for Told<'_> {
                 Outcome::Done(Done::Cancelled(id)) => write!(f, "cancelled {id} ")?,
                 Outcome::Done(Done::Confirmed(id)) => write!(f, "confirmed {id} ")?,
                 Outcome::Done(_) => f.write_str("done ")?,
-                Outcome::Replayed(_) => f.write_str("done before ")?,
+                Outcome::Replayed(_) => f.write_str("replayed ")?,
                 Outcome::Refused(refusal) => write!(f, "refused {refusal:?} ")?,
             }
         }

@@ -1,4 +1,4 @@
-//! How people ask: at any node, again under the same key while nothing definite is known, and sometimes twice at once.
+//! A client that sends requests to random nodes and retries until it gets a definite result.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -13,12 +13,12 @@ use crate::chance::Chance;
 use crate::clock::EPOCH;
 use crate::machine::Said;
 
-/// How long one send may take.
+/// Timeout of one request.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How often an ask is sent before whoever asks gives up.
+/// Maximum number of times that an operation is sent.
 const SENDS_MAX: u32 = 60;
 
-/// Somebody who asks.
+/// The request and retry logic of one simulated client.
 pub(crate) struct Asker {
     pub(crate) town: Rc<Town>,
     pub(crate) chance: Chance,
@@ -30,12 +30,12 @@ impl Asker {
         Asker { town, chance, open }
     }
 
-    /// Whether new things may be begun.
+    /// Returns whether the client may start new work.
     pub(super) fn is_open(&self) -> bool {
         self.open.get()
     }
 
-    /// Sends once, to some node.
+    /// Sends `op` once to a random node and records it in the history.
     pub(super) async fn send(&self, shard: ShardId, ask: &Ask) -> Said {
         let node = *self.chance.pick(&self.town.nodes);
         let number = self.town.history.asked(shard, ask);
@@ -46,7 +46,8 @@ impl Asker {
         said
     }
 
-    /// Sends until the answer is definite, each time as `ask` makes it; nothing if whoever asks gave up.
+    /// Sends the operation from `make_op` until the result is definite. Returns `None` after [`SENDS_MAX`]
+    /// tries.
     pub(super) async fn settle(&self, shard: ShardId, ask: impl Fn() -> Ask) -> Option<Settled> {
         for _ in 0..SENDS_MAX {
             match self.send(shard, &ask()).await {
@@ -57,26 +58,26 @@ impl Asker {
         None
     }
 
-    /// Waits for so many milliseconds, from and to.
+    /// Sleeps for a random number of milliseconds from `min` to `max`.
     pub(super) async fn pause(&self, least: u64, most: u64) {
         sleep(Duration::from_millis(self.chance.within(least..=most))).await;
     }
 
-    /// Waits until a second of the world is full.
+    /// Sleeps until the next whole second of virtual time.
     pub(super) async fn next_second(&self) {
         let millis = 1_000 - self.town.clock.now() % 1_000;
         sleep(Duration::from_millis(millis)).await;
     }
 
-    /// The wall clock of whoever makes ids.
+    /// Returns the current Unix time in milliseconds, for generating ids.
     pub(super) fn millis(&self) -> u64 {
         EPOCH + self.town.clock.now()
     }
 }
 
-/// Looks at a shard through one node until it answers.
+/// Queries `shard` through `node` until the result is definite.
 pub(super) async fn probe(town: &Town, node: u64, shard: ShardId) {
-    let look = Ask::Query(Query::Product("nothing.here".parse().expect("a product's id")));
+    let look = Ask::Query(Query::Product("nothing.here".parse().expect("valid product id")));
     while !matches!(town.door.ask(node, shard, look.clone(), PATIENCE, || ()).await, Said::Settled(_)) {
         sleep(Duration::from_millis(20)).await;
     }

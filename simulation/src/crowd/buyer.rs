@@ -1,4 +1,4 @@
-//! A buyer: reserves, and then pays, cancels, looks, or forgets about it.
+//! A buyer that reserves units and then pays, cancels, polls or abandons the hold.
 
 use engine::command::{Cancel, Confirm, Purchase, Reserve};
 use engine::saga::Means;
@@ -14,9 +14,9 @@ use super::payer::Payer;
 use super::shelf::{Product, price};
 use crate::machine::Said;
 
-/// Shops until the shop closes.
+/// Runs a buyer until the clients are stopped.
 pub(super) async fn shop(asker: Asker, number: u64) {
-    let buyer = Buyer { id: format!("b{number}").parse().expect("a buyer's id"), asker };
+    let buyer = Buyer { id: format!("b{number}").parse().expect("valid buyer id"), asker };
     buyer.asker.pause(0, 500).await;
     let mut deals = 0;
     while buyer.asker.is_open() {
@@ -36,7 +36,7 @@ struct Buyer {
 impl Buyer {
     async fn deal(&self, number: u64) {
         let town = std::rc::Rc::clone(&self.asker.town);
-        // Now and then all come at once, for the same thing.
+        // Create contention: some buyers wait for the next whole second and all request the same product.
         let rushes = self.asker.chance.percent(30);
         let product = if rushes {
             self.asker.next_second().await;
@@ -71,7 +71,7 @@ impl Buyer {
 
     async fn reserve(&self, product: &Product, number: u64) -> Option<Box<ReservationView>> {
         let chance = &self.asker.chance;
-        let quantity = u32::try_from(chance.within(1..=3)).expect("a small number");
+        let quantity = u32::try_from(chance.within(1..=3)).expect("the quantity fits in u32");
         let has_key = chance.percent(85);
         let scope = Scope {
             principal: self.id.to_string(),
@@ -84,7 +84,7 @@ impl Buyer {
         let settled = if scope.is_none() {
             match self.send_and_look(product, &ask(quantity)).await {
                 Said::Settled(settled) => settled,
-                // Without a key nobody can find out: whoever asked has to live with it.
+                // Without an idempotency key, the buyer cannot retry safely or learn the outcome.
                 _ => return None,
             }
         } else if chance.percent(15) {
@@ -104,7 +104,7 @@ impl Buyer {
         Some(view)
     }
 
-    /// Sends once, and looks meanwhile whether it is there already.
+    /// Sends `op` once while concurrently reading the reservation that it would create.
     async fn send_and_look(&self, product: &Product, ask: &Ask) -> Said {
         let Ask::Command(command, _) = ask else { return self.asker.send(product.shard, ask).await };
         let reservation = command.attempt().map(|attempt| attempt.reserve.reservation);
@@ -121,7 +121,7 @@ impl Buyer {
         said
     }
 
-    /// With what a buyer pays who reserves and pays in one step.
+    /// Returns payment parameters if this attempt is to reserve and pay in one step.
     fn means(&self, product: &Product) -> Option<Means> {
         let bank = self.asker.town.bank.as_ref().filter(|_| product.is_paid_there())?;
         let payer = Payer { asker: &self.asker, bank, buyer: &self.id, shard: product.shard };
@@ -138,7 +138,9 @@ impl Buyer {
             product: product.id.clone(),
             buyer: self.id.clone(),
             quantity,
-            metadata: Extension(Metadata::new(address.into_iter().collect()).expect("one short entry")),
+            metadata: Extension(
+                Metadata::new(address.into_iter().collect()).expect("one short entry is valid metadata"),
+            ),
             reference: None,
             purchase: false,
         };
@@ -153,7 +155,7 @@ impl Buyer {
         let chance = &self.asker.chance;
         let paid = Money { amount: price().amount * chance.within(1..=3), ..price() };
         let order = OrderId::new(product.shard, self.asker.millis(), chance.next());
-        let payment = format!("pay-{reservation}").parse().expect("a reference");
+        let payment = format!("pay-{reservation}").parse().expect("valid payment reference");
         let confirm = Confirm { reservation, buyer: None, order, payment, paid };
         let ask = || Ask::Command(Command::Confirm(confirm.clone()), None);
         self.asker.settle(product.shard, ask).await;

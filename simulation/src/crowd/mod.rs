@@ -1,4 +1,4 @@
-//! Buyers and operators: what they want, how they ask, and how they ask again when they cannot tell what came of it.
+//! Simulated clients: buyers, an operator, and the sender of the provider's webhooks.
 
 mod asker;
 mod buyer;
@@ -23,7 +23,7 @@ use crate::machine::Door;
 use asker::Asker;
 use post::Post;
 
-/// All people, in a runtime of their own.
+/// Runs all clients in a runtime of their own.
 pub(crate) struct Crowd {
     runtime: Clockwork,
     town: Rc<Town>,
@@ -32,7 +32,7 @@ pub(crate) struct Crowd {
     post: Option<Rc<Post>>,
 }
 
-/// What people share.
+/// State shared by all clients.
 pub(crate) struct Town {
     pub(crate) clock: Clock,
     pub(crate) door: Door,
@@ -40,12 +40,12 @@ pub(crate) struct Town {
     pub(crate) shelf: Rc<Shelf>,
     pub(crate) nodes: Vec<u64>,
     pub(crate) bank: Option<Rc<Bank>>,
-    /// What was paid by the bank's cards, for the operator to refund.
+    /// Orders paid through the provider, which the operator may refund.
     pub(crate) orders: RefCell<Vec<OrderId>>,
 }
 
 impl Crowd {
-    /// So many buyers, and an operator. They begin once the operator has put the products.
+    /// Spawns an operator and `buyers` buyers. The buyers start after the operator has created the products.
     pub(crate) fn gather(town: Town, buyers: u64, chance: &Chance) -> Crowd {
         let (runtime, town) = (Clockwork::new(), Rc::new(town));
         let (open, busy) = (Rc::new(Cell::new(true)), Rc::new(Cell::new(0)));
@@ -69,12 +69,13 @@ impl Crowd {
         Crowd { runtime, town, open, busy, post }
     }
 
-    /// Lets a millisecond pass.
+    /// Advances time by one millisecond.
     pub(crate) fn step(&mut self) {
         self.runtime.step();
     }
 
-    /// Somebody looks for each shard at each node until it answers; how many still do.
+    /// Queries every shard through every node until it responds. Returns a counter of the probes still
+    /// pending.
     pub(crate) fn probe(&self, shards: u16) -> Rc<Cell<usize>> {
         let left = Rc::new(Cell::new(0));
         for node in self.town.nodes.clone() {
@@ -90,17 +91,17 @@ impl Crowd {
         left
     }
 
-    /// Nobody begins anything new.
+    /// Stops clients from starting new work.
     pub(crate) fn close(&self) {
         self.open.set(false);
     }
 
-    /// Whether everything that happened at the bank was told.
+    /// Returns whether the webhook sender has no provider events left to deliver.
     pub(crate) fn post_is_done(&self) -> bool {
         self.post.as_ref().is_none_or(|post| post.is_done())
     }
 
-    /// How many are still about something.
+    /// Returns the number of buyers and operators that are still running.
     pub(crate) fn busy(&self) -> usize {
         self.busy.get()
     }

@@ -1,4 +1,5 @@
-//! The operator: puts the products, and now and then changes how many there are, and gives money back.
+//! An operator that creates the products, then periodically adjusts stock, issues refunds and edits the
+//! catalog.
 
 use engine::command::{
     AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, Refund, SaveProduct, StatusChange,
@@ -10,7 +11,7 @@ use raft::shard::request::Ask;
 use super::asker::Asker;
 use super::shelf::price;
 
-/// Puts the products, then works until the shop closes.
+/// Runs the operator until the clients are stopped.
 pub(super) async fn work(asker: Asker) {
     let town = std::rc::Rc::clone(&asker.town);
     for product in &town.shelf.products {
@@ -30,7 +31,7 @@ pub(super) async fn work(asker: Asker) {
     }
 }
 
-/// Reads a product, then changes it with one of the commands of rules 2.
+/// Reads a product, then changes it with one of the commands added in rules version 2.
 async fn edit_catalog(asker: &Asker, number: u64) {
     let (chance, target) = (&asker.chance, asker.chance.pick(&asker.town.shelf.products));
     let product = || target.id.clone();
@@ -38,10 +39,10 @@ async fn edit_catalog(asker: &Asker, number: u64) {
     let Some(Settled::Done { answer: Answer::Product(view, _), .. }) = read else { return };
     let group = |paused| {
         let change = GroupChange { paused: Some(paused), ..GroupChange::default() };
-        Command::ChangeGroup(ChangeGroup { group: target.id.group().parse().expect("a group"), change })
+        Command::ChangeGroup(ChangeGroup { group: target.id.group().parse().expect("valid group"), change })
     };
     let stock = |change| {
-        let (reason, expected_sold) = ("sync".parse().expect("a reason"), Some(view.stock.sold));
+        let (reason, expected_sold) = ("sync".parse().expect("valid reason"), Some(view.stock.sold));
         let id = AdjustmentId::default();
         Command::ChangeStock(Box::new(ChangeStock {
             id,
@@ -88,13 +89,15 @@ async fn edit_catalog(asker: &Asker, number: u64) {
     }
 }
 
-/// Gives money back, of an order that was paid.
+/// Refunds a random paid order, fully or in part.
 async fn refund(asker: &Asker, number: u64) {
     let mut orders = asker.town.orders.borrow().clone();
     if orders.is_empty() {
         return;
     }
-    let order = orders.swap_remove(usize::try_from(asker.chance.below(orders.len() as u64)).expect("few"));
+    let order = orders.swap_remove(
+        usize::try_from(asker.chance.below(orders.len() as u64)).expect("an index fits in usize"),
+    );
     let amount = asker.chance.percent(60).then(|| asker.chance.within(1..=price().amount));
     let restock = asker.chance.percent(40);
     let scope = Scope {
@@ -112,11 +115,11 @@ async fn refund(asker: &Asker, number: u64) {
 
 async fn adjust(asker: &Asker, number: u64) {
     let product = asker.chance.pick(&asker.town.shelf.products);
-    let units = i64::try_from(asker.chance.within(1..=4)).expect("a small number");
+    let units = i64::try_from(asker.chance.within(1..=4)).expect("the unit count fits in i64");
     let delta = if asker.chance.percent(60) { units } else { -units };
     let adjust = || {
         let id = AdjustmentId::new(product.shard, asker.millis(), asker.chance.next());
-        let reason = "counted again".parse().expect("a reason");
+        let reason = "counted again".parse().expect("valid reason");
         let command = AdjustStock { id, product: product.id.clone(), delta, reason };
         let scope = Scope {
             principal: "operator".to_owned(),

@@ -1,4 +1,4 @@
-//! Paying by the provider: a card after the other, until one is taken.
+//! Pays through the provider, trying one card after another.
 
 use bytes::Bytes;
 use engine::command::Pay;
@@ -13,7 +13,7 @@ use super::asker::Asker;
 use crate::bank::Bank;
 use crate::machine::Said;
 
-/// Cards, and how many of a hundred buyers try each.
+/// Test cards and the percentage of payment attempts that use each.
 const CARDS: [(&str, u64); 6] = [
     ("pm_card_visa", 60),
     ("pm_card_visa_chargeDeclinedInsufficientFunds", 12),
@@ -22,18 +22,18 @@ const CARDS: [(&str, u64); 6] = [
     ("pm_card_refundFail", 6),
     ("pm_card_pendingRefund", 6),
 ];
-/// How many cards somebody tries.
+/// Maximum number of cards that a buyer tries.
 const TRIES_MAX: u64 = 3;
-/// How often somebody looks whether the payment is through.
+/// Maximum number of polls for a payment's outcome.
 const LOOKS_MAX: u32 = 30;
-/// So many of a hundred do not answer when the bank asks who they are.
+/// Percentage of payments in which the buyer ignores an authentication challenge.
 const ABANDON_PERCENT: u64 = 4;
-/// So many of a hundred want to cancel while the payment is under way.
+/// Percentage of payments that the buyer tries to cancel while they are in progress.
 const REGRET_PERCENT: u64 = 6;
-/// How large a page of the bank may be.
+/// Maximum size of the provider's authentication response.
 const PAGE_MAX: usize = 1 << 16;
 
-/// Somebody who pays.
+/// The payment flow of one buyer.
 pub(super) struct Payer<'a> {
     pub(super) asker: &'a Asker,
     pub(super) bank: &'a Bank,
@@ -41,16 +41,16 @@ pub(super) struct Payer<'a> {
     pub(super) shard: ShardId,
 }
 
-/// What a try came to.
+/// The outcome of one payment attempt.
 enum Paid {
     Through(OrderId),
     Declined,
-    /// It is over, or nobody waits for it any more.
+    /// The reservation ended, or the buyer stopped polling.
     Over,
 }
 
 impl Payer<'_> {
-    /// How a card is named to the shop.
+    /// Returns payment parameters with a random card.
     pub(super) fn means(&self) -> Means {
         let mut draw = self.asker.chance.below(100);
         let card = CARDS.iter().find(|(_, share)| {
@@ -58,15 +58,15 @@ impl Payer<'_> {
             draw = draw.saturating_sub(*share);
             is_drawn
         });
-        let (method, _) = card.expect("the shares come to a hundred");
+        let (method, _) = card.expect("card percentages sum to 100");
         Means {
             account: self.bank.account_of(self.buyer),
-            method: method.parse().expect("a card"),
-            return_url: Some("http://127.0.0.1:9/back".parse().expect("an address")),
+            method: method.parse().expect("valid payment method"),
+            return_url: Some("http://127.0.0.1:9/back".parse().expect("valid return URL")),
         }
     }
 
-    /// Pays a reservation that is held.
+    /// Pays for a held reservation, retrying with another card after a decline.
     pub(super) async fn pay(&self, reservation: ReservationId) {
         for number in 1..=TRIES_MAX {
             self.asker.pause(0, 1_500).await;
@@ -92,7 +92,7 @@ impl Payer<'_> {
         }
     }
 
-    /// Follows a payment that has begun; whether another card may be tried.
+    /// Waits for the outcome of a started payment. Returns whether the buyer may try another card.
     pub(super) async fn follow(&self, reservation: ReservationId) -> bool {
         match self.end_of(reservation).await {
             Paid::Through(order) => {
@@ -135,7 +135,7 @@ impl Payer<'_> {
         Paid::Over
     }
 
-    /// Tells the bank who is there; whether it has heard.
+    /// Submits the authentication challenge (3-D Secure). Returns `false` if it must be submitted again.
     async fn prove(&self, action: &NextAction) -> bool {
         let action: serde_json::Value = serde_json::from_str(action).expect("the provider's action is JSON");
         let Some(page) = action["redirect_to_url"]["url"].as_str() else { return true };
@@ -143,7 +143,7 @@ impl Payer<'_> {
         let request = Request::post(page)
             .header("content-type", "application/x-www-form-urlencoded")
             .body(Bytes::from_static(outcome.as_bytes()))
-            .expect("the provider's own address");
+            .expect("the provider's redirect URL is valid");
         self.bank.line().exchange(request, PAGE_MAX).await.is_ok()
     }
 }

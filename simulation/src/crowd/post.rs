@@ -1,4 +1,5 @@
-//! The post: the bank's events, told to any node until one has taken it in; now and then twice, late, or not at all.
+//! Delivers the provider's webhook events to random nodes until one accepts them. Events may be delayed,
+//! duplicated or lost.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -13,19 +14,21 @@ use tokio::task::spawn_local;
 use super::asker::Asker;
 use crate::bank::Bank;
 
-/// How late an event is told, in milliseconds.
+/// Minimum and maximum delay of an event.
 const LATE: (u64, u64) = (0, 5_000);
-/// So many of a hundred events about intents are never told. Those about refunds are in the end: the bank repeats them
-/// for days, and a refund that it returns is otherwise looked at once a day.
+/// Percentage of payment intent events that are lost.
+///
+/// Refund events are never lost: the real provider retries them for days, and without the event a returned
+/// refund is found only by the daily recheck.
 const LOST_PERCENT: u64 = 30;
-/// So many of a hundred are told twice.
+/// Percentage of events that are delivered twice.
 const TWICE_PERCENT: u64 = 20;
 
-/// The post.
+/// Turns changes in the provider's ledger into webhook events.
 pub(crate) struct Post {
     asker: Asker,
     bank: Rc<Bank>,
-    /// Of which of the bank's changes events were made.
+    /// The provider's change count when the ledger was last scanned.
     seen: Cell<u64>,
     known: RefCell<BTreeMap<String, String>>,
     owed: Cell<usize>,
@@ -38,12 +41,12 @@ impl Post {
         Rc::new(Post { asker, bank, seen, known: RefCell::default(), owed, events })
     }
 
-    /// Whether all that happened at the bank is told.
+    /// Returns whether all ledger changes have been scanned and all resulting events delivered.
     pub(crate) fn is_done(&self) -> bool {
         self.owed.get() == 0 && self.seen.get() == self.bank.changes()
     }
 
-    /// Carries events for as long as the world goes on.
+    /// Polls the ledger and sends events until the simulation ends.
     pub(super) async fn carry(self: Rc<Post>) {
         loop {
             self.asker.pause(20, 200).await;
@@ -83,8 +86,8 @@ impl Post {
 
     fn owe(self: &Rc<Post>, intent: &AuditedIntent, reservation: ReservationId, refund: Option<RefundId>) {
         self.events.set(self.events.get() + 1);
-        let event = format!("evt_{}", self.events.get()).parse().expect("an event's id");
-        let intent = Some(intent.id.parse().expect("an intent's id"));
+        let event = format!("evt_{}", self.events.get()).parse().expect("valid event id");
+        let intent = Some(intent.id.parse().expect("valid intent id"));
         let notice = Notice { event, reservation, intent, refund };
         let copies = 1 + u64::from(self.asker.chance.percent(TWICE_PERCENT));
         for _ in 0..copies {
@@ -100,7 +103,7 @@ impl Post {
     }
 }
 
-/// The operator's refund that a refund of the bank's was made for.
+/// Returns the id of the operator's refund that a provider refund belongs to.
 fn wanted(refund: &AuditedRefund) -> Option<RefundId> {
     refund.metadata.get("refund").and_then(|id| id.parse().ok())
 }

@@ -1,4 +1,4 @@
-//! The way from buyers to nodes: asks go in, what is said comes out, each a little later; or nothing does.
+//! The network between clients and nodes, which delays requests and responses.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -14,37 +14,37 @@ use crate::chance::Chance;
 use crate::clock::Clock;
 use crate::transit::Transit;
 
-/// What a buyer hears.
+/// The result of a request, as the client sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Said {
-    /// A definite answer.
+    /// The node returned a definite result.
     Settled(Settled),
-    /// The node says that it cannot tell, or that nothing happened.
+    /// The node reported that the request was not executed or that its outcome is unknown.
     Unsettled(Unsettled),
-    /// There is nobody: nothing happened.
+    /// The node was not serving, so the request was not executed.
     Refused,
-    /// The connection broke, or no answer came: nobody knows.
+    /// The connection broke or the request timed out, so the outcome is unknown.
     Lost,
 }
 
-/// An ask on its way in.
+/// A request in flight to a node.
 struct Letter {
     node: u64,
     shard: ShardId,
     ask: Ask,
     patience: Duration,
     reply: oneshot::Sender<Said>,
-    /// Called when it is at the node's machine.
+    /// Called when the request reaches the node's machine.
     reached: Box<dyn FnOnce()>,
 }
 
-/// An answer on its way out.
+/// A response in flight to a client.
 struct Answer {
     said: Said,
     reply: oneshot::Sender<Said>,
 }
 
-/// What is on its way, either way.
+/// All client requests and responses in flight.
 pub(crate) struct Mail {
     clock: Clock,
     chance: Chance,
@@ -52,7 +52,7 @@ pub(crate) struct Mail {
     answers: RefCell<Transit<Answer>>,
 }
 
-/// How long a letter or an answer takes, in milliseconds.
+/// Minimum and maximum one-way latency.
 const UNDER_WAY: (u64, u64) = (1, 8);
 
 impl Mail {
@@ -68,7 +68,7 @@ impl Mail {
         self.answers.borrow_mut().send(self.arrival(), Answer { said, reply });
     }
 
-    /// Brings what is due to where it goes.
+    /// Delivers the requests and responses that are due.
     pub(crate) fn deliver(self: &Rc<Mail>, machines: &[&Machine]) {
         let now = self.clock.now();
         let due = self.letters.borrow_mut().arrived(now);
@@ -81,7 +81,7 @@ impl Mail {
         }
         let due = self.answers.borrow_mut().arrived(now);
         for Answer { said, reply } in due {
-            // Whoever asked may have given up.
+            // The client may have timed out.
             drop(reply.send(said));
         }
     }
@@ -93,7 +93,7 @@ impl Mail {
         reached();
         process.run(move |node| async move {
             let answer = node.ask(shard, ask, Instant::now() + patience).await;
-            // A process that ended says nothing; whoever waits hears that the connection broke.
+            // A crashed process sends no response. The client sees a broken connection.
             if life.acts() {
                 mail.answer(answer.map_or_else(Said::Unsettled, Said::Settled), reply);
             }
@@ -101,13 +101,14 @@ impl Mail {
     }
 }
 
-/// A buyer's way in.
+/// A client's handle for sending requests.
 #[derive(Clone)]
 pub(crate) struct Door(pub(crate) Rc<Mail>);
 
 impl Door {
-    /// Asks a node, which has so long to find out. `reached` is called when the ask is at its machine: a node that does not run
-    /// just then reads it later.
+    /// Sends `op` to `node`, which has `request_timeout` to process it.
+    ///
+    /// Calls `on_arrival` when the request reaches the node's machine. A paused node reads it later.
     pub(crate) async fn ask(
         &self,
         node: u64,

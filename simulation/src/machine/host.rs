@@ -1,4 +1,5 @@
-//! The machine as the code of its process takes it for granted: clocks, threads that block, and being watched.
+//! Implements the simulation hooks of a node's process: clocks, blocking work, and callbacks for the
+//! invariant checker.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -18,21 +19,21 @@ use crate::check::Watch;
 use crate::clock::{Clock, EPOCH};
 use crate::strike::Strike;
 
-/// How long the machine takes for things; outlives its processes.
+/// A machine's sync latency and wall-clock offset, which outlive its processes.
 #[derive(Debug)]
 pub(crate) struct Pace {
-    /// How long a write to the log takes, with its sync: from, to.
+    /// Minimum and maximum duration of a log write and its sync, in milliseconds.
     sync: Cell<(u64, u64)>,
     stalled: RefCell<Option<Strike>>,
-    /// How far off its wall clock is, in milliseconds.
+    /// Error of the wall clock, in milliseconds.
     wall_offset: Cell<i64>,
     set: RefCell<Option<Strike>>,
     chance: Chance,
 }
 
-/// What a sync takes when all is well.
+/// Sync latency of a healthy disk.
 const SYNC: (u64, u64) = (1, 3);
-/// What work on a blocking thread takes.
+/// Duration of work on a blocking thread.
 const LABOUR: (u64, u64) = (1, 40);
 
 impl Pace {
@@ -46,25 +47,25 @@ impl Pace {
         })
     }
 
-    /// From now on a sync takes so long.
+    /// Slows syncs down to `sync_latency`.
     pub(crate) fn stall(&self, sync: (u64, u64), strike: Strike) {
         self.sync.set(sync);
         self.stalled.replace(Some(strike));
     }
 
-    /// Syncs take what they take when all is well.
+    /// Restores normal sync latency.
     pub(crate) fn unstall(&self) {
         self.sync.set(SYNC);
         self.stalled.replace(None);
     }
 
-    /// The wall clock is wrong by so much.
+    /// Offsets the wall clock by `offset` milliseconds.
     pub(crate) fn set_wall(&self, offset: i64, strike: Strike) {
         self.wall_offset.set(offset);
         self.set.replace(Some(strike));
     }
 
-    /// The wall clock is right.
+    /// Restores the correct wall-clock time.
     pub(crate) fn right_wall(&self) {
         self.wall_offset.set(0);
         self.set.replace(None);
@@ -76,11 +77,11 @@ impl Pace {
     }
 }
 
-/// How much longer each machine has been on than the one before it: what a clock that counts from there shows means
-/// nothing to another machine.
+/// Difference in uptime between consecutive machines, so that their monotonic clocks cannot be compared by
+/// accident.
 const ON_FOR_LONGER: u64 = 3_600_000;
 
-/// What the code of one process runs on.
+/// The simulated host of one process.
 pub(crate) struct Host {
     pub(crate) node: u64,
     pub(crate) clock: Clock,
@@ -112,7 +113,7 @@ impl raft::simulation::Host for Host {
     }
 
     fn end(&self) {
-        self.life.end("it ended itself");
+        self.life.end("terminated by the node");
     }
 
     fn arrived(&self, shard: ShardId, requests: &[(Request, ReplyTo)]) {

@@ -1,7 +1,8 @@
-//! The life of a process: what it still does once it is over gets nowhere, neither to its disk nor to anybody else.
+//! Tracks whether a process has crashed. Code that still runs after a crash cannot affect the disk or other
+//! machines.
 //!
-//! To the world outside, a process that crashes between two of its effects is one like any other that crashes there. So
-//! crashes before the nth effect (a write or sync, a segment sent, an answer given) are all crashes there are.
+//! Seen from outside, all crashes between the same two effects are equivalent. Crashing just before the nth
+//! effect (a disk operation, network segment or response) therefore covers every possible crash.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,27 +10,27 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft::disk::SimDisk;
 
-const CRASHED_AT_DISK: &str = "crashed before its next write, sync or rename";
-const CRASHED_AT_ACT: &str = "crashed before its next message or answer";
+const CRASHED_AT_DISK: &str = "crashed before a write, sync or rename";
+const CRASHED_AT_ACT: &str = "crashed before sending a message or response";
 
-/// Where a process ran into a fault that was laid for it.
+/// The kind of effect before which a scheduled crash occurred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CrashedAt {
     Disk,
     Act,
 }
 
-/// The life of one process.
+/// The liveness of one process.
 pub(crate) struct Life {
     disk: SimDisk,
-    /// How many effects on others there will still be.
+    /// Number of messages and responses that the process may send before it crashes.
     acts_left: AtomicU64,
     cause: Mutex<Option<String>>,
 }
 
 impl std::fmt::Debug for Life {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Life").field("cause", &*self.cause()).finish_non_exhaustive()
+        f.debug_struct("Liveness").field("cause", &*self.cause()).finish_non_exhaustive()
     }
 }
 
@@ -42,12 +43,13 @@ impl Life {
         self.cause.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether it goes on. It does not once its machine has no power.
+    /// Returns whether the process has not been terminated and its disk still has power.
     pub(crate) fn is_alive(&self) -> bool {
         self.cause().is_none() && !self.disk.power_is_off()
     }
 
-    /// It does something that others can see; `false` if it ended before that.
+    /// Accounts for one outgoing message or response. Returns `false` if the process crashed before sending
+    /// it.
     pub(crate) fn acts(&self) -> bool {
         if !self.is_alive() {
             return false;
@@ -61,24 +63,24 @@ impl Life {
         true
     }
 
-    /// It will end before it has done so many more things that others can see.
+    /// Schedules a crash after `sends` more messages or responses.
     pub(crate) fn limit(&self, acts: u64) {
         self.acts_left.store(acts, Ordering::Relaxed);
     }
 
-    /// It ends here: nothing of what it still does reaches its disk.
+    /// Terminates the process. None of its later operations reach the disk.
     pub(crate) fn end(&self, cause: &str) {
         let cause = if self.disk.power_is_off() { CRASHED_AT_DISK } else { cause };
         self.cause().get_or_insert_with(|| cause.to_owned());
         self.disk.cut_power_after(0);
     }
 
-    /// What ended it.
+    /// Returns why the process ended.
     pub(crate) fn ended_by(&self) -> String {
         self.cause().clone().unwrap_or_else(|| CRASHED_AT_DISK.to_owned())
     }
 
-    /// Whether it was a fault laid for it that ended it, and which; or itself.
+    /// Returns where a scheduled crash hit the process, or `None` if it ended for another reason.
     pub(crate) fn crashed_at(&self) -> Option<CrashedAt> {
         match self.ended_by().as_str() {
             CRASHED_AT_DISK => Some(CrashedAt::Disk),
@@ -88,7 +90,7 @@ impl Life {
     }
 }
 
-/// The processes that run now, by node.
+/// The liveness of each node's current process.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Lives(Arc<Mutex<BTreeMap<u64, Arc<Life>>>>);
 

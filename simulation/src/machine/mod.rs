@@ -1,4 +1,5 @@
-//! Machines: each with a disk that outlives its processes, a wall clock, and at most one process, which is a node.
+//! Simulated machines. Each has a disk that outlives its processes, a wall clock, and at most one node
+//! process.
 
 mod door;
 mod host;

@@ -1,4 +1,4 @@
-//! A process: a node in a runtime of its own, which only moves when the world moves it.
+//! A simulated process: a real node in a runtime that advances only when stepped.
 
 use std::cell::{Cell, RefCell};
 use std::future::Future;
@@ -17,7 +17,7 @@ use crate::bank::Bank;
 use crate::clockwork::Clockwork;
 use crate::network::Dialer;
 
-/// A process.
+/// A node and its payment worker.
 pub(crate) struct Process {
     runtime: Clockwork,
     host: Rc<Host>,
@@ -26,20 +26,20 @@ pub(crate) struct Process {
     jobs: Rc<Cell<usize>>,
 }
 
-/// How far the node is.
+/// The lifecycle state of the node.
 #[derive(Clone)]
 pub(crate) enum Stage {
     Starting,
     Up(Arc<Node>),
-    /// It did not start, and says why.
+    /// Startup failed with this error.
     Failed(String),
     Leaving,
-    /// It has stopped in order.
+    /// Graceful shutdown has completed.
     Stopped,
 }
 
 impl Process {
-    /// Starts a node. `ground` is what it stands on but for what belongs to the process; with a bank it works for that.
+    /// Starts a node in `env`, with a payment worker if there is a `provider`.
     pub(crate) fn start(
         host: Rc<Host>,
         ground: Ground,
@@ -67,19 +67,19 @@ impl Process {
         Process { runtime, host, node, cashier, jobs: Rc::default() }
     }
 
-    /// What `log` does when it cannot go on: this process ends.
+    /// Returns a handler for fatal log errors that terminates the process.
     pub(crate) fn on_fatal(life: &Arc<Life>) -> OnFatal {
         let life = Arc::clone(life);
-        OnFatal::call(move |error| life.end(&format!("the log cannot go on: {error}")))
+        OnFatal::call(move |error| life.end(&format!("fatal log error: {error}")))
     }
 
-    /// Lets a millisecond pass.
+    /// Advances time by one millisecond.
     pub(crate) fn step(&mut self) {
         let _entered = raft::simulation::enter(self.host.clone());
         self.runtime.step();
     }
 
-    /// It was not run for so many milliseconds: all that was due meanwhile is late.
+    /// Resumes after a pause of `millis`. Timers that expired during the pause fire late.
     pub(crate) fn wake_after(&mut self, millis: u64) {
         let _entered = raft::simulation::enter(self.host.clone());
         self.runtime.wake_after(millis);
@@ -89,7 +89,7 @@ impl Process {
         self.node.borrow().clone()
     }
 
-    /// Does something with the node, if it is up; whether it is.
+    /// Spawns `job` on the node. Returns `false` if the node is not up.
     pub(crate) fn run<F: Future<Output = ()> + 'static>(&self, job: impl FnOnce(Arc<Node>) -> F) -> bool {
         let Stage::Up(node) = self.stage() else { return false };
         let (jobs, job) = (Rc::clone(&self.jobs), job(node));
@@ -101,7 +101,8 @@ impl Process {
         true
     }
 
-    /// Begins a stop in order, if it is up: hands over, waits for what is under way, stops. Whether it does.
+    /// Starts a graceful shutdown: transfers leadership, waits for running jobs and stops the node. Returns
+    /// `false` if the node is not up.
     pub(crate) fn leave(&self) -> bool {
         let Stage::Up(node) = self.stage() else { return false };
         self.node.replace(Stage::Leaving);
@@ -116,14 +117,14 @@ impl Process {
             if let Some(cashier) = cashier {
                 cashier.dismiss().await;
             }
-            let node = Arc::into_inner(node).expect("no job has it any more");
+            let node = Arc::into_inner(node).expect("finished jobs hold no reference to the node");
             node.stop().await;
             *stage.borrow_mut() = Stage::Stopped;
         });
         true
     }
 
-    /// What is left of it is taken down. Nothing of that gets anywhere: its life is over.
+    /// Drops the process's tasks. It must already be terminated, so that destructors have no external effect.
     pub(crate) fn end(self) {
         let Process { runtime, host, node, cashier, .. } = self;
         let _entered = raft::simulation::enter(host);

@@ -1,4 +1,4 @@
-//! A machine, whatever becomes of its processes.
+//! A machine that persists across crashes and restarts of its node process.
 
 use std::cell::RefCell;
 use std::path::Path;
@@ -18,16 +18,16 @@ use crate::clock::Clock;
 use crate::network::{Dialer, Network};
 use crate::strike::Strike;
 
-/// How a process comes to its end.
+/// How a process crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum End {
-    /// `kill -9`: the machine lives on, and what was written is there.
+    /// `kill -9`: the machine stays up, so unsynced writes survive.
     Kill,
-    /// The machine loses power: of what was not synced, the seed decides.
+    /// Power loss: the seed decides what happens to unsynced writes.
     Power(u64),
 }
 
-/// A machine.
+/// A simulated machine.
 pub(crate) struct Machine {
     pub(crate) node: u64,
     pub(crate) disk: SimDisk,
@@ -36,13 +36,13 @@ pub(crate) struct Machine {
     around: Around,
     process: Option<Process>,
     life: Arc<Life>,
-    /// Until when it does not run, although it is up, and since which fault.
+    /// End of the current pause, and the fault that caused it.
     asleep_until: u64,
     paused: Option<Strike>,
     slept: u64,
 }
 
-/// What all machines stand in.
+/// The environment shared by all machines.
 #[derive(Clone)]
 pub(crate) struct Around {
     pub(crate) clock: Clock,
@@ -56,7 +56,7 @@ impl Machine {
     pub(crate) fn new(config: Config, pace: Rc<Pace>, around: Around) -> Machine {
         let disk = SimDisk::new();
         let life = Life::new(disk.clone());
-        life.end("it never began");
+        life.end("not started");
         disk.kill();
         let node = config.node;
         Machine {
@@ -73,9 +73,9 @@ impl Machine {
         }
     }
 
-    /// Starts the node, which does not run.
+    /// Starts the node, which must not be running.
     pub(crate) fn start(&mut self) {
-        assert!(self.process.is_none(), "node {} runs already", self.node);
+        assert!(self.process.is_none(), "node {} is already running", self.node);
         self.around.network.reset(self.node);
         self.life = Life::new(self.disk.clone());
         self.around.lives.begin(self.node, Arc::clone(&self.life));
@@ -89,7 +89,7 @@ impl Machine {
             watch,
         });
         let disk = self.disk.process();
-        disk.create_dir(Path::new("/")).expect("a disk that has power takes a directory");
+        disk.create_dir(Path::new("/")).expect("the disk has power");
         let ground = Ground {
             disk,
             drive: Drive::Later,
@@ -101,7 +101,7 @@ impl Machine {
         self.process = Some(Process::start(host, ground, &dialer, self.config.clone(), bank));
     }
 
-    /// Lets a millisecond pass.
+    /// Advances time by one millisecond.
     pub(crate) fn step(&mut self) {
         let Some(process) = &mut self.process else { return };
         if self.around.clock.now() < self.asleep_until {
@@ -115,50 +115,49 @@ impl Machine {
         process.step();
     }
 
-    /// It does not run until then.
+    /// Pauses the process until the time `until`.
     pub(crate) fn pause(&mut self, until: u64, strike: Strike) {
         (self.asleep_until, self.paused) = (until, Some(strike));
     }
 
-    /// It runs.
+    /// Ends a pause.
     pub(crate) fn wake(&mut self) {
         (self.asleep_until, self.paused) = (0, None);
     }
 
-    /// The process, if there is one.
     pub(crate) fn process(&self) -> Option<&Process> {
         self.process.as_ref()
     }
 
-    /// The life of the process that is, or was.
+    /// Returns the liveness of the current or most recent process.
     pub(crate) fn life(&self) -> &Arc<Life> {
         &self.life
     }
 
-    /// Whether a process runs whose life is not over.
+    /// Returns whether a process exists and has not crashed.
     pub(crate) fn is_up(&self) -> bool {
         self.process.is_some() && self.life.is_alive()
     }
 
-    /// Whether the node answers.
+    /// Returns whether the node accepts requests.
     pub(crate) fn serves(&self) -> bool {
         self.is_up() && self.process.as_ref().is_some_and(|process| matches!(process.stage(), Stage::Up(_)))
     }
 
-    /// Whether a life is over whose remains are still there.
+    /// Returns whether a process has crashed and is not yet cleaned up.
     pub(crate) fn has_fallen(&self) -> bool {
         self.process.is_some() && !self.life.is_alive()
     }
 
-    /// Why the process cannot go on, if it could not start; or that it has stopped.
+    /// Returns the node's lifecycle state, or `None` if there is no process.
     pub(crate) fn stage(&self) -> Option<Stage> {
         self.process.as_ref().map(Process::stage)
     }
 
-    /// Ends the process, if there is one. Whether one ran.
+    /// Crashes and cleans up the process, if there is one. Returns whether it was up.
     pub(crate) fn end(&mut self, how: End) -> bool {
         let ran = self.is_up();
-        self.life.end("it was ended");
+        self.life.end("killed by the simulation");
         if let Some(process) = self.process.take() {
             process.end();
         }
@@ -170,7 +169,7 @@ impl Machine {
                 self.disk.kill();
                 self.around.network.abandon(self.node);
             }
-            // The others hear nothing: their connections are silent, until it is back and knows nothing of them.
+            // Peers get no reset. Their connections stay silent until the machine restarts and resets them.
             End::Power(seed) => self.disk.crash(seed),
         }
         ran

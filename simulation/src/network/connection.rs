@@ -1,10 +1,10 @@
-//! A connection: both directions, and how it comes to its end.
+//! A bidirectional connection and the ways in which it can break.
 
 use std::sync::Arc;
 
 use super::pipe::Pipe;
 
-/// A connection.
+/// A pair of pipes between two nodes.
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) pipes: [Arc<Pipe>; 2],
@@ -14,25 +14,25 @@ pub(super) struct Connection {
 #[derive(Clone, Copy, Debug)]
 enum Phase {
     Whole,
-    /// What one end sends is held until then, and then it breaks for that end.
+    /// Data from one side is held back until `until`, when the connection resets for that side.
     Stalled {
         until: u64,
         break_: Break,
     },
-    /// It broke, and one end does not know yet: it learns then.
+    /// One side has seen the reset. The other sees it at `noticed_at`.
     Broken {
         noticed_at: u64,
     },
 }
 
-/// How a connection breaks for one end first.
+/// A reset that one side sees before the other.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Break {
-    /// For which.
+    /// The node that sees the reset first.
     pub(super) first: u64,
-    /// How late what is under way from there arrives at the other, in milliseconds.
+    /// Delay until that node's in-flight data reaches its peer, in milliseconds.
     pub(super) late_by: u64,
-    /// How long after that the other learns of it.
+    /// Further delay until the peer sees the reset.
     pub(super) noticed_after: u64,
 }
 
@@ -41,7 +41,7 @@ impl Connection {
         Connection { pipes, phase: Phase::Whole }
     }
 
-    /// Its nodes: who dialled, and whom.
+    /// Returns the node that dialed and the node that accepted.
     pub(super) fn ends(&self) -> (u64, u64) {
         let [there, _] = &self.pipes;
         (there.from, there.to)
@@ -52,39 +52,38 @@ impl Connection {
         node == one || node == other
     }
 
-    /// The end that is not `node`.
     pub(super) fn other(&self, node: u64) -> u64 {
         let (one, other) = self.ends();
         if node == one { other } else { one }
     }
 
-    /// Whether it broke, and one end does not know yet.
+    /// Returns whether only one side has seen a reset.
     pub(super) fn is_breaking(&self) -> bool {
         matches!(self.phase, Phase::Broken { .. })
     }
 
-    /// Whether it breaks, or is about to.
+    /// Returns whether the connection is stalled or half-open.
     pub(super) fn is_torn(&self) -> bool {
         !matches!(self.phase, Phase::Whole)
     }
 
-    /// Whether what is sent that way is held.
+    /// Returns whether data in `pipe` is being held back.
     pub(super) fn holds(&self, pipe: &Pipe) -> bool {
         matches!(self.phase, Phase::Stalled { break_, .. } if break_.first == pipe.from)
     }
 
-    /// It breaks, for both ends.
+    /// Resets the connection for both sides.
     pub(super) fn reset(&mut self) {
         self.phase = Phase::Whole;
         self.pipes.iter().for_each(|pipe| pipe.reset());
     }
 
-    /// From now on what `break_.first` sends is held, and at `until` it breaks for that end.
+    /// Holds back data from `reset.first_node` until `until`, then resets the connection for that node.
     pub(super) fn stall(&mut self, until: u64, break_: Break) {
         self.phase = Phase::Stalled { until, break_ };
     }
 
-    /// It breaks for one end.
+    /// Resets the connection for `reset.first_node` only, leaving it half-open.
     pub(super) fn break_for(&mut self, now: u64, break_: Break) {
         let arrives = now + break_.late_by;
         self.phase = Phase::Broken { noticed_at: arrives + break_.noticed_after };
@@ -97,7 +96,7 @@ impl Connection {
         }
     }
 
-    /// Whether there is anything left of it at `now`.
+    /// Applies the state changes that are due at `now`. Returns `false` once the connection can be discarded.
     pub(super) fn goes_on(&mut self, now: u64) -> bool {
         match self.phase {
             Phase::Broken { noticed_at } if noticed_at <= now => {

@@ -1,4 +1,4 @@
-//! Opening and taking connections.
+//! Opens and accepts simulated connections.
 
 use std::future::pending;
 use std::io;
@@ -16,13 +16,13 @@ use crate::machine::{Life, Lives};
 
 const PORT: u16 = 9_000;
 
-/// Where a node listens.
+/// Returns the peer address of `node`.
 pub(crate) fn address(node: u64) -> SocketAddr {
-    let last = u8::try_from(node).expect("there are few nodes");
+    let last = u8::try_from(node).expect("node ids fit in u8");
     SocketAddr::from((Ipv4Addr::new(10, 0, 0, last), PORT))
 }
 
-/// The network as the process of one node sees it.
+/// The peer transport of one process.
 #[derive(Clone)]
 pub(crate) struct Dialer {
     node: u64,
@@ -42,7 +42,7 @@ impl Dialer {
         Dialer { node, life, lives, network }
     }
 
-    /// Begins to listen.
+    /// Starts listening for peer connections.
     pub(crate) fn listen(&self) -> Listening {
         let (incoming, connections) = unbounded_channel();
         self.network.listen(self.node, incoming);
@@ -51,7 +51,7 @@ impl Dialer {
 
     async fn connect(&self, to: u64) -> io::Result<Stream> {
         if self.network.is_cut(self.node, to) {
-            // Nobody answers; whoever dials has a deadline.
+            // A partition drops the handshake. The caller's deadline ends the wait.
             pending::<()>().await;
         }
         tokio::time::sleep(Duration::from_millis(2)).await;
@@ -84,7 +84,7 @@ impl Transport for Dialer {
     }
 }
 
-/// A node that listens.
+/// The peer listener of one process.
 pub(crate) struct Listening {
     node: u64,
     connections: UnboundedReceiver<(Stream, SocketAddr)>,

@@ -1,33 +1,32 @@
-//! The weather on the way from one node to another.
+//! Latency, loss and partitions on the directed links between nodes.
 
 use std::collections::BTreeMap;
 
 use crate::chance::Chance;
 use crate::strike::Strike;
 
-/// How a link behaves, and by which fault it does.
+/// The current behavior of a link, with the faults that caused it.
 #[derive(Clone, Debug)]
 pub(crate) struct Weather {
-    /// Nothing passes; what is sent waits, as TCP would send it again.
+    /// Set while the link is cut. Data is held rather than dropped, because TCP would retransmit it.
     pub(crate) cut: Option<Strike>,
-    /// How long bytes are under way, in milliseconds.
+    /// Minimum and maximum latency in milliseconds.
     pub(crate) latency: (u64, u64),
     pub(crate) slowed: Option<Strike>,
-    /// How many segments of a hundred are lost, and come when they are sent again.
+    /// Percentage of segments that are lost and arrive only after retransmission.
     pub(crate) loss_percent: u64,
     pub(crate) loses: Option<Strike>,
 }
 
-/// What it is like when all is well.
 const FAIR: Weather = Weather { cut: None, latency: (1, 2), slowed: None, loss_percent: 0, loses: None };
-/// After so long a lost segment is sent again.
+/// Minimum and maximum delay before a lost segment is retransmitted.
 pub(crate) const RESENT_AFTER: (u64, u64) = (200, 600);
 
 fn land(strike: Option<&Strike>) {
     strike.into_iter().for_each(Strike::lands);
 }
 
-/// The weather on all links, each direction apart.
+/// The conditions of all links, keyed by sender and receiver.
 #[derive(Debug, Default)]
 pub(crate) struct Links(BTreeMap<(u64, u64), Weather>);
 
@@ -36,12 +35,11 @@ impl Links {
         self.0.get(&(from, to)).unwrap_or(&FAIR)
     }
 
-    /// Whether nothing passes.
     pub(crate) fn is_cut(&self, from: u64, to: u64) -> bool {
         self.weather(from, to).cut.is_some()
     }
 
-    /// Something would have passed, and a cut held it.
+    /// Records that a cut blocked traffic, which makes the fault effective.
     pub(crate) fn held(&self, from: u64, to: u64) {
         land(self.weather(from, to).cut.as_ref());
     }
@@ -50,12 +48,12 @@ impl Links {
         change(self.0.entry((from, to)).or_insert(FAIR));
     }
 
-    /// All is well everywhere.
+    /// Restores all links to health.
     pub(crate) fn clear(&mut self) {
         self.0.clear();
     }
 
-    /// How long a segment is under way that is sent now.
+    /// Returns a random delay for a segment that is sent now.
     pub(crate) fn delay(&self, from: u64, to: u64, chance: &Chance) -> u64 {
         let weather = self.weather(from, to);
         let (least, most) = weather.latency;

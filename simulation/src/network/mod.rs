@@ -1,4 +1,5 @@
-//! The network between nodes: connections like TCP's, over links that delay, lose, cut and reset.
+//! The network between nodes: TCP-like connections over links with injected delay, loss, partitions and
+//! resets.
 
 mod connection;
 mod dial;

@@ -1,4 +1,4 @@
-//! One direction of a connection: bytes in order, after a while, or the news that it is over.
+//! One direction of a connection: an ordered, delayed byte stream that can be closed or reset.
 
 use std::collections::VecDeque;
 use std::io;
@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::traffic::Network;
 use crate::machine::Life;
 
-/// How many bytes may be on their way; a writer waits for room beyond.
+/// Maximum number of unread bytes before the writer blocks.
 const WINDOW_BYTES: usize = 1 << 20;
 
 /// One direction of a connection.
@@ -25,26 +25,27 @@ pub(crate) struct Pipe {
 
 #[derive(Debug, Default)]
 struct State {
-    /// With the time at which each arrives.
+    /// Segments with their arrival times.
     under_way: VecDeque<(u64, Bytes)>,
     arrived: VecDeque<Bytes>,
     bytes: usize,
-    /// The writer has ended it: what was sent still arrives.
+    /// The writer closed the pipe. Data in flight is still delivered.
     finished: bool,
-    /// Nobody reads any more.
+    /// The reader was dropped.
     unread: bool,
-    /// It broke, as each end sees it: what was sent is gone, or comes late to whoever does not know yet.
+    /// Which sides have seen a reset. Data in flight is lost, or arrives late at a reader that has not seen
+    /// it yet.
     broken: Broken,
     reader: Option<Waker>,
     writer: Option<Waker>,
 }
 
-/// How an end sees it, of a pipe that broke.
+/// The reset status of each side of a pipe.
 #[derive(Clone, Copy, Debug, Default)]
 struct Broken {
     for_reader: bool,
     for_writer: bool,
-    /// The writer does not know: what it writes gets nowhere.
+    /// The writer has not seen the reset, so its writes succeed but are discarded.
     unnoticed: bool,
 }
 
@@ -63,7 +64,7 @@ impl Pipe {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets arrive what is due; how many bytes that are.
+    /// Delivers the segments that are due and returns their size in bytes.
     pub(crate) fn deliver(&self, now: u64) -> usize {
         let mut state = self.state();
         let mut bytes = 0;
@@ -77,7 +78,7 @@ impl Pipe {
         bytes
     }
 
-    /// It breaks, for both ends.
+    /// Resets the pipe for both sides.
     pub(crate) fn reset(&self) {
         let mut state = self.state();
         state.broken = Broken { for_reader: true, for_writer: true, unnoticed: false };
@@ -85,8 +86,8 @@ impl Pipe {
         state.wake();
     }
 
-    /// It breaks for its writer. What is under way arrives all the same, not before `arrives`: whoever reads does not know
-    /// yet.
+    /// Resets the pipe for the writer only. Data in flight still reaches the reader, no earlier than
+    /// `arrives_at`.
     pub(crate) fn break_behind_reader(&self, arrives: u64) {
         let mut state = self.state();
         state.broken.for_writer = true;
@@ -94,7 +95,7 @@ impl Pipe {
         state.wake();
     }
 
-    /// It breaks for its reader. Whoever writes does not know yet.
+    /// Resets the pipe for the reader only. The writer does not notice.
     pub(crate) fn break_behind_writer(&self) {
         let mut state = self.state();
         state.broken = Broken { for_reader: true, unnoticed: true, ..state.broken };
@@ -102,12 +103,12 @@ impl Pipe {
         state.wake();
     }
 
-    /// Whether something is due by `now`.
+    /// Returns whether a segment is due at `now`.
     pub(crate) fn is_due(&self, now: u64) -> bool {
         self.state().under_way.front().is_some_and(|(at, _)| *at <= now)
     }
 
-    /// Whether nobody can do anything with it any more.
+    /// Returns whether the pipe can deliver no more data.
     pub(crate) fn is_over(&self) -> bool {
         let state = self.state();
         state.broken.for_reader
@@ -116,7 +117,7 @@ impl Pipe {
     }
 }
 
-/// The reading end.
+/// The read half of a pipe.
 pub(crate) struct Reader(pub(crate) Arc<Pipe>);
 
 impl AsyncRead for Reader {
@@ -156,7 +157,7 @@ impl Drop for Reader {
     }
 }
 
-/// The writing end, of a process that may end at any moment: then nothing that it still writes gets anywhere.
+/// The write half of a pipe. Writes are discarded once the owning process has crashed.
 pub(crate) struct Writer {
     pub(crate) pipe: Arc<Pipe>,
     pub(crate) network: Network,
@@ -197,11 +198,12 @@ impl AsyncWrite for Writer {
 }
 
 impl Writer {
-    /// The other side reads on to the end. Of a process that has ended it learns another way, or not at all.
+    /// Closes the pipe, so that the reader sees EOF after the remaining data. Does nothing for a crashed
+    /// process, whose peer sees a reset or silence instead.
     fn finish(&self) {
         if self.life.is_alive() {
             let mut state = self.pipe.state();
-            // Of a connection that broke no orderly end is told.
+            // A connection that was reset does not deliver EOF.
             state.finished |= !state.broken.for_writer;
             state.wake();
         }

@@ -1,4 +1,4 @@
-//! All that is under way between nodes.
+//! Owns all connections between nodes and delivers their data.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,17 +12,17 @@ use super::link::{Links, Weather};
 use super::pipe::Pipe;
 use crate::chance::Chance;
 
-/// Of a connection that breaks for one end first: for how long what that sends is held before, how late it arrives after, and
-/// how much later the other end learns of it; in milliseconds.
+/// Ranges in milliseconds for a one-sided reset: how long the first side's data is held back, how late it
+/// then arrives, and how much later the other side sees the reset.
 const STALLED: (u64, u64) = (0, 400);
 const LATE: (u64, u64) = (0, 1_500);
 const NOTICED: (u64, u64) = (20, 1_000);
 
-/// The network. Clones are the same network.
+/// The simulated network. Clones share its state.
 #[derive(Clone, Debug)]
 pub(crate) struct Network(Arc<Mutex<Inner>>);
 
-/// Where connections to a node come out.
+/// The sender of a node's accept queue.
 pub(super) type Incoming = UnboundedSender<(Stream, SocketAddr)>;
 
 struct Inner {
@@ -33,13 +33,13 @@ struct Inner {
     connections: Vec<Connection>,
 }
 
-/// What arrived somewhere.
+/// Data delivered through one pipe in one step.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Delivered {
     pub(crate) from: u64,
     pub(crate) to: u64,
     pub(crate) bytes: usize,
-    /// It came over a connection that had broken, when there was a newer one already.
+    /// Whether the data came over a half-open connection that a newer one had already replaced.
     pub(crate) is_belated: bool,
 }
 
@@ -59,7 +59,7 @@ impl Network {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// It is `now`: what is due arrives, where the link is not cut.
+    /// Advances to `now` and delivers the data that is due on links that are not cut.
     pub(crate) fn advance(&self, now: u64) -> Vec<Delivered> {
         let open = {
             let mut inner = self.inner();
@@ -89,31 +89,33 @@ impl Network {
         delivered.filter(|delivered| delivered.bytes > 0).collect()
     }
 
-    /// When a segment arrives that is sent now.
+    /// Returns the arrival time of a segment that is sent now.
     pub(super) fn arrival(&self, from: u64, to: u64) -> u64 {
         let inner = self.inner();
         inner.now + inner.links.delay(from, to, &inner.chance)
     }
 
-    /// Changes the weather on a link, in one direction.
+    /// Changes the conditions of one direction of a link.
     pub(crate) fn change(&self, from: u64, to: u64, change: impl FnOnce(&mut Weather)) {
         self.inner().links.change(from, to, change);
     }
 
-    /// All links are as good as new.
+    /// Restores all links to health.
     pub(crate) fn clear(&self) {
         self.inner().links.clear();
     }
 
-    /// Whether nothing passes between two nodes, for one that dials the other.
+    /// Returns whether either direction between two nodes is cut, which blocks a handshake.
     pub(super) fn is_cut(&self, from: u64, to: u64) -> bool {
         let inner = self.inner();
         let cut = [(from, to), (to, from)].into_iter().find(|&(from, to)| inner.links.is_cut(from, to));
         cut.inspect(|&(from, to)| inner.links.held(from, to)).is_some()
     }
 
-    /// Every connection of a node breaks. Half of them do so for one end first: what that sent of late arrives at the other
-    /// after it has learnt, beside what comes over a newer connection, or behind it. Whether there were any.
+    /// Breaks all connections of `node` and returns whether there were any.
+    ///
+    /// About half reset for one side first. That side's recent data then reaches the peer late, interleaved
+    /// with or after the data of a newer connection.
     pub(crate) fn tear(&self, node: u64) -> bool {
         let mut inner = self.inner();
         let Inner { now, chance, connections, .. } = &mut *inner;
@@ -134,7 +136,7 @@ impl Network {
         any
     }
 
-    /// A node's process has ended, and its connections break. Half of them do so for that end first.
+    /// Breaks the connections of a killed process. About half reset for its side first.
     pub(crate) fn abandon(&self, node: u64) {
         let mut inner = self.inner();
         let Inner { now, chance, connections, .. } = &mut *inner;
@@ -150,7 +152,7 @@ impl Network {
         }
     }
 
-    /// Breaks every connection of a node for both ends, but for what still arrives over those that broke before.
+    /// Resets all connections of `node` for both sides, except half-open ones, whose late data still arrives.
     pub(crate) fn reset(&self, node: u64) {
         let mut inner = self.inner();
         let its = inner
@@ -160,23 +162,22 @@ impl Network {
         its.for_each(|connection| connection.reset());
     }
 
-    /// Nothing arrives any more over connections that break, or did.
+    /// Resets all stalled and half-open connections, discarding their late data.
     pub(crate) fn forget_broken(&self) {
         let mut inner = self.inner();
         inner.connections.iter_mut().filter(|connection| connection.is_torn()).for_each(Connection::reset);
     }
 
-    /// A node listens, until it listens no more.
+    /// Registers the accept queue of `node`.
     pub(super) fn listen(&self, node: u64, incoming: Incoming) {
         self.inner().listening.insert(node, incoming);
     }
 
-    /// Nobody is there any more to take connections of `node`.
     pub(crate) fn deafen(&self, node: u64) {
         self.inner().listening.remove(&node);
     }
 
-    /// Where connections to `node` come out, if it listens.
+    /// Returns the accept queue of `node` if it is listening.
     pub(super) fn listener(&self, node: u64) -> Option<Incoming> {
         self.inner().listening.get(&node).cloned()
     }
@@ -186,7 +187,7 @@ impl Network {
     }
 }
 
-/// How a connection breaks for `first`.
+/// Returns a reset with random delays that `first_node` sees first.
 fn drawn(chance: &Chance, first: u64) -> Break {
     Break {
         first,

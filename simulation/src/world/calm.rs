@@ -1,4 +1,5 @@
-//! The calm at the end: everything is mended, service comes back, everybody gets an answer, all replicas agree.
+//! The last phase of a run. With all faults healed, service must recover, clients must finish and replicas
+//! must converge.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -9,48 +10,49 @@ use engine::{Outcome, ShardId};
 use super::world::World;
 use crate::check;
 
-/// I10: how long after everything is mended every node must serve every shard.
+/// I10: time after healing within which every node must serve every shard.
 const BACK_WITHIN: u64 = 5_000;
-/// How long until everybody has heard: who asks has five seconds a send.
+/// Time for all clients to finish, given that each request may take five seconds.
 const HEARD_WITHIN: u64 = 60_000;
-/// How long until no hold is left: the longest, and a second.
+/// Time for all holds to end. Exceeds the longest hold plus its allowed lateness.
 const ENDED_WITHIN: u64 = 15_000;
-/// The same for payments: whoever leaves one alone has two minutes, and what is undone then may have been tried in vain
-/// for so long that the next try is a minute away.
+/// Time for all payments to settle. An abandoned payment expires after two minutes, and the retry backoff of
+/// its cancellation may have grown to a minute.
 const SETTLED_WITHIN: u64 = 300_000;
-/// How long until all replicas are equally far.
+/// Time for all replicas to reach the same index.
 const AGREED_WITHIN: u64 = 10_000;
 
-/// Waits for the end of everything, and checks the whole.
+/// Waits for all activity to finish, then runs the final checks.
 pub(super) fn end(world: &mut World) {
     let probes = world.crowd.probe(world.plan.shards);
-    wait(world, BACK_WITHIN, "I10: service is not back everywhere", |_| probes.get() == 0);
-    // Nothing is done to anybody any more: from now on holds end in time.
+    wait(world, BACK_WITHIN, "I10: not every node served every shard", |_| probes.get() == 0);
+    // No more faults are injected, so holds must expire on time from now on.
     let now = world.clock.now();
     world.watch.borrow_mut().punctual.well_since.get_or_insert(now);
     world.crowd.close();
-    wait(world, HEARD_WITHIN, "I10: somebody never heard", |world| world.crowd.busy() == 0);
+    wait(world, HEARD_WITHIN, "I10: clients did not finish", |world| world.crowd.busy() == 0);
     if world.bank.is_some() {
-        wait(world, SETTLED_WITHIN, "I5, I6: payments were never decided", is_settled);
+        wait(world, SETTLED_WITHIN, "I5, I6: payments did not settle", is_settled);
     }
-    wait(world, ENDED_WITHIN, "I6: holds never ended", |world| world.watch.borrow().live().next().is_none());
-    wait(world, AGREED_WITHIN, "I8: replicas never came to the same index", agreed);
+    wait(world, ENDED_WITHIN, "I6: holds did not end", |world| world.watch.borrow().live().next().is_none());
+    wait(world, AGREED_WITHIN, "I8: replicas did not reach the same index", agreed);
     recount(world);
     settle_up(world);
     world.history.check();
-    // Counted, so that a campaign tells how many of its runs show little.
+    // Lets a campaign report how many of its runs had no effective fault.
     world.story.count_more("worlds in which no fault struck", u64::from(!world.toll.has_struck()));
     let violation = says_nothing(world);
     violation.into_iter().for_each(|what| world.watch.borrow_mut().violated(what));
 }
 
-/// A run in which nothing was sold, or nothing was to go wrong, shows nothing.
+/// Returns a violation if no attempt was granted or no fault was injected, because such a run proves nothing.
 fn says_nothing(world: &World) -> Option<String> {
     let watch = world.watch.borrow();
     let mut attempts = watch.courses().flat_map(|(_, course)| course.attempted.values().flatten());
     let is_sold = attempts.any(|attempted| matches!(attempted.outcome, Outcome::Done(_)));
     let is_stormy = world.toll.has_drawn();
-    (!is_sold || !is_stormy).then(|| format!("this run shows nothing: sold {is_sold}, faults {is_stormy}"))
+    (!is_sold || !is_stormy)
+        .then(|| format!("vacuous run: attempts granted: {is_sold}, faults injected: {is_stormy}"))
 }
 
 fn wait(world: &mut World, millis: u64, what: &str, done: impl Fn(&World) -> bool) {
@@ -60,7 +62,7 @@ fn wait(world: &mut World, millis: u64, what: &str, done: impl Fn(&World) -> boo
     let deadline = world.clock.now() + millis;
     while !done(world) {
         if world.clock.now() == deadline {
-            world.watch.borrow_mut().violated(format!("{what}, {millis} ms after it should have begun"));
+            world.watch.borrow_mut().violated(format!("{what} within {millis} ms"));
             return;
         }
         world.tick();
@@ -70,10 +72,10 @@ fn wait(world: &mut World, millis: u64, what: &str, done: impl Fn(&World) -> boo
     }
 }
 
-/// Whether nothing is under way any more between the shop and the bank.
+/// Returns whether all payment tasks, webhooks and reservations have finished.
 fn is_settled(world: &World) -> bool {
     let watch = world.watch.borrow();
-    // Whether the bank returns what has arrived is asked for thirty days.
+    // Rechecks for returned refunds continue for thirty days, so do not wait for them.
     let is_open = |task: &Task| !matches!(task.step, Step::Recheck { .. });
     let tasks = watch.courses().flat_map(|(_, course)| course.own().tasks(None));
     let has_open_tasks =
@@ -85,7 +87,7 @@ fn is_settled(world: &World) -> bool {
         && watch.live().next().is_none()
 }
 
-/// I5: by its own books, what the bank took is what was ordered.
+/// Checks I5: the provider's ledger matches the orders.
 fn settle_up(world: &mut World) {
     let Some(books) = world.bank.as_ref().filter(|_| world.is_sound()).map(|bank| bank.ledger()) else {
         return;
@@ -106,7 +108,7 @@ fn agreed(world: &World) -> bool {
     })
 }
 
-/// Every replica's state is recounted, and hashes to what it must.
+/// Audits every replica's state and compares its hash with the reference.
 fn recount(world: &mut World) {
     if !world.is_sound() {
         return;
@@ -116,7 +118,7 @@ fn recount(world: &mut World) {
         let node_id = ward.machine.node;
         for shard in (0..world.plan.shards).map(ShardId) {
             let Some(process) = ward.machine.process() else {
-                world.watch.borrow_mut().violated(format!("I10: node {node_id} does not run at the end"));
+                world.watch.borrow_mut().violated(format!("I10: node {node_id} is not running at the end"));
                 continue;
             };
             let (found, missing) = (Rc::clone(&found), Rc::clone(&missing));
@@ -126,14 +128,14 @@ fn recount(world: &mut World) {
                 found.borrow_mut().push((node_id, shard, capture));
                 *missing.borrow_mut() -= 1;
             });
-            assert!(begun, "a node that serves takes jobs");
+            assert!(begun, "a serving node accepts jobs");
         }
     }
     let counted = Rc::clone(&missing);
-    wait(world, 1_000, "a replica gives no capture", move |_| *counted.borrow() == 0);
+    wait(world, 1_000, "a replica did not return a state snapshot", move |_| *counted.borrow() == 0);
     for (node, shard, capture) in found.take() {
         let Some(capture) = capture else {
-            let what = format!("I10: node {node}, shard {shard}: there is no state to be recounted");
+            let what = format!("I10: node {node}, shard {shard}: no state to audit");
             world.watch.borrow_mut().violated(what);
             continue;
         };
@@ -141,7 +143,7 @@ fn recount(world: &mut World) {
         let mut wrong = Vec::new();
         if capture.hash() != known || capture.recomputed_hash() != known {
             wrong.push(format!(
-                "I8: node {node}, shard {shard}: the state hashes to {:x}, recounted to {:x}, and must to {known:x}",
+                "I8: node {node}, shard {shard}: state hash is {:x} (recomputed: {:x}), expected {known:x}",
                 capture.hash(),
                 capture.recomputed_hash()
             ));
@@ -151,7 +153,7 @@ fn recount(world: &mut World) {
             audits
                 .iter()
                 .filter(|audit| !audit.is_sound())
-                .map(|audit| format!("I2: node {node}, shard {shard}: a recount does not add up: {audit:?}")),
+                .map(|audit| format!("I2: node {node}, shard {shard}: audit found a mismatch: {audit:?}")),
         );
         wrong.into_iter().for_each(|violation| world.watch.borrow_mut().violated(violation));
     }

@@ -1,9 +1,10 @@
-//! The world: machines, network, people, and what goes wrong, moved on together a millisecond at a time.
+//! The top level of the simulation: steps machines, network, clients and faults together, one millisecond at
+//! a time.
 
 mod calm;
 mod nemesis;
 mod plan;
-#[expect(clippy::module_inception, reason = "a world is what this is")]
+#[expect(clippy::module_inception, reason = "the module is named after its main type")]
 mod world;
 
 pub(crate) use world::{Report, World};

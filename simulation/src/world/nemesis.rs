@@ -1,4 +1,4 @@
-//! What goes wrong, when, and until when.
+//! Injects faults on a random schedule and repairs them later.
 
 use std::collections::BTreeSet;
 
@@ -14,20 +14,20 @@ use crate::strike::Strike;
 
 const HOUR: i64 = 3_600_000;
 
-/// Lays faults, and lifts them.
+/// The fault injector.
 pub(crate) struct Nemesis {
     chance: Chance,
     faults: Vec<Fault>,
     between: (u64, u64),
     lasting: u64,
     next_at: u64,
-    /// What is lifted when.
+    /// Scheduled repairs with their due times.
     lifts: Vec<(u64, Lift)>,
-    /// The node whose wall clock is wrong at times.
+    /// The only node whose wall clock is skewed in this run.
     untimely: Option<u64>,
 }
 
-/// What is lifted.
+/// A fault to undo.
 #[derive(Clone, Copy, Debug)]
 enum Lift {
     Links,
@@ -43,7 +43,7 @@ impl Nemesis {
         Nemesis { chance, faults, between, lasting, next_at, lifts: Vec::new(), untimely: None }
     }
 
-    /// Does what is due.
+    /// Applies the repairs that are due and injects a fault if one is due.
     pub(crate) fn act(&mut self, world: &mut World) {
         let now = world.clock.now();
         let due = self.lifts.extract_if(.., |(at, _)| *at <= now).collect::<Vec<_>>();
@@ -58,9 +58,9 @@ impl Nemesis {
         self.tell_whether_well(world);
     }
 
-    /// Lifts everything.
+    /// Heals all faults except wall-clock skew, and schedules stopped nodes to restart.
     pub(crate) fn relent(&mut self, world: &mut World) {
-        world.story.tell(format_args!("everything is mended"));
+        world.story.tell(format_args!("healing faults"));
         world.network.clear();
         world.network.forget_broken();
         self.lift(world, Lift::Bank);
@@ -70,7 +70,8 @@ impl Nemesis {
             ward.machine.disk.set_capacity(None);
             ward.machine.disk.fail_sync_after(u64::MAX);
             if matches!(ward.machine.stage(), Some(Stage::Leaving)) {
-                // A stop in order may take as long as a request may: it is no part of what must be back in time.
+                // A graceful shutdown can last as long as a request, which must not count against the
+                // recovery deadline.
                 ward.machine.end(End::Kill);
             }
             if ward.machine.is_up() {
@@ -93,7 +94,7 @@ impl Nemesis {
     }
 
     fn lift(&mut self, world: &mut World, lift: Lift) {
-        world.story.tell(format_args!("lifted: {lift:?}"));
+        world.story.tell(format_args!("repaired: {lift:?}"));
         match lift {
             Lift::Links => world.network.clear(),
             Lift::Bank => self.reach(world, Weather::FAIR),
@@ -106,14 +107,13 @@ impl Nemesis {
         }
     }
 
-    /// From now on the way to the bank is like this.
     fn reach(&self, world: &World, weather: Weather) {
         if let Some(bank) = &world.bank {
             bank.counter().change(weather);
         }
     }
 
-    /// The same for a while.
+    /// Applies `conditions` to the provider link and schedules their repair.
     fn reach_for_now(&mut self, world: &World, weather: Weather) {
         self.reach(world, weather);
         self.later(world, 500, 6_000, Lift::Bank);
@@ -121,7 +121,7 @@ impl Nemesis {
 
     fn ward<'a>(&self, world: &'a mut World, node: u64) -> &'a mut Ward {
         let ward = world.wards.iter_mut().find(|ward| ward.machine.node == node);
-        ward.expect("there is a ward for each node")
+        ward.expect("every node has a slot")
     }
 
     fn machine<'a>(&self, world: &'a mut World, node: u64) -> &'a mut Machine {
@@ -135,7 +135,7 @@ impl Nemesis {
 
     fn strike(&mut self, world: &mut World, fault: Fault, strike: Strike) {
         let node = *self.chance.pick(&world.plan.nodes);
-        world.story.tell(format_args!("{fault:?}, of node {node}"));
+        world.story.tell(format_args!("injecting {fault:?}, node {node}"));
         match fault {
             Fault::Kill => {
                 if self.end(world, node, End::Kill) {
@@ -225,8 +225,8 @@ impl Nemesis {
             }
             Fault::WallClock => {
                 let by = *self.chance.pick(&[-24 * HOUR, -HOUR, HOUR, 24 * HOUR, -30_000, 30_000, 0]);
-                // One wrong clock a world: of two that agree with each other nobody can tell, and what a node said before its
-                // clock was right may still be under way when another's is wrong.
+                // Skew only one node per run. Two wrong clocks that agree cannot be detected, and a reading
+                // from one node's skewed clock may still be in flight when another node's clock is skewed.
                 let node = *self.untimely.get_or_insert(node);
                 let pace = &self.machine(world, node).pace;
                 match by {
@@ -249,7 +249,7 @@ impl Nemesis {
         }
     }
 
-    /// Words may be under way for so long from now on.
+    /// Widens the expiry check's tolerance for message delays of up to `millis`.
     fn slow(&self, world: &World, millis: u64) {
         let slowest = &mut world.watch.borrow_mut().punctual.slowest;
         *slowest = (*slowest).max(millis);
@@ -257,10 +257,10 @@ impl Nemesis {
 
     fn used(&self, disk: &SimDisk) -> usize {
         let bytes: usize = disk.files().iter().map(|path| disk.bytes(path).len()).sum();
-        bytes + usize::try_from(self.chance.below(100_000)).expect("a small number")
+        bytes + usize::try_from(self.chance.below(100_000)).expect("the margin fits in usize")
     }
 
-    /// Ends a process now. Whether one ran.
+    /// Crashes a node now and schedules its restart. Returns whether it was up.
     fn end(&mut self, world: &mut World, node: u64, how: End) -> bool {
         let start_at = world.clock.now() + self.chance.within(20..=3_000 * self.lasting);
         let ward = self.ward(world, node);
@@ -268,7 +268,7 @@ impl Nemesis {
         ward.machine.end(how)
     }
 
-    /// Ends a process after so many more operations of its disk.
+    /// Schedules a crash after `after` more disk operations.
     fn lay(&mut self, world: &mut World, node: u64, how: End, strike: Strike, after: u64) {
         let ward = self.ward(world, node);
         if ward.machine.is_up() {
@@ -277,11 +277,12 @@ impl Nemesis {
         }
     }
 
-    /// A random minority that includes `node`. From five nodes on, a deposed leader can keep followers on its side.
+    /// Returns a random minority that includes `node`. With five or more nodes, a deposed leader can keep
+    /// followers on its side.
     fn minority(&self, world: &World, node: u64) -> BTreeSet<u64> {
         let nodes = &world.plan.nodes;
         let side = (1..nodes.len() / 2).map(|_| *self.chance.pick(nodes)).chain([node]).collect();
-        world.story.tell(format_args!("the minority is {side:?}"));
+        world.story.tell(format_args!("minority: {side:?}"));
         side
     }
 

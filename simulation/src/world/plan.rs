@@ -1,5 +1,7 @@
-//! What a seed decides before the world begins: sizes, and which faults there are. Not all at once in every run: a run
-//! with few kinds of fault reaches states that one with all of them never does.
+//! The parameters that a seed fixes before a run: sizes and the enabled kinds of fault.
+//!
+//! Each run enables only a few kinds, which reaches states that a run with all of them never does (swarm
+//! testing).
 
 use std::collections::BTreeSet;
 
@@ -13,45 +15,45 @@ use crate::network::address;
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fault {
-    /// `kill -9` of a node, between two milliseconds.
+    /// `kill -9` of a node between two steps.
     Kill,
-    /// The same before one of its next writes, syncs or renames.
+    /// `kill -9` just before an upcoming write, sync or rename.
     KillAtDisk,
-    /// The same before one of its next messages or answers.
+    /// `kill -9` just before an upcoming message or response.
     KillAtAct,
-    /// A machine loses power, before one of its next writes or at once.
+    /// A machine loses power, immediately or before an upcoming disk operation.
     Power,
-    /// A majority of the nodes, or all, end at the same time.
+    /// A majority of the nodes, or all of them, crash at the same time.
     Several,
-    /// A node is stopped in order and started again.
+    /// A node shuts down gracefully and restarts.
     Restart,
-    /// A node does not run for a while.
+    /// A node's process is paused.
     Pause,
-    /// A minority is cut off from all others.
+    /// A minority is partitioned from the other nodes.
     Isolate,
-    /// A minority hears and is not heard, or the other way round.
+    /// A minority is partitioned in one direction only.
     OneWay,
-    /// One node reaches all others, which do not reach each other.
+    /// One node reaches all others, which cannot reach each other.
     Bridge,
-    /// A link is slow.
+    /// Links have high latency.
     Delay,
-    /// A link loses segments, which come when they are sent again.
+    /// Links lose segments, which arrive after retransmission.
     Loss,
     /// All connections of a node break.
     Reset,
-    /// A disk takes seconds for a sync.
+    /// Syncs on one disk take seconds.
     Stall,
     /// A sync fails.
     SyncFails,
     /// A disk is full.
     Full,
-    /// A wall clock jumps by an hour or a day.
+    /// A wall clock is skewed by 30 seconds, an hour or a day, or is corrected.
     WallClock,
-    /// Nobody reaches the bank.
+    /// The provider is unreachable.
     BankAway,
-    /// The way to the bank takes seconds.
+    /// The provider link has a latency of seconds.
     BankSlow,
-    /// Requests to the bank, and its answers, are lost.
+    /// The provider link loses requests and responses.
     BankLoses,
 }
 
@@ -88,11 +90,11 @@ const SINGLE_NODE: [Fault; 9] = [
     Fault::Full,
 ];
 
-/// What may go wrong where there is a bank.
+/// Faults that apply only to runs with a payment provider.
 const AT_THE_BANK: [Fault; 3] = [Fault::BankAway, Fault::BankSlow, Fault::BankLoses];
 
 impl Fault {
-    /// What it is counted as.
+    /// Returns the name used in the report's counters.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Fault::Kill => "kill",
@@ -119,18 +121,18 @@ impl Fault {
     }
 }
 
-/// What a seed decides before the world begins.
+/// The parameters of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) nodes: Vec<u64>,
     pub(crate) shards: u16,
     pub(crate) buyers: u64,
-    /// How long there are faults, in milliseconds.
+    /// Duration of the fault injection phase.
     pub(crate) stormy_for: u64,
     pub(crate) faults: Vec<Fault>,
-    /// How long it is between two faults, in milliseconds, from and to.
+    /// Minimum and maximum time between faults, in milliseconds.
     pub(crate) between: (u64, u64),
-    /// How many times as long as usual a fault may last: in few worlds, tens of seconds.
+    /// Multiplier for the maximum duration of a fault. In a few runs, faults last tens of seconds.
     pub(crate) lasting: u64,
     pub(crate) bank: Option<BankPlan>,
     segment_bytes: u32,
@@ -139,12 +141,12 @@ pub(crate) struct Plan {
     kept_entries: u64,
 }
 
-/// What a seed decides about the bank.
+/// The payment provider parameters of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct BankPlan {
-    /// Its own faults.
+    /// Faults inside the provider simulator.
     pub(crate) mishaps: String,
-    /// Whether nodes give calls up while they are worked on.
+    /// Whether nodes may time out calls that the provider is still processing.
     pub(crate) short_patience: bool,
 }
 
@@ -154,7 +156,7 @@ impl BankPlan {
     }
 }
 
-/// In how many worlds of a hundred faults last longer than elsewhere, and how many times as long.
+/// Percentage of runs with long faults, and the duration multiplier in those runs.
 const LASTING_PERCENT: u64 = 10;
 const LASTING: u64 = 8;
 
@@ -174,7 +176,7 @@ impl Plan {
         let lasting = if chance.percent(LASTING_PERCENT) { LASTING } else { 1 };
         Plan {
             nodes: (1..=nodes).collect(),
-            shards: u16::try_from(chance.within(1..=3)).expect("a small number"),
+            shards: u16::try_from(chance.within(1..=3)).expect("the shard count fits in u16"),
             buyers: chance.within(10..=40),
             stormy_for: chance.within(8_000..=20_000) * lasting.min(3),
             lasting,
@@ -188,7 +190,7 @@ impl Plan {
         }
     }
 
-    /// What a node is told.
+    /// Returns the configuration of `node`.
     pub(crate) fn config(&self, node: u64) -> Config {
         let millis = Duration::from_millis;
         Config {

@@ -1,4 +1,4 @@
-//! The world, moved on a millisecond at a time.
+//! Builds a simulation from a seed and runs its main loop.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -21,31 +21,29 @@ use crate::story::Story;
 use crate::strike::{Strike, Toll};
 use crate::watchdog::Pulse;
 
-/// How often the bank's books are looked at, in milliseconds.
+/// Interval between checks of the provider's ledger.
 const BOOKS_EVERY: u64 = 100;
 
-/// A machine, and what is to become of it.
+/// A machine with its pending faults and restart time.
 pub(crate) struct Ward {
     pub(crate) machine: Machine,
-    /// How its process ends when a fault that is laid for it strikes.
+    /// The kind of crash to apply when a scheduled crash occurs.
     pub(crate) planned: End,
-    /// A fault was laid for this process after which it may end by itself.
+    /// Whether a disk fault allows this process to exit or fail to start.
     pub(crate) excused: bool,
-    /// Its disk is full.
     pub(crate) full: bool,
-    /// The faults that are laid for its process, at its disk and at its acts.
+    /// Crashes scheduled before a disk operation and before a send.
     pub(crate) at_disk: Option<Strike>,
     pub(crate) at_act: Option<Strike>,
-    /// The fault by which a sync is to fail, or by which its disk is full, with how many had failed, or writes been
-    /// refused for it, before.
+    /// The pending sync-failure and disk-full faults, each with the disk's failure count at injection.
     pub(crate) sync_fails: Option<(u64, Strike)>,
     pub(crate) refuses: Option<(u64, Strike)>,
-    /// When it is started again.
+    /// Time of the next start.
     pub(crate) start_at: Option<u64>,
 }
 
 impl Ward {
-    /// Looks which faults of the disk took effect.
+    /// Marks disk faults as effective if the disk's failure counts have increased.
     fn look_at_disk(&self) {
         let disk = &self.machine.disk;
         let sync_failed = self.sync_fails.iter().filter(|(before, _)| disk.failed_syncs() > *before);
@@ -53,7 +51,7 @@ impl Ward {
         sync_failed.chain(was_full).for_each(|(_, strike)| strike.lands());
     }
 
-    /// Its process ran into this: the fault took effect that was laid there.
+    /// Marks the fault that scheduled this crash as effective.
     fn ran_into(&self, crash: CrashedAt) {
         let laid = match crash {
             CrashedAt::Disk => &self.at_disk,
@@ -63,7 +61,7 @@ impl Ward {
     }
 }
 
-/// The world.
+/// All simulated components of one run.
 pub(crate) struct World {
     pub(crate) plan: Plan,
     pub(crate) clock: Clock,
@@ -81,22 +79,22 @@ pub(crate) struct World {
     restarts: Chance,
 }
 
-/// What a run came to.
+/// The result of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Report {
     pub(crate) seed: u64,
-    /// The hash of all that happened: the same for the same seed.
+    /// Hash of all events, which is the same for the same seed and build.
     pub(crate) trace: u64,
-    /// How long the world went on, in milliseconds of its own.
+    /// Virtual duration in milliseconds.
     pub(crate) lasted: u64,
     pub(crate) counts: BTreeMap<String, u64>,
     pub(crate) violations: Vec<String>,
-    /// The last lines of the story, if something is wrong.
+    /// The last lines of the timeline if there was a violation.
     pub(crate) story: Vec<String>,
 }
 
 impl World {
-    /// The world that `seed` makes, told aloud or not.
+    /// Builds the simulation for `seed`. If `is_verbose`, the timeline is printed during the run.
     pub(crate) fn of(seed: u64, nodes: u64, aloud: bool) -> World {
         let (chance, clock) = (Chance::new(seed), Clock::default());
         let plan = Plan::of(&chance.fork("plan"), nodes);
@@ -164,7 +162,7 @@ impl World {
         }
     }
 
-    /// Lets it go on to its end.
+    /// Runs the fault injection phase and the final checks.
     pub(crate) fn run(mut self, seed: u64) -> Report {
         let mut nemesis = Nemesis::new(Chance::new(seed).fork("nemesis"), &self.plan);
         while self.clock.now() < self.plan.stormy_for && self.is_sound() {
@@ -178,12 +176,13 @@ impl World {
         self.report(seed)
     }
 
-    /// Whether nothing is wrong so far: the first violation is what counts, and what follows only hides it.
+    /// Returns whether there is no violation so far. A run stops at the first one, because later events only
+    /// obscure it.
     pub(crate) fn is_sound(&self) -> bool {
         self.watch.borrow().violations().is_empty()
     }
 
-    /// Lets a millisecond pass.
+    /// Advances time by one millisecond.
     pub(crate) fn tick(&mut self) {
         self.clock.advance();
         self.pulse.beat();
@@ -211,7 +210,7 @@ impl World {
             }
         }
         for panic in panics::take() {
-            self.watch.borrow_mut().violated(format!("a panic: {panic}"));
+            self.watch.borrow_mut().violated(format!("panic: {panic}"));
         }
     }
 
@@ -220,7 +219,7 @@ impl World {
         self.mail.deliver(&machines);
     }
 
-    /// Takes down what has fallen, and starts what is due.
+    /// Cleans up the machine's process if it has ended, and starts a new one when that is due.
     fn look_after(&mut self, at: usize) {
         let (now, restart_in) = (self.clock.now(), self.restarts.within(20..=2_500));
         let ward = &mut self.wards[at];
@@ -231,22 +230,22 @@ impl World {
             crash.into_iter().for_each(|crash| ward.ran_into(crash));
             self.story.tell(format_args!("node {node} is down: {cause} ({:?})", ward.planned));
             if crash.is_none() && !ward.excused {
-                self.watch.borrow_mut().violated(format!("node {node} ended by itself: {cause}"));
+                self.watch.borrow_mut().violated(format!("node {node} exited unexpectedly: {cause}"));
             }
             ward.machine.end(ward.planned);
             ward.start_at.get_or_insert(now + restart_in);
         }
         match ward.machine.stage() {
             Some(Stage::Failed(why)) => {
-                self.story.tell(format_args!("node {node} does not start: {why}"));
+                self.story.tell(format_args!("node {node} failed to start: {why}"));
                 if !ward.excused {
-                    self.watch.borrow_mut().violated(format!("node {node} does not start: {why}"));
+                    self.watch.borrow_mut().violated(format!("node {node} failed to start: {why}"));
                 }
                 ward.machine.end(End::Kill);
                 ward.start_at = Some(now + restart_in);
             }
             Some(Stage::Stopped) => {
-                self.story.tell(format_args!("node {node} has stopped in order"));
+                self.story.tell(format_args!("node {node} shut down gracefully"));
                 ward.machine.end(End::Kill);
                 ward.start_at.get_or_insert(now + restart_in);
             }
@@ -259,9 +258,9 @@ impl World {
 
     fn start(&mut self, at: usize) {
         let ward = &mut self.wards[at];
-        self.story.tell(format_args!("node {} starts", ward.machine.node));
+        self.story.tell(format_args!("node {} is starting", ward.machine.node));
         self.story.count("starts");
-        // What was laid for the process before does not wait for this one; but a full disk is still full.
+        // Faults scheduled for the previous process do not carry over, but a full disk stays full.
         (ward.planned, ward.start_at, ward.excused) = (End::Kill, None, ward.full);
         (ward.at_disk, ward.at_act, ward.sync_fails) = (None, None, None);
         ward.machine.disk.fail_sync_after(u64::MAX);
