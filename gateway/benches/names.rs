@@ -1,7 +1,7 @@
-//! What does it cost that every request has a name?
+//! Measures the per-request cost of request ids.
 //!
-//! Prints nanoseconds of CPU time for making one, keeping it while an answer is made, and telling it.
-//! `cargo bench -p gateway --bench names`
+//! Prints the CPU time in nanoseconds to generate an id, scope it to a future and set the response header.
+//! Run with `cargo bench -p gateway --bench names`.
 
 #![allow(clippy::print_stdout, clippy::unwrap_used, missing_docs)]
 

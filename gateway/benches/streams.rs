@@ -1,13 +1,14 @@
-//! How much memory do twenty thousand viewers of a product take, and how soon have all of them seen a change?
+//! Measures memory use and fan-out latency with 20,000 subscribers to one product's stock stream.
 //!
-//! The gateway serves in this process, over ports that are backed by the real engine; the viewers are in another, which tells
-//! when the last of them has a change. Both share the machine. Prints what the streams take of memory, the time from a
-//! reservation until the last viewer knows of it, and what CPU time this process took, also while nothing changed.
-//! `cargo bench -p gateway --bench streams -- 5000` says how many viewers.
+//! The gateway runs in this process, backed by the real engine. The subscribers run in a child process on the
+//! same machine. Prints the memory per stream, the time from a reservation until the last subscriber sees it,
+//! and this process's CPU time per change and while idle.
+//!
+//! Run with `cargo bench -p gateway --bench streams -- 5000`. The argument is the number of subscribers.
 
 #![allow(clippy::print_stdout, clippy::unwrap_used, missing_docs)]
 
-#[allow(dead_code, unused_imports, reason = "the tests use more of it")]
+#[allow(dead_code, unused_imports, reason = "only the tests use all of it")]
 #[path = "../tests/gateway/house/mod.rs"]
 mod house;
 mod viewers;
@@ -30,14 +31,14 @@ use tower::ServiceExt;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// What a process needs of open files beside its streams.
+/// File descriptors reserved for uses other than streams.
 const OTHER_FILES: u64 = 50;
 const CHANGES: u64 = 20;
-/// Each stream has had a heartbeat after this long.
+/// Idle period that covers one heartbeat on every stream.
 const QUIET: Duration = Duration::from_secs(15);
 
 fn main() {
-    // As nodes do: with large ones, memory that was never written counts.
+    // Nodes do the same: with huge pages, untouched memory counts as resident.
     rustix::thread::disable_transparent_huge_pages(true).unwrap();
     let files = raise_open_files();
     let arguments: Vec<String> = std::env::args().collect();
@@ -49,7 +50,7 @@ fn main() {
     tokio::runtime::Runtime::new().unwrap().block_on(run(count));
 }
 
-/// As many open files as the machine lets a process have.
+/// Raises the open-file limit to the hard limit and returns it.
 fn raise_open_files() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let most = limit.maximum.unwrap_or(1 << 20);
@@ -71,10 +72,10 @@ async fn run(count: u64) {
         .spawn()
         .unwrap();
     let mut lines = BufReader::new(viewers.stdout.take().unwrap()).lines().map(|line| line.unwrap());
-    assert_eq!(lines.next().as_deref(), Some("all watch"));
+    assert_eq!(lines.next().as_deref(), Some("all subscribed"));
     let open = resident_kib();
-    println!("{count} streams: {} MiB in all, {} before them", open >> 10, before >> 10);
-    println!("a stream: {:.1} KiB", (open - before) as f64 / count as f64);
+    println!("{count} streams: {} MiB resident, {} MiB before opening them", open >> 10, before >> 10);
+    println!("per stream: {:.1} KiB", (open - before) as f64 / count as f64);
 
     let (mut took, cpu) = (Vec::new(), cpu_ms());
     for change in 1..=CHANGES {
@@ -85,12 +86,12 @@ async fn run(count: u64) {
     let cpu = (cpu_ms() - cpu) / CHANGES as f64;
     took.sort_by(f64::total_cmp);
     let (median, most) = (took[took.len() / 2], took[took.len() - 1]);
-    println!("a change at all of them: median {median:.0} ms, most {most:.0} ms; {cpu:.0} ms of CPU time");
+    println!("fan-out latency: median {median:.0} ms, max {most:.0} ms; {cpu:.0} ms of CPU time per change");
 
     let cpu = cpu_ms();
     tokio::time::sleep(QUIET).await;
-    println!("{} s without a change: {:.0} ms of CPU time", QUIET.as_secs(), cpu_ms() - cpu);
-    println!("afterwards: {} MiB", resident_kib() >> 10);
+    println!("{} s idle: {:.0} ms of CPU time", QUIET.as_secs(), cpu_ms() - cpu);
+    println!("resident at the end: {} MiB", resident_kib() >> 10);
     stop.send(()).unwrap();
     println!("{:?}", server.await.unwrap());
     viewers.wait().unwrap();
@@ -123,7 +124,7 @@ async fn send(app: &App, method: Method, path: &str, buyer: &str, body: &'static
     assert_eq!(response.status(), 201);
 }
 
-/// Milliseconds of a clock that all processes share.
+/// Returns the monotonic clock in milliseconds, which is comparable across processes.
 fn now_ms() -> f64 {
     let now = clock_gettime(ClockId::Monotonic);
     now.tv_sec as f64 * 1e3 + now.tv_nsec as f64 / 1e6

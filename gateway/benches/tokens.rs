@@ -1,7 +1,7 @@
-//! What does it cost to know a buyer by their token, at first and when they come again?
+//! Measures the cost of verifying a buyer's JWT, uncached and cached.
 //!
-//! Prints microseconds of CPU time a token, for each algorithm. A refused attempt costs about fifteen in all.
-//! `cargo bench -p gateway --bench tokens`
+//! Prints the CPU time per token in microseconds for each algorithm. For comparison, a refused attempt costs
+//! about 15 µs in total. Run with `cargo bench -p gateway --bench tokens`.
 
 #![allow(clippy::print_stdout, clippy::unwrap_used, dead_code, missing_docs)]
 
@@ -14,7 +14,7 @@ use rustix::time::{ClockId, clock_gettime};
 use serde_json::json;
 
 const TOKENS: u32 = 500;
-/// Some time in 2026.
+/// An arbitrary time in 2026.
 const NOW: LogTime = LogTime(1_790_000_000_000);
 
 fn main() {
@@ -28,7 +28,7 @@ fn main() {
         let jwt = Jwt::new(Terms::default(), keys.clone());
         let all = || tokens.iter().for_each(|token| drop(jwt.buyer(token.as_bytes(), NOW).unwrap()));
         let (first, again) = (cpu_micros(all), cpu_micros(all));
-        println!("{algorithm}: {first:.1} us at first, {again:.2} us again");
+        println!("{algorithm}: {first:.1} us uncached, {again:.2} us cached");
     }
 }
 

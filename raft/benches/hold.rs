@@ -1,8 +1,8 @@
-//! What does a granted hold cost the leader of a shard, stage by stage, without network and disk?
+//! Measures a shard leader's CPU time per granted hold, by stage, without network or disk.
 //!
-//! Holds come a thousand at a time, each of a new buyer with a key, as another node seals and sends them: they are decoded, admitted,
-//! proposed, decoded as the log gives them back, applied and answered. Beside it, in the same run, what the engine alone takes
-//! to apply them, which is what machines differ by. `cargo bench -p raft --bench hold`.
+//! Holds arrive in chunks of 1,000, each with a new buyer and an idempotency key, as if forwarded by another
+//! node. The same run also times the engine alone applying the same batches, as a baseline for comparing
+//! machines. Run with `cargo bench -p raft --bench hold`.
 
 #![allow(clippy::print_stdout, missing_docs)]
 
@@ -19,7 +19,7 @@ use raft::shard::standing::Secret;
 use raft::types::{LeaderId, LogId};
 use rustix::time::{ClockId, clock_gettime};
 
-/// The product's.
+/// The same allocator as the server binary.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -29,19 +29,19 @@ const LEADERSHIP: Leadership = Leadership { term: 1, node: 1 };
 const CHUNK: u64 = 1_000;
 const CHUNKS: u64 = 200;
 const STAGES: [&str; 8] = [
-    "seal, elsewhere",
+    "fingerprint (sender)",
     "decode requests",
     "admit",
     "propose",
-    "decode the entry",
-    "apply and answer",
-    "encode answers",
+    "decode entry",
+    "apply and reply",
+    "encode replies",
     "engine alone",
 ];
 
 struct Bench {
     core: Core<()>,
-    /// Applies the same batches.
+    /// A bare engine that applies the same batches.
     alone: Shard,
     at: Moment,
     index: u64,
@@ -62,12 +62,12 @@ fn main() {
     }
     let holds = (CHUNKS * CHUNK) as f64;
     for (stage, spent) in STAGES.iter().zip(bench.spent) {
-        println!("{stage:<20} {:>6.0} ns a hold", spent as f64 / holds);
+        println!("{stage:<20} {:>6.0} ns per hold", spent as f64 / holds);
     }
 }
 
 impl Bench {
-    /// This node is elected, founds the shard and puts a product.
+    /// Makes this node the leader, initializes the shard and puts a product.
     fn lead(&mut self) {
         self.tell(Message::Leadership(Some(LEADERSHIP)));
         let log_id = self.next();
@@ -102,7 +102,7 @@ impl Bench {
         self.at.micros += 10_000;
     }
 
-    /// Somebody asks, and what is asked for is proposed and committed.
+    /// Submits `ops`, commits the resulting proposals and returns the replies.
     fn go_round(&mut self, asks: Vec<Ask>) -> Vec<Reply> {
         let (at, mut actions) = (self.at, Vec::new());
         let sent_at = self.core.log_time(at);
@@ -113,8 +113,7 @@ impl Bench {
         };
         let requests: Vec<Request> = self.timed(0, |_| asks.iter().map(request).collect());
         let frame = codec::encode(&requests);
-        let requests: Vec<Request> =
-            self.timed(1, |_| codec::decode(&frame).expect("it was encoded just now"));
+        let requests: Vec<Request> = self.timed(1, |_| codec::decode(&frame).expect("round trip succeeds"));
         let requests = requests.into_iter().map(|request| (request, ())).collect();
         self.timed(2, |core| {
             core.on_message(
@@ -129,7 +128,7 @@ impl Bench {
         for entry in entries {
             let Action::Propose { entry, .. } = entry else { continue };
             let log_id = self.next();
-            let batch = self.timed(4, |_| entry.batch().expect("it was encoded just now"));
+            let batch = self.timed(4, |_| entry.batch().expect("round trip succeeds"));
             self.apply_alone(&batch.batch);
             self.timed(5, |core| {
                 let committed = Committed { log_id, batch: Some(batch) };
@@ -169,8 +168,8 @@ fn scope(number: u64) -> Scope {
 
 fn put() -> Command {
     let description = Description {
-        name: "Shoe".parse().expect("well formed"),
-        price: Money { amount: 100, currency: "usd".parse().expect("well formed") },
+        name: "Shoe".parse().expect("valid value"),
+        price: Money { amount: 100, currency: "usd".parse().expect("valid value") },
         stock: 100_000_000,
         max_per_buyer: 2,
         max_per_buyer_in_group: None,
@@ -180,7 +179,7 @@ fn put() -> Command {
         payment: PaymentMode::External,
         lanes: 1,
     };
-    let product = "sneaker.42".parse().expect("well formed");
+    let product = "sneaker.42".parse().expect("valid value");
     Command::PutProduct(Box::new(PutProduct { product, description, if_revision: None }))
 }
 
@@ -189,8 +188,8 @@ fn reserve(number: u64) -> Command {
     Command::Reserve(Reserve {
         reservation: ReservationId::new(ShardId(0), START.0, random),
         order: OrderId::new(ShardId(0), START.0, random),
-        product: "sneaker.42".parse().expect("well formed"),
-        buyer: format!("buyer-{number:08}").parse().expect("well formed"),
+        product: "sneaker.42".parse().expect("valid value"),
+        buyer: format!("buyer-{number:08}").parse().expect("valid value"),
         quantity: 1,
         metadata: Default::default(),
         reference: None,
@@ -198,8 +197,8 @@ fn reserve(number: u64) -> Command {
     })
 }
 
-/// CPU time of this thread, in nanoseconds.
+/// Returns this thread's CPU time in nanoseconds.
 fn cpu() -> u64 {
     let now = clock_gettime(ClockId::ThreadCPUTime);
-    u64::try_from(now.tv_sec * 1_000_000_000 + now.tv_nsec).expect("time goes on")
+    u64::try_from(now.tv_sec * 1_000_000_000 + now.tv_nsec).expect("CPU time is not negative")
 }

@@ -1,5 +1,7 @@
-//! What actix costs as the shell of a shard's core: an actor that is told of each request, beside one that is woken once
-//! for all that came meanwhile, which is what the shard actor does. `cargo bench -p raft --bench mailbox`.
+//! Measures the overhead of actix around a shard's core.
+//!
+//! Compares one actor message per request with a shared inbox and coalesced wakeups, which the shard actor
+//! uses. Run with `cargo bench -p raft --bench mailbox`.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -9,9 +11,9 @@ use actix::{Actor, Arbiter, Context, Handler, System};
 
 const REQUESTS: u64 = 2_000_000;
 
-/// A request, as far as a mailbox is concerned.
+/// A placeholder of about the size of a request.
 struct Told(#[expect(dead_code, reason = "only its size matters")] [u64; 16]);
-/// Something is in the inbox.
+/// Signals that the inbox is not empty.
 struct Wake;
 
 impl actix::Message for Told {
@@ -52,18 +54,18 @@ impl Handler<Wake> for Counting {
 
     fn handle(&mut self, _: Wake, _: &mut Context<Counting>) {
         self.0.woken.store(false, Ordering::Release);
-        let taken = std::mem::take(&mut *self.0.requests.lock().expect("nobody panics with it"));
+        let taken = std::mem::take(&mut *self.0.requests.lock().expect("lock is not poisoned"));
         self.0.seen.fetch_add(taken.len() as u64, Ordering::Relaxed);
     }
 }
 
-/// CPU nanoseconds of this process, all threads together.
+/// Returns the CPU time of all threads in this process, in nanoseconds.
 fn cpu_nanos() -> u128 {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     u128::try_from(time.tv_sec).unwrap_or(0) * 1_000_000_000 + u128::try_from(time.tv_nsec).unwrap_or(0)
 }
 
-#[expect(clippy::print_stdout, reason = "a bench prints its figures")]
+#[expect(clippy::print_stdout, reason = "a benchmark prints its results")]
 fn measure(name: &str, inbox: &Inbox, send: impl Fn() -> bool) {
     inbox.seen.store(0, Ordering::Relaxed);
     let (began, cpu) = (Instant::now(), cpu_nanos());
@@ -77,7 +79,7 @@ fn measure(name: &str, inbox: &Inbox, send: impl Fn() -> bool) {
     }
     let cpu = (cpu_nanos() - cpu) / u128::from(REQUESTS);
     let wall = began.elapsed().as_nanos() / u128::from(REQUESTS);
-    println!("{name:<40} {cpu:>6} ns CPU {wall:>6} ns wall a request");
+    println!("{name:<40} {cpu:>6} ns CPU {wall:>6} ns wall per request");
 }
 
 fn main() {
@@ -86,9 +88,9 @@ fn main() {
     let inbox = Inbox::default();
     let counting = Counting(inbox.clone());
     let address = Counting::start_in_arbiter(&arbiter.handle(), |_| counting);
-    measure("a message each", &inbox, || address.try_send(Told([0; 16])).is_ok());
-    measure("an inbox, and one wake-up for many", &inbox, || {
-        inbox.requests.lock().expect("nobody panics with it").push(Told([0; 16]));
+    measure("one message per request", &inbox, || address.try_send(Told([0; 16])).is_ok());
+    measure("inbox with coalesced wakeups", &inbox, || {
+        inbox.requests.lock().expect("lock is not poisoned").push(Told([0; 16]));
         inbox.woken.swap(true, Ordering::AcqRel) || address.try_send(Wake).is_ok()
     });
     arbiter.stop();

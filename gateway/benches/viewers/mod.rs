@@ -1,4 +1,4 @@
-//! The viewers: a process that opens many streams, and tells when the last of them has a change.
+//! Child process that opens many streams and reports when a change has reached all of them.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -10,13 +10,13 @@ use tokio::task::LocalSet;
 
 use super::now_ms;
 
-/// How many connections are opened side by side.
+/// Number of connections opened concurrently.
 const AT_ONCE: usize = 256;
-/// One address has some 28,000 ports for those that it connects to the same place.
+/// Connections per source address. One address has only about 28,000 ephemeral ports per destination.
 const PER_ADDRESS: u64 = 10_000;
 
-/// Opens `count` streams at `address`. Prints a line when all are open, and then for each unit that is held one with the time
-/// at which the last stream had told of it.
+/// Opens `count` streams to `address`. Prints a line when all are open. Then, for each new hold, prints the
+/// time at which the last stream received it.
 pub(super) fn run(address: &str, count: u64) {
     let address: SocketAddr = address.parse().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -29,16 +29,16 @@ pub(super) fn run(address: &str, count: u64) {
                 watching.push(tokio::task::spawn_local(watch(stream, Rc::clone(&seen))));
             }
         }
-        println!("all watch");
+        println!("all subscribed");
         futures_util::future::join_all(watching).await;
     });
 }
 
-/// How far all streams are together.
+/// Delivery progress across all streams.
 #[derive(Default)]
 struct Seen {
     streams: u64,
-    /// What is held by the newest event that any stream had, and how many had that.
+    /// The highest `held` value that any stream has received.
     held: Cell<u64>,
     by: Cell<u64>,
 }
@@ -64,7 +64,7 @@ async fn open(address: SocketAddr, number: u64) -> TcpStream {
     let request =
         "GET /v1/products/phone/stock/stream HTTP/1.1\r\nHost: shop\r\nAccept: text/event-stream\r\n\r\n";
     stream.write_all(request.as_bytes()).await.unwrap();
-    // The head and the first event.
+    // Wait for the response head and the first event.
     while !read(&mut stream).await.unwrap().contains("\"held\":") {}
     stream
 }

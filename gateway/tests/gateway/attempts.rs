@@ -1,4 +1,4 @@
-//! Reserving, purchasing, reading and giving back.
+//! Creating, reading and cancelling reservations, and purchases.
 
 use serde_json::{Value, json};
 
@@ -101,7 +101,7 @@ async fn refusals_say_what_a_client_needs() {
     shop.put_product("phone", json!({ "stock": 2, "max_per_buyer": 5 })).await.done(200);
     let sold_out = shop.attempt("phone", "b-2", "k", 2).send().await.problem(409, "sold_out");
     assert_eq!((&sold_out["available"], &sold_out["may_return"]), (&json!(1), &json!(true)));
-    // In the same words, and with another number, or another prospect, than the one before.
+    // Same `detail` as the previous response, but a different `available` or `may_return`.
     shop.put_product("three", json!({ "stock": 3, "max_per_buyer": 5 })).await.done(201);
     shop.put_product("two", json!({ "stock": 2, "max_per_buyer": 5 })).await.done(201);
     shop.reserve("three", "b-1").await;
@@ -130,7 +130,7 @@ async fn a_limit_of_a_group_is_named_as_such() {
 async fn what_is_not_there_is_not_found() {
     let shop = open();
     shop.attempt("nothing", "b-1", "k", 1).send().await.problem(404, "not_found");
-    // The shard that the second id carries is beyond those of the cluster.
+    // The second id encodes a shard that the cluster does not have.
     for id in ["0193a0c0-7001-7000-8000-3f0c5a1d2e4f", "0193a0c0-7001-7fff-8000-3f0c5a1d2e4f"] {
         shop.get(&format!("/v1/reservations/{id}")).buyer("b").send().await.problem(404, "not_found");
         shop.delete(&format!("/v1/reservations/{id}")).buyer("b").send().await.problem(404, "not_found");

@@ -1,18 +1,19 @@
-//! What operators look at.
+//! Audit, cluster status, node replacement and snapshot routes.
 
 use engine::saga::Finding;
 use serde_json::{Value, json};
 
 use crate::fixture::{ADMIN, Fixture, VIEWER, open};
 
-/// A purchase that the provider knows as `intent`, and what it found of it since.
+/// Starts a purchase with the payment intent `intent`, reports `results` for it and returns the reservation
+/// id.
 async fn purchase(shop: &Fixture, buyer: &str, intent: &str, findings: &[Finding]) -> String {
     let path = "/v1/products/phone/purchases";
     let body = json!({ "quantity": 1, "payment_method": "pm_card_visa" });
     let reply = shop.post(path).buyer(buyer).key(buyer).json(&body).send().await;
-    let id = reply.done(202)["id"].as_str().expect("an id").to_owned();
+    let id = reply.done(202)["id"].as_str().expect("valid id").to_owned();
     shop.house.finds(&id, Finding::Begun);
-    shop.house.finds(&id, Finding::Created(intent.parse().expect("an intent")));
+    shop.house.finds(&id, Finding::Created(intent.parse().expect("valid intent id")));
     findings.iter().for_each(|finding| shop.house.finds(&id, finding.clone()));
     id
 }
@@ -43,14 +44,14 @@ async fn the_audit_counts_payments_and_names_those_that_somebody_has_to_look_at(
     }
     shop.buy("pad", "b-1").await;
     let authorized = Finding::Authorized { capture_before: None };
-    let failed = Finding::CaptureFailed("expired".parse().expect("a code"));
+    let failed = Finding::CaptureFailed("expired".parse().expect("valid decline code"));
     purchase(&shop, "b-1", "pi_1", &[authorized.clone(), Finding::Captured]).await;
     purchase(&shop, "b-2", "pi_2", std::slice::from_ref(&authorized)).await;
     purchase(&shop, "b-3", "pi_3", &[]).await;
     let alarming = purchase(&shop, "b-4", "pi_4", &[authorized, failed]).await;
 
     let audit = shop.get("/v1/audit").token(VIEWER).send().await.done(200);
-    assert_eq!(audit["ok"], true, "an open alarm is no violation");
+    assert_eq!(audit["ok"], true, "an open alarm is not a violation");
     let counts = json!({
         "orders": { "pending": 1, "captured": 1, "failed": 1 },
         "paying": 1,
@@ -59,8 +60,8 @@ async fn the_audit_counts_payments_and_names_those_that_somebody_has_to_look_at(
         "alarms": { "unsettled": 1, "compensating": 0, "capture_failed": 1, "refund_returned": 0 },
     });
     let of = |id: &str| {
-        let products = audit["products"].as_array().expect("a list");
-        products.iter().find(|product| product["product_id"] == id).expect("it is there")["payments"].clone()
+        let products = audit["products"].as_array().expect("JSON array");
+        products.iter().find(|product| product["product_id"] == id).expect("the product is in the audit")["payments"].clone()
     };
     assert_eq!(of("phone"), counts);
     assert_eq!(of("pad")["orders"], json!({ "pending": 0, "captured": 0, "failed": 0 }));
@@ -100,10 +101,13 @@ async fn a_replacement_tells_how_far_each_shard_is() {
     assert_eq!(status, json!({ "old": 2, "new": 4, "done": false, "shards": shards, "waiting": null }));
     let same = json!({ "new": 2, "peer": "node-2.example.net:9080" });
     let refused = shop.put(path).token(ADMIN).json(&same).send().await.problem(409, "conflict");
-    assert_eq!(refused["detail"], "node 2 cannot take its own place");
+    assert_eq!(refused["detail"], "node 2 cannot replace itself");
     let own = "/v1/cluster/nodes/1/replacement";
     let elsewhere = shop.put(own).token(ADMIN).json(&body).send().await.problem(503, "unavailable");
-    assert_eq!(elsewhere["detail"], "this node is one that comes or goes: ask another one");
+    assert_eq!(
+        elsewhere["detail"],
+        "this node is being added or removed; send the request to another member"
+    );
     shop.put(path).token(VIEWER).json(&body).send().await.problem(403, "forbidden");
     for wrong in [json!({ "new": 0, "peer": "a:1" }), json!({ "new": 4, "peer": "a" }), json!({ "new": 4 })] {
         shop.put(path).token(ADMIN).json(&wrong).send().await.problem(400, "invalid_request");

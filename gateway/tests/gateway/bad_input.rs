@@ -1,4 +1,4 @@
-//! Whatever is sent: an answer that names the thing and what it takes, and nothing changed.
+//! Invalid input is rejected without side effects, with an error that names the field and its valid values.
 
 use axum::body::{Body, Bytes};
 use futures_util::stream;
@@ -166,7 +166,7 @@ async fn fields_of_a_product() {
     }
     for name in ["name", "price", "stock"] {
         let mut body = product(json!({}));
-        body.as_object_mut().expect("an object").remove(name);
+        body.as_object_mut().expect("JSON object").remove(name);
         let reply = shop.put("/v1/products/other").token(ADMIN).json(&body).send().await;
         reply.names(400, "invalid_request", &[name]);
     }
@@ -369,7 +369,7 @@ async fn methods_and_paths_that_are_not_there() {
         .send()
         .await;
     patch.names(405, "invalid_request", &["PATCH"]);
-    let allow = patch.header("allow").expect("what is allowed");
+    let allow = patch.header("allow").expect("Allow header is set");
     assert!(allow.contains("GET"), "{allow}");
     shop.delete("/v1/products").send().await.problem(405, "invalid_request");
     for path in ["/v1", "/v2/products", "/v1/products/phone/stock//", "/v1/webhooks/other"] {

@@ -1,4 +1,4 @@
-//! Catalog fields, metadata, list filters, and input as shops write it.
+//! Catalog fields, metadata, list filters and lenient input parsing.
 
 use gateway::port::Unsettled;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use crate::house::Fault;
 
 async fn listed(shop: &Fixture, path: &str, field: &str) -> Value {
     let page = shop.get(path).token(VIEWER).send().await.done(200);
-    page["data"].as_array().expect("a list").iter().map(|item| item[field].clone()).collect()
+    page["data"].as_array().expect("JSON array").iter().map(|item| item[field].clone()).collect()
 }
 
 #[tokio::test]
@@ -47,7 +47,7 @@ async fn metadata_and_long_ids_pass_to_the_order_and_its_event() {
         );
     }
     let events = shop.get("/v1/events").token(ADMIN).send().await.done(200);
-    let last = events["data"].as_array().and_then(|events| events.last()).expect("an event");
+    let last = events["data"].as_array().and_then(|events| events.last()).expect("at least one event");
     assert_eq!((&last["type"], &last["data"]["metadata"]), (&json!("order"), &metadata));
 
     shop.put_product("free", json!({ "payment": "none" })).await.done(201);

@@ -1,4 +1,4 @@
-//! Who behaves suspiciously has work to do first.
+//! Proof-of-work and CAPTCHA challenges.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -17,12 +17,12 @@ fn shop(challenges: Challenges) -> Fixture {
     Fixture::with(Config { challenges, ..config(Buyers::Open) })
 }
 
-/// What a browser makes of a problem with a challenge.
+/// Solves the challenge in `problem` as a browser would, and returns the `Challenge-Solution` header value.
 fn solved(problem: &Value) -> String {
-    let challenge: Challenge = serde_json::from_value(problem["challenge"].clone()).expect("a challenge");
-    let solution = solve_challenge(SolveChallengeOptions::new(&challenge)).expect("a challenge");
-    let payload = Payload { challenge, solution: solution.expect("in time") };
-    STANDARD.encode(serde_json::to_vec(&payload).expect("JSON"))
+    let challenge: Challenge = serde_json::from_value(problem["challenge"].clone()).expect("valid challenge");
+    let solution = solve_challenge(SolveChallengeOptions::new(&challenge)).expect("valid challenge");
+    let payload = Payload { challenge, solution: solution.expect("solved before the timeout") };
+    STANDARD.encode(serde_json::to_vec(&payload).expect("valid JSON"))
 }
 
 #[tokio::test]
@@ -52,7 +52,7 @@ async fn a_product_may_take_a_solved_challenge_of_everybody() {
     twice.names(400, "invalid_request", &["twice"]);
 }
 
-/// Somebody outside who says of a token but once that it is good.
+/// CAPTCHA service that accepts each token starting with `good` once, and fails to verify `lost`.
 #[derive(Debug, Default)]
 struct Doorman(Mutex<BTreeSet<String>>);
 
@@ -62,7 +62,7 @@ impl Verifier for Doorman {
     }
 
     fn verify<'a>(&'a self, token: &'a str, _: Uuid) -> Verification<'a> {
-        let is_new = self.0.lock().expect("unbroken").insert(token.to_owned());
+        let is_new = self.0.lock().expect("lock is not poisoned").insert(token.to_owned());
         Box::pin(async move { (token != "lost").then_some(is_new && token.starts_with("good")) })
     }
 }
@@ -81,17 +81,17 @@ async fn somebody_outside_may_tell_people_from_programs() {
     attempt("k", "lost").await.problem(503, "unavailable");
     let done = attempt("k", "good").await;
     done.done(201);
-    assert_eq!(attempt("k", "good").await.done(201), done.json(), "the same request again");
+    assert_eq!(attempt("k", "good").await.done(201), done.json(), "a retry of the same request succeeds");
     attempt("k-2", "good").await.problem(403, "challenge_required");
     let metrics = shop.get("/metrics").token(VIEWER).send().await;
     for line in ["given\"} 3", "solved\"} 2", "wrong\"} 2", "unjudged\"} 1"] {
         let line = format!("flashsale_challenges_total{{outcome=\"{line}");
-        assert!(metrics.text().lines().any(|other| other == line), "no {line}");
+        assert!(metrics.text().lines().any(|other| other == line), "missing metric: {line}");
     }
     assert_eq!(
         attempt("k-2", "good too").await.problem(403, "limit_reached")["limit"],
         1,
-        "it gets to the sale"
+        "the attempt passes the challenge and reaches the engine"
     );
 }
 
@@ -123,5 +123,5 @@ async fn who_goes_on_all_the_same_has_more_to_do() {
         let reply = shop.attempt("phone", "b-1", "k", 1).send().await;
         costs.extend(reply.json()["challenge"]["parameters"]["cost"].as_u64());
     }
-    assert_eq!(costs, [200, 400, 400, 800, 800], "each time that there are twice as many");
+    assert_eq!(costs, [200, 400, 400, 800, 800], "the cost doubles when the number of attempts doubles");
 }

@@ -1,4 +1,4 @@
-//! A client that talks to an app without a network.
+//! In-process HTTP client that calls an app without a network.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -10,7 +10,7 @@ use http_body_util::BodyExt;
 use serde_json::Value;
 use tower::ServiceExt;
 
-/// A request in the making.
+/// Request builder.
 pub(crate) struct Call {
     app: App,
     method: Method,
@@ -37,9 +37,9 @@ impl Call {
         self
     }
 
-    /// The same, as if it came over a network from this address.
+    /// Sets the client IP address that the app sees.
     pub(crate) fn from(mut self, address: &str) -> Call {
-        self.peer = Some(address.parse().expect("an address"));
+        self.peer = Some(address.parse().expect("valid address"));
         self
     }
 
@@ -77,15 +77,15 @@ impl Call {
         if let Some(peer) = self.peer {
             request = request.extension(ConnectInfo(SocketAddr::from((peer, 50_000))));
         }
-        let request = request.body(self.body).expect("a request");
-        let response = self.app.oneshot(request).await.expect("an app always answers");
+        let request = request.body(self.body).expect("valid request");
+        let response = self.app.oneshot(request).await.expect("the app is infallible");
         let (head, body) = response.into_parts();
-        let body = body.collect().await.expect("a body in memory").to_bytes();
+        let body = body.collect().await.expect("body is readable").to_bytes();
         Reply { status: head.status.as_u16(), headers: head.headers, body }
     }
 }
 
-/// An answer.
+/// A fully buffered response.
 #[derive(Debug)]
 pub(crate) struct Reply {
     pub(crate) status: u16,
@@ -95,32 +95,32 @@ pub(crate) struct Reply {
 
 impl Reply {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        self.headers.get(name).map(|value| value.to_str().expect("a header of text"))
+        self.headers.get(name).map(|value| value.to_str().expect("header is ASCII"))
     }
 
     pub(crate) fn text(&self) -> &str {
-        std::str::from_utf8(&self.body).expect("a body of text")
+        std::str::from_utf8(&self.body).expect("body is UTF-8")
     }
 
     pub(crate) fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_else(|_| panic!("not JSON: {}", self.text()))
     }
 
-    /// A member of the body that is a text.
+    /// Returns a top-level string field of the JSON body.
     pub(crate) fn member(&self, name: &str) -> String {
         let json = self.json();
         let member = json.get(name).and_then(Value::as_str);
-        member.unwrap_or_else(|| panic!("no text {name} in {json}")).to_owned()
+        member.unwrap_or_else(|| panic!("no string field {name} in {json}")).to_owned()
     }
 
-    /// Asserts the status, and gives the body.
+    /// Asserts the status and returns the JSON body.
     #[track_caller]
     pub(crate) fn done(&self, status: u16) -> Value {
         assert_eq!(self.status, status, "{}", self.text());
         self.json()
     }
 
-    /// Asserts that this is a problem of this status and code, well formed, and gives its body.
+    /// Asserts that the response is a well-formed problem with this status and code, and returns its body.
     #[track_caller]
     pub(crate) fn problem(&self, status: u16, code: &str) -> Value {
         assert_eq!(self.status, status, "{}", self.text());
@@ -133,13 +133,13 @@ impl Reply {
         json
     }
 
-    /// Asserts that this is a problem whose detail has all these words.
+    /// Like `assert_problem`, and also asserts that `detail` contains all `fragments`.
     #[track_caller]
     pub(crate) fn names(&self, status: u16, code: &str, words: &[&str]) {
         let json = self.problem(status, code);
-        let detail = json["detail"].as_str().expect("a detail");
+        let detail = json["detail"].as_str().expect("`detail` is a string");
         for word in words {
-            assert!(detail.contains(word), "{word} is not in: {detail}");
+            assert!(detail.contains(word), "{word} not found in: {detail}");
         }
     }
 }

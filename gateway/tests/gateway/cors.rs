@@ -1,4 +1,4 @@
-//! Pages of a shop that talk to the gateway from a browser.
+//! Cross-origin requests from browsers.
 
 use axum::http::Method;
 use gateway::{Buyers, Config, Cors};
@@ -11,7 +11,7 @@ const SHOP: &str = "https://shop.example";
 
 fn cors(origins: &[&str]) -> Cors {
     let mut cors = Cors::default();
-    origins.iter().for_each(|origin| cors.allow(origin).expect("an origin"));
+    origins.iter().for_each(|origin| cors.allow(origin).expect("valid origin"));
     cors
 }
 
@@ -19,7 +19,7 @@ fn with(cors: Cors, in_flight_max: usize) -> Fixture {
     Fixture::with(Config { cors, in_flight_max, ..config(Buyers::Service) })
 }
 
-/// What a browser asks before a page of `origin` may send an attempt.
+/// Sends the preflight request for an attempt from `origin`.
 async fn preflight(shop: &Fixture, origin: &str) -> Reply {
     let call = Call::new(&shop.app, Method::OPTIONS, "/v1/products/phone/reservations");
     let call = call.header("Origin", origin).header("Access-Control-Request-Method", "POST");
@@ -73,7 +73,11 @@ async fn other_pages_are_not_let_in() {
         assert_eq!((first.status, then.status), (405, 200));
         for reply in [first, then] {
             assert_eq!(reply.header("access-control-allow-origin"), None, "{origin}");
-            assert_eq!(reply.header("vary"), Some("origin"), "a cache may not show it to others");
+            assert_eq!(
+                reply.header("vary"),
+                Some("origin"),
+                "caches must not share the response across origins"
+            );
         }
     }
 }

@@ -50,7 +50,7 @@ async fn a_patch_keeps_an_edit_made_between_its_read_and_its_write() {
     write.someone_waits().await;
     shop.patch_product("phone", &json!({ "name": "New" })).send().await.done(200);
     write.open();
-    let result = slow.await.expect("a reply");
+    let result = slow.await.expect("task does not panic");
     assert_eq!([result.member("sku"), result.member("name")], ["A", "New"]);
 }
 

@@ -1,4 +1,4 @@
-//! Events: what happened, told from wherever a reader is.
+//! Reading the event log with cursors.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,15 +8,15 @@ use serde_json::{Value, json};
 
 use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, config, open};
 
-/// A page behind a cursor: its events, and the cursor to go on with.
+/// Fetches a page and returns its events, `next_cursor` and `has_more`.
 async fn page(shop: &Fixture, query: &str) -> (Vec<Value>, String, bool) {
     let page = shop.get(&format!("/v1/events{query}")).token(SERVICE).send().await.done(200);
-    let events = page["data"].as_array().expect("an array").clone();
-    let cursor = page["next_cursor"].as_str().expect("always a cursor").to_owned();
+    let events = page["data"].as_array().expect("JSON array").clone();
+    let cursor = page["next_cursor"].as_str().expect("`next_cursor` is always set").to_owned();
     (events, cursor, page["has_more"] == true)
 }
 
-/// What was told, in a few words.
+/// Summarizes each event as its type and status.
 fn told(events: &[Value]) -> Vec<String> {
     let word = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     events
@@ -49,20 +49,24 @@ async fn everything_that_happens_is_told_in_order() {
     ];
     assert_eq!(told(&events), all);
     let types: BTreeSet<&str> = events.iter().filter_map(|event| event["type"].as_str()).collect();
-    assert_eq!(types, EventType::ALL.map(EventType::as_str).into(), "each type is told of");
+    assert_eq!(types, EventType::ALL.map(EventType::as_str).into(), "every event type occurs");
     assert_eq!(events[3]["data"]["id"], *order);
     assert!(!has_more);
     let ids: BTreeSet<&str> = events.iter().filter_map(|event| event["id"].as_str()).collect();
-    assert_eq!(ids.len(), events.len(), "each has an id of its own");
+    assert_eq!(ids.len(), events.len(), "event ids are unique");
 
-    assert_eq!(page(&shop, "").await.0, events, "the same again, to the letter");
+    assert_eq!(page(&shop, "").await.0, events, "a second read returns identical events");
     let (nothing, same, _) = page(&shop, &format!("?after={cursor}")).await;
     assert_eq!((nothing.len(), &same), (0, &cursor));
     shop.reserve("phone", "bob").await;
     let (next, _, _) = page(&shop, &format!("?after={cursor}")).await;
     assert_eq!(told(&next), ["reservation held"]);
     assert_eq!(next[0]["data"]["buyer_id"], "bob");
-    assert_eq!(next[0]["data"]["stream_url"], Value::Null, "leave to watch is nobody's but the buyer's");
+    assert_eq!(
+        next[0]["data"]["stream_url"],
+        Value::Null,
+        "events must not expose the buyer's stream ticket"
+    );
 }
 
 #[tokio::test]
@@ -91,7 +95,7 @@ async fn pages_of_several_shards_follow_each_other_without_gap_or_overlap() {
     }
     assert_eq!(told, all);
     let times: Vec<&str> = all.iter().filter_map(|event| event["created_at"].as_str()).collect();
-    assert!(times.is_sorted(), "by the time");
+    assert!(times.is_sorted(), "events are sorted by time");
     let mut of_products: BTreeMap<&str, usize> = BTreeMap::new();
     for product in all.iter().filter_map(|event| event["data"]["product_id"].as_str()) {
         *of_products.entry(product).or_default() += 1;
@@ -115,16 +119,20 @@ async fn who_missed_events_is_told_so() {
     shop.put_product("phone", json!({})).await.done(201);
     let (_, cursor, _) = page(&shop, "?limit=1").await;
     for shard in 0..crate::house::SHARDS {
-        // Nobody wants them any more, so they go; then somebody does again.
-        let name = || "events".parse().expect("a name");
+        // Unsubscribing the only consumer discards the retained events.
+        let name = || "events".parse().expect("valid name");
         let commands = [Command::Unsubscribe(name()), Command::Subscribe(name())];
         shop.house.apply(ShardId(shard), commands.into_iter().map(Proposal::of).collect());
     }
-    assert_eq!(page(&shop, &format!("?after={cursor}")).await.0.len(), 0, "it has had all that there was");
+    assert_eq!(
+        page(&shop, &format!("?after={cursor}")).await.0.len(),
+        0,
+        "the cursor had already passed every discarded event"
+    );
     let (_, before, _) = page(&shop, "").await;
     shop.reserve("phone", "alice").await;
     for shard in 0..crate::house::SHARDS {
-        let gone = Command::Unsubscribe("events".parse().expect("a name"));
+        let gone = Command::Unsubscribe("events".parse().expect("valid name"));
         shop.house.apply(ShardId(shard), vec![Proposal::of(gone)]);
     }
     let missed = shop.get(&format!("/v1/events?after={before}")).token(SERVICE).send().await;

@@ -1,4 +1,4 @@
-//! The shop takes the payment: checkout, confirm, release.
+//! Payments that the shop collects itself: checkout, confirm and release.
 
 use serde_json::{Value, json};
 

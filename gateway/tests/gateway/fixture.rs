@@ -1,4 +1,4 @@
-//! A gateway over a house, and the steps that most tests begin with.
+//! Test fixture: a gateway over the fake backend, with shortcuts for common requests.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -15,14 +15,14 @@ pub(crate) const VIEWER: &str = "viewer-token";
 pub(crate) const SERVICE: &str = "service-token";
 pub(crate) const ADMIN: &str = "admin-token";
 
-/// A gateway, its house, and the app that the node's listener has.
+/// A gateway, its backend and the app for its public listener.
 pub(crate) struct Fixture {
     pub(crate) house: Arc<House>,
     pub(crate) gateway: Gateway<House, House, House, House>,
     pub(crate) app: App,
 }
 
-/// A configuration with a token or two for every role.
+/// Returns a configuration with at least one token for each role.
 pub(crate) fn config(buyers: Buyers) -> Config {
     let mut tokens = Tokens::default();
     for (role, token) in [
@@ -32,17 +32,17 @@ pub(crate) fn config(buyers: Buyers) -> Config {
         (Role::Admin, ADMIN),
         (Role::Admin, "second-admin-token"),
     ] {
-        tokens.add(role, token).expect("a well-formed token");
+        tokens.add(role, token).expect("valid token");
     }
     Config { buyers, tokens, request_deadline: Duration::from_secs(20), ..Config::default() }
 }
 
-/// A gateway in which a buyer only says who they are.
+/// Returns a gateway that trusts the `Buyer-Id` header without a token.
 pub(crate) fn open() -> Fixture {
     Fixture::with(config(Buyers::Open))
 }
 
-/// A gateway in which a shop speaks for buyers.
+/// Returns a gateway that requires a service token to act for a buyer.
 pub(crate) fn service() -> Fixture {
     Fixture::with(config(Buyers::Service))
 }
@@ -81,18 +81,18 @@ impl Fixture {
         Call::new(&self.app, Method::DELETE, path)
     }
 
-    /// Puts a product with these fields beside the usual ones.
+    /// Puts a product with `fields` merged over the defaults.
     pub(crate) async fn put_product(&self, id: &str, fields: Value) -> Reply {
         let path = format!("/v1/products/{id}");
         self.put(&path).token(ADMIN).json(&product(fields)).send().await
     }
 
-    /// An operator's call without a body.
+    /// Sends a POST request without a body as the admin.
     pub(crate) async fn operate(&self, path: &str, key: &str) -> Reply {
         self.post(path).token(ADMIN).key(key).send().await
     }
 
-    /// An attempt, in a gateway that is open.
+    /// Builds a reservation request without a token.
     pub(crate) fn attempt(&self, product: &str, buyer: &str, key: &str, quantity: u32) -> Call {
         self.post(&format!("/v1/products/{product}/reservations"))
             .buyer(buyer)
@@ -100,14 +100,14 @@ impl Fixture {
             .json(&json!({ "quantity": quantity }))
     }
 
-    /// A reservation of one unit; its id.
+    /// Reserves one unit and returns the reservation id.
     pub(crate) async fn reserve(&self, product: &str, buyer: &str) -> String {
         let reply = self.attempt(product, buyer, &format!("of-{buyer}"), 1).token(SERVICE).send().await;
         reply.done(201);
         reply.member("id")
     }
 
-    /// A reservation of one unit that is confirmed; its order's id.
+    /// Reserves and confirms one unit, and returns the order id.
     pub(crate) async fn buy(&self, product: &str, buyer: &str) -> String {
         let reservation = self.reserve(product, buyer).await;
         let reply = self.confirm(&reservation, 99_900, "usd").send().await;
@@ -115,26 +115,26 @@ impl Fixture {
         reply.member("order_id")
     }
 
-    /// A confirmation that the shop makes.
+    /// Builds a request that confirms an external payment.
     pub(crate) fn confirm(&self, reservation: &str, amount: u64, currency: &str) -> Call {
         let body = json!({ "payment_reference": "pay-1", "amount": amount, "currency": currency });
         self.post(&format!("/v1/reservations/{reservation}/confirm")).token(SERVICE).json(&body)
     }
 
-    /// The stock of a product as four numbers: total, available, held, sold.
+    /// Returns a product's stock as `[total, available, held, sold]`.
     pub(crate) async fn stock(&self, product: &str) -> [u64; 4] {
         let reply = self.get(&format!("/v1/products/{product}/stock")).token(VIEWER).send().await;
         let json = reply.done(200);
-        ["total", "available", "held", "sold"].map(|name| json[name].as_u64().expect("a number"))
+        ["total", "available", "held", "sold"].map(|name| json[name].as_u64().expect("valid integer"))
     }
 }
 
-/// A product's usual fields, overlaid with others.
+/// Returns the default product body with `fields` merged over it.
 pub(crate) fn product(fields: Value) -> Value {
     let mut product = json!({
         "name": "Phone", "price": { "amount": 99_900, "currency": "usd" }, "stock": 10, "payment": "external",
     });
-    let object = product.as_object_mut().expect("an object");
+    let object = product.as_object_mut().expect("JSON object");
     if let Value::Object(fields) = fields {
         object.extend(fields);
     }

@@ -1,4 +1,4 @@
-//! Probes and metrics.
+//! Health probes, metrics, the home page and the admin listener.
 
 use axum::http::Method;
 use gateway::{App, Buyers, Config, Operators};

@@ -1,4 +1,4 @@
-//! Clients that mean harm, over real connections: each gets what it deserves, and the others are served as ever.
+//! Abusive clients on real connections are refused or disconnected without slowing other clients.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use crate::fixture::{Fixture, config};
 use crate::socket::{Server, Wire, attempt, attempt_head};
 
-/// How long the slowest of a hundred others may wait for an answer meanwhile.
+/// Maximum p99 latency that an abusive client may add for other clients.
 const OTHERS_WAIT_MAX: Duration = Duration::from_millis(50);
 
 async fn serving(serving: Serving) -> (Fixture, Server) {
@@ -27,15 +27,15 @@ async fn usual() -> (Fixture, Server) {
     serving(Serving::default()).await
 }
 
-/// Asks as any other client does, and sees that it is answered, and soon: up to what somebody waits at the same time at a
-/// server that nobody attacks, on a thread of its own. The machine may have other things to do.
+/// Asserts that a normal client gets timely responses from `address`. The machine may be busy, so the
+/// baseline is measured at the same time on a separate thread, against an undisturbed server.
 async fn others_are_served(address: SocketAddr) {
     let over = Arc::new(AtomicBool::new(false));
     let elsewhere = std::thread::spawn({
         let over = Arc::clone(&over);
         move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            runtime.expect("a runtime").block_on(async {
+            runtime.expect("runtime builds").block_on(async {
                 let (_shop, server) = usual().await;
                 let waited = wait(server.address, || !over.load(Relaxed)).await;
                 server.stop().finished().await;
@@ -50,11 +50,11 @@ async fn others_are_served(address: SocketAddr) {
     });
     let here = here.await;
     over.store(true, Relaxed);
-    let elsewhere = elsewhere.join().expect("no panic");
-    assert!(here < OTHERS_WAIT_MAX + elsewhere, "{here:?}, and elsewhere {elsewhere:?}");
+    let elsewhere = elsewhere.join().expect("task does not panic");
+    assert!(here < OTHERS_WAIT_MAX + elsewhere, "p99 {here:?}, baseline {elsewhere:?}");
 }
 
-/// Asks one thing after the other as long as `goes_on`, and gives what the slowest of a hundred took.
+/// Sends sequential requests while `should_continue` returns true, and returns the p99 latency.
 async fn wait(address: SocketAddr, mut goes_on: impl FnMut() -> bool) -> Duration {
     let (mut wire, mut took) = (Wire::open(address).await, Vec::new());
     while goes_on() {
@@ -67,11 +67,11 @@ async fn wait(address: SocketAddr, mut goes_on: impl FnMut() -> bool) -> Duratio
     took.get(took.len() * 99 / 100).copied().unwrap_or_default()
 }
 
-/// Lets as many files be open as the system allows, and gives how many that is.
+/// Raises the open-file limit to the hard limit and returns it.
 fn open_files_max() -> usize {
     let most = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: most, maximum: most })
-        .expect("up to the maximum is allowed");
+        .expect("the soft limit can be raised to the hard limit");
     most.map_or(usize::MAX, |most| usize::try_from(most).unwrap_or(usize::MAX))
 }
 
@@ -94,17 +94,17 @@ async fn headers_that_come_a_letter_at_a_time() {
     }
     others_are_served(address).await;
     for held_on in slow.join_all().await {
-        assert!(held_on < patience * 5, "however long it goes on, it is cut: {held_on:?}");
+        assert!(held_on < patience * 5, "a slow client stayed connected for {held_on:?}");
     }
     server.stop().finished().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ten_thousand_connections_on_which_nothing_comes() {
-    // Both ends are this process's.
+    // Each connection uses two of this process's file descriptors.
     let idle = 10_000.min((open_files_max().saturating_sub(1_000)) / 2);
     if idle < 10_000 {
-        eprintln!("no more than {idle} connections: the system allows no more open files");
+        eprintln!("using only {idle} connections because of the open-file limit");
     }
     let (_shop, server) = usual().await;
     let mut wires = Vec::with_capacity(idle);
@@ -112,9 +112,9 @@ async fn ten_thousand_connections_on_which_nothing_comes() {
         wires.push(Wire::open(server.address).await);
     }
     others_are_served(server.address).await;
-    let mut last = wires.pop().expect("at least one");
+    let mut last = wires.pop().expect("at least one connection");
     last.say(&attempt("b-1")).await;
-    assert_eq!(last.answer().await.0, 201, "they may ask yet");
+    assert_eq!(last.answer().await.0, 201, "idle connections remain usable");
     drop(wires);
     server.stop().finished().await;
 }
@@ -136,7 +136,7 @@ async fn more_connections_than_one_client_may_have() {
     assert!(status == 429 && body.contains(r#""policy":"connections""#), "{status} {body}");
     assert!(third.is_closed().await);
     drop(first);
-    // The server sees the end of a connection a little after its client.
+    // The server notices the closed connection after a short delay.
     let mut status = 429;
     while status == 429 {
         let mut next = Wire::open(server.address).await;
@@ -158,10 +158,10 @@ async fn connections_on_which_nothing_is_asked_that_can_be_read() {
         wire.try_say("what?\r\n\r\n").await;
         match wire.answer().await {
             (400, _) => served += 1,
-            (429, body) if body.contains("on which nothing was asked") => break,
+            (429, body) if body.contains("sent no request") => break,
             other => panic!("after {served}: {other:?}"),
         }
-        assert!(served < 100, "it goes on for ever");
+        assert!(served < 100, "the rate limit never applied");
     }
     assert!(served > 5, "{served}");
     server.stop().finished().await;
@@ -181,7 +181,7 @@ async fn a_flood_of_headers() {
         }
     });
     others_are_served(address).await;
-    flood.await.expect("each is refused");
+    flood.await.expect("every request is refused");
     server.stop().finished().await;
 }
 
@@ -200,12 +200,12 @@ async fn a_flood_of_bodies_that_are_no_json_or_too_much_of_it() {
         }
     });
     others_are_served(address).await;
-    flood.await.expect("each is refused");
+    flood.await.expect("every request is refused");
     assert_eq!(shop.stock("phone").await, [1_000, 1_000, 0, 0]);
     server.stop().finished().await;
 }
 
-/// An attempt with another one hidden in it, which only somebody sees who reads the lengths otherwise.
+/// Builds an attempt followed by a second one, which is executed only if the server misjudges the framing.
 fn smuggled(headers: &str, body: &str) -> String {
     format!("{}{headers}\r\n{body}{}", attempt_head("b-1"), attempt("smuggled"))
 }
@@ -216,30 +216,38 @@ async fn requests_that_two_servers_could_read_differently() {
     let chunked = "e\r\n{\"quantity\":1}\r\n0\r\n\r\n";
     for (name, request, status) in [
         (
-            "a length and chunks",
+            "Content-Length, then chunked",
             smuggled("Content-Length: 4\r\nTransfer-Encoding: chunked\r\n", chunked),
             201,
         ),
         (
-            "chunks and a length",
+            "chunked, then Content-Length",
             smuggled("Transfer-Encoding: chunked\r\nContent-Length: 4\r\n", chunked),
             201,
         ),
-        ("two lengths", smuggled("Content-Length: 14\r\nContent-Length: 0\r\n", "{\"quantity\":1}"), 400),
-        ("two lengths in one", smuggled("Content-Length: 14, 0\r\n", "{\"quantity\":1}"), 400),
-        ("a length with a sign", smuggled("Content-Length: +14\r\n", "{\"quantity\":1}"), 400),
-        ("another coding last", smuggled("Transfer-Encoding: chunked, identity\r\n", chunked), 400),
+        (
+            "two Content-Length headers",
+            smuggled("Content-Length: 14\r\nContent-Length: 0\r\n", "{\"quantity\":1}"),
+            400,
+        ),
+        ("two values in Content-Length", smuggled("Content-Length: 14, 0\r\n", "{\"quantity\":1}"), 400),
+        ("signed Content-Length", smuggled("Content-Length: +14\r\n", "{\"quantity\":1}"), 400),
+        (
+            "chunked is not the last coding",
+            smuggled("Transfer-Encoding: chunked, identity\r\n", chunked),
+            400,
+        ),
         ("an unknown coding", smuggled("Transfer-Encoding: xchunked\r\n", chunked), 400),
         ("a space before the colon", smuggled("Transfer-Encoding : chunked\r\n", chunked), 400),
         ("a folded line", smuggled("X: y\r\n Transfer-Encoding: chunked\r\n", chunked), 400),
         ("a bare CR", smuggled("X: y\rTransfer-Encoding: chunked\r\n", chunked), 400),
         ("a NUL", smuggled("X: y\0\r\n", chunked), 400),
-        ("a chunk's length that is none", smuggled("Transfer-Encoding: chunked\r\n", "0x0\r\n\r\n"), 400),
+        ("invalid chunk size", smuggled("Transfer-Encoding: chunked\r\n", "0x0\r\n\r\n"), 400),
     ] {
         let mut wire = Wire::open(server.address).await;
         wire.try_say(&request).await;
         assert_eq!(wire.answer().await.0, status, "{name}");
-        assert!(wire.is_closed().await, "{name}: nothing behind it is believed");
+        assert!(wire.is_closed().await, "{name}: the connection must close before the smuggled request");
         if status == 201 {
             shop.delete(&format!("/v1/reservations/{}", last_of(&shop, "b-1").await))
                 .buyer("b-1")
@@ -275,10 +283,10 @@ async fn a_host_is_named_once_and_a_body_is_in_no_other_coding() {
     server.stop().finished().await;
 }
 
-/// The id of a buyer's newest reservation.
+/// Returns the id of a buyer's newest reservation.
 async fn last_of(shop: &Fixture, buyer: &str) -> String {
     let list = shop.get("/v1/reservations?limit=1").buyer(buyer).send().await.done(200);
-    list["data"][0]["id"].as_str().expect("an id").to_owned()
+    list["data"][0]["id"].as_str().expect("valid id").to_owned()
 }
 
 #[tokio::test]
@@ -347,12 +355,12 @@ async fn a_client_that_asks_a_thousand_times_and_never_listens() {
     let (began, mut wire) = (Instant::now(), Wire::open(address).await);
     let burst = "GET /problems HTTP/1.1\r\nHost: shop\r\n\r\n".repeat(1_000);
     let deaf = tokio::spawn(async move {
-        // Neither side takes anything in once all buffers are full, until the server has had enough.
+        // Once all buffers are full, writes block until the server times out and closes the connection.
         while wire.try_say(&burst).await {}
         began.elapsed()
     });
     others_are_served(address).await;
-    let held_on = deaf.await.expect("no panic");
+    let held_on = deaf.await.expect("task does not panic");
     assert!(held_on < Duration::from_secs(15), "{held_on:?}");
     assert_eq!(server.stop().finished().await.cut, 0);
 }
@@ -366,14 +374,14 @@ async fn clients_that_leave_in_the_middle() {
             let mut wire = Wire::open(address).await;
             wire.say(&attempt("b")[..part]).await;
             if part % 2 == 0 {
-                // What was begun and is never ended is malformed, or is not answered at all.
+                // A truncated request gets an error response or none.
                 wire.finish().await;
                 assert!(wire.is_closed().await || wire.is_closed().await);
             }
         }
     });
     others_are_served(address).await;
-    leaving.await.expect("no panic");
+    leaving.await.expect("task does not panic");
     assert_eq!(shop.stock("phone").await, [1_000, 1_000, 0, 0]);
     assert_eq!(server.stop().finished().await.cut, 0);
 }

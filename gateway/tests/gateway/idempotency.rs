@@ -1,4 +1,4 @@
-//! The same key, again.
+//! Retries with the same idempotency key.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Who may do what: every route, every role, both modes.
+//! Access matrix of routes and callers in each authentication mode.
 
 use axum::http::Method;
 use serde_json::{Value, json};
@@ -7,7 +7,8 @@ use crate::client::Call;
 use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, open, product, service};
 use crate::jwt;
 
-/// Callers in the order of the columns below: nobody, a buyer alone, and each role without and with a buyer.
+/// The columns of the matrix as `(token, buyer)`: anonymous, a buyer without a token, then each role without
+/// and with a buyer.
 const CALLERS: [(Option<&str>, Option<&str>); 8] = [
     (None, None),
     (None, Some("b-1")),
@@ -19,7 +20,7 @@ const CALLERS: [(Option<&str>, Option<&str>); 8] = [
     (Some(ADMIN), Some("b-1")),
 ];
 
-/// What a route is, and whom it lets in: `+` yes, `1` 401, `3` 403, `0` 400.
+/// A route and its expected result per caller in each mode: `+` allowed, `0` 400, `1` 401, `3` 403.
 struct Rule {
     method: Method,
     path: &'static str,
@@ -131,13 +132,13 @@ async fn in_service_mode() {
     check(&service(), |rule| rule.service).await;
 }
 
-/// Beside buyers' own tokens, all others are worth what they are without.
+/// Role tokens grant the same access as in service mode.
 #[tokio::test]
 async fn in_jwt_mode() {
     check(&jwt::shop(), |rule| rule.service).await;
 }
 
-/// A buyer's own token lets its buyer do what `Buyer-Id` alone does in an open cluster, and is none of an operator.
+/// A buyer's JWT grants what `Buyer-Id` alone grants in open mode, and no operator access.
 #[tokio::test]
 async fn with_a_token_of_their_own() {
     let shop = jwt::shop();
@@ -146,7 +147,7 @@ async fn with_a_token_of_their_own() {
     for rule in rules() {
         let reply = call(&shop, &rule, 0).token(&alice).send().await;
         if rule.path == "/metrics" {
-            // Nobody is limited there, so buyers' tokens are not even looked at.
+            // This route is not rate limited, so it does not verify JWTs.
             reply.problem(401, "unauthenticated");
             continue;
         }

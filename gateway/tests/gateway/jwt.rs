@@ -1,4 +1,4 @@
-//! Buyers who bring a token of their own. What makes a token good is tested where it is judged.
+//! Buyer authentication with JWTs. Token validation itself is covered by the verifier's unit tests.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -11,14 +11,14 @@ use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, config};
 
 const SECRET: &str = "a-secret-of-more-than-32-characters";
 
-/// A gateway in which buyers bring a token of their own.
+/// Returns a gateway that authenticates buyers by JWT.
 pub(crate) fn shop() -> Fixture {
     let mut keys = Keys::default();
-    keys.add_secret(SECRET).expect("it is long enough");
+    keys.add_secret(SECRET).expect("secret is long enough");
     Fixture::with(config(Buyers::Jwt(Jwt::new(Terms::default(), keys))))
 }
 
-/// A token that shows `buyer` until the year 2286.
+/// Returns a JWT for `buyer` that expires in the year 2286.
 pub(crate) fn token(buyer: &str) -> String {
     token_of(&json!({ "sub": buyer, "exp": 9_999_999_999_u64 }))
 }
@@ -52,7 +52,7 @@ async fn a_token_speaks_for_nobody_else() {
     let attempt = |buyer: &str, key: &str| shop.attempt("phone", buyer, key, 1);
     attempt("alice", "k-1").token(&token("alice")).send().await.done(201);
     attempt("bob", "k-2").token(&token("alice")).send().await.names(403, "forbidden", &["sub", "Buyer-Id"]);
-    // A shop's backend and operators go on as they did.
+    // Service and admin tokens can still act for any buyer.
     attempt("bob", "k-3").token(SERVICE).send().await.done(201);
     attempt("carol", "k-4").token(ADMIN).send().await.done(201);
     attempt("bob", "k-5").send().await.names(401, "unauthenticated", &["JWT"]);
@@ -66,7 +66,7 @@ async fn what_is_wrong_with_a_token_is_said() {
         reply.names(401, "unauthenticated", words);
         assert_eq!(reply.header("www-authenticate"), Some("Bearer"));
     };
-    ask("nobody", &["not one of this cluster's", "HS256"]).await;
+    ask("nobody", &["neither an API token of this cluster", "HS256"]).await;
     ask(&token("two words"), &["`sub`", "1 to 255 visible ASCII characters"]).await;
     ask(&token_of(&json!({ "sub": "alice" })), &["`exp`"]).await;
     ask(&token_of(&json!({ "sub": "alice", "exp": 1_000_000_000 })), &["2001-09-09T01:46:40.000Z"]).await;

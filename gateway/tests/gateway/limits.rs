@@ -1,4 +1,4 @@
-//! Who asks too often is told so, and until when.
+//! Rate limits and load shedding.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, config};
 use crate::house::{Fault, Gate};
 use crate::slow::Slow;
 
-/// Two requests, and then one an hour.
+/// A burst of two requests, then one per hour.
 const TWO: &str = "1/h burst 2";
 
 fn limited(buyers: Buyers, limits: Limits) -> Fixture {
@@ -85,7 +85,7 @@ async fn shops_probes_and_events_are_not_limited_by_address() {
 
 #[tokio::test]
 async fn some_addresses_are_not_limited() {
-    let unlimited = vec!["127.0.0.0/8".parse().expect("a network")];
+    let unlimited = vec!["127.0.0.0/8".parse().expect("valid CIDR")];
     let shop = limited(Buyers::Open, Limits { unlimited, ..by_ip() });
     for _ in 0..5 {
         for here in ["127.0.0.1", "::ffff:127.0.0.1"] {
@@ -96,7 +96,7 @@ async fn some_addresses_are_not_limited() {
 
 #[tokio::test]
 async fn a_client_behind_a_proxy_is_known_by_what_the_proxy_says() {
-    let trusted = vec!["10.0.0.0/8".parse().expect("a network")];
+    let trusted = vec!["10.0.0.0/8".parse().expect("valid CIDR")];
     for (say, name, mine, another) in [
         (ForwardedBy::XForwardedFor, "X-Forwarded-For", "9.9.9.9, 203.0.113.7", "9.9.9.9, 203.0.113.8"),
         (ForwardedBy::Forwarded, "Forwarded", "for=9.9.9.9, for=203.0.113.7", "for=203.0.113.8"),
@@ -105,12 +105,12 @@ async fn a_client_behind_a_proxy_is_known_by_what_the_proxy_says() {
         let shop = limited(Buyers::Open, Limits { proxies, ..by_ip() });
         let through =
             |proxy: &str, client: &str| shop.get("/v1/products").from(proxy).header(name, client).send();
-        // By whichever proxy, and whatever was forged in front.
+        // The limit follows the client across proxies and ignores forged leading entries.
         assert_eq!(through("10.0.0.1", mine).await.status, 200);
         assert_eq!(through("10.0.0.2", mine).await.status, 200);
         through("10.0.0.3", mine).await.problem(429, "rate_limited");
         assert_eq!(through("10.0.0.1", another).await.status, 200);
-        // Who is no proxy is who they are, whatever they say.
+        // The header is ignored unless the peer is a trusted proxy.
         for status in [200, 200, 429] {
             assert_eq!(through("8.8.8.8", &status.to_string()).await.status, status);
         }
@@ -121,7 +121,7 @@ async fn a_client_behind_a_proxy_is_known_by_what_the_proxy_says() {
 async fn a_buyer_attempts_only_so_often() {
     let shop = limited(Buyers::Service, Limits { per_buyer: TWO.parse().ok(), ..Limits::default() });
     shop.put_product("phone", json!({})).await.done(201);
-    // Whoever only says that they are the buyer takes nothing of the buyer's.
+    // Unauthenticated requests do not consume the buyer's quota.
     for _ in 0..3 {
         shop.attempt("phone", "b-1", "k", 1).send().await.problem(401, "unauthenticated");
     }
@@ -149,12 +149,16 @@ async fn everybody_together_asks_only_so_often() {
     let shop = limited(Buyers::Service, Limits { global: TWO.parse().ok(), ..Limits::default() });
     for client in ["203.0.113.7", "203.0.113.8"] {
         let reply = shop.get("/v1/products").token(SERVICE).from(client).send().await;
-        assert_eq!((reply.status, reply.header("ratelimit")), (200, None), "it is nobody's quota");
+        assert_eq!(
+            (reply.status, reply.header("ratelimit")),
+            (200, None),
+            "the global limit is not reported as a client quota"
+        );
     }
     let refused = shop.get("/v1/products").token(SERVICE).from("203.0.113.9").send().await;
     assert_eq!(refused.problem(429, "rate_limited")["policy"], "global");
     assert_eq!(refused.header("retry-after"), Some("3600"));
-    assert_eq!(shop.get("/v1/products").token(ADMIN).send().await.status, 200, "operators still get through");
+    assert_eq!(shop.get("/v1/products").token(ADMIN).send().await.status, 200, "admin requests are exempt");
 }
 
 #[tokio::test]
@@ -199,16 +203,12 @@ async fn attempts_are_shed_where_the_queue_is_too_long() {
         shop.post("/v1/products/phone/reservations").buyer("b-64").text("text/plain", "?").send().await;
     shed.problem(503, "overloaded");
     assert_eq!(shed.header("retry-after"), Some("1"));
-    assert_eq!(
-        shop.get("/v1/products/phone/stock").send().await.status,
-        200,
-        "what takes no turn is answered"
-    );
+    assert_eq!(shop.get("/v1/products/phone/stock").send().await.status, 200, "reads are not shed");
     let metrics = shop.get("/metrics").token(VIEWER).send().await;
     assert!(metrics.text().contains("flashsale_http_limited_total{limit=\"queue\"} 1"), "{}", metrics.text());
     waiting.iter().for_each(|_| gate.open());
     for attempt in waiting {
-        attempt.await.expect("no panic").done(201);
+        attempt.await.expect("task does not panic").done(201);
     }
     shop.attempt("phone", "b-64", "k", 1).send().await.done(201);
 }

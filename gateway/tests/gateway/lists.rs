@@ -1,4 +1,4 @@
-//! Lists: newest first, in pages, filtered.
+//! Ordering, pagination and filtering of lists.
 
 use serde_json::{Value, json};
 
@@ -19,8 +19,8 @@ async fn sale() -> Fixture {
 
 async fn buyers(shop: &Fixture, path: &str) -> Vec<String> {
     let page = shop.get(path).token(VIEWER).send().await.done(200);
-    let data = page["data"].as_array().expect("an array");
-    data.iter().map(|one| one["buyer_id"].as_str().expect("a buyer").to_owned()).collect()
+    let data = page["data"].as_array().expect("JSON array");
+    data.iter().map(|one| one["buyer_id"].as_str().expect("`buyer_id` is a string").to_owned()).collect()
 }
 
 #[tokio::test]
@@ -32,7 +32,7 @@ async fn pages_follow_each_other_without_gap_or_overlap() {
     loop {
         let page = shop.get(&path).token(VIEWER).send().await.done(200);
         pages += 1;
-        ids.extend(page["data"].as_array().expect("an array").iter().map(|one| one["id"].to_string()));
+        ids.extend(page["data"].as_array().expect("JSON array").iter().map(|one| one["id"].to_string()));
         let Value::String(cursor) = &page["next_cursor"] else {
             assert_eq!(page["has_more"], false);
             break;
@@ -110,6 +110,6 @@ async fn lists_that_cannot_be_read_are_unavailable() {
         let reply = shop.get(path).token(SERVICE).send().await;
         reply.problem(503, "unavailable");
         assert_eq!(reply.header("retry-after"), Some("1"));
-        assert!(!reply.text().contains("the test broke them"));
+        assert!(!reply.text().contains("injected list failure"));
     }
 }

@@ -1,4 +1,4 @@
-//! The gateway from outside: every route, every code, over ports that are backed by the real engine.
+//! Black-box tests of every gateway route and error code, against an in-process backend with the real engine.
 
 mod attempts;
 mod audit_and_cluster;

@@ -1,4 +1,4 @@
-//! The OpenAPI document: whole, sound, and of one mind with the router and with `docs/api.md`.
+//! The OpenAPI document is self-contained and consistent with the router and `docs/api.md`.
 
 use std::collections::BTreeSet;
 
@@ -15,17 +15,17 @@ async fn document(shop: &Fixture) -> Value {
     reply.done(200)
 }
 
-/// Every operation: method and path as routes have them, and what is said of it.
+/// Returns every operation with its route, formatted as `METHOD path`.
 fn operations(document: &Value) -> Vec<(String, &Value)> {
-    let paths = document["paths"].as_object().expect("paths").iter();
+    let paths = document["`paths` is an object"].as_object().expect("`paths` is an object").iter();
     let operations = paths.flat_map(|(path, item)| {
-        let item = item.as_object().expect("operations").iter();
+        let item = item.as_object().expect("path item is an object").iter();
         item.map(move |(method, operation)| (format!("{} {path}", method.to_uppercase()), operation))
     });
     operations.collect()
 }
 
-/// All values in the document that stand under `name`.
+/// Appends to `found` the value of every field called `name`, at any depth.
 fn all<'d>(value: &'d Value, name: &str, found: &mut Vec<&'d Value>) {
     match value {
         Value::Object(members) => {
@@ -54,27 +54,30 @@ async fn whatever_the_document_refers_to_is_in_it() {
         all(&document, "$ref", &mut references);
         assert!(references.len() > 20);
         for reference in references {
-            let place = reference.as_str().and_then(|text| text.strip_prefix('#')).expect("a place here");
+            let place = reference.as_str().and_then(|text| text.strip_prefix('#')).expect("local reference");
             assert!(document.pointer(place).is_some(), "{reference}");
         }
         for (route, operation) in operations(&document) {
-            ids.push(operation["operationId"].as_str().expect("an id"));
+            ids.push(operation["operationId"].as_str().expect("valid id"));
             all(&operation["responses"], "links", &mut linked);
             let has_parameter =
                 operation["parameters"].as_array().into_iter().flatten().any(|one| one["in"] == "path");
             assert_eq!(has_parameter, route.contains('{'), "{route}");
         }
         let known: BTreeSet<&str> = ids.iter().copied().collect();
-        assert_eq!(known.len(), ids.len(), "each id once");
-        for link in linked.into_iter().flat_map(|links| links.as_object().expect("links").values()) {
-            assert!(known.contains(link["operationId"].as_str().expect("an id")), "{link}");
+        assert_eq!(known.len(), ids.len(), "operation ids are unique");
+        for link in
+            linked.into_iter().flat_map(|links| links.as_object().expect("`links` is an object").values())
+        {
+            assert!(known.contains(link["operationId"].as_str().expect("valid id")), "{link}");
         }
     }
 }
 
-/// The codes that a route can answer.
+/// Returns the error codes that `operation` documents.
 fn codes(document: &Value, operation: &Value) -> BTreeSet<String> {
-    let responses = operation["responses"].as_object().expect("responses").values();
+    let responses =
+        operation["`responses` is an object"].as_object().expect("`responses` is an object").values();
     let problems = responses.filter_map(|response| {
         let shared = document.pointer(response["$ref"].as_str()?.strip_prefix('#')?)?;
         shared.pointer("/content/application~1problem+json/schema/allOf/1/properties/code/enum")?.as_array()
@@ -88,14 +91,17 @@ async fn the_codes_that_the_reference_names_with_a_route_are_among_its_answers()
     let operations = operations(&document);
     let mut named = 0;
     for (route, said) in sections() {
-        let (_, operation) = operations.iter().find(|(described, _)| *described == route).expect("a route");
+        let (_, operation) = operations
+            .iter()
+            .find(|(described, _)| *described == route)
+            .expect("route is in the OpenAPI document");
         let codes = codes(&document, operation);
-        // Those that stand in a payment are no answers.
+        // Codes with status 402 appear only inside a payment object, never as a response.
         for code in Code::ALL.into_iter().filter(|code| code.status().as_u16() != 402) {
             let code = code.as_str();
             if said.contains(&format!("`{code}`")) {
                 named += 1;
-                assert!(codes.contains(code), "{route} can answer {code}: {codes:?}");
+                assert!(codes.contains(code), "{route} should list {code}: {codes:?}");
             }
         }
     }
@@ -109,9 +115,12 @@ async fn the_page_has_all_of_it_and_nothing_from_elsewhere() {
     assert_eq!((page.status, page.header("content-type")), (200, Some("text/html; charset=utf-8")));
     let document = document(&shop).await;
     for (route, operation) in operations(&document) {
-        let (method, path) = route.split_once(' ').expect("a method and a path");
+        let (method, path) = route.split_once(' ').expect("route has a method and a path");
         assert!(page.text().contains(&format!("<b>{method}</b> {path}")), "{route}");
-        assert!(page.text().contains(operation["summary"].as_str().expect("a summary")), "{route}");
+        assert!(
+            page.text().contains(operation["summary"].as_str().expect("operation has a summary")),
+            "{route}"
+        );
     }
     for elsewhere in ["http://", "https://", "//cdn", "<script", "<link"] {
         let found = page.text().split(elsewhere).nth(1).map(|rest| rest.chars().take(60).collect::<String>());

@@ -1,4 +1,4 @@
-//! More requests than may be under way are shed before any work is done.
+//! Requests over the in-flight limit are shed before any work is done.
 
 use gateway::{Buyers, Config};
 use serde_json::json;
@@ -15,7 +15,7 @@ async fn one_more_than_may_be_under_way_is_shed() {
     let held = tokio::spawn(shop.attempt("phone", "b-1", "k", 1).send());
     gate.someone_waits().await;
 
-    // Shed before any work: not even the malformed body is seen.
+    // The request is shed before its malformed body is validated.
     let path = "/v1/products/phone/reservations";
     let shed = shop.post(path).text("text/plain", "?").send().await;
     shed.problem(503, "overloaded");
@@ -31,7 +31,7 @@ async fn one_more_than_may_be_under_way_is_shed() {
     }
 
     gate.open();
-    held.await.expect("no panic").done(201);
+    held.await.expect("task does not panic").done(201);
     shop.attempt("phone", "b-2", "k", 1).send().await.done(201);
 }
 

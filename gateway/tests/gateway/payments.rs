@@ -1,4 +1,4 @@
-//! The payment provider takes the payment.
+//! Payments through the payment provider.
 
 use engine::saga::Finding;
 use engine::{DeclineCode, IntentId, NextAction};
@@ -27,14 +27,14 @@ async fn seen(shop: &Fixture, id: &str) -> Value {
 }
 
 fn intent() -> Finding {
-    Finding::Created(IntentId::new("pi_1").expect("an intent"))
+    Finding::Created(IntentId::new("pi_1").expect("valid intent id"))
 }
 
 fn decline(code: &str) -> DeclineCode {
-    DeclineCode::new(code).expect("a code")
+    DeclineCode::new(code).expect("valid decline code")
 }
 
-/// A reservation whose payment the provider knows of.
+/// Creates a reservation with a payment intent at the provider and returns its id.
 async fn paying(shop: &Fixture) -> String {
     let id = shop.reserve("phone", "b-1").await;
     pay(shop, &id, "pay-1", "pm_card_visa").await.done(202);
@@ -47,7 +47,7 @@ async fn paying(shop: &Fixture) -> String {
 async fn a_provider_is_what_pays_if_nothing_else_is_said() {
     let shop = open();
     let mut body = crate::fixture::product(json!({}));
-    body.as_object_mut().expect("an object").remove("payment");
+    body.as_object_mut().expect("JSON object").remove("payment");
     let put = shop.put("/v1/products/phone").token(ADMIN).json(&body).send().await;
     assert_eq!(put.done(201)["payment"], "provider");
 }
@@ -71,7 +71,7 @@ async fn a_payment_is_authorized_and_then_captured() {
     shop.house.finds(&id, Finding::Authorized { capture_before: None });
     let paid = seen(&shop, &id).await;
     assert_eq!((&paid["status"], &paid["payment"]["status"]), (&json!("paid"), &json!("authorized")));
-    let path = format!("/v1/orders/{}", paid["order_id"].as_str().expect("an order"));
+    let path = format!("/v1/orders/{}", paid["order_id"].as_str().expect("`order_id` is set"));
     let order = shop.get(&path).buyer("b-1").send().await.done(200);
     assert_eq!((&order["status"], &order["capture"]), (&json!("confirmed"), &json!("pending")));
     assert_eq!(order["payment_id"], "pi_1");
@@ -80,7 +80,7 @@ async fn a_payment_is_authorized_and_then_captured() {
     assert_eq!(shop.stock("phone").await, [10, 9, 0, 1]);
 
     let again = pay(&shop, &id, "pay-1", "pm_card_visa").await;
-    assert_eq!(again.done(202), json, "the answer as it was first given");
+    assert_eq!(again.done(202), json, "a retry returns the original response");
     assert_eq!(again.header("idempotent-replayed"), Some("true"));
     pay(&shop, &id, "pay-1", "pm_card_mastercard").await.problem(422, "idempotency_key_reused");
     let conflict = pay(&shop, &id, "pay-2", "pm_card_visa").await.problem(409, "conflict");
@@ -102,15 +102,15 @@ async fn another_card_is_tried_after_a_decline_and_the_third_is_the_last() {
     assert_eq!((&second["payment"]["try"], &second["payment"]["error"]), (&json!(2), &Value::Null));
 }
 
-/// What the provider wants of a buyer whom its own library is to ask.
+/// Returns a `next_action` that the buyer completes with the provider's SDK.
 fn action() -> Value {
     json!({ "type": "use_stripe_sdk", "use_stripe_sdk": { "stripe_js": "u" }, "client_secret": "pi_1_secret_2" })
 }
 
-/// A reservation whose buyer has to do that.
+/// Creates a reservation whose payment requires a buyer action and returns its id.
 async fn asked(shop: &Fixture) -> String {
     let id = paying(shop).await;
-    let finding = Finding::ActionRequired(NextAction::new(&action().to_string()).expect("an action"));
+    let finding = Finding::ActionRequired(NextAction::new(&action().to_string()).expect("valid action"));
     shop.house.finds(&id, finding);
     id
 }
@@ -157,7 +157,7 @@ async fn a_shop_that_speaks_for_the_buyer_is_told_and_one_that_looks_on_is_not()
     for finding in [Finding::Begun, intent()] {
         shop.house.finds(&id, finding);
     }
-    let finding = Finding::ActionRequired(NextAction::new(&action().to_string()).expect("an action"));
+    let finding = Finding::ActionRequired(NextAction::new(&action().to_string()).expect("valid action"));
     shop.house.finds(&id, finding);
     for (token, told) in
         [(SERVICE, action()), (ADMIN, action()), (VIEWER, json!({ "type": "use_stripe_sdk" }))]
@@ -236,14 +236,14 @@ async fn a_refund_by_the_provider_is_pending_until_it_is_known() {
     let id = paying(&shop).await;
     shop.house.finds(&id, Finding::Authorized { capture_before: None });
     shop.house.finds(&id, Finding::Captured);
-    let order = seen(&shop, &id).await["order_id"].as_str().expect("an order").to_owned();
+    let order = seen(&shop, &id).await["order_id"].as_str().expect("`order_id` is set").to_owned();
     let body = json!({ "amount": 900 });
     let made =
         shop.post(&format!("/v1/orders/{order}/refunds")).token(ADMIN).key("r").json(&body).send().await;
     assert_eq!(made.done(202)["status"], "pending");
-    let refund = made.member("id").parse().expect("an id");
+    let refund = made.member("id").parse().expect("valid id");
     shop.house.finds(&id, Finding::RefundFailed(refund, decline("expired_or_canceled_card")));
-    let path = made.header("location").expect("a location").to_owned();
+    let path = made.header("location").expect("Location header is set").to_owned();
     let failed = shop.get(&path).token(VIEWER).send().await.done(200);
     assert_eq!(
         (&failed["status"], &failed["failure_reason"]),

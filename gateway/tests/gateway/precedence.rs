@@ -1,4 +1,4 @@
-//! Where several things are wrong, the first of the table is said.
+//! When a request has several errors, the one with the highest precedence is returned.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! `If-Match` and `If-None-Match`: change only what one has seen.
+//! Conditional updates with `If-Match` and `If-None-Match`.
 
 use serde_json::json;
 

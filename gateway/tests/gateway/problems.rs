@@ -1,4 +1,4 @@
-//! The pages that explain the codes.
+//! Documentation pages for error codes.
 
 use gateway::Code;
 

@@ -1,4 +1,4 @@
-//! Products: put, read, listed.
+//! Creating, updating, reading and listing products.
 
 use serde_json::{Value, json};
 
@@ -48,9 +48,9 @@ async fn putting_what_was_read_changes_nothing() {
         shop.house.advance_secs(5);
         let path = format!("/v1/products/{id}");
         let mut read = shop.get(&path).send().await.done(200);
-        let form = read.as_object_mut().expect("an object");
+        let form = read.as_object_mut().expect("JSON object");
         for own in ["id", "status", "current_stock", "stream_url", "revision", "created_at"] {
-            form.remove(own).expect("the server says it");
+            form.remove(own).expect("read-only field is present");
         }
         let put = shop.put(&path).token(ADMIN).json(&read).send().await;
         assert_eq!(put.header("etag"), Some("\"1\""), "{id}");
@@ -70,7 +70,7 @@ async fn a_product_is_changed_but_for_its_initial_stock() {
     let changed = shop.put_product("phone", fields.clone()).await;
     assert_eq!(changed.header("etag"), Some("\"2\""));
     let json = changed.done(200);
-    for (name, value) in fields.as_object().expect("an object") {
+    for (name, value) in fields.as_object().expect("JSON object") {
         let expected = match name.as_str() {
             "opens_at" => json!("2026-01-01T00:00:00.000Z"),
             "closes_at" => json!("2099-01-01T00:00:00.500Z"),
@@ -93,8 +93,8 @@ async fn products_are_listed_in_pages() {
     let mut ids = Vec::new();
     loop {
         let page = shop.get(&path).send().await.done(200);
-        let data = page["data"].as_array().expect("an array").clone();
-        ids.extend(data.iter().map(|product| product["id"].as_str().expect("an id").to_owned()));
+        let data = page["data"].as_array().expect("JSON array").clone();
+        ids.extend(data.iter().map(|product| product["id"].as_str().expect("valid id").to_owned()));
         let Value::String(cursor) = &page["next_cursor"] else {
             assert_eq!(page["has_more"], false);
             break;
@@ -137,7 +137,7 @@ async fn what_the_provider_would_not_charge_is_not_put_on_sale() {
         (price(49, "usd"), (1, None), ["`price.amount`", "from 50 to 99999999: "]),
         (price(100_000_000, "usd"), (1, None), ["`price.amount`", "from 50 to 99999999: "]),
         (price(550, "isk"), (1, None), ["`price.amount`", "a multiple of 100: "]),
-        (price(5_000, "xxx"), (1, None), ["`price.currency`", "that the payment provider takes"]),
+        (price(5_000, "xxx"), (1, None), ["`price.currency`", "that the payment provider supports"]),
         (price(50_000_000, "eur"), (2, None), ["`max_per_buyer`", "at most 1 at this price"]),
         (price(99_900, "usd"), (1_002, Some(1_002)), ["`max_per_buyer`", "at most 1001 at this price"]),
         (price(100, "usd"), (u32::MAX, None), ["`max_per_buyer`", "at most 999999 at this price"]),

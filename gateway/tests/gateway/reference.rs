@@ -1,4 +1,4 @@
-//! `docs/api.md` is the reference of all routes, and of nothing else.
+//! `docs/api.md` documents exactly the routes that exist.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use crate::fixture::open;
 
 const REFERENCE: &str = include_str!("../../../docs/api.md");
 
-/// The routes that the listener's first page lists.
+/// Returns the routes listed on the home page.
 pub(crate) async fn routes() -> BTreeSet<String> {
     let page = open().get("/").send().await;
     let rows = page.text().split("<tr>").skip(1).map(|row| {
@@ -19,15 +19,15 @@ pub(crate) async fn routes() -> BTreeSet<String> {
 }
 
 fn between<'t>(text: &'t str, before: &str, after: &str) -> &'t str {
-    let (_, rest) = text.split_once(before).expect("the page's form");
-    rest.split_once(after).expect("the page's form").0
+    let (_, rest) = text.split_once(before).expect("expected markup is present");
+    rest.split_once(after).expect("expected markup is present").0
 }
 
-/// The sections of the reference: each a route, and what is said of it.
+/// Returns each route in the reference with the text of its section.
 pub(crate) fn sections() -> Vec<(String, &'static str)> {
     let sections = REFERENCE.split("\n### `").skip(1);
     let section = |text: &'static str| {
-        let (route, rest) = text.split_once("`\n").expect("a heading ends with its line");
+        let (route, rest) = text.split_once("`\n").expect("heading ends with a backtick");
         (route.to_owned(), rest.split("\n## ").next().unwrap_or_default())
     };
     sections.map(section).collect()
@@ -38,16 +38,20 @@ async fn every_route_stands_in_the_reference_and_no_other() {
     let routes = routes().await;
     assert!(routes.len() > 30, "{routes:?}");
     let described: Vec<String> = sections().into_iter().map(|(route, _)| route).collect();
-    assert_eq!(described.len(), described.iter().collect::<BTreeSet<_>>().len(), "each once");
+    assert_eq!(
+        described.len(),
+        described.iter().collect::<BTreeSet<_>>().len(),
+        "each route is documented once"
+    );
     assert_eq!(described.into_iter().collect::<BTreeSet<_>>(), routes);
 }
 
 #[test]
 fn every_route_of_the_reference_has_an_example() {
     for (route, said) in sections() {
-        let (method, path) = route.split_once(' ').expect("a method and a path");
-        let example = said.split_once("```sh\n").expect("an example").1;
-        let example = example.split_once("```").expect("its end").0;
+        let (method, path) = route.split_once(' ').expect("route has a method and a path");
+        let example = said.split_once("```sh\n").expect("section has an example").1;
+        let example = example.split_once("```").expect("code block is closed").0;
         let path = path.split('{').next().unwrap_or_default();
         assert!(example.contains(&format!("\"$URL{path}")), "{route}: {example}");
         if matches!(method, "PUT" | "DELETE") {

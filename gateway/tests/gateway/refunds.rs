@@ -1,4 +1,4 @@
-//! Refunds of orders.
+//! Order refunds.
 
 use serde_json::json;
 
@@ -19,7 +19,7 @@ async fn a_part_and_then_the_rest_is_refunded() {
     let json = part.done(202);
     assert_eq!((&json["amount"], &json["restock"]), (&json!(900), &json!(false)));
     assert_eq!((&json["order_id"], &json["status"]), (&json!(order), &json!("succeeded")));
-    let location = part.header("location").expect("a location").to_owned();
+    let location = part.header("location").expect("Location header is set").to_owned();
     assert_eq!(shop.get(&location).token(VIEWER).send().await.done(200), json);
     let seen = shop.get(&format!("/v1/orders/{order}")).buyer("b-1").send().await.done(200);
     assert_eq!((&seen["status"], &seen["refunded_amount"]), (&json!("partially_refunded"), &json!(900)));
@@ -60,7 +60,7 @@ async fn refunds_are_for_admins_and_seen_by_viewers() {
     let refused = shop.post(&path).token(SERVICE).key("k").json(&json!({})).send().await;
     refused.problem(403, "forbidden");
     let made = shop.post(&path).token(ADMIN).key("k").json(&json!({})).send().await;
-    let location = made.header("location").expect("a location").to_owned();
+    let location = made.header("location").expect("Location header is set").to_owned();
     shop.get(&location).buyer("b-1").send().await.problem(401, "unauthenticated");
     shop.get(&location).token(VIEWER).send().await.done(200);
 }

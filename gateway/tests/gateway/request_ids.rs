@@ -1,4 +1,4 @@
-//! Every answer says how its request is called.
+//! Every response has an `X-Request-Id` header.
 
 use gateway::{Buyers, Config};
 use serde_json::json;
@@ -28,6 +28,6 @@ async fn a_request_without_a_name_gets_one() {
     let shop = open();
     let first = shop.get("/healthz").send().await;
     let second = shop.get("/healthz").header("X-Request-Id", "two words").send().await;
-    let names = [&first, &second].map(|reply| reply.header("x-request-id").expect("a name"));
+    let names = [&first, &second].map(|reply| reply.header("x-request-id").expect("header is set"));
     assert!(names[0] != names[1] && names.iter().all(|name| name.len() == 32), "{names:?}");
 }

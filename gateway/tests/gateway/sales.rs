@@ -1,4 +1,4 @@
-//! Opening, pausing, closing and archiving.
+//! Opening, pausing, closing and archiving sales.
 
 use serde_json::json;
 
@@ -43,7 +43,7 @@ async fn a_sale_opens_and_closes_by_log_time() {
     shop.put_product("phone", json!({ "opens_at": opens_at, "closes_at": closes_at })).await.done(201);
     let early = shop.attempt("phone", "b-1", "k", 1).send().await;
     assert_eq!(early.problem(403, "sale_not_started")["opens_at"], opens_at);
-    let seconds: u64 = early.header("retry-after").expect("a header").parse().expect("a number");
+    let seconds: u64 = early.header("retry-after").expect("header is set").parse().expect("valid integer");
     assert!((3_590..=3_600).contains(&seconds), "{seconds}");
     assert_eq!(shop.get("/v1/products/phone").send().await.done(200)["status"], "scheduled");
     shop.house.advance_secs(3_600);

@@ -1,4 +1,4 @@
-//! Clients whose bodies do not come.
+//! Requests whose bodies never arrive.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::client::Call;
 
-/// Requests whose bodies are waited for. They are given up when this is dropped.
+/// A set of requests with stalled bodies. Dropping it cancels them.
 pub(crate) struct Slow {
     requests: JoinSet<()>,
     read: (mpsc::UnboundedSender<()>, mpsc::UnboundedReceiver<()>),
@@ -20,17 +20,17 @@ impl Slow {
         Slow { requests: JoinSet::new(), read: mpsc::unbounded_channel() }
     }
 
-    /// Sends a request, until somebody waits for its body.
+    /// Sends `request` and waits until the gateway polls its body.
     pub(crate) async fn send(&mut self, call: Call) {
         let read = self.read.0.clone();
         let body = futures_util::stream::once(async move {
-            read.send(()).expect("it is waited for");
+            read.send(()).expect("receiver is alive");
             pending::<Result<Bytes, Infallible>>().await
         });
         let call = call.body(Body::from_stream(body));
         self.requests.spawn(async move {
             call.send().await;
         });
-        self.read.1.recv().await.expect("this has a sender");
+        self.read.1.recv().await.expect("self holds a sender");
     }
 }

@@ -1,4 +1,4 @@
-//! A server on a port of its own, and a client that says exactly what it is told.
+//! A server on an ephemeral port, and a client that sends raw bytes.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-/// Longer than anything here takes; reached only when something hangs.
+/// Timeout that is reached only if a test hangs.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A server under way.
+/// A running server.
 pub(crate) struct Server {
     pub(crate) address: SocketAddr,
     stop: oneshot::Sender<()>,
@@ -21,23 +21,23 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) async fn start(app: App) -> Server {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let address = listener.local_addr().expect("an address");
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("free port is available");
+        let address = listener.local_addr().expect("valid address");
         let (stop, stopped) = oneshot::channel();
         let running = tokio::spawn(serve(listener, app, async {
-            stopped.await.expect("the server is stopped, not forgotten");
+            stopped.await.expect("the test calls `stop`");
         }));
         Server { address, stop, running }
     }
 
-    /// Gives the shutdown signal.
+    /// Sends the shutdown signal.
     pub(crate) fn stop(self) -> Stopping {
-        self.stop.send(()).expect("the server runs");
+        self.stop.send(()).expect("the server is running");
         Stopping { running: self.running }
     }
 }
 
-/// A server that was told to stop.
+/// A server that is draining.
 pub(crate) struct Stopping {
     running: JoinHandle<Drained>,
 }
@@ -49,7 +49,7 @@ impl Stopping {
     }
 }
 
-/// A connection.
+/// An HTTP/1 client connection.
 pub(crate) struct Wire {
     stream: TcpStream,
     buffer: Vec<u8>,
@@ -57,40 +57,41 @@ pub(crate) struct Wire {
 
 impl Wire {
     pub(crate) async fn open(address: SocketAddr) -> Wire {
-        Wire { stream: TcpStream::connect(address).await.expect("a connection"), buffer: Vec::new() }
+        Wire { stream: TcpStream::connect(address).await.expect("connection succeeds"), buffer: Vec::new() }
     }
 
     pub(crate) async fn say(&mut self, text: &str) {
-        self.stream.write_all(text.as_bytes()).await.expect("the server listens");
+        self.stream.write_all(text.as_bytes()).await.expect("write succeeds");
     }
 
-    /// Says as much as the server will hear.
+    /// Writes `text` and returns whether the write succeeded.
     pub(crate) async fn try_say(&mut self, text: impl AsRef<[u8]>) -> bool {
         self.stream.write_all(text.as_ref()).await.is_ok()
     }
 
-    /// Closes this side for writing.
     pub(crate) async fn finish(&mut self) {
         self.stream.shutdown().await.expect("the connection is open");
     }
 
-    /// The next answer: its status and its body.
+    /// Reads the next response and returns its status and body.
     pub(crate) async fn answer(&mut self) -> (u16, String) {
         let read = tokio::time::timeout(PATIENCE, self.read_answer()).await;
-        read.expect("an answer").expect("an answer before the end")
+        read.expect("the server responds").expect("response arrives before EOF")
     }
 
-    /// So many bytes of what comes, whatever they are.
+    /// Reads exactly `count` bytes from the socket without parsing them.
     pub(crate) async fn next_bytes(&mut self, count: usize) -> Vec<u8> {
         let mut bytes = vec![0; count];
         let read = tokio::time::timeout(PATIENCE, self.stream.read_exact(&mut bytes)).await;
-        read.expect("bytes").expect("so many before the end");
+        read.expect("bytes arrive before the timeout").expect("bytes arrive before EOF");
         bytes
     }
 
-    /// Whether the server closes without another word.
+    /// Returns whether the server closes the connection without sending more data.
     pub(crate) async fn is_closed(&mut self) -> bool {
-        let read = tokio::time::timeout(PATIENCE, self.read_answer()).await.expect("an end");
+        let read = tokio::time::timeout(PATIENCE, self.read_answer())
+            .await
+            .expect("the server responds or closes before the timeout");
         read.is_none() && self.buffer.is_empty()
     }
 
@@ -108,7 +109,7 @@ impl Wire {
     }
 }
 
-/// The first answer in the buffer, and how long it is.
+/// Parses the first response in `buffer`, if it is complete. Also returns its length in bytes.
 fn parse(buffer: &[u8]) -> Option<((u16, String), usize)> {
     let text = String::from_utf8_lossy(buffer);
     let (head, rest) = text.split_once("\r\n\r\n")?;
@@ -122,13 +123,13 @@ fn parse(buffer: &[u8]) -> Option<((u16, String), usize)> {
     Some(((status, body), head.len() + 4 + length))
 }
 
-/// An attempt to reserve, as it goes over the wire.
+/// Returns a complete reservation request.
 pub(crate) fn attempt(buyer: &str) -> String {
     let body = "{\"quantity\":1}";
     format!("{}Content-Length: {}\r\n\r\n{body}", attempt_head(buyer), body.len())
 }
 
-/// Its head, without a length and without its end.
+/// Returns the head of a reservation request, without `Content-Length` and the final blank line.
 pub(crate) fn attempt_head(buyer: &str) -> String {
     format!(
         "POST /v1/products/phone/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: {buyer}\r\n\

@@ -1,4 +1,4 @@
-//! What only shows on the wire.
+//! HTTP/1 connection handling over real sockets.
 
 use std::time::Duration;
 
@@ -138,7 +138,7 @@ async fn what_is_not_http_is_refused() {
 async fn a_body_that_is_too_long_is_refused_before_and_while_it_comes() {
     let (_shop, server) = usual().await;
     let mut wire = Wire::open(server.address).await;
-    // The client asks first, and is told before it has sent any of it.
+    // With `Expect: 100-continue`, the client gets the error before it sends the body.
     wire.say(&format!("{}Expect: 100-continue\r\nContent-Length: 1000000\r\n\r\n", attempt_head("b-1")))
         .await;
     assert_eq!(wire.answer().await.0, 413);
@@ -212,7 +212,7 @@ async fn one_connection_more_than_may_be_open_is_told_so() {
     first.say("GET /healthz HTTP/1.1\r\nHost: shop\r\nConnection: close\r\n\r\n").await;
     assert_eq!(first.answer().await.0, 200);
     assert!(first.is_closed().await);
-    // The client sees the end of the connection a little before the server has put it away.
+    // The client sees the close shortly before the server releases the connection's slot.
     let mut status = 503;
     while status == 503 {
         let mut next = Wire::open(server.address).await;
@@ -230,7 +230,10 @@ async fn a_long_answer_is_copied_no_faster_than_its_client_reads() {
     let path = "/v1/cluster/shards/9/snapshot";
     wire.say(&format!("GET {path} HTTP/1.1\r\nHost: shop\r\nAuthorization: Bearer {ADMIN}\r\n\r\n")).await;
     assert!(wire.next_bytes(4_096).await.starts_with(b"HTTP/1.1 200"));
-    assert!(!LONG_SNAPSHOT.is_unique(), "the connection let go of it, so it has a copy of all of it");
+    assert!(
+        !LONG_SNAPSHOT.is_unique(),
+        "the connection dropped the shared buffer, so it copied the whole response"
+    );
     drop(wire);
     server.stop().finished().await;
 }

@@ -1,4 +1,4 @@
-//! The stock: read and adjusted.
+//! Reading and adjusting stock.
 
 use serde_json::json;
 
@@ -22,7 +22,7 @@ async fn units_are_added_and_taken_away() {
     let stock = shop.get("/v1/products/phone/stock").send().await;
     let json = stock.done(200);
     assert!(json["version"].as_u64() > before);
-    assert_eq!(json.as_object().expect("an object").len(), 5);
+    assert_eq!(json.as_object().expect("JSON object").len(), 5);
     assert_eq!(shop.stock("phone").await, [5, 5, 0, 0]);
 }
 

@@ -1,4 +1,4 @@
-//! Stock and reservations as they change, over real connections.
+//! Server-sent event streams for stock and reservations.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -36,14 +36,16 @@ async fn metric(shop: &Fixture, line: &str) -> bool {
     shop.get("/metrics").token(VIEWER).send().await.text().lines().any(|other| other == line)
 }
 
-/// Waits until the metrics have this line.
+/// Waits until `/metrics` contains `line`.
 async fn until_metric(shop: &Fixture, line: &str) {
     let found = async {
         while !metric(shop, line).await {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), found).await.unwrap_or_else(|_| panic!("no {line}"));
+    tokio::time::timeout(Duration::from_secs(20), found)
+        .await
+        .unwrap_or_else(|_| panic!("missing metric: {line}"));
 }
 
 #[tokio::test]
@@ -56,7 +58,7 @@ async fn the_stock_is_shown_as_it_changes_and_not_more_often_than_can_be_read() 
     for tap in &mut taps {
         assert_eq!(tap.status, 200, "{}", tap.head);
         assert!(tap.head.contains("content-type: text/event-stream"), "{}", tap.head);
-        let first = tap.next().await.expect("an event");
+        let first = tap.next().await.expect("at least one event");
         assert_eq!((first.name.as_str(), first.id), ("stock", None));
         assert_eq!(first.data, shop.get("/v1/products/phone/stock").send().await.done(200));
     }
@@ -67,7 +69,7 @@ async fn the_stock_is_shown_as_it_changes_and_not_more_often_than_can_be_read() 
     for tap in &mut taps {
         let events = tap.until(held(300)).await;
         let rounds = began.elapsed().as_millis() / 100 + 1;
-        assert!(events.len() as u128 <= rounds, "{} events in {rounds} rounds", events.len());
+        assert!(events.len() as u128 <= rounds, "{} events in {rounds} intervals", events.len());
         let versions: Vec<u64> = events.iter().filter_map(|event| event.data["version"].as_u64()).collect();
         assert!(versions.is_sorted_by(|before, after| before < after), "{versions:?}");
     }
@@ -80,17 +82,18 @@ async fn a_reservation_is_shown_until_it_is_over() {
     let id = shop.reserve("phone", "b-1").await;
     let path = format!("/v1/reservations/{id}/stream");
     let mut tap = Tap::open(server.address, &path, "Buyer-Id: b-1\r\n").await;
-    let first = tap.next().await.expect("an event");
+    let first = tap.next().await.expect("at least one event");
     assert_eq!((first.name.as_str(), &first.data["status"]), ("reservation", &json!("held")));
     shop.post(&format!("/v1/reservations/{id}/checkout")).token(SERVICE).send().await.done(200);
     tap.until(in_state("paying")).await;
     shop.confirm(&id, 99_900, "usd").send().await.done(200);
-    let last = tap.until(in_state("paid")).await.pop().expect("the last event");
+    let last = tap.until(in_state("paid")).await.pop().expect("at least one event");
     assert_eq!(last.id.as_deref(), Some("end"));
     assert!(last.data["order_id"].is_string(), "{}", last.data);
     assert_eq!(tap.next().await, None);
 
-    // Of one that is over there is one event, and a browser that asks again is told to let it be.
+    // A finished reservation yields one event. A reconnect then gets 204, which stops a browser from
+    // retrying.
     let mut tap = Tap::open(server.address, &path, "Buyer-Id: b-1\r\n").await;
     assert_eq!(tap.next().await.map(|event| event.data["status"].clone()), Some(json!("paid")));
     assert_eq!(tap.next().await, None);
@@ -128,21 +131,22 @@ async fn a_browser_watches_by_the_url_that_stands_in_the_thing() {
     let reply = shop.attempt("phone", "b-1", "k", 1).token(SERVICE).send().await;
     let url = reply.member("stream_url");
     let again = shop.attempt("phone", "b-1", "k", 1).token(SERVICE).send().await;
-    assert_eq!(again.json(), reply.json(), "an answer that is given again is the same");
+    assert_eq!(again.json(), reply.json(), "a replayed response is identical");
     let mut tap = Tap::open(server.address, &url, "").await;
-    let first = tap.next().await.expect("an event");
+    let first = tap.next().await.expect("at least one event");
     assert_eq!((tap.status, &first.data["id"]), (200, &reply.json()["id"]));
 
-    // The URL's ticket may be old when a stream breaks, and then the one counts that came with the first event.
-    let newer = format!("Last-Event-ID: {}\r\n", first.id.expect("a ticket"));
-    let (path, ticket) = url.split_once('=').expect("a ticket");
+    // The URL's ticket may have expired by the time a browser reconnects, so the ticket sent as the first
+    // event's id is accepted too.
+    let newer = format!("Last-Event-ID: {}\r\n", first.id.expect("ticket is present"));
+    let (path, ticket) = url.split_once('=').expect("ticket is present");
     let old = format!("{path}=x{ticket}");
     assert_eq!(Tap::open(server.address, &old, "").await.status, 401);
     assert_eq!(Tap::open(server.address, &old, &newer).await.status, 200);
 
     let product = shop.get("/v1/products/phone").token(VIEWER).send().await;
     let stock = product.member("stream_url");
-    let (_, of_stock) = stock.split_once('=').expect("a ticket");
+    let (_, of_stock) = stock.split_once('=').expect("ticket is present");
     assert_eq!(Tap::open(server.address, &stock, "").await.status, 200);
     assert_eq!(Tap::open(server.address, &format!("{path}={of_stock}"), "").await.status, 401);
     let listed = shop.get("/v1/products").token(VIEWER).send().await.json();
@@ -165,14 +169,17 @@ async fn what_a_buyer_has_to_do_is_shown_to_the_buyer_alone() {
     shop.post(&format!("{path}/payment")).buyer("b-1").key("k").json(&body).send().await.done(202);
     let action = r#"{"type":"use_stripe_sdk","client_secret":"pi_1_secret_2"}"#;
     shop.house.finds(&id, Finding::Begun);
-    shop.house.finds(&id, Finding::Created("pi_1".parse().expect("an id")));
-    shop.house.finds(&id, Finding::ActionRequired(action.parse().expect("an action")));
+    shop.house.finds(&id, Finding::Created("pi_1".parse().expect("valid id")));
+    shop.house.finds(&id, Finding::ActionRequired(action.parse().expect("valid action")));
     let mut actions = Vec::new();
     for tap in &mut taps {
         let events = tap.until(|json| json["payment"]["status"] == "requires_action").await;
         actions.extend(events.last().map(|event| event.data["payment"]["next_action"].clone()));
     }
-    assert_eq!(actions, [serde_json::from_str(action).expect("JSON"), json!({ "type": "use_stripe_sdk" })]);
+    assert_eq!(
+        actions,
+        [serde_json::from_str(action).expect("valid JSON"), json!({ "type": "use_stripe_sdk" })]
+    );
     server.stop().finished().await;
 }
 
@@ -186,9 +193,9 @@ async fn one_stream_more_than_may_be_open_is_refused_until_a_viewer_leaves() {
     assert!(refused.head.contains("retry-after: 1"), "{}", refused.head);
     assert!(metric(&shop, "flashsale_streams_refused_total{stream=\"stock\"} 1").await);
     assert!(metric(&shop, "flashsale_streams_open{stream=\"stock\"} 1").await);
-    // A stream is no request under way: of those there may be one, too.
+    // An open stream does not count toward the in-flight limit of one request.
     shop.reserve("phone", "b-1").await;
-    // It is noticed when a viewer leaves, not when the next event or heartbeat cannot be sent.
+    // The disconnect is detected immediately, without waiting for the next event or heartbeat.
     drop(tap);
     until_metric(&shop, "flashsale_streams_open{stream=\"stock\"} 0").await;
     assert_eq!(Tap::open(server.address, STOCK, "").await.status, 200);
@@ -201,19 +208,19 @@ async fn a_client_has_no_more_streams_than_it_may_have_connections() {
     let shop = Fixture::with(Config { limits, ..config(Buyers::Open) });
     shop.put_product("phone", json!({})).await.done(201);
     let open = |client: &str| {
-        let from = ConnectInfo(SocketAddr::new(client.parse().expect("an address"), 50_000));
+        let from = ConnectInfo(SocketAddr::new(client.parse().expect("valid address"), 50_000));
         let request = Request::get(STOCK).extension(from).body(axum::body::Body::empty());
-        shop.app.clone().oneshot(request.expect("a request"))
+        shop.app.clone().oneshot(request.expect("valid request"))
     };
-    let first = open("203.0.113.7").await.expect("an answer");
+    let first = open("203.0.113.7").await.expect("the server responds");
     let statuses = [
         first.status(),
-        open("203.0.113.7").await.expect("an answer").status(),
-        open("203.0.113.8").await.expect("an answer").status(),
+        open("203.0.113.7").await.expect("the server responds").status(),
+        open("203.0.113.8").await.expect("the server responds").status(),
     ];
     assert_eq!(statuses.map(|status| status.as_u16()), [200, 429, 200]);
     drop(first);
-    assert_eq!(open("203.0.113.7").await.expect("an answer").status(), 200);
+    assert_eq!(open("203.0.113.7").await.expect("the server responds").status(), 200);
 }
 
 #[tokio::test]
@@ -240,13 +247,14 @@ async fn a_quiet_stream_says_every_fifteen_seconds_that_it_lives() {
     let shop = Fixture::with(config(Buyers::Open));
     shop.put_product("phone", json!({})).await.done(201);
     let request = Request::builder().method(Method::GET).uri(STOCK).body(axum::body::Body::empty());
-    let response = shop.app.clone().oneshot(request.expect("a request")).await.expect("an answer");
+    let response =
+        shop.app.clone().oneshot(request.expect("valid request")).await.expect("the server responds");
     let mut body = response.into_body();
     let began = tokio::time::Instant::now();
     let mut seen = Vec::new();
     for _ in 0..3 {
-        let frame = body.frame().await.expect("a frame").expect("no error");
-        seen.push((began.elapsed().as_secs(), frame.into_data().expect("data")));
+        let frame = body.frame().await.expect("body has another frame").expect("body is readable");
+        seen.push((began.elapsed().as_secs(), frame.into_data().expect("data frame")));
     }
     assert!(seen[0].1.starts_with(b"retry: "), "{seen:?}");
     assert_eq!(seen[1..], [(15, ":\n\n".into()), (30, ":\n\n".into())]);
@@ -256,9 +264,9 @@ async fn a_quiet_stream_says_every_fifteen_seconds_that_it_lives() {
 async fn an_archived_product_is_shown_still() {
     let (shop, server) = serving(config(Buyers::Open)).await;
     let mut tap = Tap::open(server.address, STOCK, "").await;
-    let first = tap.next().await.expect("an event").data["version"].as_u64();
+    let first = tap.next().await.expect("at least one event").data["version"].as_u64();
     shop.post("/v1/products/phone/archive").token(ADMIN).key("k").send().await.done(200);
-    let next = tap.next().await.expect("an event").data["version"].as_u64();
+    let next = tap.next().await.expect("at least one event").data["version"].as_u64();
     assert!(next > first, "{next:?}");
     server.stop().finished().await;
 }

@@ -1,4 +1,4 @@
-//! HTTPS: what is spoken over it, and what becomes of those who do not get that far.
+//! HTTPS: protocol negotiation, HTTP/2, certificate reloads and failed handshakes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -23,17 +23,17 @@ use tokio_rustls::client::TlsStream;
 use crate::fixture::{Fixture, VIEWER, config};
 use crate::socket::{Server, Wire, attempt};
 
-/// A certificate that vouches for itself.
+/// Generates a self-signed certificate.
 fn certificate() -> (Arc<CertifiedKey>, CertificateDer<'static>) {
-    let key = rcgen::KeyPair::generate().expect("a key");
-    let params = rcgen::CertificateParams::new(vec!["shop".to_owned()]).expect("a name of a host");
-    let certificate = params.self_signed(&key).expect("signed").der().clone();
-    let key = PrivateKeyDer::try_from(key.serialize_der()).expect("a key");
+    let key = rcgen::KeyPair::generate().expect("valid key");
+    let params = rcgen::CertificateParams::new(vec!["shop".to_owned()]).expect("valid DNS name");
+    let certificate = params.self_signed(&key).expect("signing succeeds").der().clone();
+    let key = PrivateKeyDer::try_from(key.serialize_der()).expect("valid key");
     let certified = CertifiedKey::from_der(vec![certificate.clone()], key, &ring::default_provider());
-    (Arc::new(certified.expect("they fit")), certificate)
+    (Arc::new(certified.expect("key matches the certificate")), certificate)
 }
 
-/// A gateway that speaks HTTPS, what it shows, and by what it is believed.
+/// An HTTPS gateway, with its current certificate and the root that clients trust.
 struct Shop {
     fixture: Fixture,
     server: Server,
@@ -52,12 +52,12 @@ impl Shop {
         Shop { fixture, server, shown, believed }
     }
 
-    /// A connection on which `protocols` are offered.
+    /// Connects and offers `protocols` through ALPN.
     async fn connect(&self, protocols: &[&str]) -> std::io::Result<TlsStream<TcpStream>> {
         connect(self.server.address, &self.believed, protocols).await
     }
 
-    /// How many handshakes failed for a reason.
+    /// Returns whether exactly one handshake has failed for `reason`.
     async fn failed(&self, reason: &str) -> bool {
         let metrics = self.fixture.get("/metrics").token(VIEWER).send().await;
         metrics
@@ -72,15 +72,15 @@ async fn connect(
     protocols: &[&str],
 ) -> std::io::Result<TlsStream<TcpStream>> {
     let mut roots = RootCertStore::empty();
-    roots.add(believed.clone()).expect("a certificate");
+    roots.add(believed.clone()).expect("valid certificate");
     let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
-        .expect("ring has them")
+        .expect("ring supports the default protocol versions")
         .with_root_certificates(roots)
         .with_no_client_auth();
     config.alpn_protocols = protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
     let stream = TcpStream::connect(address).await?;
-    let name = ServerName::try_from("shop").expect("a name of a host");
+    let name = ServerName::try_from("shop").expect("valid DNS name");
     TlsConnector::from(Arc::new(config)).connect(name, stream).await
 }
 
@@ -88,11 +88,11 @@ async fn connect(
 async fn whoever_knows_no_better_speaks_http_1() {
     let shop = Shop::open(Serving::default()).await;
     for protocols in [&["http/1.1"][..], &[]] {
-        let mut stream = shop.connect(protocols).await.expect("a connection");
+        let mut stream = shop.connect(protocols).await.expect("connection succeeds");
         let last = attempt("b-1").replacen("\r\n", "\r\nConnection: close\r\n", 1);
-        stream.write_all(last.as_bytes()).await.expect("written");
+        stream.write_all(last.as_bytes()).await.expect("write succeeds");
         let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.expect("it ends in order");
+        stream.read_to_string(&mut answer).await.expect("connection closes cleanly");
         assert!(answer.starts_with("HTTP/1.1 201 "), "{answer}");
     }
     shop.server.stop().finished().await;
@@ -101,37 +101,39 @@ async fn whoever_knows_no_better_speaks_http_1() {
 #[tokio::test]
 async fn one_connection_carries_many_requests_at_once() {
     let shop = Shop::open(Serving::default()).await;
-    let stream = shop.connect(&["h2", "http/1.1"]).await.expect("a connection");
-    let (client, connection) =
-        http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await.expect("it speaks HTTP/2");
+    let stream = shop.connect(&["h2", "http/1.1"]).await.expect("connection succeeds");
+    let (client, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream))
+        .await
+        .expect("HTTP/2 handshake succeeds");
     let connection = tokio::spawn(connection);
     let asked = (0..50).map(|_| {
         let mut client = client.clone();
         async move {
             let request = Request::get("https://shop/v1/products/phone/stock").body(Empty::<&[u8]>::new());
-            let answer = client.send_request(request.expect("a request")).await.expect("an answer");
+            let answer =
+                client.send_request(request.expect("valid request")).await.expect("the server responds");
             assert_eq!((answer.status().as_u16(), answer.version()), (200, Version::HTTP_2));
-            answer.into_body().collect().await.expect("all of it").to_bytes()
+            answer.into_body().collect().await.expect("body is readable").to_bytes()
         }
     });
     for body in futures_util::future::join_all(asked).await {
         assert!(body.starts_with(b"{"), "{body:?}");
     }
-    // The server lets the connection go when it stops, though the client would keep it.
+    // Shutdown closes the connection even though the client keeps it open.
     assert_eq!(shop.server.stop().finished().await.cut, 0);
-    connection.await.expect("no panic").expect("it ends in order");
+    connection.await.expect("task does not panic").expect("connection closes cleanly");
 }
 
 #[tokio::test]
 async fn a_connection_on_which_nothing_comes_is_closed() {
     let quick = Serving { header_read_timeout: Duration::from_millis(300), ..Serving::default() };
     let shop = Shop::open(quick).await;
-    let stream = shop.connect(&["h2"]).await.expect("a connection");
+    let stream = shop.connect(&["h2"]).await.expect("connection succeeds");
     let (client, connection) =
         http2::handshake::<_, _, Empty<&[u8]>>(TokioExecutor::new(), TokioIo::new(stream))
             .await
-            .expect("it speaks HTTP/2");
-    connection.await.expect("the server ends it, in order");
+            .expect("HTTP/2 handshake succeeds");
+    connection.await.expect("the server closes the connection cleanly");
     drop(client);
     let metrics = shop.fixture.get("/metrics").token(VIEWER).send().await;
     assert!(
@@ -146,18 +148,18 @@ async fn a_connection_on_which_nothing_comes_is_closed() {
 async fn a_client_that_takes_no_answer_in_is_let_go() {
     let impatient = Serving { answer_read_timeout: Duration::from_millis(50), ..Serving::default() };
     let shop = Shop::open(impatient).await;
-    let stream = shop.connect(&["h2"]).await.expect("a connection");
-    // It speaks like any other, but has no room for a single byte of a body.
+    let stream = shop.connect(&["h2"]).await.expect("connection succeeds");
+    // A flow-control window of zero prevents the server from sending any of the body.
     let mut builder = http2::Builder::new(TokioExecutor::new());
     let handshake = builder.initial_stream_window_size(0).handshake(TokioIo::new(stream)).await;
-    let (mut client, connection) = handshake.expect("it speaks HTTP/2");
+    let (mut client, connection) = handshake.expect("HTTP/2 handshake succeeds");
     let connection = tokio::spawn(connection);
     let request = Request::get("https://shop/v1/products/phone/stock").body(Empty::<&[u8]>::new());
-    let answer = client.send_request(request.expect("a request")).await.expect("the head of an answer");
+    let answer = client.send_request(request.expect("valid request")).await.expect("response headers arrive");
     assert_eq!(answer.status(), 200);
     let ended = tokio::time::timeout(Duration::from_secs(20), connection).await;
-    // How it ends is no matter: it is cut off.
-    let _cut = ended.expect("the server ends it").expect("no panic");
+    // The server aborts the connection, so any result is acceptable.
+    let _cut = ended.expect("the server closes the connection").expect("task does not panic");
     assert_eq!(shop.server.stop().finished().await.cut, 0);
 }
 
@@ -166,16 +168,17 @@ async fn who_is_answered_makes_room_when_it_gets_crowded() {
     let shop = Shop::open(Serving { connections_max: 4, ..Serving::default() }).await;
     let mut others = Vec::new();
     for _ in 0..3 {
-        others.push(shop.connect(&["h2"]).await.expect("a connection"));
+        others.push(shop.connect(&["h2"]).await.expect("connection succeeds"));
     }
-    let stream = shop.connect(&["h2"]).await.expect("a connection");
-    let (mut client, connection) =
-        http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await.expect("it speaks HTTP/2");
+    let stream = shop.connect(&["h2"]).await.expect("connection succeeds");
+    let (mut client, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream))
+        .await
+        .expect("HTTP/2 handshake succeeds");
     let connection = tokio::spawn(connection);
     let request = Request::get("https://shop/healthz").body(Empty::<&[u8]>::new());
-    let answer = client.send_request(request.expect("a request")).await.expect("an answer");
+    let answer = client.send_request(request.expect("valid request")).await.expect("the server responds");
     assert_eq!(answer.status(), 200);
-    connection.await.expect("no panic").expect("the server ends it, in order");
+    connection.await.expect("task does not panic").expect("the server closes the connection cleanly");
     drop(others);
     shop.server.stop().finished().await;
 }
@@ -183,15 +186,18 @@ async fn who_is_answered_makes_room_when_it_gets_crowded() {
 #[tokio::test]
 async fn a_new_certificate_is_shown_from_the_next_connection_on() {
     let shop = Shop::open(Serving::default()).await;
-    let mut before = shop.connect(&["http/1.1"]).await.expect("a connection");
+    let mut before = shop.connect(&["http/1.1"]).await.expect("connection succeeds");
     let (certified, believed) = certificate();
     shop.shown.send_replace(certified);
-    let refused = shop.connect(&[]).await.expect_err("the old one is gone");
+    let refused = shop.connect(&[]).await.expect_err("the old certificate is no longer served");
     assert!(refused.to_string().contains("certificate"), "{refused}");
-    connect(shop.server.address, &believed, &[]).await.expect("the new one is shown");
-    before.write_all(b"GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n").await.expect("it is still open");
+    connect(shop.server.address, &believed, &[]).await.expect("the new certificate is served");
+    before
+        .write_all(b"GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n")
+        .await
+        .expect("the existing connection stays open");
     let mut status = [0; 15];
-    before.read_exact(&mut status).await.expect("an answer");
+    before.read_exact(&mut status).await.expect("the server responds");
     assert_eq!(&status, b"HTTP/1.1 200 OK");
     drop(before);
     shop.server.stop().finished().await;
@@ -212,7 +218,7 @@ async fn who_does_not_get_through_the_handshake_is_counted() {
     assert!(silent.is_closed().await);
 
     let (_, other) = certificate();
-    connect(shop.server.address, &other, &[]).await.expect_err("nobody vouches for it");
+    connect(shop.server.address, &other, &[]).await.expect_err("the certificate is untrusted");
 
     for reason in ["plain", "slow", "failed"] {
         while !shop.failed(reason).await {
@@ -228,7 +234,7 @@ async fn a_handshake_that_does_not_end_does_not_hold_the_server_up() {
     let shop = Shop::open(patient).await;
     let mut half = Wire::open(shop.server.address).await;
     half.say("\u{16}\u{3}\u{1}").await;
-    let other = shop.connect(&[]).await.expect("others are served meanwhile");
+    let other = shop.connect(&[]).await.expect("other clients can connect");
     drop(other);
     assert_eq!(shop.server.stop().finished().await.cut, 0);
     assert!(half.is_closed().await);

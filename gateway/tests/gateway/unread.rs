@@ -1,4 +1,5 @@
-//! A refusal that comes before the body is read leaves the connection in order: the body is taken in all the same.
+//! A request that is refused before its body is read still has its body drained, so the connection stays
+//! usable.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use gateway::{Buyers, Config, Limits};
 use crate::client::Call;
 use crate::fixture::{Fixture, config, open};
 
-/// A body of which is known whether somebody read it.
+/// Adds a body to `request`, and returns a flag that is set when the body is read.
 fn watched(call: Call) -> (Call, Arc<AtomicBool>) {
     let read = Arc::new(AtomicBool::new(false));
     let note = Arc::clone(&read);

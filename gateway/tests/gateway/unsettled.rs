@@ -1,4 +1,4 @@
-//! When the sale gives no definite answer, or one that only a cluster gives.
+//! Backend failures, timeouts and refusals that occur only in a real cluster.
 
 use std::time::Duration;
 
@@ -75,7 +75,7 @@ async fn a_fault_of_ours_is_an_answer_and_is_counted() {
     shop.house.meets(Fault::Panic);
     let reply = shop.attempt("phone", "b-1", "k", 1).send().await;
     reply.problem(500, "internal_error");
-    assert!(!reply.text().contains("of the test's making"));
+    assert!(!reply.text().contains("injected panic"));
     shop.house.meets(Fault::Panic);
     shop.get("/v1/products/phone").send().await.problem(500, "internal_error");
     let metrics = shop.get("/metrics").token(VIEWER).send().await;

@@ -1,4 +1,4 @@
-//! What the payment provider has to tell.
+//! Inbound webhooks from the payment provider.
 
 use axum::body::Body;
 use gateway::port::{Heard, Unaccepted};
@@ -10,7 +10,8 @@ use crate::fixture::{Fixture, VIEWER, config, open};
 use crate::slow::Slow;
 
 const PATH: &str = "/v1/webhooks/stripe";
-/// Nothing of it is to be changed on its way: it is signed byte for byte.
+/// JSON with unusual formatting. The signature covers the exact bytes, so they must reach the backend
+/// unchanged.
 const BODY: &[u8] = b"{ \"id\" :\t\"evt_1\",\"\xc3\xa9\": [1.0] }\n";
 
 async fn deliver(shop: &Fixture) -> Reply {
@@ -35,7 +36,7 @@ async fn an_event_is_handed_on_byte_for_byte() {
 #[tokio::test]
 async fn an_event_that_is_not_the_providers_is_refused_and_counted() {
     let shop = open();
-    let reason = "the signature is of another secret".to_owned();
+    let reason = "the signature was made with another secret".to_owned();
     shop.house.till(|till| till.heard = Err(Unaccepted::Invalid { reason }));
     deliver(&shop).await.names(400, "invalid_request", &["another secret"]);
     assert!(counted(&shop, "refused").await);

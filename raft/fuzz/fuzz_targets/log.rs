@@ -1,4 +1,4 @@
-//! Any bytes as an entry of the log, and as a record on its disk.
+//! Fuzzes the decoding of log entries and on-disk records.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Any bytes from a peer.
+//! Fuzzes the decoding of a peer's byte stream.
 
 #![no_main]
 

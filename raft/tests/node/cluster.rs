@@ -1,4 +1,4 @@
-//! A cluster of three nodes with one shard, which the first of them leads.
+//! A three-node test cluster with one shard, led by node 1.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,9 +22,9 @@ pub(crate) const TIMING: Timing = Timing {
     election_min: Duration::from_secs(1),
     election_max: Duration::from_secs(2),
 };
-/// How long anything may take before a test fails.
+/// Time after which a waiting test fails.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-/// How many products are put at a time.
+/// Number of products put concurrently.
 const AT_ONCE: usize = 1_000;
 
 pub(crate) struct Cluster {
@@ -38,7 +38,7 @@ impl Cluster {
         Cluster::start_on(TIMING, |_, _| Ground::machine()).await
     }
 
-    /// Starts each node on the ground that it is given, which may depend on where the nodes are.
+    /// Starts each node with the environment that `env` returns for its id and the member addresses.
     pub(crate) async fn start_on(
         timing: Timing,
         ground: impl Fn(u64, &BTreeMap<u64, String>) -> Ground,
@@ -59,7 +59,7 @@ impl Cluster {
             nodes.push(Node::start_on(ground, config, listener, Arc::new(Open)).await.unwrap());
         }
         let cluster = Cluster { leader: nodes.remove(0), others: nodes, data };
-        until("the first node leads, and all know it", async || {
+        until("all nodes know node 1 as the leader", async || {
             cluster.nodes().all(|node| node.leaders().all(|(_, leader)| leader == Some(1)))
         })
         .await;
@@ -70,9 +70,9 @@ impl Cluster {
         std::iter::once(&self.leader).chain(&self.others)
     }
 
-    /// Waits until every node has applied what the leader has.
+    /// Waits until every node has the same applied index as the leader.
     pub(crate) async fn settled(&self) {
-        until("all nodes have applied the same", async || {
+        until("all nodes have the same applied index", async || {
             let applied = stats(&self.leader).applied_index();
             self.nodes().all(|node| stats(node).applied_index() == applied)
         })
@@ -104,7 +104,7 @@ pub(crate) fn config(node: u64, members: BTreeMap<u64, String>, data: &Path) -> 
 }
 
 pub(crate) fn stats(node: &Node) -> &ShardStats {
-    node.shard_stats().next().expect("it hosts the one shard").1
+    node.shard_stats().next().expect("the node hosts one shard").1
 }
 
 pub(crate) async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
@@ -113,10 +113,10 @@ pub(crate) async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) 
             sleep(Duration::from_millis(10)).await;
         }
     });
-    waited.await.unwrap_or_else(|_| panic!("waited in vain: {what}"));
+    waited.await.unwrap_or_else(|_| panic!("timed out waiting until {what}"));
 }
 
-/// Puts products with these numbers, by way of `node`.
+/// Puts one product for each of `numbers` through `node`.
 pub(crate) async fn put(node: &Node, numbers: std::ops::Range<usize>) {
     let puts = futures_util::stream::iter(numbers.map(|number| async move {
         let command = Command::PutProduct(Box::new(product(number)));

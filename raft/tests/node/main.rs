@@ -1,5 +1,5 @@
-//! Whole nodes, over loopback and real disks, in one process.
-#![allow(clippy::unwrap_used, reason = "a test may stop where it stands")]
+//! Tests of complete nodes in one process, with loopback networking and real disks.
+#![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 mod cluster;
 mod figures;

@@ -1,10 +1,10 @@
-//! Reports of replicas, when there is much to report.
+//! Replica reports with many products.
 
 use crate::cluster::{Cluster, SHARD, put};
 
 #[tokio::test(flavor = "local")]
 async fn every_replica_reports_all_of_its_products_however_many_there_are() {
-    // More than one answer takes.
+    // More than fit in one response.
     const PRODUCTS: usize = 50_000;
     let cluster = Cluster::start().await;
     put(&cluster.leader, 0..PRODUCTS).await;

@@ -1,4 +1,4 @@
-//! Who takes over from a leader whose process is gone, and that nobody does from one that lives.
+//! Fast failover replaces a dead leader but never a live one.
 
 use std::future::pending;
 use std::io;
@@ -12,14 +12,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{Cluster, PATIENCE, TIMING, put, until};
 
-/// The leaders that the nodes know.
+/// Returns the leader that each node currently knows.
 fn leaders<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Vec<Option<u64>> {
     nodes.into_iter().flat_map(|node| node.leaders().map(|(_, leader)| leader)).collect()
 }
 
 #[tokio::test(flavor = "local")]
 async fn a_follower_that_leaves_lets_go_of_a_leader_that_is_gone_and_leaves_its_place_to_the_other() {
-    // Nobody is elected in time because a leader was silent for long.
+    // Election timeouts exceed the test's timeout, so only fast failover can elect a leader.
     let timing = Timing { election_min: 10 * PATIENCE, election_max: 20 * PATIENCE, ..TIMING };
     for leaving in [0, 1] {
         let Cluster { leader, others, data: _data } =
@@ -27,19 +27,19 @@ async fn a_follower_that_leaves_lets_go_of_a_leader_that_is_gone_and_leaves_its_
         others[leaving].hand_over().await;
         leader.stop().await;
         let heir = others[1 - leaving].config().node;
-        until("the other one leads", async || leaders(&others) == [Some(heir); 2]).await;
+        until("the remaining follower is the leader", async || leaders(&others) == [Some(heir); 2]).await;
         for node in others {
             node.stop().await;
         }
     }
 }
 
-/// What carries a node's bytes: TCP, but to one node none until it is cut off, and to one none at all.
+/// TCP transport with injected network faults.
 #[derive(Clone, Debug, Default)]
 struct Roads {
-    /// The address of a node that seems to be gone: connections are refused in its place.
+    /// Address at which all connections are refused, as if the process had exited.
     refused: Option<String>,
-    /// The address of a node that is cut off as soon as `cut` says so.
+    /// Address that becomes unreachable when `partition` is cancelled.
     severed: Option<String>,
     cut: CancellationToken,
 }
@@ -91,17 +91,17 @@ async fn a_living_leader_stays_whose_address_refuses_one_and_which_is_cut_off_fr
     cluster.settled().await;
 
     let [refused, severed] = &cluster.others[..] else { panic!("three nodes") };
-    // The one is turned away all the time, and has the leader's heartbeats.
+    // Node 2 cannot connect to the leader, but still receives its heartbeats.
     let turned_away = refused.peers().counters().turned_away();
-    until("it was turned away again and again", async || {
+    until("node 2 has failed to connect repeatedly", async || {
         refused.peers().counters().turned_away() > turned_away + 10
     })
     .await;
     cut.cancel();
-    // The other one asks for its vote, and when that is denied, asks again.
+    // Node 3 requests a pre-vote from node 2. A second request shows that the first was denied.
     let asked = || severed.peers().counters().frames(Direction::Out, Kind::PreVote);
     let before = asked();
-    until("somebody else leads, or nobody is to", async || {
+    until("the leader changes or the pre-vote is denied", async || {
         leaders([refused]) != [Some(1)] || asked() >= before + 2
     })
     .await;

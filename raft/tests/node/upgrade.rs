@@ -1,4 +1,4 @@
-//! A rolling upgrade to a flashsale with newer rules, played by nodes that say that they know version 2.
+//! Rolling upgrade from rules version 1 to 2, simulated by configuring each node's supported version.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use crate::cluster::{SHARD, config, product, stats, until};
 
 const PATIENCE: Duration = Duration::from_secs(30);
-/// What tells [`an_older_node`] which one it is: the directory of all nodes' data, and each node's address.
+/// Environment variable that passes the data directory and the node addresses to [`an_older_node`].
 const OLDER: &str = "FLASHSALE_TEST_OLDER_NODE";
 
 type Addresses = BTreeMap<u64, String>;
@@ -38,7 +38,7 @@ async fn start(node: u64, rules: u16, addresses: &Addresses, data: &Path) -> Res
 }
 
 impl Rolling {
-    /// Three nodes that know version 1, with a product that all buyers of a test can have.
+    /// Starts three nodes that support version 1, and puts a product with ample stock.
     async fn start() -> Rolling {
         let mut listeners = Vec::new();
         for _ in 0..3 {
@@ -58,7 +58,7 @@ impl Rolling {
         Rolling { addresses, data, nodes, sold: Cell::new(0) }
     }
 
-    /// Restarts `node` as one that knows the rules up to version `rules`, while another one sells.
+    /// Restarts `node` with support up to version `rules`, while selling through another node.
     async fn upgrade(&mut self, node: u64, rules: u16) {
         let leaving = self.nodes.remove(&node).unwrap();
         let restarted = async {
@@ -77,7 +77,7 @@ impl Rolling {
         self.sell().await;
     }
 
-    /// Sells a thing by way of the last node there is.
+    /// Reserves one unit through the running node with the highest id.
     async fn sell(&self) {
         let number = self.sold.get();
         let buyer = format!("buyer-{number}");
@@ -94,11 +94,11 @@ impl Rolling {
         let scope = Scope { principal: buyer, route: "POST".into(), key: "1".into() };
         let ask = Ask::Command(Command::Reserve(reserve), Some(scope));
         let by = self.nodes.values().next_back().unwrap();
-        // Whoever is put off asks again with the same key, as clients do.
-        until("a thing is sold", async || {
+        // Retry with the same key after an indefinite result, as clients do.
+        until("a unit is reserved", async || {
             match by.ask(SHARD, ask.clone(), Instant::now() + PATIENCE).await {
                 Ok(Settled::Done { .. }) => true,
-                Ok(Settled::Refused(refusal)) => panic!("buyer {number} is refused: {refusal:?}"),
+                Ok(Settled::Refused(refusal)) => panic!("buyer {number} was refused: {refusal:?}"),
                 Err(_) => false,
             }
         })
@@ -110,10 +110,10 @@ impl Rolling {
         self.nodes.values().map(|node| stats(node).rules()).collect()
     }
 
-    /// Waits until every node has applied what was sold, and holds their state hashes against each other.
+    /// Waits until every node has applied all sales, and asserts that their state hashes match.
     async fn agree(&self) {
         let last = self.nodes.values().map(|node| stats(node).applied_index()).max().unwrap();
-        until("all nodes have applied it", async || {
+        until("all nodes have applied the last entry", async || {
             self.nodes.values().all(|node| stats(node).applied_index() >= last)
         })
         .await;
@@ -135,8 +135,8 @@ async fn newer_rules_come_into_force_with_the_last_node_that_knows_them_and_leav
     let mut cluster = Rolling::start().await;
     cluster.upgrade(2, 2).await;
     cluster.upgrade(1, 2).await;
-    // Had either of the two put them in force by now, the third node would have ended this process.
-    until("the first node leads again, and has asked both others", async || {
+    // If version 2 were already active, node 3 would have exited this process.
+    until("node 1 leads again and has polled both peers", async || {
         cluster.sell().await;
         stats(&cluster.nodes[&1]).agreed_rules() == 1
     })
@@ -144,7 +144,7 @@ async fn newer_rules_come_into_force_with_the_last_node_that_knows_them_and_leav
     assert_eq!(cluster.rules(), [1, 1, 1]);
 
     cluster.upgrade(3, 2).await;
-    until("version 2 is in force on all nodes", async || {
+    until("version 2 is active on all nodes", async || {
         cluster.sell().await;
         cluster.rules() == [2, 2, 2]
     })
@@ -152,16 +152,16 @@ async fn newer_rules_come_into_force_with_the_last_node_that_knows_them_and_leav
     cluster.sell().await;
     cluster.agree().await;
 
-    // One that finds the newer rules in its log.
+    // An old node exits when it finds the new version in its log.
     cluster.nodes.remove(&2).unwrap().stop().await;
     let said = older_node(&cluster).await;
-    assert!(said.contains("shard 0 goes by rules 2 from "), "{said}");
+    assert!(said.contains("shard 0 requires rules version 2 from "), "{said}");
     assert!(
-        said.contains("this node knows rules 1 to 1")
+        said.contains("this node supports only versions 1 to 1")
             && said.contains("start this node with a newer flashsale")
     );
 
-    // And one that finds them in its snapshot.
+    // An old node fails to start when it finds the new version in its snapshot.
     let third = cluster.nodes.remove(&3).unwrap();
     let back = start(2, 2, &cluster.addresses, cluster.data.path()).await.unwrap();
     cluster.nodes.insert(2, back);
@@ -169,7 +169,8 @@ async fn newer_rules_come_into_force_with_the_last_node_that_knows_them_and_leav
     third.stop().await;
     let refused = start(3, 1, &cluster.addresses, cluster.data.path()).await.err().unwrap().to_string();
     assert!(
-        refused.contains("needs rules 2, and this version knows rules 1 to 1: it takes a newer flashsale"),
+        refused
+            .contains("needs rules version 2, but this build supports 1 to 1; upgrade to a newer flashsale"),
         "{refused}"
     );
     cluster.sell().await;
@@ -178,7 +179,7 @@ async fn newer_rules_come_into_force_with_the_last_node_that_knows_them_and_leav
     }
 }
 
-/// Starts node 2 in a process of its own as one that knows version 1. What it says until it has ended, as it must by itself.
+/// Runs node 2 with version 1 in a child process, asserts that it exits with status 1 and returns its output.
 async fn older_node(cluster: &Rolling) -> String {
     let addresses = cluster.addresses.values().cloned().collect::<Vec<_>>().join(" ");
     let mut process = Process::new(std::env::current_exe().unwrap());
@@ -194,12 +195,12 @@ async fn older_node(cluster: &Rolling) -> String {
 }
 
 #[tokio::test(flavor = "local")]
-#[ignore = "a process that the test above starts"]
+#[ignore = "runs as a child process of the test above"]
 async fn an_older_node() {
     let Ok(told) = std::env::var(OLDER) else { return };
     let (data, addresses) = told.split_once(' ').unwrap();
     let addresses: Addresses = (1..).zip(addresses.split(' ').map(str::to_owned)).collect();
     tracing_subscriber::fmt().init();
     let _node = start(2, 1, &addresses, Path::new(data)).await.unwrap();
-    until("this process ends", async || false).await;
+    until("the node exits this process", async || false).await;
 }

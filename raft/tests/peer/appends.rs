@@ -1,4 +1,4 @@
-//! Streams of appends to one real follower.
+//! Append streams to one real follower.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ async fn appends_are_pipelined_up_to_the_bound_and_answered_in_order() {
         })
         .await;
         assert!(timeout(Duration::from_millis(100), &mut first).await.is_err());
-        assert_eq!(pair.received(Kind::Append), 64, "and not more than 64");
+        assert_eq!(pair.received(Kind::Append), 64, "at most 64 appends are in flight");
         pair.node.disk.log.release();
         first.await
     };
@@ -46,12 +46,13 @@ async fn appends_are_pipelined_up_to_the_bound_and_answered_in_order() {
     pair.stop().await;
 }
 
-/// An append that only tells that entry 0 is committed.
+/// Returns an append without entries that marks entry 0 as committed.
 fn tells_of_a_commit() -> AppendEntriesRequest<Types> {
     AppendEntriesRequest { leader_commit: Some(log_id(0)), ..append(1..1, 0) }
 }
 
-/// openraft would take the answer to the first for one to the second, and for a sign that this node led when that was sent.
+/// openraft would count the first response as acknowledging the second append too, and so as proof of
+/// leadership at the time the second was sent.
 #[tokio::test]
 async fn an_answer_waits_for_that_to_an_append_behind_it_that_ends_at_the_same_entry() {
     let pair = Pair::start().await;
@@ -63,11 +64,11 @@ async fn an_answer_waits_for_that_to_an_append_behind_it_that_ends_at_the_same_e
     leader.send(append(0..1, 10)).unwrap();
     let first = {
         let mut first = answers.next();
-        // What was only just sent would let the news wait.
+        // Wait out the coalescing delay, so that the commit-only append is sent immediately.
         assert!(timeout(Duration::from_millis(20), &mut first).await.is_err(), "nothing is durable yet");
         leader.send(tells_of_a_commit()).unwrap();
         leader.send(append(1..2, 10)).unwrap();
-        until("all three are in flight", async || {
+        until("all three appends are in flight", async || {
             assert!(futures_util::poll!(&mut first).is_pending(), "nothing is durable yet");
             pair.received(Kind::Append) == 3
         })
@@ -77,7 +78,7 @@ async fn an_answer_waits_for_that_to_an_append_behind_it_that_ends_at_the_same_e
     };
     assert_eq!(first.unwrap().unwrap(), Ok(Some(log_id(0))));
     let next = timeout(PATIENCE, answers.next()).await.unwrap().unwrap();
-    assert_eq!(next.unwrap(), Ok(Some(log_id(1))), "that was the answer to both");
+    assert_eq!(next.unwrap(), Ok(Some(log_id(1))), "one response covered the first two appends");
     drop(answers);
     pair.stop().await;
 }
@@ -112,7 +113,7 @@ async fn news_of_a_commit_arrive_though_what_was_before_them_is_answered_first()
     let mut answers = network.stream_append(both, option()).await.unwrap();
     assert_eq!(answers.next().await.unwrap().unwrap(), Ok(Some(log_id(0))));
     let mut next = answers.next();
-    until("the news are there as well", async || {
+    until("the commit-only append has arrived", async || {
         drop(futures_util::poll!(&mut next));
         pair.received(Kind::Append) == 2
     })
@@ -124,7 +125,7 @@ async fn news_of_a_commit_arrive_though_what_was_before_them_is_answered_first()
 #[tokio::test]
 async fn entries_for_a_follower_that_a_majority_does_without_are_kept_back_for_a_while() {
     let pair = Pair::start().await;
-    // As the shard's number is odd, the second of the heirs comes before the first.
+    // The shard id is odd, so node 3 precedes the follower in the failover order.
     let members = [LEADER, FOLLOWER, FOLLOWER + 1].map(|node| (node, String::new()));
     let roster = Roster::new(Members::configured(members.into()));
     let mut network = Networks::<MemorySnapshot>::new(pair.peers.clone(), SHARD, roster)
@@ -138,7 +139,11 @@ async fn entries_for_a_follower_that_a_majority_does_without_are_kept_back_for_a
         let answer = timeout(PATIENCE, answers.next()).await.unwrap().unwrap();
         assert_eq!(answer.unwrap(), Ok(Some(log_id(index))));
     }
-    assert!(sent.elapsed() >= Duration::from_millis(5), "both were sent at once: {:?}", sent.elapsed());
+    assert!(
+        sent.elapsed() >= Duration::from_millis(5),
+        "the second append was not delayed: {:?}",
+        sent.elapsed()
+    );
     drop(answers);
     pair.stop().await;
 }
@@ -155,7 +160,7 @@ async fn what_is_pipelined_behind_a_conflict_is_refused_and_a_fresh_stream_goes_
     let mut answers = network.stream_append(four, option()).await.unwrap();
     {
         let mut first = answers.next();
-        until("all four are there", async || {
+        until("all four appends have arrived", async || {
             assert!(futures_util::poll!(&mut first).is_pending());
             pair.received(Kind::Append) == 4
         })
@@ -165,9 +170,9 @@ async fn what_is_pipelined_behind_a_conflict_is_refused_and_a_fresh_stream_goes_
     }
     let conflict = answers.next().await.unwrap().unwrap();
     assert_eq!(conflict, Err(StreamAppendError::Conflict(log_id(49))));
-    assert!(answers.next().await.is_none(), "the stream is over");
+    assert!(answers.next().await.is_none(), "the stream has ended");
     drop(answers);
-    until("nothing is left in silence", async || pair.peers.counters().refused() == 2).await;
+    until("both later appends are refused", async || pair.peers.counters().refused() == 2).await;
 
     let fresh = stream::iter([append(1..3, 10)]);
     let answers: Vec<_> = network.stream_append(fresh, option()).await.unwrap().collect().await;
@@ -182,14 +187,14 @@ async fn a_stream_that_is_given_up_does_not_harm_the_next_one() {
     let mut network = pair.network().await;
     pair.node.disk.log.hold();
     let mut given_up = network.stream_append(appends([append(0..1, 10)]), option()).await.unwrap();
-    until("the append is there", async || {
+    until("the append has arrived", async || {
         assert!(futures_util::poll!(given_up.next()).is_pending());
         pair.received(Kind::Append) == 1
     })
     .await;
     drop(given_up);
     let mut answers = network.stream_append(appends([append(1..2, 10)]), option()).await.unwrap();
-    until("the next append is there", async || {
+    until("the next append has arrived", async || {
         assert!(futures_util::poll!(answers.next()).is_pending());
         pair.received(Kind::Append) == 2
     })
@@ -206,7 +211,7 @@ async fn an_append_that_exceeds_a_frame_is_sent_in_part() {
     let mut network = pair.network().await;
     let large = appends([append(0..4, 3 << 20), append(4..5, 10)]);
     let answers: Vec<_> = network.stream_append(large, option()).await.unwrap().collect().await;
-    assert_eq!(answers.len(), 1, "what comes behind the part that was left out is not sent");
+    assert_eq!(answers.len(), 1, "appends after the trimmed one are not sent");
     assert_eq!(answers[0].as_ref().unwrap(), &Ok(Some(log_id(1))));
     let rest = network.append_entries(append(2..4, 3 << 20), option()).await.unwrap();
     assert_eq!(rest, AppendEntriesResponse::Success);

@@ -1,4 +1,4 @@
-//! Calls between two nodes, and what becomes of them when things go wrong.
+//! Calls between two nodes, and their failure modes.
 
 use std::time::Duration;
 
@@ -87,7 +87,7 @@ async fn refusals_tell_whether_anything_may_have_happened() {
     let nobody = peers.call(3, 0, ECHO, Bytes::new(), within_ms(SOON)).await.unwrap_err();
     assert_eq!(nobody, Error::NoAddress { node: 3 });
     let answer = peers.call(2, 0, ECHO, Bytes::new(), within_ms(SOON)).await;
-    assert_eq!(answer, Ok(Bytes::from_static(b"1 0 ")), "the connection has survived it all");
+    assert_eq!(answer, Ok(Bytes::from_static(b"1 0 ")), "the connection is still usable");
     assert_eq!(server.counters().connected(), 1);
     peers.shutdown().await;
     server.shutdown().await;
@@ -112,12 +112,12 @@ async fn calls_beyond_the_bound_wait_and_then_say_that_nothing_was_sent() {
         let peers = peers.clone();
         tokio::spawn(async move { peers.call(2, 0, SLEEP, Bytes::new(), within_ms(1_000)).await })
     });
-    until("both are at work", async || handler.at_work() == 2).await;
+    until("both calls are running", async || handler.at_work() == 2).await;
     let error = peers.call(2, 0, ECHO, Bytes::new(), within_ms(50)).await.unwrap_err();
     assert_eq!(error, Error::Overloaded { node: 2 });
     assert!(!error.may_have_happened());
     let patient = peers.call(2, 0, ECHO, Bytes::new(), within_ms(SOON)).await;
-    assert!(patient.is_ok(), "room comes when the slow ones give up: {patient:?}");
+    assert!(patient.is_ok(), "a slot frees up when the slow calls time out: {patient:?}");
     assert_eq!(handler.at_work_max(), 2);
     for call in slow {
         assert!(call.await.unwrap().is_err());
@@ -134,7 +134,7 @@ async fn a_server_refuses_more_than_it_allows_for_a_connection() {
         let peers = peers.clone();
         tokio::spawn(async move { peers.call(2, 0, SLEEP, Bytes::new(), within_ms(SOON)).await })
     });
-    until("both are at work", async || handler.at_work() == 2).await;
+    until("both calls are running", async || handler.at_work() == 2).await;
     let error = peers.call(2, 0, ECHO, Bytes::new(), within_ms(SOON)).await.unwrap_err();
     assert_eq!(error, Error::Refused { node: 2, refusal: Refusal::Busy });
     peers.shutdown().await;
@@ -155,7 +155,7 @@ async fn a_node_that_is_down_fails_calls_at_once_and_is_found_again_soon() {
         let peers = peers.clone();
         tokio::spawn(async move { peers.call(2, 0, SLEEP, Bytes::new(), within_ms(SOON)).await })
     };
-    until("the call is there", async || first.counters().calls(SLEEP) == 1).await;
+    until("the call has arrived", async || first.counters().calls(SLEEP) == 1).await;
     first.shutdown().await;
     let error = lost.await.unwrap().unwrap_err();
     assert!(matches!(error, Error::Lost { node: 2, .. }) && error.may_have_happened(), "{error}");
@@ -171,15 +171,15 @@ async fn a_node_that_is_down_fails_calls_at_once_and_is_found_again_soon() {
         let error = peers.call(2, 0, ECHO, Bytes::new(), within_ms(SOON)).await.unwrap_err();
         assert!(matches!(error, Error::Unreachable { node: 2, .. }), "{error}");
     }
-    assert!(began.elapsed() < Duration::from_millis(500), "a hundred failures took {:?}", began.elapsed());
+    assert!(began.elapsed() < Duration::from_millis(500), "100 failures took {:?}", began.elapsed());
 
     let (second, _) = server(options(2), &address.to_string()).await;
     let back = Instant::now();
-    until("the node is found again", async || {
+    until("the node is reachable again", async || {
         peers.call(2, 0, ECHO, Bytes::new(), within_ms(SOON)).await.is_ok()
     })
     .await;
-    assert!(back.elapsed() < Duration::from_secs(1), "found again after {:?}", back.elapsed());
+    assert!(back.elapsed() < Duration::from_secs(1), "reconnected after {:?}", back.elapsed());
     peers.shutdown().await;
     second.shutdown().await;
 }
@@ -197,7 +197,7 @@ async fn a_node_that_falls_silent_is_given_up() {
             _ = tokio::io::copy_bidirectional(&mut near, &mut far) => {}
             _ = stall.changed() => {}
         }
-        // Both connections stay open, and nothing moves any more.
+        // Keep both connections open without forwarding data.
         std::future::pending::<()>().await;
         drop((near, far, target));
     });
@@ -206,8 +206,8 @@ async fn a_node_that_falls_silent_is_given_up() {
     stalled.0.send(true).unwrap();
     let began = Instant::now();
     let error = peers.call(2, 0, ECHO, Bytes::new(), within_ms(SOON)).await.unwrap_err();
-    assert!(matches!(&error, Error::Lost { why, .. } if why.contains("nothing came")), "{error}");
-    assert!(began.elapsed() < Duration::from_secs(2), "given up after {:?}", began.elapsed());
+    assert!(matches!(&error, Error::Lost { why, .. } if why.contains("no data received")), "{error}");
+    assert!(began.elapsed() < Duration::from_secs(2), "closed after {:?}", began.elapsed());
     peers.shutdown().await;
     relaying.abort();
 }
@@ -257,9 +257,9 @@ async fn after_shutdown_nothing_is_sent_and_nobody_listens() {
         let peers = peers.clone();
         tokio::spawn(async move { peers.call(2, 0, SLEEP, Bytes::new(), within_ms(60_000)).await })
     };
-    until("the call is at work", async || handler.at_work() == 1).await;
+    until("the call is running", async || handler.at_work() == 1).await;
     server.shutdown().await;
-    assert_eq!(handler.at_work(), 0, "shutdown awaits what is at work");
+    assert_eq!(handler.at_work(), 0, "shutdown waits for running handlers");
     assert!(waiting.await.unwrap().is_err());
     peers.shutdown().await;
     let error = peers.call(2, 0, ECHO, Bytes::new(), within_ms(SOON)).await.unwrap_err();

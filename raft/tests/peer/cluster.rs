@@ -1,4 +1,4 @@
-//! Three nodes of openraft over the transport, on loopback.
+//! A three-node openraft cluster that uses the transport over loopback.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ fn payload(text: &str) -> Payload {
 }
 
 impl Cluster {
-    /// Writes through whoever leads, until it is acknowledged.
+    /// Writes through the current leader, retrying until the write is acknowledged.
     async fn write(&self, payload: &Payload) {
         until("a write is acknowledged", async || {
             let leader = self.leader().await;
@@ -32,13 +32,13 @@ impl Cluster {
         .await;
     }
 
-    /// Waits until a node has applied these payloads, repetitions apart.
+    /// Waits until `node` has applied exactly `payloads`, ignoring consecutive duplicates.
     async fn applied(&self, node: NodeId, payloads: &[Payload]) {
         let mut seen = Vec::new();
         let wanted: Vec<Bytes> = payloads.iter().map(|payload| payload.bytes.clone()).collect();
-        until("a node has applied what was written", async || {
+        until("the node has applied all payloads", async || {
             seen = self.nodes[&node].disk.machine.payloads();
-            // A write whose first attempt was not acknowledged may stand in the log twice.
+            // A retried write can appear in the log twice.
             seen.dedup();
             seen == wanted
         })
@@ -73,8 +73,12 @@ async fn leadership_is_transferred_at_once() {
     let new = (1..=3).find(|&node| node != old).unwrap();
     let began = Instant::now();
     cluster.nodes[&old].raft.trigger().transfer_leader(new).await.unwrap();
-    until("the new leader leads", async || cluster.nodes[&new].raft.is_leader()).await;
-    assert!(began.elapsed() < Duration::from_millis(600), "faster than an election: {:?}", began.elapsed());
+    until("the target is the leader", async || cluster.nodes[&new].raft.is_leader()).await;
+    assert!(
+        began.elapsed() < Duration::from_millis(600),
+        "should be faster than an election: {:?}",
+        began.elapsed()
+    );
     let transfers = cluster.nodes[&new].server.counters().frames(Direction::In, Kind::TransferLeader);
     assert!(transfers > 0);
     cluster.write(&payload("after")).await;
@@ -92,7 +96,7 @@ async fn a_pre_vote_of_a_stale_node_is_refused_and_changes_nothing() {
     cluster.write(&payload("two")).await;
     let term = cluster.nodes[&leader].raft.metrics().borrow_watched().current_term;
 
-    // What the stale node would ask for, asked in its name: the log that it has is behind.
+    // Send the pre-vote that the stale node would send, with its outdated last log id.
     let last = disk.log.entries().last().unwrap().log_id;
     let peers = raft::peer::Peers::new(crate::support::options(stale), cluster.addresses.clone());
     let mut networks = Networks::<MemorySnapshot>::new(peers.clone(), SHARD, Roster::default());
@@ -140,7 +144,7 @@ async fn a_node_that_is_far_behind_gets_a_snapshot_in_pieces() {
     cluster.applied(behind, &payloads).await;
     assert_eq!(cluster.nodes[&behind].disk.machine.installed(), 1);
     let counters = cluster.nodes[&behind].server.counters();
-    assert!(counters.frames(Direction::In, Kind::SnapshotChunk) >= 10, "2.8 MB are more than ten pieces");
+    assert!(counters.frames(Direction::In, Kind::SnapshotChunk) >= 10, "2.8 MB requires at least ten chunks");
     assert_eq!(cluster.nodes[&behind].handler.receiving(), 0);
     payloads.push(payload("afterwards"));
     cluster.write(payloads.last().unwrap()).await;

@@ -1,4 +1,4 @@
-//! Whatever arrives, a node closes the connection cleanly and serves the others.
+//! On invalid or abusive input, a node closes the connection and keeps serving other peers.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ async fn connect(server: &ServerHandle) -> TcpStream {
     TcpStream::connect(server.address()).await.unwrap()
 }
 
-/// A connection on which node 1 has said hello to node 2.
+/// Connects, sends `hello` and waits for the welcome frame.
 async fn greeted(server: &ServerHandle, hello: &[u8]) -> TcpStream {
     let mut stream = connect(server).await;
     stream.write_all(hello).await.unwrap();
@@ -26,7 +26,7 @@ async fn greeted(server: &ServerHandle, hello: &[u8]) -> TcpStream {
     stream
 }
 
-/// Fails if the server does not answer a well-behaved node.
+/// Asserts that the server responds to a well-behaved peer.
 async fn assert_serves(server: &ServerHandle) {
     let peers = peers(options(1), 2, server.address());
     let answer = peers.call(2, 0, ECHO, Bytes::new(), within_ms(5_000)).await;
@@ -40,7 +40,8 @@ async fn random_bytes_instead_of_a_hello_are_turned_away() {
     for seed in 0..200 {
         let bytes = Random(seed).bytes(400);
         let mut stream = connect(&server).await;
-        // What looks like the beginning of a frame is waited for, until the deadline of the hello: end it here.
+        // If the bytes look like the start of a frame, the server waits until the hello timeout. EOF avoids
+        // that.
         stream.write_all(&bytes).await.ok();
         stream.shutdown().await.ok();
         let mut said = Vec::new();
@@ -66,7 +67,7 @@ async fn random_frames_behind_a_hello_are_answered_or_end_the_connection() {
             let body = random.bytes(200);
             stream.write_all(&frame(kind, SHARD, random.next(), 50, &body)).await.ok();
         }
-        // Half of a frame, and nothing more.
+        // End with a truncated frame.
         stream.write_all(&frame(32, SHARD, 1, 50, &[0; 100])[..30]).await.ok();
         stream.shutdown().await.ok();
         let mut said = Vec::new();
@@ -144,7 +145,7 @@ async fn connections_are_bounded_and_room_comes_back() {
     assert!(write_until_closed(&mut fourth, &[]).await.is_empty());
     assert_eq!(server.counters().turned_away(), 1);
     drop(held);
-    until("there is room again", async || server.counters().disconnected() == 3).await;
+    until("all slots are released", async || server.counters().disconnected() == 3).await;
     assert_serves(&server).await;
     server.shutdown().await;
 }
@@ -157,7 +158,7 @@ async fn who_asks_without_reading_the_answers_is_held_up_and_costs_no_memory() {
     let call = frame(32, 0, 1, 60_000, &[&[ECHO.0][..], &[7; 1 << 20]].concat());
     let asking = async { while stream.write_all(&call).await.is_ok() {} };
     let closed = timeout(PATIENCE, asking).await;
-    assert!(closed.is_ok(), "a connection that cannot be written to is given up");
+    assert!(closed.is_ok(), "the server closes a connection that it cannot write to");
     assert!(handler.at_work_max() <= 4);
     assert_serves(&server).await;
     server.shutdown().await;
@@ -191,7 +192,7 @@ async fn an_answer_that_is_none_ends_the_connection_of_the_one_who_asked() {
     let peers = peers(options(1), 2, address);
     for _ in 0..4 {
         let mut outcome = None;
-        until("a call reaches the other side", async || {
+        until("a call reaches the server", async || {
             outcome = peers.call(2, 0, SLEEP, Bytes::new(), within_ms(5_000)).await.err();
             !matches!(outcome, Some(Error::Unreachable { .. }))
         })
@@ -199,7 +200,7 @@ async fn an_answer_that_is_none_ends_the_connection_of_the_one_who_asked() {
         let error = outcome.unwrap();
         assert!(matches!(error, Error::Lost { .. }) && error.may_have_happened(), "{error}");
     }
-    assert_eq!(peers.counters().malformed(), 3, "the last one was only cut off");
+    assert_eq!(peers.counters().malformed(), 3, "the last response is truncated, not malformed");
     peers.shutdown().await;
     answering.await.unwrap();
 }

@@ -1,7 +1,7 @@
-//! The transport between nodes: calls, openraft over it, hostile peers, and TLS.
+//! Tests of the peer transport: calls, openraft integration, hostile peers and TLS.
 //!
-//! One program for all of them, since each that has openraft in it takes long to compile.
-#![allow(clippy::unwrap_used, reason = "a test may stop where it stands")]
+//! They share one binary because each binary that uses openraft is slow to compile.
+#![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 mod appends;
 mod calls;

@@ -1,4 +1,4 @@
-//! openraft's network against one real follower, with the test in the place of the leader.
+//! The openraft network implementation against one real follower, with the test acting as the leader.
 
 use std::future::pending;
 use std::io;
@@ -86,7 +86,7 @@ async fn a_node_speaks_for_itself_only() {
     let forged = AppendEntriesRequest { vote: Vote::new_committed(TERM, 3), ..append(0..1, 1) };
     let error = network.append_entries(forged, option()).await.unwrap_err();
     assert!(matches!(error, RPCError::Network(_)), "the connection is closed: {error}");
-    until("it is counted", async || pair.node.server.counters().malformed() == 1).await;
+    until("the malformed frame is counted", async || pair.node.server.counters().malformed() == 1).await;
     assert!(pair.node.disk.log.entries().is_empty());
     pair.stop().await;
 }
@@ -101,7 +101,7 @@ async fn a_node_that_is_down_is_not_asked_again_at_once_and_is_found_when_it_is_
         .await;
     let began = Instant::now();
     for _ in 0..4 {
-        // openraft asks again as soon as this returns.
+        // openraft retries as soon as this returns.
         let opened = network.stream_append(stream::iter([append(0..1, 1)]), option()).await;
         assert!(matches!(opened.err(), Some(RPCError::Unreachable(_))));
     }
@@ -111,21 +111,21 @@ async fn a_node_that_is_down_is_not_asked_again_at_once_and_is_found_when_it_is_
         "four attempts took {took:?}"
     );
     let vote = network.vote(VoteRequest::new(Vote::new(TERM, LEADER), None), option()).await;
-    assert!(matches!(vote, Err(RPCError::Unreachable(_))), "other requests fail at once");
+    assert!(matches!(vote, Err(RPCError::Unreachable(_))), "other requests fail immediately");
     assert!(began.elapsed() < took + Duration::from_millis(50));
 
     let node = Node::start(FOLLOWER, &address, disk, &[].into()).await;
     let back = Instant::now();
-    until("appends go through again", async || {
+    until("appends succeed again", async || {
         network.stream_append(stream::iter([append(0..1, 1)]), option()).await.is_ok()
     })
     .await;
-    assert!(back.elapsed() < Duration::from_millis(500), "found after {:?}", back.elapsed());
+    assert!(back.elapsed() < Duration::from_millis(500), "reconnected after {:?}", back.elapsed());
     peers.shutdown().await;
     node.stop().await;
 }
 
-/// A snapshot whose second piece never comes.
+/// A snapshot whose second chunk never finishes reading.
 struct Stuck;
 
 impl SnapshotSource for Stuck {
@@ -142,7 +142,7 @@ struct Damaged;
 
 impl SnapshotSource for Damaged {
     async fn read_at(&self, _offset: u64, _bytes_max: usize) -> io::Result<Bytes> {
-        Err(io::Error::other("damaged, on purpose"))
+        Err(io::Error::other("injected read error"))
     }
 }
 
@@ -157,18 +157,18 @@ async fn a_snapshot_that_is_cancelled_is_forgotten_there() {
     let (cancel, cancelled) = tokio::sync::oneshot::channel::<()>();
     let cancelled = async {
         cancelled.await.unwrap();
-        ReplicationClosed::new("cancelled, on purpose")
+        ReplicationClosed::new("cancelled by the test")
     };
     let sending =
         network.full_snapshot(vote(TERM), Snapshot { meta: meta(), snapshot: Stuck }, cancelled, option());
     let cancelling = async {
-        until("a piece has come", async || pair.received(Kind::SnapshotChunk) == 1).await;
+        until("the first chunk has arrived", async || pair.received(Kind::SnapshotChunk) == 1).await;
         assert_eq!(pair.node.handler.receiving(), 1);
         cancel.send(()).unwrap();
     };
     let (sent, ()) = tokio::join!(sending, cancelling);
     assert!(matches!(sent, Err(StreamingError::Closed(_))), "{sent:?}");
-    until("it is forgotten", async || pair.node.handler.receiving() == 0).await;
+    until("the receiver discards the transfer", async || pair.node.handler.receiving() == 0).await;
     assert_eq!(pair.node.disk.machine.installed(), 0);
     pair.stop().await;
 }
@@ -180,7 +180,7 @@ async fn a_snapshot_that_cannot_be_read_is_a_storage_error_and_is_forgotten_ther
     let snapshot = Snapshot { meta: meta(), snapshot: Damaged };
     let sent = network.full_snapshot(vote(TERM), snapshot, pending(), option()).await;
     assert!(matches!(sent, Err(StreamingError::StorageError(_))), "{sent:?}");
-    until("it is forgotten", async || pair.node.handler.receiving() == 0).await;
+    until("the receiver discards the transfer", async || pair.node.handler.receiving() == 0).await;
     pair.stop().await;
 }
 
@@ -188,14 +188,16 @@ async fn a_snapshot_that_cannot_be_read_is_a_storage_error_and_is_forgotten_ther
 async fn a_snapshot_is_installed_unless_its_leader_is_outdated() {
     let pair = Pair::start().await;
     let mut network = pair.network().await;
-    // The payloads of `machine::split`: one of 300,000 bytes.
+    // One length-prefixed payload of 300,000 bytes, in the test state machine's snapshot format.
     let bytes = [&300_000_u32.to_be_bytes()[..], &[7; 300_000]].concat();
     let snapshot = || Snapshot { meta: meta(), snapshot: MemorySnapshot(Bytes::from(bytes.clone())) };
     let installed = network.full_snapshot(vote(TERM), snapshot(), pending(), option()).await.unwrap();
     assert_eq!(installed.vote, vote(TERM));
     assert_eq!(pair.received(Kind::SnapshotChunk), 2);
-    until("it is installed", async || pair.node.disk.machine.payloads() == [Bytes::from(vec![7; 300_000])])
-        .await;
+    until("the snapshot is installed", async || {
+        pair.node.disk.machine.payloads() == [Bytes::from(vec![7; 300_000])]
+    })
+    .await;
 
     let newer = AppendEntriesRequest { vote: vote(TERM + 4), ..append(0..0, 0) };
     network.append_entries(newer, option()).await.unwrap();

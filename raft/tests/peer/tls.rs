@@ -1,4 +1,4 @@
-//! Mutual TLS between nodes: who gets in, and that nobody else hears a word.
+//! Mutual TLS between nodes. An unauthenticated peer receives no protocol data.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 const SOON: u64 = 5_000;
-/// What every hello has in it.
+/// Bytes that every hello contains.
 const MAGIC: &[u8] = b"flashpee";
 
 fn has(bytes: &[u8], what: &[u8]) -> bool {
@@ -30,7 +30,7 @@ async fn answers(peers: &Peers, node: u64) -> Result<(), String> {
     answer.map(drop).map_err(|error| error.to_string())
 }
 
-/// Carries bytes one way, and notes them down.
+/// Copies bytes in one direction and records them in `captured`.
 async fn carry(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin, seen: &Mutex<Vec<u8>>) {
     let mut bytes = [0; 4096];
     while let Ok(read @ 1..) = from.read(&mut bytes).await {
@@ -41,7 +41,7 @@ async fn carry(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin
     }
 }
 
-/// What a node shows, of the old authority, of the new one, and for its id.
+/// One step of a CA rotation. Returns a node's credentials given the old CA, the new CA and the node id.
 type Step = fn(&Authority, &Authority, u64) -> Arc<Credentials>;
 
 #[tokio::test]
@@ -73,11 +73,11 @@ async fn who_is_not_the_node_that_it_says_hears_nothing() {
     let hello = recorded_hello(1, 2).await;
     let strangers = [
         ("no certificate", None),
-        ("another CA's", Some(other.of_node(1))),
-        ("an expired one", Some(authority.certify(&tls::name("test", 1), 2020))),
-        ("node 3's", Some(authority.of_node(3))),
-        ("another cluster's", Some(authority.certify(&tls::name("stage", 1), 4000))),
-        ("a host's", Some(authority.certify("https://node-1.test", 4000))),
+        ("untrusted CA", Some(other.of_node(1))),
+        ("expired", Some(authority.certify(&tls::name("test", 1), 2020))),
+        ("another node", Some(authority.of_node(3))),
+        ("another cluster", Some(authority.certify(&tls::name("stage", 1), 4000))),
+        ("not a node URI", Some(authority.certify("https://node-1.test", 4000))),
     ];
     let count = strangers.len() as u64;
     for (who, shown) in strangers {
@@ -85,10 +85,10 @@ async fn who_is_not_the_node_that_it_says_hears_nothing() {
     }
     let mut plain = TcpStream::connect(server.address()).await.unwrap();
     let said = write_until_closed(&mut plain, &hello).await;
-    assert!(said.len() <= 7 && !said.starts_with(&hello[..1]), "no more than an alert of TLS: {said:?}");
-    until("all were turned away", async || server.counters().turned_away() == count + 1).await;
+    assert!(said.len() <= 7 && !said.starts_with(&hello[..1]), "expected at most a TLS alert: {said:?}");
+    until("all connections are rejected", async || server.counters().turned_away() == count + 1).await;
     assert_eq!(server.counters().connected(), 0);
-    // The same words from the right one are answered.
+    // The same hello is accepted with the right certificate.
     let welcome = heard(server.address(), Some(authority.of_node(1)), &hello).await;
     assert!(has(&welcome, MAGIC));
     server.shutdown().await;
@@ -98,7 +98,7 @@ async fn who_is_not_the_node_that_it_says_hears_nothing() {
 async fn who_is_not_the_node_that_was_dialled_is_told_nothing() {
     let (authority, other) = (Authority::new("ours"), Authority::new("another"));
     let impostors = [
-        (other.of_node(2), "no CA that is known here"),
+        (other.of_node(2), "not signed by a trusted CA"),
         (authority.certify(&tls::name("test", 2), 2020), "has expired"),
         (authority.of_node(3), "names another node"),
         (authority.certify(&tls::name("stage", 2), 4000), "names another node"),
@@ -128,17 +128,17 @@ async fn who_is_not_the_node_that_was_dialled_is_told_nothing() {
 async fn a_node_that_is_not_believed_is_told_so() {
     let (authority, other) = (Authority::new("ours"), Authority::new("another"));
     let (server, _) = server(authority.options(2), ANYWHERE).await;
-    // It believes node 2, which does not believe it.
+    // Node 1 trusts node 2, but node 2 does not trust node 1.
     let credentials = watch::Sender::new(other.credentials(1, &[&authority]));
     let mistaken = Options { tls: Some(Tls::new(credentials.subscribe())), ..options(1) };
     let peers = peers(mistaken, 2, server.address());
     let error = answers(&peers, 2).await.unwrap_err();
-    assert!(error.contains("does not take this node's certificate"), "{error}");
+    assert!(error.contains("rejected this node's certificate"), "{error}");
     peers.shutdown().await;
     server.shutdown().await;
 }
 
-/// A connection from another address of this machine.
+/// Connects from a second loopback address.
 async fn from_elsewhere(server: SocketAddr) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind("127.0.0.2:0".parse().unwrap()).unwrap();
@@ -159,7 +159,7 @@ async fn who_does_not_finish_the_handshake_holds_up_nobody_else() {
     assert_eq!(answers(&peers, 2).await, Ok(()));
     assert!(began.elapsed() < Duration::from_secs(SOON / 1000));
     drop(silent);
-    until("there is room again", async || server.counters().turned_away() == 3).await;
+    until("all three handshakes have failed", async || server.counters().turned_away() == 3).await;
     peers.shutdown().await;
     server.shutdown().await;
 }
@@ -188,8 +188,8 @@ async fn another_ca_takes_over_while_nodes_talk() {
     }
     shown[0].send_replace(old.credentials(1, &[&new]));
     let late = peers(options(1), 2, server.address());
-    assert!(answers(&late, 2).await.is_err(), "nobody vouches for the old one any more");
-    assert_eq!(server.counters().connected(), 7, "the first connection lasts");
+    assert!(answers(&late, 2).await.is_err(), "the old CA is no longer trusted");
+    assert_eq!(server.counters().connected(), 7, "the first connection stayed open");
     late.shutdown().await;
     lasting.shutdown().await;
     server.shutdown().await;

@@ -1,4 +1,4 @@
-//! Many at once, and one who comes very often.
+//! Large request batches, and a buyer with many idempotency keys.
 
 use engine::command::Cancel;
 use engine::{Command, Refusal, Scope, limits};
@@ -47,7 +47,7 @@ fn whoever_has_as_many_keys_as_there_can_be_is_told_so_whatever_is_sold_and_noth
     shard.hold("bob", "bob", "hold");
     shard.reserve("ann again", "ann", "another");
     shard.flush();
-    assert!(shard.proposed.is_empty(), "what is sure to fail is not logged");
+    assert!(shard.proposed.is_empty(), "requests that are certain to fail are not proposed");
     shard.confirm(true);
     assert_eq!(shard.replies["ann again"], Reply::Refused(Refusal::TooManyKeys));
 }

@@ -1,4 +1,5 @@
-//! A shard's core without threads, runtime or disk: the test says what is committed, confirmed, and what time it is.
+//! Drives a shard's core without threads, runtime or disk. The test controls commits, leadership checks and
+//! time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ use raft::shard::stats::Stage;
 use raft::types::{LeaderId, LogId};
 
 const SECRET: Secret = Secret([7; 16]);
-/// When everything begins.
+/// The initial time.
 pub(crate) const START: LogTime = LogTime(1_700_000_000_000);
 
 pub(crate) struct Harness {
@@ -29,19 +30,19 @@ pub(crate) struct Harness {
     pub(crate) leadership: Leadership,
     pub(crate) proposed: Vec<(u64, Batch)>,
     pub(crate) rounds: Vec<u64>,
-    /// Which leaders shall be asked what log time is.
+    /// Leader terms whose leader the core wants to poll for log time.
     pub(crate) listens: Vec<Leadership>,
     pub(crate) replies: BTreeMap<&'static str, Reply>,
-    /// How many facts there were each time, if they were gathered.
+    /// Number of events in each publish action, or `None` if they were not collected.
     pub(crate) published: Vec<Option<usize>>,
-    /// Stage, microseconds, attempts.
+    /// Recorded latencies as `(stage, microseconds, attempts)`.
     pub(crate) passed: Vec<(Stage, u64, usize)>,
     index: u64,
     random: u64,
 }
 
 impl Harness {
-    /// A follower with nothing in its log.
+    /// Returns a follower with an empty log.
     pub(crate) fn new() -> Harness {
         Harness {
             core: Core::new(Shard::new(ShardId(0)), None, Randomness { secret: SECRET, nonce: 100 }),
@@ -58,19 +59,19 @@ impl Harness {
         }
     }
 
-    /// A follower with nothing in its log, of a software that knows the rules up to version `known`.
+    /// Returns a follower with an empty log that supports rules versions up to `version_max`.
     pub(crate) fn knowing(known: u16) -> Harness {
         let randomness = Randomness { secret: SECRET, nonce: 100 };
         Harness { core: Core::new(Shard::new(ShardId(0)).knowing(known), None, randomness), ..Harness::new() }
     }
 
-    /// A follower with nothing in its log, and a gate before payments.
+    /// Returns a follower with an empty log that uses `admission` for payments.
     pub(crate) fn behind(gate: SharedGate) -> Harness {
         let harness = Harness::new();
         Harness { core: harness.core.with_gate(gate), ..harness }
     }
 
-    /// A leader that can answer, with a product `shoe` of `stock` units.
+    /// Returns a ready leader with a product `shoe` of `stock` units.
     pub(crate) fn leading(stock: u64) -> Harness {
         let mut harness = Harness::new();
         harness.elect();
@@ -95,14 +96,14 @@ impl Harness {
         for action in actions {
             match action {
                 Action::Propose { nonce, entry, .. } => {
-                    let numbered = entry::decode(&entry.bytes).expect("what the core encodes decodes");
+                    let numbered = entry::decode(&entry.bytes).expect("the proposed entry decodes");
                     assert_eq!(numbered.nonce, nonce);
                     self.proposed.push((nonce, numbered.batch));
                 }
                 Action::Confirm { round, .. } => self.rounds.push(round),
                 Action::Listen(leadership) => self.listens.push(leadership),
                 Action::Reply(name, reply) => {
-                    assert!(self.replies.insert(name, reply).is_none(), "{name} is told twice");
+                    assert!(self.replies.insert(name, reply).is_none(), "{name} received two replies");
                 }
                 Action::Passed { stage, micros, attempts } => self.passed.push((stage, micros, attempts)),
                 Action::Publish(events) => self.published.push(events.map(|events| events.len())),
@@ -111,7 +112,7 @@ impl Harness {
         }
     }
 
-    /// This node is elected, its first entry is applied, and its clock anchored.
+    /// Elects this node, applies the term's first entry and anchors the clock.
     pub(crate) fn elect(&mut self) {
         self.tell(Message::Follows(Some(self.leadership)));
         self.tell(Message::Leadership(Some(self.leadership)));
@@ -121,7 +122,7 @@ impl Harness {
         self.flush();
     }
 
-    /// A snapshot of `engine` is installed.
+    /// Installs `engine` as a snapshot.
     pub(crate) fn install(&mut self, engine: Shard) {
         let applied = self.next_log_id();
         let mut actions = Vec::new();
@@ -139,7 +140,7 @@ impl Harness {
         LogId::new(LeaderId::from(self.leadership), self.index)
     }
 
-    /// The oldest proposal is committed.
+    /// Commits the oldest proposal.
     pub(crate) fn commit(&mut self) {
         let (nonce, batch) = self.proposed.remove(0);
         let log_id = self.next_log_id();
@@ -150,7 +151,7 @@ impl Harness {
         self.flush();
     }
 
-    /// As [`Harness::commit`], for so many that nobody looks at the replies.
+    /// Like [`Harness::commit`], but discards the replies.
     pub(crate) fn commit_quietly(&mut self) {
         let (nonce, batch) = self.proposed.remove(0);
         let log_id = self.next_log_id();
@@ -168,14 +169,14 @@ impl Harness {
         }
     }
 
-    /// The oldest proposal is lost.
+    /// Reports the oldest proposal as lost.
     pub(crate) fn lose(&mut self, certainly: bool) {
         let (nonce, _) = self.proposed.remove(0);
         self.tell(Message::Lost { nonce, certainly });
         self.flush();
     }
 
-    /// The oldest round ends.
+    /// Completes the oldest leadership check.
     pub(crate) fn confirm(&mut self, led: bool) {
         let round = self.rounds.remove(0);
         self.tell(Message::Confirmed { round, leadership: self.leadership, led });
@@ -200,8 +201,8 @@ impl Harness {
 
     pub(crate) fn put_paid(&mut self, product: &str, stock: u64, payment: PaymentMode) {
         let description = Description {
-            name: "Shoe".parse().expect("well formed"),
-            price: engine::Money { amount: 100, currency: "usd".parse().expect("well formed") },
+            name: "Shoe".parse().expect("valid value"),
+            price: engine::Money { amount: 100, currency: "usd".parse().expect("valid value") },
             stock,
             max_per_buyer: 2,
             max_per_buyer_in_group: None,
@@ -212,7 +213,7 @@ impl Harness {
             lanes: 1,
         };
         let put = engine::command::PutProduct {
-            product: product.parse().expect("well formed"),
+            product: product.parse().expect("valid value"),
             description,
             if_revision: None,
         };
@@ -228,7 +229,7 @@ impl Harness {
         Request { ask, leadership: self.leadership, sent_at, not_after: sent_at.after(Span::from_secs(5)) }
     }
 
-    /// A request comes, alone.
+    /// Delivers a single request. Its reply is stored under `name`.
     pub(crate) fn send(&mut self, request: Request, name: &'static str) {
         self.tell(Message::Requests {
             arrived: self.at.micros,
@@ -242,7 +243,7 @@ impl Harness {
         self.send(request, name);
     }
 
-    /// `buyer` wants a unit of `shoe`, with the key `key`, and is known as `name` to the test.
+    /// Requests one unit of `shoe` for `buyer`. The reply is stored under `name`.
     pub(crate) fn reserve(&mut self, name: &'static str, buyer: &str, key: &str) {
         let ask = self.reserve_ask(buyer, key, 1);
         self.ask(name, ask);
@@ -253,8 +254,8 @@ impl Harness {
         let reserve = Reserve {
             reservation: ReservationId::new(ShardId(0), START.0, self.random),
             order: OrderId::new(ShardId(0), START.0, self.random),
-            product: "shoe".parse().expect("well formed"),
-            buyer: buyer.parse().expect("well formed"),
+            product: "shoe".parse().expect("valid value"),
+            buyer: buyer.parse().expect("valid value"),
             quantity,
             metadata: Default::default(),
             reference: None,
@@ -268,17 +269,17 @@ impl Harness {
         Ask::Command(Command::Reserve(reserve), Some(scope))
     }
 
-    /// The same of `product`, paid by the provider in one step.
+    /// Requests one unit of `product`, to be paid through the provider in the same step.
     pub(crate) fn purchase(&mut self, name: &'static str, product: &str, buyer: &str, key: &str) {
         let Ask::Command(Command::Reserve(reserve), Some(scope)) = self.reserve_ask(buyer, key, 1) else {
-            unreachable!("an attempt is a reserve with a key");
+            unreachable!("expected a reserve command with a key");
         };
-        let reserve = Reserve { product: product.parse().expect("well formed"), ..reserve };
+        let reserve = Reserve { product: product.parse().expect("valid value"), ..reserve };
         let command = Command::Purchase(Box::new(Purchase { reserve, means: means() }));
         self.ask(name, Ask::Command(command, Some(scope)));
     }
 
-    /// `buyer` holds a unit of `shoe`, and it is known.
+    /// Reserves one unit of `shoe`, commits the reservation and returns its id.
     pub(crate) fn hold(&mut self, name: &'static str, buyer: &str, key: &str) -> ReservationId {
         self.reserve(name, buyer, key);
         let reservation = ReservationId::new(ShardId(0), START.0, self.random);
@@ -287,12 +288,12 @@ impl Harness {
         reservation
     }
 
-    /// `buyer` wants to pay for `reservation` by the provider.
+    /// Requests payment of `reservation` through the provider.
     pub(crate) fn pay(&mut self, name: &'static str, reservation: ReservationId, buyer: &str, key: &str) {
         self.random += 1;
         let pay = Pay {
             reservation,
-            buyer: Some(buyer.parse().expect("well formed")),
+            buyer: Some(buyer.parse().expect("valid value")),
             order: OrderId::new(ShardId(0), START.0, self.random),
             means: means(),
         };
@@ -302,20 +303,20 @@ impl Harness {
     }
 
     pub(crate) fn query(&mut self, name: &'static str) {
-        self.ask(name, Ask::Query(Query::Product("shoe".parse().expect("well formed"))));
+        self.ask(name, Ask::Query(Query::Product("shoe".parse().expect("valid value"))));
     }
 
     pub(crate) fn available(&self) -> u64 {
-        let product = "shoe".parse().expect("well formed");
-        self.core.engine().product(&product).expect("there is one").stock.available
+        let product = "shoe".parse().expect("valid value");
+        self.core.engine().product(&product).expect("the product exists").stock.available
     }
 }
 
-/// How buyers pay by the provider.
+/// Returns the payment parameters that all test buyers use.
 fn means() -> Means {
     Means {
-        account: "main".parse().expect("well formed"),
-        method: "pm_card_visa".parse().expect("well formed"),
+        account: "main".parse().expect("valid value"),
+        method: "pm_card_visa".parse().expect("valid value"),
         return_url: None,
     }
 }

@@ -1,4 +1,4 @@
-//! Log time as the core leads by it: ticks, failovers, restarts, and many holds that end at once.
+//! Log time across ticks, failovers, restarts and mass expiry.
 
 use engine::{Answer, LogTime, Span};
 use raft::shard::clock::{LedTime, NodeTime};
@@ -11,7 +11,7 @@ use crate::harness::Harness;
 fn a_tick_is_proposed_when_a_deadline_is_due_and_each_second_while_one_is_pending() {
     let mut shard = Harness::leading(1);
     shard.pass(10_000);
-    assert!(shard.proposed.is_empty(), "nothing is pending, so nothing ticks");
+    assert!(shard.proposed.is_empty(), "no tick without a pending deadline");
     shard.reserve("a", "ann", "1");
     shard.flush();
     shard.commit();
@@ -23,9 +23,9 @@ fn a_tick_is_proposed_when_a_deadline_is_due_and_each_second_while_one_is_pendin
     shard.commit();
     shard.pass(59_000);
     shard.commit_all();
-    assert_eq!(shard.available(), 1, "the hold has ended");
+    assert_eq!(shard.available(), 1, "the hold has expired");
     shard.pass(10_000);
-    assert!(shard.proposed.is_empty(), "nothing is pending any more");
+    assert!(shard.proposed.is_empty(), "no deadline is pending");
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn log_time_goes_on_over_a_failover_and_ignores_a_wrong_wall_clock() {
     let wall = LogTime(shard.at.wall);
     let led = |late: u64| NodeTime { led: Some(LedTime { term, log: before.after(Span(500 - late)) }), wall };
     shard.tell(Message::Estimates(vec![led(20), led(10), NodeTime { led: None, wall }]));
-    assert_eq!(shard.now(), before.after(Span(490)), "who heard it earliest knows best");
+    assert_eq!(shard.now(), before.after(Span(490)), "the estimate with the least delay wins");
 }
 
 #[test]
@@ -60,14 +60,14 @@ fn what_lay_in_the_log_while_all_nodes_were_down_does_not_tell_what_time_it_is()
     shard.at.wall += 3_600_000;
     shard.proposed.push(old);
     shard.commit();
-    assert_eq!(shard.now().0, shard.at.wall, "the wall clock counts");
+    assert_eq!(shard.now().0, shard.at.wall, "the wall clock is used");
     shard.leadership.term += 1;
     shard.elect();
     shard.commit_all();
     shard.tell(Message::Leadership(None));
     let now = shard.now();
     shard.at.wall += 86_400_000;
-    assert_eq!(shard.now(), now, "a batch of the present counts more");
+    assert_eq!(shard.now(), now, "recent log time takes precedence over the wall clock");
 }
 
 #[test]
@@ -121,7 +121,8 @@ fn a_clock_that_is_steered_goes_on_as_it_is_once_no_quorum_says_what_time_it_is(
     assert_eq!(shard.now(), before.after(Span(20_010)));
 }
 
-/// A node that was away gets a batch from a leader that has had no majority since it proposed it, and then is gone.
+/// A rejoining node can receive an old batch from a leader that lacked a quorum since proposing it and then
+/// failed.
 #[test]
 fn when_a_batch_was_proposed_does_not_tell_a_follower_what_time_it_is() {
     let mut leader = Harness::leading(1);
@@ -133,14 +134,18 @@ fn when_a_batch_was_proposed_does_not_tell_a_follower_what_time_it_is() {
     shard.pass(6_000);
     shard.proposed.push(batch);
     shard.commit();
-    assert_eq!(shard.now().0, shard.at.wall, "nobody has said anything, so the wall clock counts");
+    assert_eq!(
+        shard.now().0,
+        shard.at.wall,
+        "the leader has not reported its time, so the wall clock is used"
+    );
 }
 
 #[test]
 fn a_follower_asks_until_its_leader_has_told_and_again_every_five_seconds() {
     let mut shard = Harness::new();
     shard.pass(100);
-    assert!(shard.listens.is_empty(), "there is nobody to ask");
+    assert!(shard.listens.is_empty(), "there is no leader to poll");
     shard.tell(Message::Follows(Some(shard.leadership)));
     let listens = |shard: &mut Harness, ticks: u64| {
         (0..ticks).for_each(|_| shard.pass(50));
@@ -153,7 +158,7 @@ fn a_follower_asks_until_its_leader_has_told_and_again_every_five_seconds() {
     shard.tell(Message::Heard { leadership: shard.leadership, log: shard.now() });
     shard.leadership.term += 1;
     shard.tell(Message::Follows(Some(shard.leadership)));
-    assert_eq!(listens(&mut shard, 2), 1, "another leadership has another clock");
+    assert_eq!(listens(&mut shard, 2), 1, "a new term has its own clock");
 }
 
 #[test]
@@ -163,7 +168,7 @@ fn mass_expiry_is_sliced_and_commands_wait_for_log_time_to_catch_up() {
         for m in 0..1_000 {
             let ask = shard.reserve_ask(&format!("buyer-{n}-{m}"), "1", 1);
             let request = shard.request(ask);
-            shard.send(request, "crowd");
+            shard.send(request, "bulk");
             shard.replies.clear();
         }
         shard.flush();
@@ -190,7 +195,7 @@ fn mass_expiry_is_sliced_and_commands_wait_for_log_time_to_catch_up() {
     assert_eq!(
         late.created_at,
         shard.now(),
-        "it is dated by the time that it is, not by one that lags behind"
+        "the reservation is stamped with the current time, not the lagging time"
     );
 }
 
@@ -198,20 +203,20 @@ fn mass_expiry_is_sliced_and_commands_wait_for_log_time_to_catch_up() {
 fn a_leader_needs_to_hear_of_the_time_while_somebody_waits_or_something_ends_soon() {
     let mut shard = Harness::leading(1);
     let needs_time = |shard: &Harness| shard.core.needs_time(shard.at);
-    assert!(!needs_time(&shard), "nobody asked for anything");
+    assert!(!needs_time(&shard), "no requests are pending");
     shard.reserve("a", "ann", "1");
     shard.flush();
     assert!(needs_time(&shard), "a proposal is in flight");
     shard.reserve("b", "bob", "1");
     shard.commit();
-    assert!(needs_time(&shard), "a refusal is not confirmed");
+    assert!(needs_time(&shard), "a refusal awaits the leadership check");
     shard.confirm(true);
-    assert!(!needs_time(&shard), "the hold ends in a minute");
+    assert!(!needs_time(&shard), "the hold expires in a minute");
     shard.pass(59_000);
     shard.commit_all();
-    assert!(!needs_time(&shard), "and now in a second");
+    assert!(!needs_time(&shard), "the hold expires in a second");
     shard.pass(800);
-    assert!(needs_time(&shard), "and now at any moment");
+    assert!(needs_time(&shard), "the hold is about to expire");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The decisions of a shard's core, one story a test.
+//! Deterministic scenario tests of a shard's core.
 
 mod crowd;
 mod harness;
@@ -46,7 +46,7 @@ fn the_first_leader_founds_the_shard_once() {
     shard.elect();
     assert_eq!(shard.proposed.len(), 1);
     shard.flush();
-    assert_eq!(shard.proposed.len(), 1, "one founding is in flight");
+    assert_eq!(shard.proposed.len(), 1, "only one initialization is proposed");
     shard.commit();
     assert_eq!(shard.core.engine().secret(), Some(&[7; 16]));
     assert!(shard.proposed.is_empty());
@@ -74,12 +74,12 @@ fn what_is_about_nothing_is_refused_without_a_place_in_the_log() {
     shard.flush();
     assert!(
         shard.proposed.is_empty() && !shard.replies.contains_key("a"),
-        "it waits for a round, as a read does"
+        "the refusal waits for a leadership check, like a read"
     );
     shard.confirm(true);
     assert_eq!(shard.replies.get("a"), Some(&Reply::Refused(Refusal::NotFound)));
     let ask = shard.reserve_ask("ann", "1", 1);
-    let Ask::Command(Command::Reserve(reserve), _) = &ask else { panic!("it reserves") };
+    let Ask::Command(Command::Reserve(reserve), _) = &ask else { panic!("expected a reserve command") };
     let reservation = reserve.reservation;
     shard.ask("b", ask);
     shard.flush();
@@ -121,7 +121,7 @@ fn what_was_asked_for_before_the_leadership_is_only_answered_if_it_is_remembered
     shard.confirm(true);
     assert!(
         is_sold_out(shard.replies.get("e")),
-        "what the state refuses can be refused whenever it was asked for"
+        "a refusal based on the state does not depend on the send time"
     );
 }
 
@@ -136,13 +136,13 @@ fn a_refusal_waits_for_a_round_that_began_after_it() {
     assert_eq!(shard.rounds.len(), 1);
     shard.reserve("c", "cid", "1");
     shard.flush();
-    assert_eq!(shard.rounds.len(), 1, "one round at a time");
+    assert_eq!(shard.rounds.len(), 1, "only one check runs at a time");
     shard.confirm(true);
     assert!(is_sold_out(shard.replies.get("b")));
-    assert!(!shard.replies.contains_key("c"), "its decision came after the round had begun");
+    assert!(!shard.replies.contains_key("c"), "the refusal was decided after the check started");
     shard.confirm(true);
     assert!(is_sold_out(shard.replies.get("c")));
-    assert!(shard.proposed.is_empty(), "nothing that is sure to fail is logged");
+    assert!(shard.proposed.is_empty(), "requests that are certain to fail are not proposed");
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn who_brings_a_confirmation_along_waits_for_no_round() {
     shard.tell(Message::Requests { arrived: shard.at.micros, confirmed: true, requests });
     assert!(is_sold_out(shard.replies.get("a")), "{:?}", shard.replies);
     shard.reserve("b", "bob", "1");
-    assert!(!shard.replies.contains_key("b"), "others do");
+    assert!(!shard.replies.contains_key("b"), "unconfirmed requests wait for a check");
     shard.flush();
     shard.confirm(true);
     assert!(is_sold_out(shard.replies.get("b")));
@@ -179,10 +179,10 @@ fn an_attempt_parks_until_what_is_in_flight_is_known_and_newcomers_queue_behind(
     shard.ask("b", ask);
     shard.reserve("c", "cid", "1");
     shard.flush();
-    assert_eq!(shard.proposed.len(), 1, "a unit is free for cid, but bob was first");
+    assert_eq!(shard.proposed.len(), 1, "a unit is available for cid, but bob arrived first");
     shard.lose(true);
     assert!(not_done(shard.replies.get("a"), Obstacle::NotLeader));
-    assert!(shard.proposed.is_empty(), "the leadership may be over: nothing follows at once");
+    assert!(shard.proposed.is_empty(), "the term may have ended, so proposals pause");
     shard.pass(10);
     shard.commit();
     shard.confirm(true);
@@ -211,7 +211,7 @@ fn a_buyers_allowance_counts_what_is_in_flight() {
         shard.reserve(name, "ann", key);
     }
     shard.flush();
-    assert_eq!(shard.proposed[0].1.proposals.len(), 2, "two are allowed");
+    assert_eq!(shard.proposed[0].1.proposals.len(), 2, "the limit per buyer is two");
     shard.commit();
     shard.confirm(true);
     assert!(matches!(shard.replies.get("c"), Some(Reply::Refused(Refusal::LimitReached { limit: 2, .. }))));
@@ -221,14 +221,14 @@ fn a_buyers_allowance_counts_what_is_in_flight() {
 fn twins_share_one_answer_and_another_request_under_the_key_is_refused() {
     let mut shard = Harness::leading(10);
     shard.reserve("a", "ann", "1");
-    shard.reserve("twin", "ann", "1");
+    shard.reserve("duplicate", "ann", "1");
     let other = shard.reserve_ask("ann", "1", 2);
     shard.ask("other", other);
     shard.flush();
     assert_eq!(shard.proposed[0].1.proposals.len(), 1);
     shard.commit();
     shard.confirm(true);
-    assert!(is_done(shard.replies.get("a"), false) && is_done(shard.replies.get("twin"), true));
+    assert!(is_done(shard.replies.get("a"), false) && is_done(shard.replies.get("duplicate"), true));
     assert_eq!(shard.replies.get("other"), Some(&Reply::Refused(Refusal::KeyReused)));
     shard.reserve("later", "ann", "1");
     assert!(is_done(shard.replies.get("later"), true));
@@ -249,25 +249,25 @@ fn of_one_key_a_few_sends_wait_and_more_are_turned_away_at_once() {
     assert!(names.iter().all(|name| is_done(shard.replies.get(name), *name != "a")));
     assert_eq!(shard.available(), 9);
     shard.reserve("later", "ann", "1");
-    assert!(is_done(shard.replies.get("later"), true), "what is known takes no room");
+    assert!(is_done(shard.replies.get("later"), true), "a stored result needs no waiter slot");
 }
 
 #[test]
 fn losing_leadership_settles_everybody() {
     let mut shard = Harness::leading(1);
-    shard.reserve("flying", "ann", "1");
+    shard.reserve("inflight", "ann", "1");
     shard.flush();
-    shard.reserve("twin", "ann", "1");
+    shard.reserve("duplicate", "ann", "1");
     shard.reserve("parked", "bob", "1");
     shard.query("read");
     shard.flush();
     shard.tell(Message::Leadership(None));
-    assert_eq!(shard.replies.get("flying"), Some(&Reply::Unknown));
-    assert_eq!(shard.replies.get("twin"), Some(&Reply::Unknown));
+    assert_eq!(shard.replies.get("inflight"), Some(&Reply::Unknown));
+    assert_eq!(shard.replies.get("duplicate"), Some(&Reply::Unknown));
     assert!(not_done(shard.replies.get("parked"), Obstacle::NotLeader));
     assert!(not_done(shard.replies.get("read"), Obstacle::NotLeader));
     shard.confirm(true);
-    assert_eq!(shard.replies.len(), 4, "a round of a leadership that is over tells nobody anything");
+    assert_eq!(shard.replies.len(), 4, "a check from an ended term produces no replies");
 }
 
 #[test]
@@ -281,7 +281,7 @@ fn a_proposal_of_an_earlier_leadership_resolves_nothing_in_a_later_one() {
     shard.elect();
     shard.reserve("b", "bob", "1");
     shard.flush();
-    assert_ne!(shard.proposed[0].0, nonce, "numbers are not used again");
+    assert_ne!(shard.proposed[0].0, nonce, "nonces are not reused");
     shard.proposed.insert(0, (nonce, batch));
     shard.commit();
     assert!(!shard.replies.contains_key("b"));
@@ -314,30 +314,30 @@ fn no_late_twin_a_refusal_settles_every_earlier_send_of_its_key() {
     assert!(is_sold_out(shard.replies.get("second")));
     shard.pass(60_000);
     shard.commit_all();
-    assert_eq!(shard.available(), 1, "ann's hold has ended");
+    assert_eq!(shard.available(), 1, "ann's hold has expired");
     let late = raft::shard::request::Request { not_after: LogTime(u64::MAX), ..first };
     shard.send(late, "late");
     shard.flush();
     shard.confirm(true);
     assert!(not_done(shard.replies.get("late"), Obstacle::Settled));
     shard.pass(1);
-    shard.reserve("anew", "bob", "1");
+    shard.reserve("retry", "bob", "1");
     shard.flush();
     shard.commit_all();
-    assert!(is_done(shard.replies.get("anew"), false), "a new send of the key is a new try");
+    assert!(is_done(shard.replies.get("retry"), false), "a later send of the key is a new attempt");
 }
 
 #[test]
 fn whoever_waits_too_long_is_told_what_is_known() {
     let mut shard = Harness::leading(1);
-    shard.reserve("flying", "ann", "1");
+    shard.reserve("inflight", "ann", "1");
     shard.flush();
     shard.reserve("parked", "bob", "1");
     shard.query("read");
     shard.flush();
     shard.pass(5_001);
     assert_eq!(
-        shard.replies.get("flying"),
+        shard.replies.get("inflight"),
         Some(&Reply::Unknown),
         "an isolated leader's proposals stay pending"
     );
@@ -353,15 +353,15 @@ fn whoever_waits_too_long_is_told_what_is_known() {
 #[test]
 fn a_leadership_that_began_before_a_snapshot_was_installed_goes_on_after_it() {
     let mut shard = Harness::leading(5);
-    shard.reserve("flying", "ann", "1");
+    shard.reserve("inflight", "ann", "1");
     shard.flush();
     let mut source = engine::Loader::new(engine::ShardId(0));
     for chunk in shard.core.engine().capture().chunks() {
         assert_eq!(source.feed(&chunk), Ok(()));
     }
-    let engine = source.finish().expect("what was captured loads");
+    let engine = source.finish().expect("the snapshot loads");
     shard.install(engine);
-    assert_eq!(shard.replies.get("flying"), Some(&Reply::Unknown));
+    assert_eq!(shard.replies.get("inflight"), Some(&Reply::Unknown));
     shard.commit_blank();
     let wall = LogTime(shard.at.wall);
     shard.tell(Message::Estimates(vec![NodeTime { led: None, wall }]));
@@ -379,7 +379,7 @@ fn a_round_of_an_earlier_leadership_confirms_nothing_in_a_later_one() {
     shard.elect();
     shard.reserve("b", "bob", "1");
     shard.flush();
-    assert_eq!(shard.rounds, [round], "rounds are counted anew");
+    assert_eq!(shard.rounds, [round], "round numbers restart in each term");
     shard.tell(Message::Confirmed { round, leadership, led: true });
     assert!(!shard.replies.contains_key("b"));
     shard.confirm(true);
@@ -392,7 +392,7 @@ fn facts_are_gathered_only_where_somebody_wants_them() {
     shard.published.clear();
     for wanted in [true, false] {
         shard.core.tell_facts(wanted);
-        let name = if wanted { "told" } else { "untold" };
+        let name = if wanted { "collected" } else { "skipped" };
         shard.reserve(name, name, "1");
         shard.flush();
         shard.commit_all();

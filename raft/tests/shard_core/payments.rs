@@ -1,4 +1,4 @@
-//! Payments by the provider, as the leader admits them.
+//! Admission of provider payments on the leader.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -12,7 +12,7 @@ use raft::shard::request::{Obstacle, Reply};
 use crate::harness::Harness;
 use crate::{is_done, not_done};
 
-/// A gate that can be shut, and counts whom it let in and still expects.
+/// Payment admission that a test can close. Counts the slots that were granted and not released.
 #[derive(Default)]
 struct Shutter {
     shut: AtomicBool,
@@ -56,7 +56,7 @@ fn a_purchase_in_flight_counts_like_any_other_attempt() {
     shard.reserve("b", "bob", "1");
     shard.purchase("c", "shoe", "cyd", "1");
     shard.flush();
-    assert_eq!(shard.proposed.len(), 1, "the unit is promised, so the others wait for what becomes of it");
+    assert_eq!(shard.proposed.len(), 1, "the unit is claimed, so the other attempts are parked");
     shard.commit();
     shard.confirm(true);
     assert!(is_done(shard.replies.get("a"), false));
@@ -79,7 +79,7 @@ fn a_payment_that_would_come_too_late_is_shed_and_an_answer_that_is_known_is_giv
     shard.reserve("c", "cyd", "1");
     shard.flush();
     shard.commit();
-    assert!(is_done(shard.replies.get("c"), false), "a hold is no payment yet");
+    assert!(is_done(shard.replies.get("c"), false), "a hold needs no payment slot");
 }
 
 #[test]
@@ -104,11 +104,11 @@ fn a_payment_that_was_let_in_and_refused_is_expected_no_more() {
         shard.purchase(name, "shoe", buyer, "1");
     }
     shard.flush();
-    assert_eq!(gate.expects(), 3, "two are parked behind the one that may take the unit");
+    assert_eq!(gate.expects(), 3, "two purchases are parked behind the one in flight");
     shard.commit();
     shard.confirm(true);
     assert!(is_done(shard.replies.get("a"), false) && crate::is_sold_out(shard.replies.get("c")));
-    assert_eq!(gate.expects(), 1, "the one that has the unit comes");
+    assert_eq!(gate.expects(), 1, "only the successful purchase keeps its slot");
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn of_two_payments_for_one_hold_in_flight_one_is_expected() {
     shard.pay("a", reservation, "ann", "1");
     shard.pay("b", reservation, "ann", "2");
     shard.flush();
-    assert_eq!(gate.expects(), 2, "neither is known to be refused");
+    assert_eq!(gate.expects(), 2, "either payment could still succeed");
     shard.commit();
     assert!(is_done(shard.replies.get("a"), false));
     assert!(matches!(shard.replies.get("b"), Some(Reply::Refused(_))), "{:?}", shard.replies.get("b"));
@@ -128,7 +128,7 @@ fn of_two_payments_for_one_hold_in_flight_one_is_expected() {
     assert_eq!(
         gate.expects(),
         1,
-        "nothing was promised to who was refused anyway, and nothing is given back"
+        "a payment that is certain to be refused neither takes nor releases a slot"
     );
     shard.flush();
     shard.commit();
@@ -143,7 +143,7 @@ fn what_is_lost_for_certain_is_expected_no_more_and_what_may_have_happened_is() 
         shard.purchase("a", "shoe", "ann", "1");
         shard.flush();
         shard.lose(certainly);
-        assert_eq!(gate.expects(), expected, "certainly: {certainly}");
+        assert_eq!(gate.expects(), expected, "is_certain: {certainly}");
     }
 }
 
@@ -161,16 +161,16 @@ fn who_waits_in_vain_is_expected_no_more() {
     let (gate, mut shard) = begun();
     shard.pass(6_000);
     assert!(not_done(shard.replies.get("parked"), Obstacle::TooLate));
-    assert_eq!(gate.expects(), 1, "what is in flight may still come");
+    assert_eq!(gate.expects(), 1, "the in-flight purchase may still commit");
 
     let (gate, mut shard) = begun();
     shard.tell(Message::Leadership(None));
     assert!(not_done(shard.replies.get("parked"), Obstacle::NotLeader));
-    assert_eq!(gate.expects(), 1, "what is in flight may still come");
+    assert_eq!(gate.expects(), 1, "the in-flight purchase may still commit");
 
     let gate = Arc::<Shutter>::default();
     let mut shard = leading(&gate, 5);
-    shard.purchase("collected", "shoe", "ann", "1");
+    shard.purchase("unproposed", "shoe", "ann", "1");
     shard.tell(Message::Leadership(None));
-    assert_eq!(gate.expects(), 0, "what was not proposed never comes");
+    assert_eq!(gate.expects(), 0, "a purchase that was never proposed cannot commit");
 }

@@ -1,4 +1,4 @@
-//! By which rules a leader proposes.
+//! The rules version that a leader stamps on its batches.
 
 use engine::Command;
 use engine::command::ActivateRules;
@@ -6,7 +6,7 @@ use raft::shard::request::{Ask, Reply};
 
 use crate::harness::Harness;
 
-/// The rules of the next batch that is proposed.
+/// Commits one reservation and returns the rules version of its batch.
 fn proposes_by(shard: &mut Harness, name: &'static str) -> u16 {
     shard.reserve(name, "ann", name);
     shard.flush();
@@ -26,7 +26,7 @@ fn a_leader_proposes_by_the_rules_in_force_and_not_by_the_newest_that_it_knows()
 
     shard.ask("activate", Ask::Command(Command::ActivateRules(ActivateRules { version: 2 }), None));
     shard.flush();
-    // Proposed before the newer ones are in force, and applied after: it is applied by the older ones.
+    // This batch is proposed before the activation is applied, so it still uses version 1.
     shard.reserve("meanwhile", "bob", "1");
     shard.flush();
     assert_eq!(shard.proposed.iter().map(|(_, batch)| batch.rules).collect::<Vec<_>>(), [1, 1]);

@@ -1,4 +1,4 @@
-//! How long attempts spend in each stage, as the core counts it.
+//! Per-stage latency samples that the core records.
 
 use raft::shard::message::Message;
 use raft::shard::stats::Stage;
@@ -21,16 +21,16 @@ fn attempts_are_timed_from_their_arrival_to_the_proposal_and_from_there_to_the_c
     assert_eq!(shard.passed, [], "nothing is decided yet");
     shard.at.micros += 50;
     shard.flush();
-    assert_eq!(shard.passed, [(Stage::Queue, 350, 2)], "two are proposed");
+    assert_eq!(shard.passed, [(Stage::Queue, 350, 2)], "two attempts are proposed");
     shard.passed.clear();
     shard.query("read");
-    assert_eq!(shard.passed, [(Stage::Queue, 0, 1)], "a read is decided at once");
+    assert_eq!(shard.passed, [(Stage::Queue, 0, 1)], "a read is decided immediately");
     shard.passed.clear();
     shard.at.micros += 4_000;
     shard.commit();
     assert_eq!(
         shard.passed,
         [(Stage::Commit, 4_000, 2), (Stage::Queue, 4_350, 1)],
-        "and the third is refused"
+        "two attempts commit and the parked one is refused"
     );
 }

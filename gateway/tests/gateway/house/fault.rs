@@ -1,4 +1,4 @@
-//! What a command or a question can meet instead of an answer.
+//! Faults that tests inject into commands and queries.
 
 use std::sync::Arc;
 
@@ -6,46 +6,46 @@ use engine::{Answer, Refusal};
 use gateway::port::Unsettled;
 use tokio::sync::Semaphore;
 
-/// A fault.
+/// Replacement for the backend's normal handling of one call.
 pub(crate) enum Fault {
-    /// No definite answer.
+    /// Fails without a definite result.
     Unsettled(Unsettled),
-    /// A refusal that the state would not give.
+    /// Returns this refusal regardless of the state.
     Refused(Refusal),
-    /// An answer to another question.
+    /// Returns this response regardless of the request.
     Answered(Answer),
-    /// A panic.
+    /// Panics.
     Panic,
-    /// No answer, ever.
+    /// Never completes.
     Hang,
-    /// The true answer, once the gate opens.
+    /// Proceeds normally once the gate opens.
     Held(Arc<Gate>),
 }
 
-/// A gate at which requests wait, and can be seen to wait.
+/// Blocks requests until the test releases them.
 pub(crate) struct Gate {
     arrived: Semaphore,
     opened: Semaphore,
 }
 
 impl Gate {
-    /// A closed gate.
+    /// Returns a closed gate.
     pub(crate) fn new() -> Arc<Gate> {
         Arc::new(Gate { arrived: Semaphore::new(0), opened: Semaphore::new(0) })
     }
 
-    /// Waits until a request waits at the gate.
+    /// Waits until a request has arrived at the gate.
     pub(crate) async fn someone_waits(&self) {
-        self.arrived.acquire().await.expect("the gate is never torn down").forget();
+        self.arrived.acquire().await.expect("the semaphore is never closed").forget();
     }
 
-    /// Lets one request through.
+    /// Releases one request.
     pub(crate) fn open(&self) {
         self.opened.add_permits(1);
     }
 
     pub(crate) async fn pass(&self) {
         self.arrived.add_permits(1);
-        self.opened.acquire().await.expect("the gate is never torn down").forget();
+        self.opened.acquire().await.expect("the semaphore is never closed").forget();
     }
 }

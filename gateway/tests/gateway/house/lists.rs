@@ -1,4 +1,4 @@
-//! Lists, from the events that there were.
+//! Reservation and order lists, served from the recorded events.
 
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{OrderId, ReservationId};
@@ -14,7 +14,7 @@ impl Lists for House {
         limit: usize,
     ) -> Result<Page<ReservationView>, ListsUnavailable> {
         self.lists_work()?;
-        let seen = self.seen.lock().expect("no test panics here");
+        let seen = self.seen.lock().expect("lock is not poisoned");
         let matching = seen.reservations.values().rev().filter(|one| {
             after.is_none_or(|after| one.id < after)
                 && filter.product.as_ref().is_none_or(|product| one.product == *product)
@@ -33,7 +33,7 @@ impl Lists for House {
         limit: usize,
     ) -> Result<Page<OrderView>, ListsUnavailable> {
         self.lists_work()?;
-        let seen = self.seen.lock().expect("no test panics here");
+        let seen = self.seen.lock().expect("lock is not poisoned");
         let matching = seen.orders.values().rev().filter(|one| {
             after.is_none_or(|after| one.id < after)
                 && filter.product.as_ref().is_none_or(|product| one.product == *product)
@@ -48,8 +48,8 @@ impl Lists for House {
 
 impl House {
     fn lists_work(&self) -> Result<(), ListsUnavailable> {
-        match *self.lists_fail.lock().expect("no test panics here") {
-            true => Err(ListsUnavailable { reason: "the test broke them".to_owned() }),
+        match *self.lists_fail.lock().expect("lock is not poisoned") {
+            true => Err(ListsUnavailable { reason: "injected list failure".to_owned() }),
             false => Ok(()),
         }
     }

@@ -1,4 +1,4 @@
-//! A house of one process: the real engine behind the gateway's ports, with a clock and faults in the test's hands.
+//! In-process backend for the gateway: the real engine, with a manual clock and fault injection.
 
 mod fault;
 mod lists;
@@ -22,19 +22,19 @@ pub(crate) use fault::{Fault, Gate};
 pub(crate) use operations::LONG_SNAPSHOT;
 pub(crate) use payments::Till;
 
-/// How many shards the house has.
+/// Number of shards.
 pub(crate) const SHARDS: u16 = 3;
 
-/// The secret of its shards.
+/// Secret that every shard is initialized with.
 const SECRET: [u8; 16] = [7; 16];
 
-/// The engine's shards and what is known of them.
+/// Engine shards and the state needed to implement all backend traits.
 pub(crate) struct House {
     shards: Mutex<Vec<Shard>>,
     seen: Mutex<Seen>,
     now: AtomicU64,
     faults: Mutex<VecDeque<Fault>>,
-    /// The reservations that changed since somebody asked.
+    /// Reservations that changed since the gateway last polled for changes.
     changed: Mutex<Vec<ReservationId>>,
     news: Notify,
     ready: Mutex<Result<(), String>>,
@@ -43,7 +43,7 @@ pub(crate) struct House {
     till: Mutex<Till>,
 }
 
-/// Reservations and orders as the last event about each has them.
+/// The latest view of each reservation and order, built from events.
 #[derive(Default)]
 struct Seen {
     reservations: BTreeMap<ReservationId, ReservationView>,
@@ -51,13 +51,13 @@ struct Seen {
 }
 
 impl House {
-    /// A house with founded, empty shards.
+    /// Returns a backend with initialized, empty shards.
     pub(crate) fn new() -> Arc<House> {
-        let wall = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
+        let wall = SystemTime::now().duration_since(UNIX_EPOCH).expect("clock is after 1970");
         let house = House {
             shards: Mutex::new((0..SHARDS).map(|id| Shard::new(ShardId(id))).collect()),
             seen: Mutex::default(),
-            now: AtomicU64::new(u64::try_from(wall.as_millis()).expect("64 bits of milliseconds")),
+            now: AtomicU64::new(u64::try_from(wall.as_millis()).expect("milliseconds fit in u64")),
             faults: Mutex::default(),
             changed: Mutex::default(),
             news: Notify::new(),
@@ -67,7 +67,7 @@ impl House {
             till: Mutex::default(),
         };
         for shard in 0..SHARDS {
-            let keep = Command::Subscribe("events".parse().expect("a name"));
+            let keep = Command::Subscribe("events".parse().expect("valid name"));
             let begin = [
                 Command::Found(Found { secret: SECRET }),
                 keep,
@@ -78,12 +78,12 @@ impl House {
         Arc::new(house)
     }
 
-    /// Log time.
+    /// Returns the current log time.
     pub(crate) fn now(&self) -> LogTime {
         LogTime(self.now.load(Ordering::Relaxed))
     }
 
-    /// Moves log time on, in all shards.
+    /// Advances log time on all shards.
     pub(crate) fn advance_secs(&self, seconds: u64) {
         self.now.fetch_add(seconds * 1_000, Ordering::Relaxed);
         for shard in 0..SHARDS {
@@ -91,33 +91,33 @@ impl House {
         }
     }
 
-    /// What the next command or question meets instead of an answer.
+    /// Queues a fault for the next command or query.
     pub(crate) fn meets(&self, fault: Fault) {
-        self.faults.lock().expect("no test panics here").push_back(fault);
+        self.faults.lock().expect("lock is not poisoned").push_back(fault);
     }
 
-    /// What the node says of its readiness.
+    /// Sets the result of the readiness check.
     pub(crate) fn is_ready(&self, ready: Result<(), &str>) {
-        *self.ready.lock().expect("no test panics here") = ready.map_err(str::to_owned);
+        *self.ready.lock().expect("lock is not poisoned") = ready.map_err(str::to_owned);
     }
 
-    /// Lists cannot be read from now on.
+    /// Makes all later list reads fail.
     pub(crate) fn breaks_lists(&self) {
-        *self.lists_fail.lock().expect("no test panics here") = true;
+        *self.lists_fail.lock().expect("lock is not poisoned") = true;
     }
 
-    /// How long attempts wait for their turn, from now on.
+    /// Sets the queue delay that every shard reports.
     pub(crate) fn lets_wait(&self, delay: Duration) {
-        *self.queue_delay.lock().expect("no test panics here") = delay;
+        *self.queue_delay.lock().expect("lock is not poisoned") = delay;
     }
 
     fn next_fault(&self) -> Option<Fault> {
-        self.faults.lock().expect("no test panics here").pop_front()
+        self.faults.lock().expect("lock is not poisoned").pop_front()
     }
 
     pub(crate) fn apply(&self, shard: ShardId, proposals: Vec<Proposal>) -> Vec<Outcome> {
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
-        let mut shards = self.shards.lock().expect("no test panics here");
+        let mut shards = self.shards.lock().expect("lock is not poisoned");
         let batch = Batch { now: self.now(), rules: shards[usize::from(shard.0)].rules(), proposals };
         shards[usize::from(shard.0)].apply(&batch, &mut outcomes, &mut events);
         self.see(events);
@@ -126,11 +126,11 @@ impl House {
     }
 
     fn see(&self, events: Vec<Event>) {
-        let mut seen = self.seen.lock().expect("no test panics here");
+        let mut seen = self.seen.lock().expect("lock is not poisoned");
         for event in events {
             match event.fact {
                 Fact::Reservation(view) => {
-                    self.changed.lock().expect("no test panics here").push(view.id);
+                    self.changed.lock().expect("lock is not poisoned").push(view.id);
                     seen.reservations.insert(view.id, *view);
                 }
                 Fact::Order(view) => drop(seen.orders.insert(view.id, *view)),

@@ -1,4 +1,4 @@
-//! What operators look at.
+//! Cluster status, node replacement, snapshots and audits.
 
 use std::sync::LazyLock;
 use std::time::Instant;
@@ -14,7 +14,7 @@ use gateway::port::{
 
 use super::{Fault, House};
 
-/// The snapshot of shard 9, in one piece: more than the system keeps for a connection.
+/// The snapshot of shard 9: a single chunk that is larger than the socket buffers.
 pub(crate) static LONG_SNAPSHOT: LazyLock<Bytes> = LazyLock::new(|| vec![0; 128 << 20].into());
 
 impl Operations for House {
@@ -39,7 +39,7 @@ impl Operations for House {
     async fn replace(&self, replacement: Replacement) -> Result<ReplacementStatus, NotReplaced> {
         let Replacement { old, new, .. } = replacement;
         if old == new {
-            return Err(NotReplaced::Refused(format!("node {new} cannot take its own place")));
+            return Err(NotReplaced::Refused(format!("node {new} cannot replace itself")));
         }
         if old == 1 {
             return Err(NotReplaced::AskAnother);
@@ -65,7 +65,7 @@ impl Operations for House {
     }
 
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {
-        let shards = self.shards.lock().expect("no test panics here");
+        let shards = self.shards.lock().expect("lock is not poisoned");
         let captures: Vec<_> = shards.iter().map(engine::Shard::capture).collect();
         let (mut payments, mut alarms) = (Payments::default(), OpenAlarms::default());
         for capture in &captures {
@@ -85,7 +85,7 @@ impl Operations for House {
     }
 
     fn ready(&self) -> Result<(), String> {
-        self.ready.lock().expect("no test panics here").clone()
+        self.ready.lock().expect("lock is not poisoned").clone()
     }
 }
 

@@ -1,4 +1,4 @@
-//! A payment provider with two accounts, as far as the gateway sees one.
+//! Fake payment provider with two accounts.
 
 use std::time::Instant;
 
@@ -9,12 +9,12 @@ use gateway::port::{Amounts, Heard, PaymentAccount, Payments, Unaccepted};
 
 use super::{Fault, House};
 
-/// How the house's provider stands.
+/// Settings and recorded calls of the fake provider.
 pub(crate) struct Till {
     pub(crate) is_configured: bool,
-    /// What it is to say of the next events.
+    /// Result to return for webhooks.
     pub(crate) heard: Result<Heard, Unaccepted>,
-    /// The events that it was given, with their signatures.
+    /// Signature and body of each accepted webhook.
     pub(crate) received: Vec<(String, Bytes)>,
 }
 
@@ -31,7 +31,7 @@ impl Payments for House {
 
     fn account_of(&self, buyer: &BuyerId) -> Option<PaymentAccount> {
         let name = if buyer.len().is_multiple_of(2) { "even" } else { "odd" };
-        let name = AccountName::new(name).expect("a name");
+        let name = AccountName::new(name).expect("valid name");
         let publishable_key = format!("pk_test_{name}");
         self.is_configured().then_some(PaymentAccount { name, publishable_key })
     }
@@ -59,14 +59,14 @@ impl Payments for House {
 }
 
 impl House {
-    /// Looks at the till, or changes how it stands.
+    /// Runs `f` on the provider state.
     pub(crate) fn till<T>(&self, look: impl FnOnce(&mut Till) -> T) -> T {
-        look(&mut self.till.lock().expect("no test panics here"))
+        look(&mut self.till.lock().expect("lock is not poisoned"))
     }
 
-    /// The saga learns something of the first try to pay a reservation.
+    /// Reports a provider result for the reservation's first payment attempt.
     pub(crate) fn finds(&self, reservation: &str, finding: Finding) {
-        let reservation: ReservationId = reservation.parse().expect("an id");
+        let reservation: ReservationId = reservation.parse().expect("valid id");
         let command = Command::Report(Report { reservation, attempt: 1, noticed: 0, finding });
         self.apply(reservation.shard(), vec![Proposal::of(command)]);
     }

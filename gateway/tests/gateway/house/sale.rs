@@ -1,4 +1,4 @@
-//! Commands and questions, settled by the engine at once.
+//! Commands and queries, executed synchronously by the engine.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ impl Sale for House {
             Some(Fault::Unsettled(unsettled)) => return Err(unsettled),
             Some(Fault::Refused(refusal)) => return Ok(Settled::Refused(refusal)),
             Some(Fault::Answered(answer)) => return Ok(Settled::Done { answer, replayed: false }),
-            Some(Fault::Panic) => panic!("a fault of the test's making"),
+            Some(Fault::Panic) => panic!("injected panic"),
             Some(Fault::Hang) => pending().await,
             Some(Fault::Held(gate)) => gate.pass().await,
         }
@@ -41,11 +41,11 @@ impl Sale for House {
             Some(Fault::Unsettled(unsettled)) => return Err(unsettled),
             Some(Fault::Refused(refusal)) => return Ok(Err(refusal)),
             Some(Fault::Answered(answer)) => return Ok(Ok(answer)),
-            Some(Fault::Panic) => panic!("a fault of the test's making"),
+            Some(Fault::Panic) => panic!("injected panic"),
             Some(Fault::Hang) => pending().await,
             Some(Fault::Held(gate)) => gate.pass().await,
         }
-        Ok(self.shards.lock().expect("no test panics here")[usize::from(shard.0)].query(&query))
+        Ok(self.shards.lock().expect("lock is not poisoned")[usize::from(shard.0)].query(&query))
     }
 
     async fn secret(&self) -> Option<String> {
@@ -53,12 +53,12 @@ impl Sale for House {
     }
 
     fn queue_delay(&self, _: ShardId) -> Duration {
-        *self.queue_delay.lock().expect("no test panics here")
+        *self.queue_delay.lock().expect("lock is not poisoned")
     }
 
     fn product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
         let shard = ShardId::of_product(product, SHARDS);
-        let shards = self.shards.lock().expect("no test panics here");
+        let shards = self.shards.lock().expect("lock is not poisoned");
         shards[usize::from(shard.0)].product(product).map(Arc::new)
     }
 
@@ -72,7 +72,7 @@ impl Sale for House {
         after: Option<&ProductId>,
         limit: usize,
     ) -> Vec<Arc<ProductView>> {
-        let shards = self.shards.lock().expect("no test panics here");
+        let shards = self.shards.lock().expect("lock is not poisoned");
         let mut all: Vec<ProductView> = shards.iter().flat_map(engine::Shard::products).collect();
         all.retain(|product| filter.matches(&product.id, &product.details));
         all.sort_by(|a, b| a.id.cmp(&b.id));
@@ -82,37 +82,37 @@ impl Sale for House {
 
     async fn changed(&self) -> Changed {
         self.news.notified().await;
-        let reservations = std::mem::take(&mut *self.changed.lock().expect("no test panics here"));
+        let reservations = std::mem::take(&mut *self.changed.lock().expect("lock is not poisoned"));
         Changed::These { products: true, reservations }
     }
 
     async fn events(&self, shard: ShardId, place: Place, most: usize) -> Result<Events, NoEvents> {
-        Events::of(&self.shards.lock().expect("no test panics here")[usize::from(shard.0)], place, most)
+        Events::of(&self.shards.lock().expect("lock is not poisoned")[usize::from(shard.0)], place, most)
     }
 
     async fn ticket_key(&self, shard: ShardId) -> Option<[u8; 32]> {
-        Some([u8::try_from(shard.0).expect("few shards"); 32])
+        Some([u8::try_from(shard.0).expect("shard id fits in u8"); 32])
     }
 }
 
 impl House {
-    /// A product as it is.
+    /// Returns the current view of a product.
     pub(crate) fn product_view(&self, id: &str) -> ProductView {
-        let id = id.parse().expect("a product id");
-        self.product(&id).map(|product| (*product).clone()).expect("a product")
+        let id = id.parse().expect("valid product id");
+        self.product(&id).map(|product| (*product).clone()).expect("the product exists")
     }
 
     fn settle(&self, submission: Submission) -> Settled {
         let Submission { shard, command, scope, .. } = submission;
         let key = scope.map(|scope| Fingerprint::of(&SECRET, &scope, &command));
         let proposal = Proposal { command, key, not_after: LogTime::NEVER };
-        let outcome = self.apply(shard, vec![proposal]).pop().expect("one outcome for one proposal");
+        let outcome = self.apply(shard, vec![proposal]).pop().expect("one outcome per proposal");
         let (done, replayed) = match outcome {
             Outcome::Done(done) => (done, false),
             Outcome::Replayed(done) => (done, true),
             Outcome::Refused(refusal) => return Settled::Refused(refusal),
         };
-        let shards = self.shards.lock().expect("no test panics here");
+        let shards = self.shards.lock().expect("lock is not poisoned");
         Settled::Done { answer: shards[usize::from(shard.0)].answer(&done), replayed }
     }
 }

@@ -1,4 +1,4 @@
-//! Certificates, good and bad.
+//! Certificate authority that issues valid and invalid test certificates.
 
 use std::sync::Arc;
 
@@ -10,10 +10,10 @@ use tokio::sync::watch;
 
 use super::options;
 
-/// A certificate and its key.
+/// A certificate and its private key.
 pub(crate) type Shown = (CertificateDer<'static>, PrivateKeyDer<'static>);
 
-/// Somebody who vouches for nodes.
+/// A self-signed CA.
 pub(crate) struct Authority {
     issuer: Issuer<'static, KeyPair>,
     pub(crate) certificate: CertificateDer<'static>,
@@ -29,7 +29,7 @@ impl Authority {
         Self { issuer: Issuer::new(params, key), certificate }
     }
 
-    /// A certificate of this URI, good until the end of a year.
+    /// Issues a certificate for the URI `name` that is valid through `last_year`.
     pub(crate) fn certify(&self, name: &str, last_year: i32) -> Shown {
         let mut params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
         params.subject_alt_names.push(SanType::URI(name.try_into().unwrap()));
@@ -39,19 +39,19 @@ impl Authority {
         (certificate, PrivateKeyDer::try_from(key.serialize_der()).unwrap())
     }
 
-    /// The certificate of a node of the tests' cluster.
+    /// Issues a valid certificate for a node of the test cluster.
     pub(crate) fn of_node(&self, node: NodeId) -> Shown {
         self.certify(&tls::name("test", node), 4000)
     }
 
-    /// What a node shows that this one vouches for, and believes on the word of `others` as well.
+    /// Returns credentials for `node` that are issued by this CA and trust both this CA and `others`.
     pub(crate) fn credentials(&self, node: NodeId, others: &[&Authority]) -> Arc<Credentials> {
         let (certificate, key) = self.of_node(node);
         let believed = others.iter().copied().chain([self]).map(|authority| authority.certificate.clone());
         Arc::new(Credentials::new("test", node, vec![certificate], key, believed).unwrap())
     }
 
-    /// The options of a node that speaks TLS.
+    /// Returns transport options for `node` with TLS enabled.
     pub(crate) fn options(&self, node: NodeId) -> Options {
         let credentials = watch::Sender::new(self.credentials(node, &[]));
         Options { tls: Some(Tls::new(credentials.subscribe())), ..options(node) }

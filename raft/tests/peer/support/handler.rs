@@ -1,4 +1,4 @@
-//! What the nodes of the tests answer.
+//! Request handler of the test nodes.
 
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,27 +13,28 @@ use tokio::time::sleep;
 
 use super::machine::{Machine, MemorySink};
 
-/// Answers with the caller, the shard and the body.
+/// Responds with the caller's id, the shard and the body.
 pub(crate) const ECHO: CallKind = CallKind(1);
-/// Never answers.
+/// Never responds.
 pub(crate) const SLEEP: CallKind = CallKind(2);
 /// Panics.
 pub(crate) const PANIC: CallKind = CallKind(3);
-/// Answers with more bytes than a frame takes.
+/// Responds with more bytes than fit in a frame.
 pub(crate) const FLOOD: CallKind = CallKind(4);
-/// Is taken over: answers with as many bytes as its body says, or drops the answer if there is none.
+/// Handled inline, without a task. Responds with the number of bytes given in the body, or drops the
+/// responder if the body is not a number.
 pub(crate) const TAKEN: CallKind = CallKind(5);
 
-/// The shard that nodes of the tests host.
+/// The only shard that test nodes host.
 pub(crate) const SHARD: u16 = 7;
 
 #[derive(Default)]
 pub(crate) struct TestHandler {
     raft: Mutex<Option<Raft<Types, Machine>>>,
-    /// Calls at work now, and the most there ever were.
+    /// Number of calls currently running.
     at_work: AtomicUsize,
     at_work_max: AtomicUsize,
-    /// Held by every snapshot that is being received.
+    /// Cloned into each snapshot sink, so that the reference count tracks active transfers.
     pub(crate) sinks: Arc<()>,
 }
 
@@ -50,13 +51,13 @@ impl TestHandler {
         self.at_work_max.load(Ordering::SeqCst)
     }
 
-    /// Snapshots that are being received.
+    /// Returns the number of snapshots being received.
     pub(crate) fn receiving(&self) -> usize {
         Arc::strong_count(&self.sinks) - 1
     }
 }
 
-/// Counts a call while it is at work.
+/// Counts a call as running until dropped.
 struct AtWork<'a>(&'a TestHandler);
 
 impl<'a> AtWork<'a> {
@@ -109,7 +110,7 @@ impl Handler for TestHandler {
                 sleep(Duration::from_secs(3600)).await;
                 Err(Refusal::Stopping)
             }
-            PANIC => panic!("a handler that panics, on purpose"),
+            PANIC => panic!("injected handler panic"),
             FLOOD => Ok(vec![0; 9 << 20].into()),
             _ => Err(Refusal::UnknownKind),
         }

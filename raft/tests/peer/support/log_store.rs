@@ -1,4 +1,4 @@
-//! A log in memory. What is in it outlives the node that uses it, as a disk would.
+//! In-memory log. Like a disk, its contents outlive the node that uses it.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -21,7 +21,7 @@ struct Disk {
     committed: Option<LogId>,
     purged: Option<LogId>,
     entries: BTreeMap<u64, Entry>,
-    /// What was written and is not durable yet, while the disk is being held up.
+    /// Flush callbacks that are withheld while flushes are paused.
     held: Option<Vec<IOFlushed<Types>>>,
 }
 
@@ -30,17 +30,17 @@ impl MemoryLog {
         self.disk.lock().unwrap()
     }
 
-    /// The first index that is still there.
+    /// Returns the first index that has not been purged.
     pub(crate) fn first_index(&self) -> Option<u64> {
         self.disk().entries.keys().next().copied()
     }
 
-    /// From now on nothing that is written becomes durable.
+    /// Stops reporting appends as durable.
     pub(crate) fn hold(&self) {
         self.disk().held.get_or_insert_default();
     }
 
-    /// Everything that was written is durable now.
+    /// Reports all pending appends as durable, and stops withholding later ones.
     pub(crate) fn release(&self) {
         let held = self.disk().held.take();
         held.into_iter().flatten().for_each(|callback| callback.io_completed(Ok(())));

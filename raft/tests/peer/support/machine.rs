@@ -1,4 +1,4 @@
-//! A state machine that remembers every payload, and snapshots of it.
+//! In-memory state machine and snapshots.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -10,7 +10,7 @@ use openraft::{EntryPayload, OptionalSend, alias};
 use raft::peer::{SnapshotSink, SnapshotSource};
 use raft::types::{LogId, SnapshotMeta, StoredMembership, Types};
 
-/// All payloads, each behind its length.
+/// Records every applied payload.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Machine {
     state: Arc<Mutex<State>>,
@@ -22,13 +22,13 @@ struct State {
     membership: StoredMembership,
     payloads: Vec<Bytes>,
     snapshot: Option<Snapshotted>,
-    /// Snapshots that came from elsewhere.
+    /// Number of snapshots installed from a leader.
     installed: usize,
 }
 
 type Snapshotted = alias::SnapshotOf<Types, MemorySnapshot>;
 
-/// The bytes of a snapshot.
+/// A snapshot: all payloads, each prefixed with its length.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MemorySnapshot(pub Bytes);
 
@@ -139,7 +139,7 @@ impl SnapshotSource for MemorySnapshot {
     }
 }
 
-/// A snapshot that is being received. It counts itself while it exists.
+/// A snapshot being received. Holds a reference count that lets tests detect when it is dropped.
 #[derive(Debug)]
 pub(crate) struct MemorySink {
     bytes: BytesMut,

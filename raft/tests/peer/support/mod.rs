@@ -1,4 +1,4 @@
-//! A small node around the transport, in memory: enough of a log and a state machine for openraft to run on.
+//! A minimal in-memory node around the transport, with just enough log and state machine to run openraft.
 
 pub(crate) mod authority;
 pub(crate) mod handler;
@@ -16,21 +16,21 @@ use raft::peer::Options;
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep, timeout};
 
-/// How long anything may take before a test fails.
+/// Time after which a waiting test fails.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Options under which tests need not wait long.
+/// Returns options with short timeouts.
 pub(crate) fn options(node: NodeId) -> Options {
     Options {
         connect_timeout: Duration::from_millis(500),
         ping_interval: Duration::from_millis(100),
-        // What is to be told at once is not to be mistaken for what is found out by waiting.
+        // Longer than the test timeout, so that a chunk timeout cannot mask a missing cancellation.
         snapshot_chunk_timeout: 2 * PATIENCE,
         ..Options::new("test", node)
     }
 }
 
-/// A deadline so many milliseconds from now.
+/// Returns the deadline `milliseconds` from now.
 pub(crate) fn within_ms(milliseconds: u64) -> Instant {
     Instant::now() + Duration::from_millis(milliseconds)
 }
@@ -42,5 +42,5 @@ pub(crate) async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) 
             sleep(Duration::from_millis(5)).await;
         }
     });
-    assert!(waited.await.is_ok(), "waited in vain until {what}");
+    assert!(waited.await.is_ok(), "timed out waiting until {what}");
 }

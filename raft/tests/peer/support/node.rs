@@ -1,4 +1,4 @@
-//! A node: a server, peers, and a Raft group that can be stopped and started again on the same log.
+//! Test nodes: a server, peer connections and a Raft group that can restart on the same log.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,10 +16,10 @@ use super::log_store::MemoryLog;
 use super::machine::{Machine, MemorySnapshot};
 use super::{options, until};
 
-/// Where a node of the tests may listen.
+/// Loopback address with an ephemeral port.
 pub(crate) const ANYWHERE: &str = "127.0.0.1:0";
 
-/// A listener; at an address that was used a moment ago, if asked to.
+/// Binds `address`, retrying while a previous listener still holds it.
 pub(crate) async fn listen(address: &str) -> TcpListener {
     let mut listener = None;
     let address: SocketAddr = address.parse().unwrap();
@@ -33,19 +33,19 @@ pub(crate) async fn listen(address: &str) -> TcpListener {
     listener.unwrap()
 }
 
-/// A server without a Raft group, and its handler.
+/// Starts a server without a Raft group and returns it with its handler.
 pub(crate) async fn server(options: Options, address: &str) -> (ServerHandle, Arc<TestHandler>) {
     let handler = Arc::new(TestHandler::default());
     let server = Server::start(Box::new(listen(address).await), handler.clone(), options).unwrap();
     (server, handler)
 }
 
-/// Peers that know one node.
+/// Returns a client that knows only `node`.
 pub(crate) fn peers(options: Options, node: NodeId, address: SocketAddr) -> Peers {
     Peers::new(options, [(node, address.to_string())])
 }
 
-/// What is left of a node when it is down.
+/// State that survives a restart.
 #[derive(Clone, Default)]
 pub(crate) struct Disk {
     pub(crate) log: MemoryLog,
@@ -76,7 +76,7 @@ impl Node {
         Self { id, raft, peers, server, handler, disk }
     }
 
-    /// Stops everything; the address is free afterwards.
+    /// Stops the node, frees its address and returns its disk.
     pub(crate) async fn stop(self) -> Disk {
         self.server.shutdown().await;
         self.raft.shutdown().await.unwrap();
@@ -101,7 +101,7 @@ fn config() -> Arc<Config> {
     Arc::new(config.validate().unwrap())
 }
 
-/// Nodes 1, 2, ... that know each other.
+/// A Raft cluster with node ids starting at 1.
 pub(crate) struct Cluster {
     pub(crate) addresses: BTreeMap<NodeId, String>,
     pub(crate) nodes: BTreeMap<NodeId, Node>,
@@ -137,10 +137,10 @@ impl Cluster {
         self.nodes.remove(&id).unwrap().stop().await
     }
 
-    /// The leader that a majority of the running nodes agrees on.
+    /// Waits until a quorum agrees on a leader and returns its id.
     pub(crate) async fn leader(&self) -> NodeId {
         let mut leader = None;
-        until("there is a leader", async || {
+        until("a leader is elected", async || {
             leader = self.nodes.values().find(|node| node.raft.is_leader()).map(|node| node.id);
             let Some(leader) = leader else { return false };
             let mut agreeing = 0;
@@ -160,5 +160,5 @@ impl Cluster {
     }
 }
 
-/// A short time for what is not to happen.
+/// Time to wait before asserting that something did not happen.
 pub(crate) const A_MOMENT: Duration = Duration::from_millis(300);

@@ -1,4 +1,4 @@
-//! One real follower, with the test in the place of its leader, and what that says.
+//! One real follower with the test acting as its leader, and builders for the leader's requests.
 
 use std::future::pending;
 
@@ -19,7 +19,7 @@ pub(crate) const LEADER: NodeId = 1;
 pub(crate) const FOLLOWER: NodeId = 2;
 pub(crate) const TERM: u64 = 5;
 
-/// A follower, and the connection of somebody who says that it is the leader.
+/// A follower, and the client through which the test acts as the leader.
 pub(crate) struct Pair {
     pub(crate) node: Node,
     pub(crate) peers: Peers,
@@ -69,7 +69,7 @@ pub(crate) fn entry(index: u64, bytes: usize) -> Entry {
     Entry { log_id: log_id(index), payload }
 }
 
-/// An append of the entries with these indexes; there is nothing before entry 0.
+/// Returns an append of the entries at `indexes`. Entry 0 has no previous log id.
 pub(crate) fn append(indexes: std::ops::Range<u64>, bytes: usize) -> AppendEntriesRequest<Types> {
     AppendEntriesRequest {
         vote: vote(TERM),
@@ -79,7 +79,7 @@ pub(crate) fn append(indexes: std::ops::Range<u64>, bytes: usize) -> AppendEntri
     }
 }
 
-/// The appends, and then silence: a replication stream does not end by itself.
+/// Yields `appends` and then stays pending, because a real replication stream does not end by itself.
 pub(crate) fn appends(
     appends: impl IntoIterator<Item = AppendEntriesRequest<Types>, IntoIter: Send + 'static>,
 ) -> impl Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static {

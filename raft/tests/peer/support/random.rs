@@ -1,10 +1,9 @@
-//! Numbers that look random and are the same in every run from the same seed: splitmix64.
+//! Seeded pseudo-random numbers (SplitMix64).
 
-/// The seed, and then where it has come to.
+/// Generator state, initially the seed.
 pub(crate) struct Random(pub u64);
 
 impl Random {
-    /// The next number.
     pub(crate) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -13,12 +12,12 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// One below `end`, or 0.
+    /// Returns a number in `0..end`, or 0 if `end` is 0.
     pub(crate) fn below(&mut self, end: usize) -> usize {
-        usize::try_from(self.next() % end.max(1) as u64).expect("it is below a size")
+        usize::try_from(self.next() % end.max(1) as u64).expect("remainder fits in usize")
     }
 
-    /// As many bytes as it falls, `most` at most.
+    /// Returns random bytes with a random length of at most `len_max`.
     pub(crate) fn bytes(&mut self, most: usize) -> Vec<u8> {
         (0..self.below(most + 1)).map(|_| self.next().to_le_bytes()[0]).collect()
     }

@@ -1,4 +1,4 @@
-//! The other end of a connection, byte by byte.
+//! Byte-level access to the peer protocol.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 use super::{PATIENCE, options};
 use raft::types::NodeId;
 
-/// The bytes of the hello that node `from` says to node `to`, as it says them to a listener that is not a node.
+/// Captures the hello that node `from` sends to node `to`, using a plain TCP listener.
 pub(crate) async fn recorded_hello(from: NodeId, to: NodeId) -> Vec<u8> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -30,7 +30,7 @@ pub(crate) async fn recorded_hello(from: NodeId, to: NodeId) -> Vec<u8> {
     hello
 }
 
-/// A frame, as `stream/frame.rs` describes it.
+/// Encodes a frame in the format described in `stream/frame.rs`.
 pub(crate) fn frame(kind: u8, shard: u16, request: u64, time_left_ms: u32, body: &[u8]) -> Vec<u8> {
     let mut bytes = (15 + u32::try_from(body.len()).unwrap()).to_le_bytes().to_vec();
     bytes.push(kind);
@@ -41,7 +41,7 @@ pub(crate) fn frame(kind: u8, shard: u16, request: u64, time_left_ms: u32, body:
     bytes
 }
 
-/// Reads one frame: its kind, request and body.
+/// Reads one frame and returns its kind, request id and body.
 pub(crate) async fn read_frame(stream: &mut TcpStream) -> (u8, u64, Vec<u8>) {
     let reading = async {
         let length = stream.read_u32_le().await.unwrap();
@@ -49,19 +49,15 @@ pub(crate) async fn read_frame(stream: &mut TcpStream) -> (u8, u64, Vec<u8>) {
         stream.read_exact(&mut frame).await.unwrap();
         (frame[0], u64::from_le_bytes(frame[3..11].try_into().unwrap()), frame[15..].to_vec())
     };
-    timeout(PATIENCE, reading).await.expect("a frame comes")
+    timeout(PATIENCE, reading).await.expect("a frame arrives before the timeout")
 }
 
-/// Writes bytes, and waits until the other side has closed the connection; whatever it says before is returned.
+/// Writes `bytes`, waits until the peer closes the connection and returns everything that it sent.
 pub(crate) async fn write_until_closed(stream: &mut TcpStream, bytes: &[u8]) -> Vec<u8> {
-    // Writing may fail half way: the other side closes as soon as it has seen enough.
+    // The write may fail partway, because the peer closes as soon as it detects an error.
     let written = stream.write_all(bytes).await;
     let mut said = Vec::new();
     let closed = timeout(PATIENCE, stream.read_to_end(&mut said)).await;
-    assert!(
-        closed.is_ok(),
-        "the other side leaves the connection open after {} bytes ({written:?})",
-        bytes.len()
-    );
+    assert!(closed.is_ok(), "the peer left the connection open after {} bytes ({written:?})", bytes.len());
     said
 }

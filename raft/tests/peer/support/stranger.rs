@@ -1,4 +1,4 @@
-//! Somebody who speaks TLS and is no node: a client and a server that believe everybody.
+//! A TLS client and server that present arbitrary certificates and do not verify the peer's.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,10 +16,11 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::PATIENCE;
 use super::authority::Shown;
 
-/// What nodes must agree on beside everything else.
+/// ALPN protocol id of the peer protocol.
 const PROTOCOL: &[u8] = b"flashsale-peer";
 
-/// What a node says to somebody who shows this certificate, or none, and says `words`.
+/// Connects to `node` with an optional client certificate, sends `bytes` and returns what the node sends
+/// back.
 pub(crate) async fn heard(node: SocketAddr, shown: Option<Shown>, words: &[u8]) -> Vec<u8> {
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_protocol_versions(&[&TLS13])
@@ -34,15 +35,15 @@ pub(crate) async fn heard(node: SocketAddr, shown: Option<Shown>, words: &[u8]) 
     let stream = TcpStream::connect(node).await.unwrap();
     let name = ServerName::try_from("node").unwrap();
     let mut stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await.unwrap();
-    // The other side may have closed already: what counts is what it says.
+    // The node may have closed the connection already. Only the bytes that it sent matter.
     stream.write_all(words).await.ok();
     stream.shutdown().await.ok();
     let mut said = Vec::new();
-    timeout(PATIENCE, stream.read_to_end(&mut said)).await.expect("the node closes").ok();
+    timeout(PATIENCE, stream.read_to_end(&mut said)).await.expect("the node closes the connection").ok();
     said
 }
 
-/// What a node that dials this listener says to somebody who shows this certificate.
+/// Accepts one connection with the given server certificate and returns the first data that the node sends.
 pub(crate) async fn overheard(listener: &TcpListener, (certificate, key): Shown) -> Vec<u8> {
     let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_protocol_versions(&[&TLS13])
@@ -54,12 +55,15 @@ pub(crate) async fn overheard(listener: &TcpListener, (certificate, key): Shown)
     let (stream, _) = listener.accept().await.unwrap();
     let mut said = Vec::new();
     if let Ok(mut stream) = TlsAcceptor::from(Arc::new(config)).accept(stream).await {
-        timeout(PATIENCE, stream.read_buf(&mut said)).await.expect("the node speaks or closes").ok();
+        timeout(PATIENCE, stream.read_buf(&mut said))
+            .await
+            .expect("the node sends data or closes the connection")
+            .ok();
     }
     said
 }
 
-/// Believes whatever it is shown.
+/// Accepts any server certificate.
 #[derive(Debug)]
 struct Credulous(CryptoProvider);
 
@@ -81,7 +85,7 @@ impl ServerCertVerifier for Credulous {
         _cert: &CertificateDer<'_>,
         _dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        unreachable!("it speaks TLS 1.3 alone")
+        unreachable!("only TLS 1.3 is enabled")
     }
 
     fn verify_tls13_signature(
