@@ -1,7 +1,8 @@
-//! What does apply cost for each kind of command?
+//! Measures the cost of applying each kind of command.
 //!
-//! A shard with 10^5 live holds applies batches of a thousand commands of one kind after the other, with idempotency keys
-//! and without, so that each batch finds what the one before it left. What only the payment saga says has no keys.
+//! A shard with 10^5 live holds applies batches of 1,000 commands of one kind, with and without idempotency
+//! keys. Each batch operates on the reservations left by the previous one. The provider payment sequence runs
+//! without keys only.
 
 mod harness;
 
@@ -11,17 +12,17 @@ use engine::{AdjustmentId, Command, Outcome, PaymentMode, Proposal, RefundId, Sp
 use harness::shop::{key, order, price, reservation, scatter, text};
 use harness::{BATCH, Options, ROUNDS, Report, SHARD, Shop, Spent};
 
-/// The product's.
+/// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const DAY: Span = Span::from_secs(86_400);
 
-/// A kind of command, by the number of the reservation that it is about.
+/// A kind of command, built from a reservation number.
 struct Kind {
     name: &'static str,
     command: fn(&Shop, u64) -> Command,
-    /// Whether it is done, rather than refused or answered again.
+    /// Whether the command is expected to be executed, rather than refused or replayed.
     done: bool,
 }
 
@@ -43,18 +44,18 @@ const EXTERNAL: [Kind; 9] = [
     done("adjust stock", adjust),
 ];
 
-/// A payment's way, as far as it goes well.
+/// The commands of a successful provider payment, in order.
 const PROVIDER: [Kind; 7] = [
-    done("reserve, of the provider's", |shop, number| shop.attempt(number, number)),
+    done("reserve, provider mode", |shop, number| shop.attempt(number, number)),
     done("pay", |_, number| pay(number)),
-    done("report begun", |_, number| report(number, Finding::Begun)),
+    done("report started", |_, number| report(number, Finding::Begun)),
     done("report created", |_, number| report(number, Finding::Created(text(&format!("pi_{number:024}"))))),
     done("report authorized", |_, number| report(number, Finding::Authorized { capture_before: None })),
-    done("notice", |_, number| notice(number)),
+    done("provider event", |_, number| notice(number)),
     done("report captured", |_, number| report(number, Finding::Captured)),
 ];
 
-const AT_ONCE: [Kind; 1] = [done("reserve, an order at once", |shop, number| shop.attempt(number, number))];
+const AT_ONCE: [Kind; 1] = [done("reserve, immediate order", |shop, number| shop.attempt(number, number))];
 
 fn main() {
     let options = Options::from_args();
@@ -83,7 +84,8 @@ fn measure(report: &Report, options: Options, payment: PaymentMode, kinds: &[Kin
     }
 }
 
-/// A batch of one kind from reservation `first` on. `salt` tells the keys of one kind from those of another.
+/// Applies one batch of `kind`, starting at reservation `first`. `salt` keeps the keys of different kinds
+/// distinct.
 fn run(shop: &mut Shop, kind: &Kind, first: u64, salt: Option<u64>) -> Spent {
     shop.now.0 += 1;
     let proposals = (first..first + BATCH).map(|number| Proposal {

@@ -1,15 +1,15 @@
-//! What does it cost when 10^6 holds end in the same second, and how long is the longest batch of that?
+//! Measures the total cost and the longest batch when 10^6 holds expire within one second.
 //!
-//! The leader asks how far time may move on before it proposes, so that about five thousand timers fall due in one batch
-//! (`Shard::due_cap`); a tick is applied for each slice. The holds end at a thousand instants or at a hundred that are close
-//! together; then, a day later, what was kept of them is forgotten.
+//! Like the leader, the benchmark advances log time in slices of about 5,000 timers (`Shard::due_cap`) and
+//! applies an empty batch per slice. The holds expire at 1,000 or 100 distinct instants, and are purged a day
+//! later.
 
 mod harness;
 
 use engine::{Batch, INITIAL_RULES, LogTime, Span, limits};
 use harness::{BATCH, Buyers, Options, ROUNDS, Report, Shop, Spent};
 
-/// The product's.
+/// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -25,24 +25,20 @@ fn main() {
             let mut shop = filled(holds, instants);
             let end = shop.now.after(HOLD);
             let (sum, most) = catch_up(&mut shop, end);
-            assert_eq!(shop.shard.next_deadline(), None, "all holds have ended");
+            assert_eq!(shop.shard.next_deadline(), None, "all holds should have expired");
             ended.push(sum);
             longest = longest.max(most);
             let (sum, most) = catch_up(&mut shop, end.after(limits::RETENTION));
             forgotten.push(sum);
             longest = longest.max(most);
         }
-        report.each(&format!("{holds} holds end at {instants} instants"), Spent::median(&ended), holds);
-        report.each(
-            &format!("{holds} are forgotten, of {instants} instants"),
-            Spent::median(&forgotten),
-            holds,
-        );
+        report.each(&format!("{holds} holds expire at {instants} instants"), Spent::median(&ended), holds);
+        report.each(&format!("{holds} holds purged, {instants} instants"), Spent::median(&forgotten), holds);
         report.once(&format!("longest slice of {instants} instants"), longest);
     }
 }
 
-/// Holds of new buyers that end at so many instants, a millisecond apart.
+/// Creates holds for new buyers that expire at `instants` distinct times, one millisecond apart.
 fn filled(holds: u64, instants: u64) -> Shop {
     let mut shop = Shop::new(HOLD);
     let per_instant = (holds / instants).max(1);
@@ -54,7 +50,7 @@ fn filled(holds: u64, instants: u64) -> Shop {
     shop
 }
 
-/// Moves time on to `end` as a leader does: what all slices took together, and the longest.
+/// Advances time to `end` in slices. Returns the total time and the time of the longest slice.
 fn catch_up(shop: &mut Shop, end: LogTime) -> (Spent, Spent) {
     let (mut sum, mut longest) = (Spent::default(), Spent::default());
     while shop.now < end {

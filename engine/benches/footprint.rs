@@ -1,9 +1,9 @@
-//! How many bytes does a live hold take, and a remembered answer?
+//! Measures the memory used per live hold and per idempotency record.
 //!
-//! Counts what a shard asks of the allocator while it grows: the bytes that stay, a hold or an answer each. A table that
-//! has just grown is half empty, so several sizes are taken within a doubling, and the least and the most are printed.
-//! What the allocator itself adds (8 to 24 bytes a piece, of which only a new buyer's name is one of its own) is in the
-//! resident size, which is taken once, while the process is still young.
+//! Counts the bytes that stay allocated as a shard grows. A table is half empty right after it grows, so
+//! several sizes within one doubling are sampled, and the minimum and maximum are printed. Allocator overhead
+//! (8 to 24 bytes per allocation; only a new buyer's name is allocated separately) appears in the resident
+//! size, which is measured first, before any memory has been freed.
 
 mod harness;
 
@@ -12,7 +12,7 @@ use engine::Span;
 use harness::{BATCH, Buyers, Options, Report, Shop};
 
 const DAY: Span = Span::from_secs(86_400);
-/// Eighths of a doubling.
+/// The number of sizes sampled within one doubling.
 const STEPS: u64 = 8;
 
 fn main() {
@@ -26,14 +26,15 @@ fn main() {
     print(&report, "a live hold of a known buyer", &all(Buyers::Known(base / 10), false));
     let keyed = all(Buyers::New, true);
     let answers = keyed.iter().zip(&new).map(|(with, without)| with - without);
-    print(&report, "a remembered answer", &answers.collect::<Vec<_>>());
+    print(&report, "an idempotency record", &answers.collect::<Vec<_>>());
 }
 
 fn sizes(base: u64) -> impl Iterator<Item = u64> {
     (0..STEPS).map(move |step| base + base * step / STEPS)
 }
 
-/// The bytes of each of `to` holds, in a shop of its own. The first ones bring what every shard has.
+/// Returns the bytes per hold in a new shard with `holds` holds. The first batch is excluded because it
+/// includes the shard's fixed overhead.
 fn grow(to: u64, buyers: Buyers, keyed: bool) -> f64 {
     let mut shop = Shop::new(DAY);
     attempt(&mut shop, BATCH, buyers, keyed);
@@ -66,7 +67,7 @@ fn print(report: &Report, case: &str, bytes: &[f64]) {
     report.figures(case, &[("least", least), ("most", most)]);
 }
 
-/// The bytes of memory that this process has.
+/// Returns the resident set size of this process in bytes.
 fn resident() -> f64 {
     let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
     let pages = statm.split(' ').nth(1).and_then(|pages| pages.parse::<f64>().ok());

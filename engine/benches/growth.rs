@@ -1,14 +1,14 @@
-//! How long does the slowest batch of a thousand take while a shard grows from nothing to 10^7 live holds?
+//! Measures the slowest batch of 1,000 attempts while a shard grows from empty to 10^7 live holds.
 //!
-//! Tables that double, arrays that move and trees that split all show up here, and so does whatever else the machine
-//! does meanwhile: hence CPU time beside wall time, and the ten slowest.
+//! Table resizes, array reallocations and tree splits show up here, but so does other load on the machine.
+//! The report therefore includes CPU time next to wall time, and the tenth slowest batch.
 
 mod harness;
 
 use engine::Span;
 use harness::{BATCH, Buyers, Options, Report, Shop, Spent};
 
-/// The product's.
+/// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -30,7 +30,7 @@ fn main() {
         all.sort_by_key(|spent| std::cmp::Reverse(spent.cpu));
         report.once(&format!("tenth slowest, {with}"), all[all.len().min(10) - 1]);
         report.once(&format!("slowest, {with}"), all[0]);
-        // To give back gigabytes at once is another question, and would be answered in the middle of the next case.
+        // Freeing gigabytes of memory would disturb the measurement of the next case.
         std::mem::forget(shop);
     }
 }

@@ -1,6 +1,6 @@
-//! What does it cost to put a shard's reservations in the order of their lists, to keep up with a sale, and to read a page?
+//! Measures the cost of building a shard's list index, updating it during a sale, and reading a page.
 //!
-//! At 10^5 to 10^7 live holds of eight products. Renewing follows batches of new holds, so it is told for each of them.
+//! Runs with 10^5 to 10^7 live holds across eight products. The update cost is reported per new hold.
 
 mod harness;
 
@@ -9,12 +9,12 @@ use engine::view::ReservationStatus;
 use engine::{ProductId, Span};
 use harness::{BATCH, Buyers, Options, ROUNDS, Report, Shop, Spent};
 
-/// The product's.
+/// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const DAY: Span = Span::from_secs(86_400);
-/// Batches between two renewals.
+/// The number of batches between index updates.
 const BATCHES: u64 = 20;
 const PAGES: u64 = 100;
 
@@ -25,14 +25,14 @@ fn main() {
         let mut shop = Shop::new(DAY);
         shop.fill(live, true);
         let (building, mut shown) = Spent::on(|| ShardLists::of(shop.shard.capture()));
-        report.each(&format!("order {live}, each"), building, live);
+        report.each(&format!("index {live}, each"), building, live);
         let (mut renewing, mut under) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
             under.push(reserve(&mut shop));
             renewing.push(Spent::on(|| shown.renew(shop.shard.capture())).0);
         }
         report.each(&format!("reserve beside lists of {live}"), Spent::median(&under), BATCHES * BATCH);
-        report.each(&format!("renew lists of {live}, each new"), Spent::median(&renewing), BATCHES * BATCH);
+        report.each(&format!("update lists of {live}, each new"), Spent::median(&renewing), BATCHES * BATCH);
         let held = Some(ReservationStatus::Held);
         let of_product = Filter { product: Some(shop.product(3).clone()), status: held, ..Filter::default() };
         let buyer = Some("buyer-00000077".parse().expect("well formed"));
@@ -58,6 +58,6 @@ fn pages(report: &Report, case: &str, shown: &ShardLists, filter: &Filter<Reserv
     let read =
         || (0..PAGES).map(|_| lists::reservations([shown], filter, None, 100).items.len()).sum::<usize>();
     let (reading, items) = Spent::on(read);
-    assert!(items > 0, "there is something on it");
+    assert!(items > 0, "the page should not be empty");
     report.each(case, reading, PAGES);
 }

@@ -1,15 +1,15 @@
-//! What does it cost to tell somebody that everything is sold?
+//! Measures the cost of refusing an attempt on a sold-out product.
 //!
-//! The leader asks before it proposes anything (`Shard::consider`), so nearly all attempts of a rush end here. Asked for
-//! somebody new and for somebody who is known, of a sold-out product among few buyers and among 10^6; and then the
-//! whole way through a batch, for what was still free when it was proposed.
+//! The leader checks each attempt before proposing it (`Shard::check_attempt`), so nearly all attempts in a
+//! flash sale end there. The check is measured for new and known buyers, with 10^3 and 10^6 live holds. The
+//! last case applies a whole batch, as happens when the stock runs out after the attempts were proposed.
 
 mod harness;
 
 use engine::{AHEAD, Command, PaymentMode, Refusal, Span};
 use harness::{BATCH, Buyers, Options, ROUNDS, Report, Shop, Spent};
 
-/// The product's.
+/// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -38,25 +38,26 @@ fn main() {
     }
 }
 
-/// A shop with so many live holds, whose products have no more units.
+/// Returns a shop whose entire stock is in `live` holds.
 fn sold_out(live: u64) -> Shop {
     let mut shop = Shop::with(live / 8, DAY, PaymentMode::External);
     shop.fill(live / 8 * 8, false);
     shop
 }
 
-/// Checks a batch, made just before, as a decoder does.
+/// Times the check of one batch. The batch is built just before, so it is as warm in the cache as a decoded
+/// one.
 fn one(shop: &mut Shop, buyers: Buyers) -> Spent {
     let asked = shop.attempts(BATCH, buyers, false).proposals.into_iter().map(|proposal| proposal.command);
     let asked: Vec<Command> = asked.collect();
     Spent::on(|| asked.chunks(AHEAD).for_each(|attempts| check(shop, attempts))).0
 }
 
-/// As the leader does with what waits for it.
+/// Prefetches and checks the attempts, as the leader does with its queue.
 fn check(shop: &Shop, attempts: &[Command]) {
     shop.shard.read_ahead(attempts.iter().map(|command| (command, None)));
     for attempt in attempts.iter().filter_map(Command::attempt) {
         let refused = matches!(shop.shard.consider(attempt, false), Err(Refusal::SoldOut { .. }));
-        assert!(refused, "everything is sold");
+        assert!(refused, "the product should be sold out");
     }
 }

@@ -1,20 +1,20 @@
-//! What does a reserve cost, and how does that change with the number of live holds?
+//! Measures the cost of a reservation as the number of live holds grows.
 //!
-//! A shard with 10^3, 10^5 and 10^7 live holds applies batches of a thousand attempts: of buyers who are new or were
-//! here before, with an idempotency key or without. What a round adds is a twentieth of the holds at most, but at 10^3,
-//! where it is one batch. Then the same for somebody outside who is told of all events: what keeping these costs.
+//! A shard with 10^3, 10^5 or 10^7 live holds applies batches of 1,000 attempts from new or known buyers,
+//! with and without idempotency keys. A round adds at most 5% to the holds, except at 10^3, where it adds one
+//! batch. The last two cases measure the cost of retaining events for an outbox consumer.
 
 mod harness;
 
 use engine::Span;
 use harness::{BATCH, Buyers, Options, ROUNDS, Report, Shop, Spent};
 
-/// The product's.
+/// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const DAY: Span = Span::from_secs(86_400);
-/// To fill a shard with more than that takes too long to do it for each round anew.
+/// The largest shard that is rebuilt for every round. Larger ones take too long to fill.
 const REFILLED_MAX: u64 = 100_000;
 
 fn main() {
@@ -56,7 +56,7 @@ fn main() {
     }
 }
 
-/// A shop with so many live holds: the one that there is, if it is large.
+/// Returns a shop with `live` holds. Large shops are reused.
 fn refilled(shop: &mut Option<Shop>, live: u64) -> &mut Shop {
     if live <= REFILLED_MAX {
         *shop = None;
@@ -68,7 +68,7 @@ fn refilled(shop: &mut Option<Shop>, live: u64) -> &mut Shop {
     })
 }
 
-/// A batch, made just before it is applied, as a decoder does.
+/// Times one batch. The batch is built just before, so it is as warm in the cache as a decoded one.
 fn one(shop: &mut Shop, buyers: Buyers, keyed: bool) -> Spent {
     shop.now.0 += 1;
     let batch = shop.attempts(BATCH, buyers, keyed);

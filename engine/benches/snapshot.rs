@@ -1,14 +1,16 @@
-//! How long does a capture stop a shard, what do the writes after it cost, and how fast is a snapshot made and loaded?
+//! Measures how long a snapshot pauses a shard, the cost of writes while it is held, and encoding and loading
+//! speed.
 //!
-//! At 10^6 and 10^7 live holds. Capturing copies a pointer for each group of pages; after it each page that changes is
-//! copied once, and its group's pointers, as long as the capture lives. Encoding is measured alone, on this thread.
+//! Runs with 10^6 and 10^7 live holds. Taking a snapshot copies one pointer per page group. While the
+//! snapshot is alive, the first write to a page copies the page and its group's pointers. Encoding is
+//! measured on this thread, with no concurrent writes.
 
 mod harness;
 
 use engine::{Loader, Span};
 use harness::{BATCH, Buyers, Options, ROUNDS, Report, SHARD, Shop, Spent};
 
-/// The product's.
+/// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -32,15 +34,15 @@ fn main() {
             slowest = slowest.max(most);
             drop(capture);
         }
-        report.once(&format!("capture of {live}"), Spent::median(&pauses));
-        report.each(&format!("reserve without a capture, {live}"), Spent::median(&alone), WRITES * BATCH);
-        report.each(&format!("reserve under a capture, {live}"), Spent::median(&under), WRITES * BATCH);
-        report.once(&format!("slowest batch under a capture, {live}"), slowest);
+        report.once(&format!("snapshot of {live}"), Spent::median(&pauses));
+        report.each(&format!("reserve without a snapshot, {live}"), Spent::median(&alone), WRITES * BATCH);
+        report.each(&format!("reserve during a snapshot, {live}"), Spent::median(&under), WRITES * BATCH);
+        report.once(&format!("slowest batch during a snapshot, {live}"), slowest);
         encode_and_load(&report, shop, live);
     }
 }
 
-/// Some batches of buyers from all over: what they cost together, and the most expensive one.
+/// Applies batches from random known buyers. Returns the total time and the time of the slowest batch.
 fn writes(shop: &mut Shop, live: u64) -> (Spent, Spent) {
     let one = |_| {
         shop.now.0 += 1;
@@ -59,9 +61,9 @@ fn encode_and_load(report: &Report, shop: Shop, live: u64) {
     rate(report, &format!("encode {live}"), encoding, bytes);
     let mut loader = Loader::new(SHARD);
     let (feeding, ()) = Spent::on(|| {
-        chunks.iter().for_each(|chunk| loader.feed(chunk).expect("it was written just now"));
+        chunks.iter().for_each(|chunk| loader.feed(chunk).expect("a fresh snapshot should load"));
     });
-    let (finishing, loaded) = Spent::on(|| loader.finish().expect("it was written just now"));
+    let (finishing, loaded) = Spent::on(|| loader.finish().expect("a fresh snapshot should load"));
     assert_eq!(loaded.hash(), hash);
     rate(report, &format!("load {live}"), feeding + finishing, bytes);
     report.once(&format!("of which after the last chunk {live}"), finishing);

@@ -1,4 +1,5 @@
-//! Bounds that take many commands to reach: remembered answers per buyer and for operators, products per shard.
+//! Limits that take many commands to reach: idempotency keys per buyer and for operators, and products per
+//! shard.
 
 use engine::command::{AdjustStock, Cancel, Confirm, Found, PutProduct, Reserve};
 use engine::{
@@ -105,33 +106,37 @@ fn a_buyers_answers_are_remembered_up_to_the_bound_and_none_is_forgotten_early()
     }
     let full = Outcome::Refused(Refusal::TooManyKeys);
     assert_eq!(shop.send(Some(9_000), reserve("alice", 9_000, 1)), full);
-    assert_eq!(shop.send(Some(9_000), reserve("alice", 9_000, 0)), full, "it comes before an invalid field");
-    assert_eq!(shop.send(Some(0), reserve("alice", 9_000, 2)), full, "it comes before a key that is reused");
-    let Command::Reserve(another) = reserve("alice", 9_000, 1) else { panic!("it reserves") };
+    assert_eq!(
+        shop.send(Some(9_000), reserve("alice", 9_000, 0)),
+        full,
+        "takes precedence over an invalid field"
+    );
+    assert_eq!(shop.send(Some(0), reserve("alice", 9_000, 2)), full, "takes precedence over a reused key");
+    let Command::Reserve(another) = reserve("alice", 9_000, 1) else { panic!("expected a Reserve command") };
     let considered = |has_key| shop.shard.consider(&another, has_key).map(|room| room.available);
     assert_eq!(
         (considered(true), considered(false)),
         (Err(Refusal::TooManyKeys), Ok(1_000)),
-        "as apply does"
+        "the leader's check should agree with apply"
     );
     let first = Done::Reserved(ReservationId::new(ShardId(0), 0, 0));
     assert_eq!(shop.send(Some(0), reserve("alice", 9_000, 1)), Outcome::Replayed(first));
 
-    // Without a key, as another buyer and as an operator everything is as before.
+    // The limit does not affect requests without a key, other buyers or operators.
     assert!(matches!(shop.send(None, reserve("alice", 9_000, 1)), Outcome::Done(_)));
-    // A hold can be ended whatever is remembered, and doing so again comes to the same.
+    // A hold can be cancelled even at the limit, and repeating the cancellation has the same result.
     assert!(matches!(shop.send(Some(9_010), cancel(9_000)), Outcome::Done(_)));
-    assert!(matches!(shop.send(Some(9_010), cancel(9_000)), Outcome::Done(_)), "done, and not remembered");
+    assert!(matches!(shop.send(Some(9_010), cancel(9_000)), Outcome::Done(_)), "executed but not recorded");
     assert!(matches!(shop.send(Some(9_001), reserve("bob", 9_001, 1)), Outcome::Done(_)));
     assert!(matches!(shop.send(Some(9_002), adjust(1)), Outcome::Done(_)));
 
-    // The oldest two go after a day, and make room for two.
+    // The two oldest records expire after a day, which frees two keys.
     shop.now = START.after(limits::RETENTION);
     assert!(matches!(shop.send(Some(9_003), reserve("alice", 9_003, 1)), Outcome::Done(_)));
     assert!(matches!(shop.send(Some(9_004), cancel(9_003)), Outcome::Done(_)));
     assert_eq!(shop.send(Some(9_005), reserve("alice", 9_005, 1)), full);
 
-    // What is confirmed is paid for already.
+    // A confirmation is accepted at the limit because the buyer has already paid.
     assert!(matches!(shop.send(None, reserve("alice", 9_006, 1)), Outcome::Done(_)));
     assert!(matches!(shop.send(Some(9_011), confirm(9_006)), Outcome::Done(_)));
     assert!(matches!(shop.send(Some(9_011), confirm(9_006)), Outcome::Done(_)));
@@ -166,13 +171,13 @@ fn no_time_is_too_late_for_deadlines() {
     let mut shop = Shop::new();
     shop.now = LogTime::NEVER;
     assert!(matches!(shop.send(Some(1), reserve("alice", 1, 1)), Outcome::Done(_)));
-    let end = shop.shard.next_deadline().expect("the hold ends");
+    let end = shop.shard.next_deadline().expect("the hold has a deadline");
     assert!(end > shop.shard.now() && end < LogTime::NEVER);
     assert!(matches!(shop.send(Some(2), cancel(1)), Outcome::Done(_)));
     assert_eq!(shop.shard.next_deadline(), None);
 }
 
-/// From many buyers on is read ahead for the commands of a batch: it must change nothing, whatever they are about.
+/// With many buyers, a batch prefetches state for its commands. That must not change any outcome.
 #[test]
 fn a_crowd_is_served_alike_in_one_batch_and_one_by_one() {
     const CROWD: u32 = 20_000;

@@ -1,7 +1,7 @@
-//! Any bytes given to the decoders: an error or a value, never a panic, never memory beyond the input's order of size.
+//! Checks that the decoders never panic on arbitrary input, and that their memory use is linear in its size.
 //!
-//! Runs what the fuzz targets in `engine/fuzz` run, over damaged samples and over noise. A failure names its seed;
-//! `FUZZ_SEED` starts there, and `FUZZ_CASES` asks for more than the usual number.
+//! Runs the fuzz targets of `engine/fuzz` on mutated samples and random bytes. A failure prints its seed.
+//! `FUZZ_SEED` sets the first seed, and `FUZZ_CASES` the number of cases.
 
 #[path = "../fuzz/entry.rs"]
 mod entry;
@@ -18,11 +18,11 @@ use engine::{
     Batch, Command, Details, Extension, LogTime, Metadata, Outcome, ProductId, Proposal, RULES, Shard, codec,
 };
 
-/// How many bytes a decoder may have in use at once for each byte that it was given: see `codec::decode`.
+/// A decoder's peak memory allowance per input byte. See `codec::decode`.
 const BYTES_FOR_EACH: usize = 128;
-/// What it may have for any input at all.
+/// The fixed allowance for any input.
 const BYTES_FOR_NONE: usize = 32 * 1_024;
-/// What a loader may have besides: an empty shard's indexes, and the first chunks of its arrays.
+/// The loader's extra allowance, for an empty shard's indexes and the first chunks of its arrays.
 const BYTES_FOR_SHARD: usize = 512 * 1_024;
 
 #[test]
@@ -45,8 +45,8 @@ fn any_bytes_are_an_error_or_a_snapshot() {
     });
 }
 
-/// The limits on what a decoder claims must let through what is ours, also where it takes most for its bytes: commands of
-/// a few bytes, as many as just fit below each limit's longest input.
+/// The decoder's allocation limits must accept valid input even in the worst case: the smallest commands, in
+/// batches just below and above each limit's maximum input length.
 #[test]
 fn batches_of_the_smallest_commands_decode_at_any_length() {
     let smallest = Proposal { not_after: LogTime(0), ..Proposal::of(Command::ResumeProduct(product())) };
@@ -64,27 +64,29 @@ fn product() -> ProductId {
     "x".parse().expect("a product")
 }
 
-/// Damages samples, tries the results, and expects some to be values and some not.
+/// Runs `decodes` on mutated samples. Asserts that it never panics and rejects at least one input.
 fn run(samples: &[Vec<u8>], is_value: impl Fn(&[u8]) -> bool) {
-    samples.iter().for_each(|sample| assert!(is_value(sample), "a sample is a value"));
+    samples.iter().for_each(|sample| assert!(is_value(sample), "unmodified samples should decode"));
     let (first, cases) = (number("FUZZ_SEED", 1), number("FUZZ_CASES", 30_000));
     let mut errors = 0;
     for seed in first..first + cases {
         let mut random = Random(seed);
         let bytes = random.input(samples);
         let value = catch_unwind(AssertUnwindSafe(|| is_value(&bytes)));
-        let Ok(value) = value else { panic!("FUZZ_SEED={seed} FUZZ_CASES=1 shows it: {bytes:02x?}") };
+        let Ok(value) = value else {
+            panic!("reproduce with FUZZ_SEED={seed} FUZZ_CASES=1; input: {bytes:02x?}")
+        };
         errors += u64::from(!value);
     }
-    assert!(errors > 0, "no input was damaged");
+    assert!(errors > 0, "no input was rejected");
 }
 
-/// Does `decode` within the bound on memory, `besides` what any decoder may have.
+/// Runs `decode` and asserts that its peak memory stays within the common allowance plus `extra`.
 fn bounded<T>(bytes: &[u8], besides: usize, decode: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
     let mut value = None;
     let used = measure(|| value = decode(bytes)).bytes_max;
     let most = (besides + BYTES_FOR_NONE + BYTES_FOR_EACH * bytes.len()) as u64;
-    assert!(used <= most, "{} bytes made the decoder use {used}", bytes.len());
+    assert!(used <= most, "decoding {} bytes allocated {used} bytes", bytes.len());
     value
 }
 
@@ -93,7 +95,8 @@ fn number(variable: &str, default: u64) -> u64 {
     text.map_or(default, |text| text.parse().expect("a number"))
 }
 
-/// Each command as it is and alone in a batch, and all of them in one.
+/// Returns encoded samples: each command alone and in its own batch, an empty batch, and a batch of all
+/// commands.
 fn batches() -> Vec<Vec<u8>> {
     let batch =
         |proposals| codec::encode(&Batch { now: LogTime(1_795_737_600_000), rules: RULES, proposals });
@@ -157,7 +160,7 @@ fn catalog_shard() -> Shard {
     shard
 }
 
-/// Numbers by splitmix64.
+/// A splitmix64 random number generator.
 struct Random(u64);
 
 impl Random {
@@ -169,7 +172,7 @@ impl Random {
     }
 
     fn byte(&mut self) -> u8 {
-        /// Lengths of a few bytes, markers of longer numbers, and what borders on them.
+        /// Small lengths, varint markers and their boundary values.
         const INTERESTING: [u8; 10] = [0, 1, 2, 127, 128, 250, 251, 252, 253, 255];
         if self.below(2) == 0 {
             INTERESTING[self.below(10)]
@@ -178,7 +181,7 @@ impl Random {
         }
     }
 
-    /// Noise now and then, mostly a sample that was damaged a few times.
+    /// Returns a sample with a few mutations or, one time in eight, random bytes.
     fn input(&mut self, samples: &[Vec<u8>]) -> Vec<u8> {
         if self.below(8) == 0 {
             return (0..self.below(300)).map(|_| self.byte()).collect();

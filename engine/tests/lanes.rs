@@ -1,6 +1,8 @@
-//! Stock on several lanes, checked exhaustively: in a small world every order of every step is tried, with answers that
-//! are lost and drivers that die. Units are conserved and never sold twice at any moment, and whoever is told that all
-//! is sold out can be shown a moment when it was. From every moment there is a way to an end.
+//! Exhaustive model checking of stock split across lanes.
+//!
+//! Explores every interleaving of a small configuration, including lost responses and rebalancer crashes. In
+//! every state, units are conserved and not oversold, and a final state is reachable. A buyer is refused as
+//! sold out only if too few units were available at some instant during the request.
 
 #[path = "lanes/explore.rs"]
 mod explore;
@@ -18,8 +20,8 @@ fn gives_back(home: u16, quantity: u32) -> Plan {
     Plan { home, quantity, cancels: true }
 }
 
-/// A unit is given back here just before one is taken there: two looks at all lanes can both see none, and there was
-/// never a moment without one.
+/// A unit is released on one lane just before one is reserved on another. Two scans of all lanes can then
+/// both see no units, although one was available at all times.
 #[test]
 fn units_that_move_behind_the_back_of_who_looks_are_no_sell_out() {
     let buyers = vec![gives_back(1, 1), wants(0, 1), wants(1, 1)];
@@ -48,7 +50,7 @@ fn units_are_gathered_from_several_lanes() {
     found.shows(2, 2);
 }
 
-/// With nobody else about, whoever looks comes to an end soon.
+/// Without contention, a rebalancer finishes in a bounded number of steps.
 #[test]
 fn a_look_alone_takes_few_steps() {
     for lanes in [2, 3, 8, 64] {
@@ -56,9 +58,10 @@ fn a_look_alone_takes_few_steps() {
             let buyers = vec![wants(0, u32::from(lanes))];
             let found = explore(&Setting { stock, lanes, buyers, losses: 0, deaths: 0, transfers: 64 });
             assert_eq!((found.ends, found.most_granted), (1, granted), "{found:?}");
-            // Each transfer reads all lanes and takes three proposals; the rest are the first look and the last.
+            // Each transfer reads all lanes and makes three proposals. The remainder covers the first and
+            // last scans.
             let most = (usize::from(lanes) + 3) * usize::from(lanes) + 3 * usize::from(lanes) + 8;
-            assert!(found.moments <= most, "{} moments for {lanes} lanes", found.moments);
+            assert!(found.moments <= most, "{} states for {lanes} lanes", found.moments);
         }
     }
 }

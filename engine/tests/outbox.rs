@@ -1,4 +1,4 @@
-//! The outbox against a model of it: all events that there ever were, and a number for each consumer.
+//! Checks the outbox against a model that keeps every event and one cursor per consumer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use proptest::prelude::*;
 const SHARD: ShardId = ShardId(3);
 const NOW: LogTime = LogTime(1_795_737_600_000);
 
-/// A shard, and what must be told of it.
+/// A shard and the model of its outbox.
 struct World {
     shard: Shard,
     all: Vec<Event>,
@@ -22,10 +22,10 @@ struct World {
 
 #[derive(Clone, Debug)]
 enum Deed {
-    /// So many events come about.
+    /// Produces this many events.
     Adjust(u8),
     Subscribe(u8),
-    /// A consumer takes in so many of a hundred of what it is told.
+    /// Acknowledges this percentage of a consumer's pending events.
     Acknowledge(u8, u64),
     Unsubscribe(u8),
     Reload,
@@ -76,8 +76,11 @@ impl World {
 
     fn reload(&mut self) {
         let mut loader = Loader::new(SHARD);
-        self.shard.capture().chunks().for_each(|chunk| loader.feed(&chunk).expect("a chunk of a snapshot"));
-        let loaded = loader.finish().expect("a whole snapshot");
+        self.shard
+            .capture()
+            .chunks()
+            .for_each(|chunk| loader.feed(&chunk).expect("a fresh snapshot should load"));
+        let loaded = loader.finish().expect("a fresh snapshot should load");
         assert_eq!(loaded.hash(), self.shard.hash());
         self.shard = loaded;
     }
@@ -156,7 +159,7 @@ fn deed() -> impl Strategy<Value = Deed> {
 }
 
 proptest! {
-    /// Every consumer is told of every event since it came, once acknowledged never again, and across snapshots.
+    /// A consumer receives every event since it subscribed until it acknowledges it, also across snapshots.
     #[test]
     fn consumers_are_told_of_everything_until_they_acknowledge_it(deeds in prop::collection::vec(deed(), 1..60)) {
         let mut world = World::new();
@@ -167,7 +170,7 @@ proptest! {
     }
 }
 
-/// Whoever takes in nothing is told so, and starts again from the state; others are not held up by it.
+/// A consumer that never acknowledges gets an error and must resynchronize. Other consumers are unaffected.
 #[test]
 fn a_consumer_that_falls_behind_what_is_kept_starts_again() {
     let mut world = World::new();
@@ -178,7 +181,7 @@ fn a_consumer_that_falls_behind_what_is_kept_starts_again() {
         world.apply((0..4_000).map(|_| adjust()).collect());
         world.does(&Deed::Acknowledge(1, 100));
     }
-    // An event takes some hundred bytes here, and as many as fit were kept.
+    // The outbox filled up to its byte limit, at about 100 bytes per event.
     let events = world.all.len();
     assert!((OUTBOX_BYTES_MAX / 200..OUTBOX_BYTES_MAX / 50).contains(&events), "{events}");
     let (kept, readable) = (world.shard.kept_behind(), world.shard.readable_behind());
@@ -189,12 +192,12 @@ fn a_consumer_that_falls_behind_what_is_kept_starts_again() {
     assert_eq!(world.shard.untold(&consumer(0), 1), Err(NotTold::Behind));
     let newest = world.shard.event_sequence();
     world.apply(vec![acknowledge(0, newest), adjust()]);
-    let told = world.shard.untold(&consumer(0), 9).expect("it is not behind any more");
+    let told = world.shard.untold(&consumer(0), 9).expect("the consumer has caught up");
     assert_eq!(told.iter().map(|event| event.sequence).collect::<Vec<_>>(), [newest + 1]);
     assert_eq!(world.shard.hash(), world.shard.recomputed_hash());
 }
 
-/// The same at every node, and another's if a backup was restored and the shard counts on from there.
+/// An event's id is the same on every node, but differs if a restored backup reuses its sequence number.
 #[test]
 fn an_event_has_an_id_of_its_own() {
     let mut world = World::new();

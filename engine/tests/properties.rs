@@ -1,7 +1,7 @@
-//! Any commands at any times: what must hold whatever happens.
+//! Property tests over random commands at random times.
 //!
-//! Failures print the shortest sequence found and keep its seed in `property/regressions.txt`. `PROPTEST_CASES` asks for
-//! more cases than the usual ones.
+//! A failure prints the shrunk sequence and saves its seed in `property/regressions.txt`. Set
+//! `PROPTEST_CASES` to run more cases.
 
 mod property;
 
@@ -23,9 +23,9 @@ fn config() -> ProptestConfig {
 proptest! {
     #![proptest_config(config())]
 
-    /// One replica applies what comes at one time as one batch, another command by command; a third is loaded from a
-    /// snapshot now and then, and a fourth has nobody who wants to know the facts. They agree on every outcome, every event
-    /// and every hash, the books always add up, and lists that are renewed now and then have what there is.
+    /// Four replicas apply the same commands: in batches, one by one, with occasional snapshot reloads, and
+    /// without collecting events. They must agree on outcomes, events and hashes. The stock must add up, and
+    /// the incrementally updated lists must match the state.
     #[test]
     fn replicas_agree_and_books_add_up(turns in turns(80)) {
         let (mut whole, mut single, mut loaded) = (Replica::new(), Replica::new(), Replica::new());
@@ -55,7 +55,7 @@ proptest! {
         lists.check(loaded.shard())?;
     }
 
-    /// What the leader is told of an attempt before it proposes it is what comes of it.
+    /// The leader's check before proposing an attempt predicts the outcome of applying it.
     #[test]
     fn admission_knows_what_apply_will_do(turns in turns(80)) {
         let mut replica = Replica::new();
@@ -74,7 +74,7 @@ proptest! {
         }
     }
 
-    /// A key's answer is the one that was given first, for a day, whatever happened since.
+    /// For a day, a retry with the same key returns the first response, regardless of later changes.
     #[test]
     fn a_retry_is_told_what_was_told_first(turns in turns(80)) {
         let mut replica = Replica::new();
@@ -90,9 +90,9 @@ proptest! {
         }
     }
 
-    /// Whatever luck payments have, however many reports are lost, late or doubled, and however far one of two actors is
-    /// behind: units are never sold twice, and once the provider answers, every saga ends with nobody having paid for
-    /// nothing.
+    /// Payments fail at random, reports are lost, delayed or duplicated, and a stale executor runs old tasks.
+    /// Units are still never oversold. Once the provider recovers, every saga finishes and no buyer is
+    /// charged without an order.
     #[test]
     fn every_saga_ends_and_the_money_is_where_the_books_say(deeds in deeds(250)) {
         let mut shop = Shop::new();
@@ -106,14 +106,14 @@ proptest! {
     }
 }
 
-/// The property above would hold in a shop that sells nothing.
+/// Guards against the saga property passing vacuously because no order is ever created.
 #[test]
 fn the_shop_of_the_properties_sells_something() {
     use proptest::strategy::{Strategy, ValueTree};
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     let orders = (0..50).map(|_| {
         let mut shop = Shop::new();
-        let deeds = deeds(250).new_tree(&mut runner).expect("the strategy gives deeds").current();
+        let deeds = deeds(250).new_tree(&mut runner).expect("the strategy generates a sequence").current();
         deeds.iter().for_each(|deed| shop.does(deed));
         shop.orders()
     });

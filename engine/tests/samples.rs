@@ -1,8 +1,8 @@
-//! Bytes that were written once must be readable for ever: samples of every format, kept as hexadecimal lines.
+//! Format compatibility: samples of every released encoding, stored as hex lines, must stay readable.
 //!
-//! A sample is never written anew. A change of layout takes a new format byte in `engine::codec` and a new sample beside
-//! the old ones; `WRITE_SAMPLES=1` writes those that are not there yet. The samples hold the state hash still as well,
-//! for a snapshot carries it.
+//! Never regenerate a sample. A layout change needs a new format byte in `engine::codec` and a new sample
+//! next to the old ones; `WRITE_SAMPLES=1` writes missing samples. Snapshots include the state hash, so the
+//! samples pin that too.
 
 mod sample;
 
@@ -31,7 +31,7 @@ fn a_batch_with_payments_of_format_1_is_readable() {
 fn a_snapshot_of_format_1_is_readable() {
     let kept = kept("snapshot-1.hex", || chunks(&shard()));
     assert_eq!(load(&kept).hash(), shard().hash());
-    assert_eq!(kept, chunks(&shard()), "without payments by the provider it is written as it was");
+    assert_eq!(kept, chunks(&shard()), "the encoding without provider payments must not change");
 }
 
 #[test]
@@ -44,17 +44,17 @@ fn a_snapshot_with_payments_of_format_1_is_readable() {
 
 fn load(chunks: &[Vec<u8>]) -> Shard {
     let mut loader = Loader::new(SHARD);
-    chunks.iter().for_each(|chunk| loader.feed(chunk).expect("it was written by us"));
-    loader.finish().expect("it was written by us")
+    chunks.iter().for_each(|chunk| loader.feed(chunk).expect("the sample should load"));
+    loader.finish().expect("the sample should load")
 }
 
 fn kept(name: &str, make: impl FnOnce() -> Vec<Vec<u8>>) -> Vec<Vec<u8>> {
     let path = path(name);
     if !path.exists() && std::env::var_os("WRITE_SAMPLES").is_some() {
         let lines = make().iter().map(|bytes| hex(bytes)).collect::<String>();
-        std::fs::write(&path, lines).expect("the sample can be written");
+        std::fs::write(&path, lines).expect("failed to write the sample");
     }
-    let text = std::fs::read_to_string(&path).expect("the sample is there");
+    let text = std::fs::read_to_string(&path).expect("failed to read the sample");
     text.lines().map(unhex).collect()
 }
 

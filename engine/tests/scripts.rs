@@ -1,7 +1,7 @@
-//! Golden scripts: what happens in a shop, step by step, with what comes of it below each step.
+//! Golden scripts: sequences of commands, each followed by its expected output.
 //!
-//! `scripts/README.md` tells how to read and write them. After a change that was meant,
-//! `UPDATE_SCRIPTS=1 cargo test -p engine --test scripts` writes them anew; the diff is reviewed as text.
+//! `scripts/README.md` describes the syntax. After an intended change, regenerate the output with
+//! `UPDATE_SCRIPTS=1 cargo test -p engine --test scripts` and review the diff.
 
 mod script;
 
@@ -14,33 +14,38 @@ fn every_script_comes_out_as_written() {
     let update = std::env::var_os("UPDATE_SCRIPTS").is_some();
     let mut wrong = Vec::new();
     for path in paths() {
-        let text = std::fs::read_to_string(&path).expect("the script can be read");
+        let text = std::fs::read_to_string(&path).expect("failed to read the script");
         let result = script::run(&path, &text, World::new());
         if result == text {
             continue;
         }
         if update {
-            std::fs::write(&path, result).expect("the script can be written");
+            std::fs::write(&path, result).expect("failed to write the script");
         } else {
             wrong.push(format!("{}\n{}", path.display(), script::difference(&text, &result)));
         }
     }
-    assert!(wrong.is_empty(), "{} scripts came out otherwise:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(
+        wrong.is_empty(),
+        "{} scripts differ from their expected output:\n{}",
+        wrong.len(),
+        wrong.join("\n")
+    );
 }
 
-/// A shard that is loaded from its own snapshot before every step must not be told apart from one that was not.
+/// Reloading the shard from its own snapshot before every step must not change the output.
 #[test]
 fn every_script_comes_out_the_same_when_the_shard_is_loaded_before_every_step() {
     for path in paths() {
-        let text = std::fs::read_to_string(&path).expect("the script can be read");
+        let text = std::fs::read_to_string(&path).expect("failed to read the script");
         let plain = script::run(&path, &text, World::new());
         let reloaded = script::run(&path, &text, World::that_reloads());
         assert!(plain == reloaded, "{}\n{}", path.display(), script::difference(&plain, &reloaded));
     }
 }
 
-/// What a refusal begins with in a script. The two that take a hundred thousand products or a broken invariant are in
-/// `bounds.rs` and in the tests of `shard`.
+/// Prefixes of the refusals that the scripts must cover. The product limit and invariant violations are
+/// impractical to script, so `bounds.rs` and the unit tests of `shard` cover them.
 const REFUSALS: [&str; 54] = [
     "not ready",
     "too late",
@@ -100,8 +105,10 @@ const REFUSALS: [&str; 54] = [
 
 #[test]
 fn every_refusal_is_in_a_script() {
-    let texts: String =
-        paths().iter().map(|path| std::fs::read_to_string(path).expect("it can be read")).collect();
+    let texts: String = paths()
+        .iter()
+        .map(|path| std::fs::read_to_string(path).expect("failed to read the script"))
+        .collect();
     let missing = REFUSALS.iter().filter(|refusal| !texts.contains(&format!("refused: {refusal}")));
     let missing: Vec<&&str> = missing.collect();
     assert!(missing.is_empty(), "{missing:#?}");
@@ -109,14 +116,15 @@ fn every_refusal_is_in_a_script() {
 
 fn paths() -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
-    let folders = std::fs::read_dir(root).expect("the scripts are there").flatten().map(|entry| entry.path());
+    let folders =
+        std::fs::read_dir(root).expect("failed to list the scripts").flatten().map(|entry| entry.path());
     let mut paths = folders
         .filter(|path| path.is_dir())
-        .flat_map(|folder| std::fs::read_dir(folder).expect("a folder of scripts can be read").flatten())
+        .flat_map(|folder| std::fs::read_dir(folder).expect("failed to list a script directory").flatten())
         .map(|entry| entry.path())
         .filter(|path| path.extension().is_some_and(|extension| extension == "txt"))
         .collect::<Vec<_>>();
     paths.sort();
-    assert!(paths.len() > 10, "there are scripts");
+    assert!(paths.len() > 10, "too few scripts found");
     paths
 }

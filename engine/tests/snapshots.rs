@@ -1,4 +1,5 @@
-//! Snapshots that were damaged, cut, mixed up or made for others: an error or an equal state, never a panic.
+//! Loading a corrupt, truncated, reordered or foreign snapshot returns an error or an identical state, and
+//! never panics.
 
 mod sample;
 
@@ -27,7 +28,7 @@ fn without(chunks: &[Vec<u8>], place: usize) -> Vec<Vec<u8>> {
 #[test]
 fn what_was_written_is_read() {
     let shard = shard();
-    let loaded = load(&chunks(&shard)).expect("a snapshot of our own");
+    let loaded = load(&chunks(&shard)).expect("a fresh snapshot should load");
     assert_eq!(loaded.hash(), shard.hash());
     assert_eq!(loaded.recomputed_hash(), shard.hash());
     assert_eq!(loaded.event_sequence(), shard.event_sequence());
@@ -42,7 +43,7 @@ fn what_was_written_is_read() {
 
 #[test]
 fn a_loaded_shard_tells_of_all_open_sagas_once() {
-    let mut loaded = load(&chunks(&shard())).expect("a snapshot of our own");
+    let mut loaded = load(&chunks(&shard())).expect("a fresh snapshot should load");
     let changed = loaded.take_changed_tasks();
     let open = changed.into_iter().filter(|saga| !saga.tasks.is_empty()).collect::<Vec<_>>();
     assert_eq!(open, loaded.tasks(None).collect::<Vec<_>>());
@@ -64,7 +65,7 @@ fn views_on_lists_are_those_of_the_shard() {
 
 #[test]
 fn a_loaded_shard_tells_of_all_products_once() {
-    let mut loaded = load(&chunks(&shard())).expect("a snapshot of our own");
+    let mut loaded = load(&chunks(&shard())).expect("a fresh snapshot should load");
     let all = loaded.products().map(|view| view.id).collect::<Vec<_>>();
     let mut touched = loaded.touched().into_iter().map(|view| view.id).collect::<Vec<_>>();
     touched.sort();
@@ -89,7 +90,7 @@ fn a_flipped_bit_anywhere_is_an_error_or_changes_nothing() {
             }
         }
     }
-    assert_eq!(harmless, 0, "every bit of this sample matters");
+    assert_eq!(harmless, 0, "every bit flip in this sample should be detected");
 }
 
 #[test]
@@ -103,7 +104,7 @@ fn a_damaged_shard_that_was_refused_did_not_break_what_is_fed_later() {
                 if number == place {
                     chunk[at] = chunk[at].wrapping_add(0x5b);
                 }
-                // Errors are passed over on purpose: a careless caller must not make it panic.
+                // The loader must not panic even if the caller ignores its errors.
                 let _ = loader.feed(&chunk);
             }
             let _ = loader.finish();
@@ -118,7 +119,7 @@ fn a_cut_chunk_is_an_error() {
         for len in 0..chunk.len() {
             let mut damaged = chunks.clone();
             damaged[place].truncate(len);
-            assert!(load(&damaged).is_err(), "chunk {place} cut to {len} bytes");
+            assert!(load(&damaged).is_err(), "chunk {place} truncated to {len} bytes");
         }
     }
 }
@@ -166,8 +167,8 @@ fn a_snapshot_of_newer_rules_is_loaded_only_by_who_knows_them() {
         Err(Error::UnknownRules { found: 2, known: 1 })
     );
     let mut loader = Loader::new(SHARD).knowing(2);
-    chunks.iter().for_each(|chunk| loader.feed(chunk).expect("it knows them"));
-    assert_eq!(loader.finish().expect("a snapshot of our own").hash(), shard.hash());
+    chunks.iter().for_each(|chunk| loader.feed(chunk).expect("the loader supports rules version 2"));
+    assert_eq!(loader.finish().expect("a fresh snapshot should load").hash(), shard.hash());
 }
 
 #[test]
@@ -180,7 +181,7 @@ fn a_capture_does_not_see_what_happens_after_it() {
     shard.apply(&later, &mut Vec::new(), &mut Vec::new());
     assert_ne!(shard.hash(), before);
     assert_eq!((capture.hash(), capture.recomputed_hash()), (before, before));
-    let loaded = load(&capture.chunks().collect::<Vec<_>>()).expect("a snapshot of our own");
+    let loaded = load(&capture.chunks().collect::<Vec<_>>()).expect("a fresh snapshot should load");
     assert_eq!((loaded.hash(), loaded.event_sequence()), (before, sequence));
 }
 

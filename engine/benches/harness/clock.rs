@@ -1,10 +1,10 @@
-//! Time that went by, and time that this thread was given. On a shared machine only the second one means much.
+//! Wall time and thread CPU time. On a shared machine only CPU time is reliable.
 
 use std::ops::{Add, Div};
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// Nanoseconds that some work took.
+/// A measured duration in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Spent {
     pub(crate) cpu: u64,
@@ -12,7 +12,7 @@ pub(crate) struct Spent {
 }
 
 impl Spent {
-    /// Does the work, and measures it.
+    /// Runs `work` and returns its duration and result.
     pub(crate) fn on<T>(work: impl FnOnce() -> T) -> (Spent, T) {
         let (cpu, wall) = (nanos(ClockId::ThreadCPUTime), nanos(ClockId::Monotonic));
         let done = std::hint::black_box(work());
@@ -21,7 +21,7 @@ impl Spent {
         (spent, done)
     }
 
-    /// The medians of each clock alone.
+    /// Returns the median of each clock separately.
     pub(crate) fn median(all: &[Spent]) -> Spent {
         let median = |of: fn(&Spent) -> u64| {
             let mut sorted = all.iter().map(of).collect::<Vec<_>>();
@@ -31,7 +31,7 @@ impl Spent {
         Spent { cpu: median(|spent| spent.cpu), wall: median(|spent| spent.wall) }
     }
 
-    /// The most of each clock alone.
+    /// Returns the maximum of each clock separately.
     pub(crate) fn max(self, other: Spent) -> Spent {
         Spent { cpu: self.cpu.max(other.cpu), wall: self.wall.max(other.wall) }
     }

@@ -1,10 +1,10 @@
-//! What the benches share: options, clocks, a shop to apply batches to, and the lines they print.
+//! Shared benchmark code: options, timing, a shard fixture and output.
 //!
-//! Criterion repeats one closure from one state. Here every measurement changes the state that the next one finds, and
-//! what is asked is how that goes on: so each bench is a program of its own, which takes the median of five rounds. All but `footprint`, which counts
-//! what is allocated, use the product's allocator.
+//! Criterion repeats one closure from the same state, but here each measurement changes the state for the
+//! next, and that progression is what is measured. Each benchmark is therefore its own program and reports
+//! the median of five rounds. All use the server's allocator, except `footprint`, which counts allocations.
 
-#![allow(dead_code, unused_imports, reason = "each bench uses a part of it")]
+#![allow(dead_code, unused_imports, reason = "each benchmark uses only part of the harness")]
 
 mod clock;
 mod options;
@@ -16,7 +16,7 @@ pub(crate) use options::Options;
 pub(crate) use report::Report;
 pub(crate) use shop::{Buyers, SHARD, Shop};
 
-/// How often each thing is measured.
+/// The number of repetitions of each measurement.
 pub(crate) const ROUNDS: usize = 5;
-/// Commands in a batch, wherever the bench does not ask about another number.
+/// The default number of commands per batch.
 pub(crate) const BATCH: u64 = 1_000;

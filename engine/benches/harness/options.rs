@@ -1,24 +1,25 @@
-//! What a bench is told: `cargo bench -p engine --bench reserve -- --quick --json`.
+//! Command-line options, as in `cargo bench -p engine --bench reserve -- --quick --json`.
 
-/// The options that every bench takes.
+/// The options shared by all benchmarks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Options {
-    /// Everything a hundred times smaller: to see in seconds that it still runs.
+    /// Divides all sizes by 100, for a smoke test that runs in seconds.
     pub(crate) quick: bool,
-    /// One JSON object a line instead of text.
+    /// Prints one JSON object per line instead of text.
     pub(crate) json: bool,
 }
 
 impl Options {
-    /// From the command line. What is not known is passed over, for cargo adds options of its own. From now on memory is
-    /// made of small pages, as the server's is.
+    /// Parses the command line, ignoring unknown arguments because cargo adds its own. Also disables
+    /// transparent huge pages, as the server does.
     pub(crate) fn from_args() -> Options {
-        rustix::thread::disable_transparent_huge_pages(true).expect("the system makes small pages");
+        rustix::thread::disable_transparent_huge_pages(true)
+            .expect("failed to disable transparent huge pages");
         let has = |name: &str| std::env::args().any(|arg| arg == name);
         Options { quick: has("--quick"), json: has("--json") }
     }
 
-    /// `size`, or a hundredth of it.
+    /// Returns `size`, divided by 100 in quick mode.
     pub(crate) fn scaled(&self, size: u64) -> u64 {
         if self.quick { (size / 100).max(1) } else { size }
     }

@@ -1,9 +1,9 @@
-//! The lines that a bench prints: one for each case, with named figures.
+//! Benchmark output: one line of named figures per case.
 
 use super::clock::Spent;
 use super::options::Options;
 
-/// Prints the figures of one bench.
+/// The output writer of one benchmark.
 pub(crate) struct Report {
     bench: &'static str,
     options: Options,
@@ -14,21 +14,21 @@ impl Report {
         Report { bench, options }
     }
 
-    /// What one of many equal things costs, and how many fit into a second of CPU time.
+    /// Prints the time per item and the items per second of CPU time.
     pub(crate) fn each(&self, case: &str, spent: Spent, things: u64) {
         let of = |nanos: u64| nanos as f64 / things as f64;
         let rate = 1e9 / of(spent.cpu);
         self.figures(case, &[("ns_cpu", of(spent.cpu)), ("ns_wall", of(spent.wall)), ("per_s", rate)]);
     }
 
-    /// How long one thing took.
+    /// Prints the duration of a single operation.
     pub(crate) fn once(&self, case: &str, spent: Spent) {
         let millis = |nanos: u64| nanos as f64 / 1e6;
         self.figures(case, &[("ms_cpu", millis(spent.cpu)), ("ms_wall", millis(spent.wall))]);
     }
 
-    /// Any figures.
-    #[expect(clippy::print_stdout, reason = "a bench prints its figures")]
+    /// Prints arbitrary named figures.
+    #[expect(clippy::print_stdout, reason = "benchmarks print their results")]
     pub(crate) fn figures(&self, case: &str, figures: &[(&str, f64)]) {
         let figure = |&(name, value): &(&str, f64)| {
             let digits = if value < 1_000.0 { 2 } else { 0 };

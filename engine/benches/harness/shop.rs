@@ -1,4 +1,4 @@
-//! A shard with a few products, and batches of attempts at them.
+//! A shard fixture with a few products, and generators for batches of attempts.
 
 use engine::command::{Found, PutProduct, Reserve};
 use engine::{
@@ -12,16 +12,16 @@ pub(crate) const SHARD: ShardId = ShardId(3);
 const START: u64 = 1_795_737_600_000;
 const PRODUCTS: u64 = 8;
 
-/// Who attempts.
+/// The buyers that make the attempts.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Buyers {
-    /// Somebody new each time.
+    /// A new buyer for each attempt.
     New,
-    /// Anybody of those who have been here before, of whom there are so many.
+    /// A random choice among this many existing buyers.
     Known(u64),
 }
 
-/// A shard, what came of its last batch, and numbers for those to come.
+/// A shard, the results of its last batch, and the next reservation number.
 pub(crate) struct Shop {
     pub(crate) shard: Shard,
     pub(crate) now: LogTime,
@@ -32,12 +32,12 @@ pub(crate) struct Shop {
 }
 
 impl Shop {
-    /// A founded shard whose products are paid outside and held for `hold`, with all the stock that there can be.
+    /// Creates a shard whose products have the maximum stock, external payment and the given hold duration.
     pub(crate) fn new(hold: Span) -> Shop {
         Shop::with(limits::STOCK_MAX, hold, PaymentMode::External)
     }
 
-    /// The same with other products.
+    /// Creates a shard whose products have the given stock, hold duration and payment mode.
     pub(crate) fn with(stock: u64, hold: Span, payment: PaymentMode) -> Shop {
         let mut shop = Shop {
             shard: Shard::new(SHARD),
@@ -55,27 +55,27 @@ impl Shop {
         shop
     }
 
-    /// Somebody outside is told of all events from now on, and takes none in: they are kept.
+    /// Subscribes an outbox consumer that never acknowledges, so that events are retained.
     pub(crate) fn tell_outside(&mut self) {
         let batch = self.batch(vec![Proposal::of(Command::Subscribe(text("outside")))]);
         self.apply_all(&batch);
     }
 
-    /// The number of the next reservation.
+    /// Returns the number of the next reservation.
     pub(crate) fn next(&self) -> u64 {
         self.next
     }
 
     pub(crate) fn product(&self, number: u64) -> &ProductId {
-        &self.products[usize::try_from(number % PRODUCTS).expect("there are few products")]
+        &self.products[usize::try_from(number % PRODUCTS).expect("the product index fits in usize")]
     }
 
-    /// A batch of now.
+    /// Builds a batch at the current time.
     pub(crate) fn batch(&self, proposals: Vec<Proposal>) -> Batch {
         Batch { now: self.now, rules: INITIAL_RULES, proposals }
     }
 
-    /// The next `count` attempts, with or without an idempotency key each.
+    /// Builds a batch of the next `count` attempts, each with an idempotency key if `keyed`.
     pub(crate) fn attempts(&mut self, count: u64, buyers: Buyers, keyed: bool) -> Batch {
         let numbers = self.next..self.next + count;
         self.next = numbers.end;
@@ -89,7 +89,6 @@ impl Shop {
         self.batch(proposals.collect())
     }
 
-    /// Attempt `number`, of buyer `buyer`.
     pub(crate) fn attempt(&self, number: u64, buyer: u64) -> Command {
         Command::Reserve(Reserve {
             reservation: reservation(number),
@@ -103,7 +102,7 @@ impl Shop {
         })
     }
 
-    /// Applies `batch` and keeps what came of it until the next one.
+    /// Applies `batch` and keeps its outcomes and events until the next call.
     pub(crate) fn apply(&mut self, batch: &Batch) -> Spent {
         self.outcomes.clear();
         self.events.clear();
@@ -112,7 +111,7 @@ impl Shop {
         Spent::on(|| shard.apply(batch, outcomes, events)).0
     }
 
-    /// The same, and all of it must have been done.
+    /// Applies `batch` and asserts that every command was executed.
     pub(crate) fn apply_all(&mut self, batch: &Batch) -> Spent {
         let spent = self.apply(batch);
         let refused = self.outcomes.iter().find(|outcome| !matches!(outcome, Outcome::Done(_)));
@@ -120,8 +119,8 @@ impl Shop {
         spent
     }
 
-    /// New buyers hold a unit each until `live` attempts were made, a millisecond for each batch. Gives what the
-    /// slowest one took.
+    /// Reserves one unit per new buyer until `live` attempts have been made, advancing one millisecond per
+    /// batch. Returns the time of the slowest batch.
     pub(crate) fn fill(&mut self, live: u64, keyed: bool) -> Spent {
         let mut slowest = Spent::default();
         while self.next < live {
@@ -141,23 +140,23 @@ pub(crate) fn order(number: u64) -> OrderId {
     OrderId::new(SHARD, START, scatter(number))
 }
 
-/// A key of its own: what the gateway would make of scope and request.
+/// Returns a distinct idempotency fingerprint for each number.
 pub(crate) fn key(number: u64) -> Fingerprint {
     let half = scatter(number).to_le_bytes();
     let [a, b, c, d, e, f, g, h] = half;
     Fingerprint { scope: [a, b, c, d, e, f, g, h, h, g, f, e, d, c, b, a], request: [h; 16] }
 }
 
-/// A bounded text of any type.
+/// Parses any of the engine's bounded text types.
 pub(crate) fn text<T: std::str::FromStr>(text: &str) -> T {
-    text.parse().ok().expect("the benches write well-formed texts")
+    text.parse().ok().expect("benchmark text should be valid")
 }
 
 pub(crate) fn price(amount: u64) -> Money {
     Money { amount, currency: text("usd") }
 }
 
-/// A number without order, another for each: splitmix64's finalizer, which is a bijection.
+/// Maps a number to a unique pseudo-random one, using the splitmix64 finalizer (a bijection).
 pub(crate) fn scatter(number: u64) -> u64 {
     let a = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let b = (a ^ (a >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

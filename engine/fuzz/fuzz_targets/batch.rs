@@ -1,4 +1,4 @@
-//! Any bytes as a batch.
+//! Fuzzes decoding and applying batches.
 
 #![no_main]
 

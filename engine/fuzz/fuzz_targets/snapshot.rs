@@ -1,4 +1,4 @@
-//! Any bytes as the chunks of a snapshot.
+//! Fuzzes the snapshot loader.
 
 #![no_main]
 

@@ -1,23 +1,24 @@
-//! The explorer: every order of every move, from the beginning to every end.
+//! Depth-first search over all reachable states of a [`World`].
 
 use std::collections::BTreeMap;
 
 use super::world::{Move, Setting, World};
 
-/// What was found.
+/// Statistics of one exploration.
 #[derive(Debug, Default)]
 pub(crate) struct Found {
     pub(crate) moments: usize,
     pub(crate) ends: usize,
-    /// The most transfers on the way to one end.
+    /// The largest number of transfers in any final state.
     pub(crate) transfers: u64,
-    /// How many got their units and how many were refused, at the best end for buyers and at the worst.
+    /// The largest numbers of granted and of refused buyers, each over all final states.
     pub(crate) most_granted: usize,
     pub(crate) most_refused: usize,
 }
 
 impl Found {
-    /// Units moved, answers were lost in all ways, and at one end so many were granted, at one so many refused.
+    /// Asserts the maximum granted and refused counts, and that the search covered transfers and over 1,000
+    /// states.
     #[track_caller]
     pub(crate) fn shows(&self, most_granted: usize, most_refused: usize) {
         assert_eq!((self.most_granted, self.most_refused), (most_granted, most_refused), "{self:?}");
@@ -25,10 +26,11 @@ impl Found {
     }
 }
 
-/// Explores a setting whole.
+/// Explores every reachable state of a scenario.
 ///
 /// # Panics
-/// With the moves that lead there, if something does not hold, or if there is a moment from which no end can be reached.
+/// Panics if an invariant is violated or a state cannot reach a final state. The message lists the moves that
+/// lead there.
 pub(crate) fn explore(setting: &Setting) -> Found {
     let mut found = Found::default();
     let mut graph = Graph::default();
@@ -53,7 +55,7 @@ pub(crate) fn explore(setting: &Setting) -> Found {
         }
     }
     if let Some(stuck) = graph.stuck() {
-        panic!("there is no way to an end\nin {setting:?}\nafter {:?}", graph.way(stuck));
+        panic!("no final state is reachable\nin {setting:?}\nafter {:?}", graph.way(stuck));
     }
     found
 }
@@ -71,19 +73,18 @@ impl Found {
     }
 }
 
-/// The moments by number, and how they follow from each other.
+/// The state graph, with states numbered in order of discovery.
 #[derive(Default)]
 struct Graph {
     numbers: BTreeMap<String, usize>,
-    /// How each was first reached.
+    /// The state and move from which each state was first reached.
     first: Vec<Option<(usize, Move)>>,
-    /// From which others each is reached.
     before: Vec<Vec<usize>>,
     ends: Vec<usize>,
 }
 
 impl Graph {
-    /// The number of a moment that was just reached, and whether it is new.
+    /// Records a state and the edge to it. Returns the state's index and whether it is new.
     fn add(&mut self, key: String, from: Option<(usize, Move)>) -> (usize, bool) {
         let next = self.first.len();
         let at = *self.numbers.entry(key).or_insert(next);
@@ -95,7 +96,7 @@ impl Graph {
         (at, at == next)
     }
 
-    /// The moves that lead to a moment.
+    /// Returns the moves that lead to a state.
     fn way(&self, mut at: usize) -> Vec<Move> {
         let mut way = Vec::new();
         while let Some((before, one)) = self.first[at] {
@@ -106,7 +107,7 @@ impl Graph {
         way
     }
 
-    /// A moment from which no end can be reached.
+    /// Returns a state that cannot reach a final state, if there is one.
     fn stuck(&self) -> Option<usize> {
         let mut reaches = vec![false; self.first.len()];
         let mut open = self.ends.clone();

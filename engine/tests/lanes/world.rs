@@ -1,5 +1,5 @@
-//! A small world: the lanes of one product, each on a shard of its own, and a few buyers, some of whom look for units
-//! elsewhere. A move is one step of one of them; the explorer tries all moves in all orders.
+//! The system under exploration: the lanes of one product, each on its own shard, and a few buyers. A buyer
+//! whose home lane is empty runs a rebalancer. A move is one step of one buyer.
 
 use std::rc::Rc;
 
@@ -14,35 +14,36 @@ use engine::{
 const NOW: LogTime = LogTime(1_795_737_600_000);
 const PRODUCT: &str = "shoe";
 
-/// How many lanes and units there are, who comes, and what may go wrong.
+/// The stock, lanes, buyers and fault budget of one exploration.
 #[derive(Clone, Debug)]
 pub(crate) struct Setting {
     pub(crate) stock: u64,
     pub(crate) lanes: u16,
     pub(crate) buyers: Vec<Plan>,
-    /// How often an answer to a proposal is lost, in all.
+    /// The total number of proposal responses that may be lost.
     pub(crate) losses: u8,
-    /// How often whoever looks for units dies, and another begins anew.
+    /// The total number of times that a rebalancer may crash and restart.
     pub(crate) deaths: u8,
-    /// How many transfers are looked into on one way: those who look at the same time can take units from each other
-    /// without end.
+    /// The maximum number of transfers on one path. Concurrent rebalancers can take units from each other
+    /// forever.
     pub(crate) transfers: u64,
 }
 
-/// What a buyer wants.
+/// A buyer's request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Plan {
     pub(crate) home: u16,
     pub(crate) quantity: u32,
-    /// Whether the hold is given back.
+    /// Whether the buyer cancels the hold afterwards.
     pub(crate) cancels: bool,
 }
 
-/// Where a buyer is.
+/// A buyer's progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Stand {
     Comes,
-    /// Their lane was dry. The least that was available over all lanes at any moment since.
+    /// The home lane had too few units. `min_available` is the lowest total over all lanes at any instant
+    /// since.
     Seeks {
         seeker: Seeker,
         least: u64,
@@ -52,24 +53,24 @@ pub(crate) enum Stand {
     Refused,
 }
 
-/// One step of one of them.
+/// One step of the buyer with the given index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Move {
-    /// The buyer of this number does what is next.
+    /// The buyer takes its next step.
     Goes(usize),
-    /// The same, but the answer to the proposal is lost.
+    /// The buyer takes its next step, but the response to the proposal is lost.
     Unheard(usize),
-    /// Whoever looks for this buyer's units dies.
+    /// The buyer's rebalancer crashes and restarts.
     Dies(usize),
 }
 
-/// A moment of the world.
+/// One state of the system.
 #[derive(Clone)]
 pub(crate) struct World {
     setting: Rc<Setting>,
-    /// What was applied at each lane, from the beginning.
+    /// The commands applied at each lane.
     logs: Vec<Rc<Vec<Command>>>,
-    /// What follows from it: one view of each lane, of this moment, and the state hashes.
+    /// The current view and state hash of each lane, derived from `logs`.
     views: Vec<LaneView>,
     hashes: Vec<u64>,
     buyers: Vec<Stand>,
@@ -105,7 +106,7 @@ impl World {
         world
     }
 
-    /// What tells this moment from others.
+    /// Returns a key that identifies this state.
     pub(crate) fn key(&self) -> String {
         format!("{:?} {:?} {} {}", self.hashes, self.buyers, self.losses, self.deaths)
     }
@@ -135,10 +136,10 @@ impl World {
         moves
     }
 
-    /// Makes a move, and checks what must hold at every moment.
+    /// Applies a move and checks the invariants.
     ///
     /// # Errors
-    /// What does not hold.
+    /// Returns a description of the violated invariant.
     pub(crate) fn go(&mut self, one: Move) -> Result<(), String> {
         match one {
             Move::Goes(number) => self.step(number, true)?,
@@ -162,7 +163,7 @@ impl World {
         self.check()
     }
 
-    /// Whether everybody has come to an end.
+    /// Returns whether every buyer has been granted or refused.
     pub(crate) fn is_over(&self) -> bool {
         self.buyers.iter().all(|buyer| matches!(buyer, Stand::Holds | Stand::Gone | Stand::Refused))
     }
@@ -172,12 +173,12 @@ impl World {
         (count(Stand::Holds) + count(Stand::Gone), count(Stand::Refused))
     }
 
-    /// Whether nobody moves on only because enough transfers were looked into.
+    /// Returns whether the transfer limit is reached, which cuts the search short.
     pub(crate) fn is_cut(&self) -> bool {
         self.transfers() >= self.setting.transfers
     }
 
-    /// How many transfers were sent.
+    /// Returns the number of transfers sent.
     pub(crate) fn transfers(&self) -> u64 {
         self.views.iter().flat_map(|view| &view.neighbours).map(|neighbour| neighbour.sent).sum()
     }
@@ -208,7 +209,8 @@ impl World {
                 Next::SoldOut { available, .. } => {
                     if least >= u64::from(plan.quantity) {
                         return Err(format!(
-                            "buyer {number} is told that {available} are available: at least {least} always were"
+                            "buyer {number} was refused with {available} available, but at least {least} \
+                             were always available"
                         ));
                     }
                     self.buyers[number] = Stand::Refused;
@@ -232,11 +234,11 @@ impl World {
         self.buyers[number] = match self.apply(plan.home, Command::Reserve(reserve)) {
             Outcome::Done(_) => Stand::Holds,
             Outcome::Refused(Refusal::SoldOut { .. }) => {
-                // The attempt was under way just now, so this moment counts.
+                // The request is still in progress, so the current availability counts.
                 let least = available(&self.views);
                 Stand::Seeks { seeker: self.seeker(number), least }
             }
-            other => panic!("an attempt is granted or finds its lane dry: {other:?}"),
+            other => panic!("expected a hold or a sold-out refusal, got {other:?}"),
         };
     }
 
@@ -250,19 +252,19 @@ impl World {
         Rc::make_mut(&mut self.logs[at]).push(command);
         let (shard, outcomes) = replay(lane, &self.logs[at]);
         (self.views[at], self.hashes[at]) = (view(&shard), shard.hash());
-        let outcome = outcomes.into_iter().next_back().expect("one for each command");
+        let outcome = outcomes.into_iter().next_back().expect("one outcome per command");
         if matches!(outcome, Outcome::Refused(_)) {
-            // Nothing happened, so nothing needs to be remembered.
+            // A refused command has no effect, so it need not be replayed.
             Rc::make_mut(&mut self.logs[at]).pop();
         }
         outcome
     }
 
-    /// Units are conserved over the lanes, and never sold twice.
+    /// Checks that units are conserved across the lanes and not oversold.
     fn check(&self) -> Result<(), String> {
         let (all, stock) = (conserved(&self.views), self.setting.stock);
         if all != stock {
-            return Err(format!("{all} units of {stock}: {:#?}", self.views));
+            return Err(format!("lanes have {all} units, expected {stock}: {:#?}", self.views));
         }
         let holding = self.buyers.iter().zip(&self.setting.buyers);
         let held: u64 = holding
@@ -271,7 +273,9 @@ impl World {
             .sum();
         let by_lanes: u64 = self.views.iter().map(|view| view.stock.held).sum();
         if held != by_lanes || held > stock {
-            return Err(format!("{held} units are held of {stock}, by the lanes {by_lanes}"));
+            return Err(format!(
+                "buyers hold {held} of {stock} units, but the lanes count {by_lanes} as held"
+            ));
         }
         Ok(())
     }
@@ -301,7 +305,7 @@ fn reservation(number: usize) -> ReservationId {
 }
 
 fn view(shard: &Shard) -> LaneView {
-    shard.lane(&product()).expect("it is put")
+    shard.lane(&product()).expect("the lane exists")
 }
 
 fn replay(lane: u16, log: &[Command]) -> (Shard, Vec<Outcome>) {

@@ -1,4 +1,4 @@
-//! What must be the same in the model and in the engine.
+//! Compares the observable state of the model and the engine.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,10 @@ use engine::{
 use super::reference::Shop;
 use super::replicas::{Verdict, equal};
 
-/// How many of a buyer's live reservations a refusal names.
+/// The maximum number of live reservations listed in a refusal.
 const NAMED_MOST: usize = 20;
 
-/// How everything looked after the step before.
+/// The views after the previous step.
 #[derive(Default)]
 pub(crate) struct Seen {
     products: BTreeMap<ProductId, ProductView>,
@@ -23,33 +23,31 @@ pub(crate) struct Seen {
 }
 
 impl Seen {
-    /// Compares all there is, and whether what changed was told.
+    /// Compares all views and checks that changed reservations, orders and refunds produced events.
     pub(crate) fn compare(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> Verdict {
-        equal("the times", &shop.now, &shard.now())?;
+        equal("log time", &shop.now, &shard.now())?;
         let ends = shop.next_end().map(|(at, _)| at);
-        equal("the next deadlines", &ends.into_iter().chain(shop.windows()).min(), &shard.next_deadline())?;
+        equal("next deadline", &ends.into_iter().chain(shop.windows()).min(), &shard.next_deadline())?;
         self.products(shop, shard)?;
         self.reservations(shop, shard, events)?;
         self.orders(shop, shard, events)?;
         self.refunds(shop, shard, events)
     }
 
-    /// A stock's version grows with every change.
+    /// Compares the products and checks that every change increases the stock version.
     fn products(&mut self, shop: &Shop, shard: &Shard) -> Verdict {
         let views = shard.products().map(|view| (view.id.clone(), view)).collect::<BTreeMap<_, _>>();
-        equal(
-            "which products there are",
-            &shop.products.keys().collect(),
-            &views.keys().collect::<Vec<_>>(),
-        )?;
+        equal("product ids", &shop.products.keys().collect(), &views.keys().collect::<Vec<_>>())?;
         for (id, view) in &views {
             let expected = shop.product_view(id);
-            equal("the product", &expected, &without_version(view))?;
+            equal("product", &expected, &without_version(view))?;
             let Some(before) = self.products.get(id) else { continue };
             let is_newer = view.stock.version > before.stock.version;
             let has_changed = without_version(before) != expected;
             if view.stock.version < before.stock.version || (has_changed && !is_newer) {
-                return Err(format!("{id} changed, and its version went from {before:?} to {view:?}"));
+                return Err(format!(
+                    "the stock version of {id} did not increase: from {before:?} to {view:?}"
+                ));
             }
         }
         self.products = views;
@@ -61,18 +59,18 @@ impl Seen {
         let views = views.collect::<BTreeMap<_, _>>();
         for (&id, view) in &views {
             let query = Query::Reservation(id, None);
-            equal("the reservation", &Ok(Answer::Reservation(Box::new(view.clone()))), &shard.query(&query))?;
+            equal("reservation", &Ok(Answer::Reservation(Box::new(view.clone()))), &shard.query(&query))?;
             if self.reservations.get(&id) != Some(view) {
                 let mut told = events.iter().rev().filter_map(|event| match &event.fact {
                     Fact::Reservation(told) if told.id == id => Some(&**told),
                     _ => None,
                 });
-                equal("what was last told of a reservation", &Some(view), &told.next())?;
+                equal("last reservation event", &Some(view), &told.next())?;
             }
         }
         for &gone in self.reservations.keys().filter(|id| !views.contains_key(id)) {
             let answer = shard.query(&Query::Reservation(gone, None));
-            equal("a reservation that is forgotten", &Err(Refusal::NotFound), &answer)?;
+            equal("purged reservation", &Err(Refusal::NotFound), &answer)?;
         }
         self.reservations = views;
         Ok(())
@@ -82,7 +80,7 @@ impl Seen {
         for &id in shop.orders.keys() {
             let view = shop.order_view(id);
             let answer = shard.query(&Query::Order(id, Some(view.buyer.clone())));
-            equal("the order", &Ok(Answer::Order(Box::new(view.clone()))), &answer)?;
+            equal("order", &Ok(Answer::Order(Box::new(view.clone()))), &answer)?;
             // An order without its own SKU follows the product's, which is not an order event.
             let before =
                 self.orders.get(&id).map(|before| OrderView { sku: view.sku.clone(), ..before.clone() });
@@ -91,7 +89,7 @@ impl Seen {
                     Fact::Order(told) if told.id == id => Some(&**told),
                     _ => None,
                 });
-                equal("what was last told of an order", &Some(&view), &told.next())?;
+                equal("last order event", &Some(&view), &told.next())?;
                 self.orders.insert(id, view);
             }
         }
@@ -102,13 +100,13 @@ impl Seen {
         for &id in shop.refunds.keys() {
             let view = shop.refund_view(id);
             let answer = shard.query(&Query::Refund(id));
-            equal("the refund", &Ok(Answer::Refund(Box::new(view.clone()))), &answer)?;
+            equal("refund", &Ok(Answer::Refund(Box::new(view.clone()))), &answer)?;
             if self.refunds.get(&id) != Some(&view) {
                 let mut told = events.iter().rev().filter_map(|event| match &event.fact {
                     Fact::Refund(told) if told.id == id => Some(&**told),
                     _ => None,
                 });
-                equal("what was last told of a refund", &Some(&view), &told.next())?;
+                equal("last refund event", &Some(&view), &told.next())?;
                 self.refunds.insert(id, view);
             }
         }
@@ -116,7 +114,8 @@ impl Seen {
     }
 }
 
-/// An outcome without what the model does not know: a stock's version, and which twenty of more live reservations are named.
+/// Removes from an outcome the details that the model does not predict: the stock version, and the order and
+/// selection of the listed live reservations.
 pub(crate) fn outcome(is: &Outcome, expected: &Outcome) -> Outcome {
     match is {
         Outcome::Done(is) => Outcome::Done(done(is)),
@@ -136,7 +135,7 @@ pub(crate) fn outcome(is: &Outcome, expected: &Outcome) -> Outcome {
     }
 }
 
-/// The same of an answer.
+/// Removes the stock version from a response.
 pub(crate) fn answer(is: &Answer) -> Answer {
     match is {
         Answer::Product(product, created) => Answer::Product(Box::new(without_version(product)), *created),

@@ -1,18 +1,18 @@
-//! What every run must come past, or it says nothing.
+//! The situations that a full run must reach for its result to be meaningful.
 
 use super::tally::Tally;
 
-/// How often, at least.
+/// The minimum number of times that each situation must occur.
 const LEAST: u64 = 3;
 
-/// What each command comes to, but for a few things that a run meets hardly ever.
+/// The outcomes of each command, except a few that random runs rarely reach.
 const OUTCOMES: &[(&str, &str)] = &[
-    ("Found done", "Internal"),
-    ("Found refused", "NotReady, KeyReused"),
+    ("InitShard done", "Internal"),
+    ("InitShard refused", "NotReady, KeyReused"),
     ("ActivateRules done", "Internal"),
     ("ActivateRules refused", "TooLate, Invalid Rules"),
     ("PutProduct done", "Created, Product"),
-    ("PutProduct again", "Created, Product"),
+    ("PutProduct replayed", "Created, Product"),
     (
         "PutProduct refused",
         "NotReady, TooLate, Invalid ClosesAt, Invalid HoldSeconds, Invalid Lanes, Invalid MaxPerBuyer, \
@@ -20,87 +20,87 @@ const OUTCOMES: &[(&str, &str)] = &[
         Conflict Archived, Conflict Open",
     ),
     ("PauseProduct done", "Product"),
-    ("PauseProduct again", "Product"),
+    ("PauseProduct replayed", "Product"),
     ("PauseProduct refused", "NotReady, TooLate, NotFound, KeyReused, Conflict Archived"),
     ("ResumeProduct done", "Product"),
-    ("ResumeProduct again", "Product"),
+    ("ResumeProduct replayed", "Product"),
     ("ResumeProduct refused", "NotReady, TooLate, NotFound, KeyReused, Conflict Archived"),
     ("ArchiveProduct done", "Product"),
-    ("ArchiveProduct again", "Product"),
+    ("ArchiveProduct replayed", "Product"),
     ("ArchiveProduct refused", "NotFound, KeyReused"),
     ("AdjustStock done", "Adjusted"),
-    ("AdjustStock again", "Adjusted"),
+    ("AdjustStock replayed", "Adjusted"),
     (
         "AdjustStock refused",
         "NotReady, TooLate, Invalid Delta, NotFound, KeyReused, Conflict Archived, StockCommitted",
     ),
     ("SaveProduct done", "Created, Product"),
-    ("SaveProduct again", "Product"),
+    ("SaveProduct replayed", "Product"),
     ("SaveProduct refused", "NotReady, KeyReused, RevisionMismatch, Conflict Archived"),
     ("ChangeStatus done", "Product"),
     ("ChangeStatus refused", "NotReady, NotFound, RevisionMismatch"),
     ("ChangeGroup done", "Group"),
-    ("ChangeGroup again", "Group"),
+    ("ChangeGroup replayed", "Group"),
     ("ChangeGroup refused", "NotReady, Invalid ClosesAt, KeyReused"),
     ("ChangeStock done", "Adjusted"),
-    ("ChangeStock again", "Adjusted"),
+    ("ChangeStock replayed", "Adjusted"),
     ("ChangeStock refused", "NotReady, Invalid Total, RevisionMismatch, SoldMismatch, StockCommitted"),
     ("Reserve done", "Ordered, Reserved"),
-    ("Reserve again", "Ordered, Reserved"),
+    ("Reserve replayed", "Ordered, Reserved"),
     (
         "Reserve refused",
         "NotReady, TooLate, TooManyKeys, Invalid PaymentMethod, Invalid Quantity, NotFound, KeyReused, \
-        SaleNotStarted, SalePaused, SaleEnded, LimitReached, LimitReached in group, SoldOut, \
-        SoldOut for good, Conflict Cancelled, Conflict Expired, Conflict Held, Conflict Paid, \
-        Conflict PaidOtherwise External, Conflict Paying, Conflict order Confirmed",
+         SaleNotStarted, SalePaused, SaleEnded, LimitReached, LimitReached in group, SoldOut, SoldOut \
+         permanently, Conflict Cancelled, Conflict Expired, Conflict Held, Conflict Paid, Conflict \
+         PaymentModeMismatch External, Conflict Paying, Conflict order Confirmed",
     ),
-    ("Purchase done", "Ordered, PaymentBegun 1"),
-    ("Purchase again", "Ordered, PaymentBegun 1"),
+    ("Purchase done", "Ordered, PaymentStarted 1"),
+    ("Purchase replayed", "Ordered, PaymentStarted 1"),
     (
         "Purchase refused",
-        "NotReady, TooLate, TooManyKeys, Invalid Quantity, NotFound, KeyReused, SaleNotStarted, \
-        SalePaused, SaleEnded, LimitReached, LimitReached in group, SoldOut, SoldOut for good, \
-        Conflict Cancelled, Conflict Expired, Conflict Held, Conflict Paid, \
-        Conflict PaidOtherwise External, Conflict Paying, Conflict order Confirmed",
+        "NotReady, TooLate, TooManyKeys, Invalid Quantity, NotFound, KeyReused, SaleNotStarted, SalePaused, \
+         SaleEnded, LimitReached, LimitReached in group, SoldOut, SoldOut permanently, Conflict Cancelled, \
+         Conflict Expired, Conflict Held, Conflict Paid, Conflict PaymentModeMismatch External, Conflict \
+         Paying, Conflict order Confirmed",
     ),
     ("Cancel done", "Cancelled"),
-    ("Cancel again", "Cancelled"),
+    ("Cancel replayed", "Cancelled"),
     (
         "Cancel refused",
         "NotReady, TooLate, NotFound, KeyReused, Conflict Paid, Conflict Paying, ReservationExpired",
     ),
     ("Checkout done", "CheckedOut"),
-    ("Checkout again", "CheckedOut"),
+    ("Checkout replayed", "CheckedOut"),
     (
         "Checkout refused",
-        "NotReady, TooLate, TooManyKeys, NotFound, KeyReused, Conflict Cancelled, Conflict Held, \
-        Conflict Paid, Conflict PaidOtherwise Provider, Conflict Paying, ReservationExpired",
+        "NotReady, TooLate, TooManyKeys, NotFound, KeyReused, Conflict Cancelled, Conflict Held, Conflict \
+         Paid, Conflict PaymentModeMismatch Provider, Conflict Paying, ReservationExpired",
     ),
     ("Confirm done", "Confirmed"),
-    ("Confirm again", "Confirmed"),
+    ("Confirm replayed", "Confirmed"),
     (
         "Confirm refused",
         "NotReady, TooLate, Invalid Amount, Invalid Currency, NotFound, KeyReused, Conflict Cancelled, \
-        Conflict Held, Conflict Paid, Conflict PaidOtherwise Provider, Conflict Paying, \
-        Conflict order Confirmed, ReservationExpired",
+         Conflict Held, Conflict Paid, Conflict PaymentModeMismatch Provider, Conflict Paying, Conflict \
+         order Confirmed, ReservationExpired",
     ),
     ("Release done", "Released, ReleasedToExpired"),
-    ("Release again", "Released"),
+    ("Release replayed", "Released"),
     (
         "Release refused",
         "NotReady, TooLate, NotFound, KeyReused, Conflict Cancelled, Conflict Held, Conflict Paid, \
         Conflict Paying, ReservationExpired",
     ),
-    ("Pay done", "PaymentBegun 1, PaymentBegun 2, PaymentBegun 3"),
-    ("Pay again", "PaymentBegun 1, PaymentBegun 2"),
+    ("Pay done", "PaymentStarted 1, PaymentStarted 2, PaymentStarted 3"),
+    ("Pay replayed", "PaymentStarted 1, PaymentStarted 2"),
     (
         "Pay refused",
-        "NotReady, TooLate, TooManyKeys, NotFound, KeyReused, Conflict Cancelled, Conflict Paid, \
-        Conflict PaidOtherwise External, Conflict PaidOtherwise None, Conflict Paying, \
-        Conflict TriesUsedUp, Conflict order Confirmed, ReservationExpired",
+        "NotReady, TooLate, TooManyKeys, NotFound, KeyReused, Conflict Cancelled, Conflict Paid, Conflict \
+         PaymentModeMismatch External, Conflict PaymentModeMismatch None, Conflict Paying, Conflict \
+         PaymentAttemptsExhausted, Conflict order Confirmed, ReservationExpired",
     ),
-    ("Refund done", "RefundBegun, Refunded"),
-    ("Refund again", "RefundBegun, Refunded"),
+    ("Refund done", "RefundStarted, Refunded"),
+    ("Refund replayed", "RefundStarted, Refunded"),
     (
         "Refund refused",
         "NotReady, TooLate, TooManyKeys, Invalid Amount, Invalid Restock, NotFound, KeyReused, \
@@ -108,58 +108,58 @@ const OUTCOMES: &[(&str, &str)] = &[
         Conflict order Refunded",
     ),
     ("Report done", "Internal"),
-    ("Report again", "Internal"),
+    ("Report replayed", "Internal"),
     (
         "Report refused",
         "NotReady, TooLate, NotFound, KeyReused, Conflict Cancelled, Conflict Expired, Conflict Held, \
         Conflict Paid, Conflict Paying, Conflict order Cancelled, Conflict order Confirmed, \
         Conflict order PartiallyRefunded, Conflict order Refunded",
     ),
-    ("Notice done", "Internal"),
-    ("Notice again", "Internal"),
-    ("Notice refused", "NotReady, TooLate, NotFound, KeyReused"),
+    ("ProviderEvent done", "Internal"),
+    ("ProviderEvent replayed", "Internal"),
+    ("ProviderEvent refused", "NotReady, TooLate, NotFound, KeyReused"),
 ];
 
-/// The table of `engine/src/shard/saga/mod.rs`: every finding about a try, wherever it is.
+/// The transition table in `engine/src/shard/saga/mod.rs`: every provider result in every stage.
 const STAGES: &str = "Queued, Begun, Created, Processing, RequiresAction, Authorized, Captured, Cancelling, Declined, \
     Unsettled, Compensating, Dead";
-const FINDINGS: &str = "Begun, Created, Rejected, ActionRequired, Processing, Authorized, Declined, Cancelled, Captured, \
-    CaptureFailed, CompensationMade, Compensated, CompensationFailed, Unchanged";
+const FINDINGS: &str = "Started, Created, Rejected, ActionRequired, Processing, Authorized, Declined, Cancelled, Captured, \
+     CaptureFailed, CompensationMade, Compensated, CompensationFailed, Unchanged";
 
-/// What happens by itself, and what takes luck to meet.
+/// Timer-driven transitions and rare edge cases.
 const RULES: &[&str] = &[
-    "a buyer has more than eight products",
-    "a millisecond before an end",
-    "a reservation is forgotten",
-    "a reservation is forgotten at its very moment",
-    "a reservation is kept",
-    "a reservation is kept at its very moment",
-    "an answer is forgotten at its very moment",
-    "an answer is told again in its last millisecond",
-    "an event came twice",
-    "no order can be made of what is Authorized",
-    "no order can be made of what is Captured",
-    "no room for an answer",
-    "something ends at its very moment",
-    "time is up: Held, Compensating, for good",
-    "time is up: Held, Dead, for good",
-    "time is up: Held, Declined, for good",
-    "time is up: Held, Unsettled, for good",
-    "time is up: Held, without a try, for good",
-    "time is up: Paying, Begun",
-    "time is up: Paying, Begun, for good",
-    "time is up: Paying, Cancelling, for good",
-    "time is up: Paying, Compensating, for good",
-    "time is up: Paying, Created",
-    "time is up: Paying, Created, for good",
-    "time is up: Paying, Processing",
-    "time is up: Paying, Queued, for good",
-    "time is up: Paying, RequiresAction",
-    "time is up: Paying, without a try, for good",
+    "buyer has more than eight products",
+    "one millisecond before a timeout",
+    "reservation is purged",
+    "reservation is purged exactly on time",
+    "reservation is retained",
+    "reservation is retained exactly on time",
+    "idempotency record expires exactly on time",
+    "response replayed in its last millisecond",
+    "duplicate provider event",
+    "cannot create an order for a payment that is Authorized",
+    "cannot create an order for a payment that is Captured",
+    "result not recorded at the key limit",
+    "timeout fires exactly on time",
+    "timeout: Held, Compensating, final",
+    "timeout: Held, Dead, final",
+    "timeout: Held, Declined, final",
+    "timeout: Held, Unsettled, final",
+    "timeout: Held, no attempt, final",
+    "timeout: Paying, Begun",
+    "timeout: Paying, Begun, final",
+    "timeout: Paying, Cancelling, final",
+    "timeout: Paying, Compensating, final",
+    "timeout: Paying, Created",
+    "timeout: Paying, Created, final",
+    "timeout: Paying, Processing",
+    "timeout: Paying, Queued, final",
+    "timeout: Paying, RequiresAction",
+    "timeout: Paying, no attempt, final",
 ];
 
 impl Tally {
-    /// What was missed, in words.
+    /// Returns the required situations that occurred too rarely.
     pub(crate) fn missed(&self) -> Vec<String> {
         let outcomes = OUTCOMES.iter().flat_map(|(command, outcomes)| {
             words(outcomes).map(move |outcome| format!("{command} {outcome}"))

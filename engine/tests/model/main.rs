@@ -1,13 +1,14 @@
-//! The engine against a model of the shop that is too simple to be wrong in the same way.
+//! Model-based test: compares the engine with a simple, independent reference model.
 //!
-//! Random sequences over a few products, buyers and keys are played side by side in the model (`reference`), in a replica
-//! that applies them one by one and is replaced by its own snapshot at random, and in a second that applies them in other
-//! batches. After every command outcomes, answers, stocks, views, deadlines and events are what the model says, and the
-//! hash is that of a fresh load; whenever the second replica has caught up, it has the same hash and said the same.
+//! Random sequences over a few products, buyers and keys run on the model (`reference`) and on two replicas.
+//! The first replica applies one command at a time and is randomly replaced by its own snapshot. After each
+//! command, its outcome, response, stock, views, deadlines and events must match the model, and its hash must
+//! survive a snapshot round trip. The second replica applies the same commands in larger batches and must
+//! produce the same outcomes, events and hash.
 //!
-//! The sequences follow from their seeds, which are printed: a run is the same every time. `MODEL_SEED=7` plays one seed
-//! alone, `MODEL_CASES=10000` as many, and both together that many from there on. A failure prints its seed, and the
-//! shortest sequence that fails, in words. What a run must come past at least stands in `expected.rs`.
+//! Runs are deterministic. `MODEL_SEED=7` runs one seed, `MODEL_CASES=10000` sets the number of seeds, and
+//! both together run that many from the given seed. A failure prints its seed and a trace of the shrunk
+//! sequence. `required_coverage.rs` lists the situations that a full run must reach.
 
 mod compare;
 mod expected;
@@ -38,10 +39,10 @@ use moves::Pace;
 use tally::Tally;
 use trial::{Before, Case, Trial};
 
-/// How many sequences a run plays, and how long one is on average.
+/// The default number of sequences per run, and their average length.
 const CASES: u64 = 1_300;
 const MOVES: usize = 200;
-/// How many random commands a run has at least.
+/// The minimum number of random commands in a full run.
 const COMMANDS_LEAST: u64 = 200_000;
 
 #[test]
@@ -53,13 +54,13 @@ fn the_engine_does_what_the_model_says() {
     let tally = play_all(seeds);
     say(&format!("model: {} commands", tally.commands));
     if cases >= CASES {
-        assert!(tally.commands >= COMMANDS_LEAST, "{} commands are too few", tally.commands);
+        assert!(tally.commands >= COMMANDS_LEAST, "only {} commands were run", tally.commands);
         let missed = tally.missed();
-        assert!(missed.is_empty(), "the sequences came past these too seldom: {missed:#?}");
+        assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
     }
 }
 
-/// Plays the sequences of `seeds`, as many at a time as there are cores.
+/// Runs the sequences for `seeds` on one thread per core.
 fn play_all(seeds: Range<u64>) -> Tally {
     let next = AtomicU64::new(seeds.start);
     let player = || {
@@ -75,7 +76,7 @@ fn play_all(seeds: Range<u64>) -> Tally {
     })
 }
 
-/// Plays the sequence of one seed; if it fails, tells the shortest one that does.
+/// Runs the sequence for one seed. On failure, panics with a trace of the shrunk sequence.
 fn play(seed: u64, tally: &RefCell<Tally>) {
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&seed.to_le_bytes());
@@ -103,7 +104,7 @@ fn cases() -> impl Strategy<Value = Case> {
     (before, moves).prop_map(|(before, moves)| Case { before, moves })
 }
 
-/// What happens in a case, step by step until it fails.
+/// Returns a step-by-step trace of a case, up to its failure.
 fn story(case: &Case) -> String {
     let tally = RefCell::default();
     let mut trial = Trial::new(&tally);
@@ -111,7 +112,7 @@ fn story(case: &Case) -> String {
     let played = catch_unwind(AssertUnwindSafe(|| trial.play(case)));
     let end = match played {
         Ok(played) => played.err().unwrap_or_default(),
-        Err(_) => "and then it panics, as is told above".into(),
+        Err(_) => "panicked (see the message above)".into(),
     };
     let mut story = trial.story.unwrap_or_default();
     story.push(end);
@@ -120,10 +121,15 @@ fn story(case: &Case) -> String {
 
 fn setting(name: &str) -> Option<u64> {
     let value = std::env::var_os(name)?;
-    Some(value.to_str().and_then(|value| value.parse().ok()).expect("a setting is a number"))
+    Some(
+        value
+            .to_str()
+            .and_then(|value| value.parse().ok())
+            .expect("the environment variable must be a number"),
+    )
 }
 
-/// Past what captures the output of tests, for the seeds belong to every run.
+/// Writes directly to stderr, bypassing output capture, so that passing runs print their seeds too.
 fn say(line: &str) {
-    writeln!(std::io::stderr(), "{line}").expect("there is somewhere to write to");
+    writeln!(std::io::stderr(), "{line}").expect("failed to write to stderr");
 }

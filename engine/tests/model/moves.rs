@@ -1,5 +1,5 @@
-//! Random moves: what is done next in a shop, said by what there is rather than by its id, so that a sequence keeps its
-//! meaning when parts of it are left out.
+//! Generates random moves. A move selects its targets by position instead of by id, so a sequence stays
+//! meaningful when shrinking removes parts of it.
 
 use engine::command::{StatusChange, StockChange};
 use proptest::option;
@@ -8,19 +8,19 @@ use proptest::sample::select;
 
 use super::names;
 
-/// One move: time goes on or not, then something is sent.
+/// An optional change of time, followed by one command.
 #[derive(Clone, Debug)]
 pub(crate) struct Move {
     pub(crate) wait: Wait,
     pub(crate) deed: Deed,
     pub(crate) key: Option<Key>,
-    /// How long after its batch's moment the sender waits, in milliseconds, if not for ever.
+    /// The command's deadline in milliseconds, relative to the batch time.
     pub(crate) patience: Option<i64>,
     /// The batch's rules version, if not the active one.
     pub(crate) rules: Option<u16>,
-    /// Whether the second replica's batch ends behind it.
+    /// Whether the second replica's batch ends after this move.
     pub(crate) ends_batch: bool,
-    /// Whether the first replica is then replaced by what is loaded from its snapshot.
+    /// Whether the first replica is then reloaded from its snapshot.
     pub(crate) reloads: bool,
 }
 
@@ -28,45 +28,45 @@ pub(crate) struct Move {
 pub(crate) enum Wait {
     Not,
     Millis(u64),
-    /// To the n-th moment at which something of this kind is due, or that many milliseconds beside it.
+    /// Advances to the n-th deadline of this kind, plus an offset in milliseconds.
     Until(Due, u8, i64),
-    /// The batch claims to be from so long ago.
+    /// Gives the batch a timestamp this many milliseconds in the past.
     Back(u64),
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Due {
-    /// A hold or a payment ends.
+    /// A hold or payment times out.
     End,
     /// A sale opens or closes.
     Window,
-    /// An answer is forgotten.
+    /// An idempotency record expires.
     Answer,
-    /// A reservation that is over is forgotten.
+    /// A final reservation is purged.
     Kept,
 }
 
-/// A key within the scope that the command has, or within one that all commands share.
+/// An idempotency key in the command's own scope, or in a scope shared by all commands.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Key {
     Own(u8),
     Shared(u8),
 }
 
-/// Which of the things that there are, the newest first.
+/// A choice among the existing objects, indexed from the newest.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Pick {
-    /// Of reservations, such as are live, and such as the deed can be done to if there are any; of others, all.
+    /// Prefers live reservations that the action applies to. For other objects it is the same as `Any`.
     Live(u8),
     Any(u8),
     Unknown,
 }
 
-/// Which id a new thing gets.
+/// The id of a new object.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Id {
     Fresh,
-    /// One that something had or was to have, the newest first.
+    /// A previously issued id, indexed from the newest.
     Known(u8),
 }
 
@@ -81,7 +81,7 @@ pub(crate) enum Caller {
 pub(crate) enum Deed {
     Found,
     Activate(u16),
-    /// Changes a product, if its revision is the right one or another, or in any case.
+    /// Changes a product. The flag, if set, says whether the required revision is the current one.
     Put(u8, Change, Option<bool>),
     Pause(u8),
     Resume(u8),
@@ -102,14 +102,14 @@ pub(crate) enum Deed {
     Confirm(Pick, Caller, Id, u8, Pays),
     Pay(Pick, Caller, Id, u8),
     Refund(Pick, Id, Amount, bool),
-    /// A report about the last try, or the one with this number, round and round; 7 is none that there can be. So many
-    /// notices were known when it was looked.
+    /// Reports on a payment attempt: the last one, or the given index modulo their count (7 selects a
+    /// nonexistent attempt). The `u64` is the last provider event seen.
     Report(Pick, Option<u8>, u64, Find),
-    /// A report about a refund, in the name of its own payment or of another.
+    /// Reports on a refund. The flag says whether the report names the right payment attempt.
     ReportRefund(Pick, u8, bool),
     Notice(Pick, u8, Option<bool>),
     NoticeRefund(Pick, u8, bool),
-    /// Something that was sent before is sent again, with the same ids or with others.
+    /// Resends an earlier command. The flag says whether it keeps its generated ids.
     Again(Past, bool),
 }
 
@@ -127,7 +127,7 @@ pub(crate) struct Wish {
     pub(crate) metadata: u8,
 }
 
-/// What is new in a product's description.
+/// A change to a product's description.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Change {
     Nothing,
@@ -139,7 +139,7 @@ pub(crate) enum Change {
     /// Milliseconds from now.
     Opens(i64),
     Closes(Option<i64>),
-    /// 0 is outside, 1 nobody, 2 the provider.
+    /// 0 is external, 1 is no payment, 2 is provider.
     Mode(u8),
     Lanes(u16),
 }
@@ -158,7 +158,7 @@ pub(crate) enum Amount {
     Some(u64),
 }
 
-/// Which finding: among those that lead on from where the try is, or among all.
+/// A provider result, chosen among those that advance the payment attempt or among all.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Find {
     Apt(u8),
@@ -167,22 +167,22 @@ pub(crate) enum Find {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Past {
-    /// The newest first.
+    /// Any earlier request, indexed from the newest.
     Sent(u8),
-    /// Of those whose answers are remembered, the oldest first.
+    /// A request with an idempotency record, indexed from the oldest.
     Remembered(u8),
 }
 
-/// How a sequence goes.
+/// The profile of a sequence.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Pace {
-    /// Time goes on in leaps now and then, and everything is done alike.
+    /// Frequent time jumps and a balanced mix of actions.
     Brisk,
-    /// Time hardly goes on, so that payments come to their ends.
+    /// Few time jumps and more reports, so that payments can finish.
     Calm,
 }
 
-/// Moves, on average `many`.
+/// Generates sequences of `average_len` moves on average.
 pub(crate) fn moves(many: usize, pace: Pace) -> impl Strategy<Value = Vec<Move>> {
     prop::collection::vec(one_move(pace), 1..2 * many)
 }
@@ -329,12 +329,12 @@ fn wish() -> impl Strategy<Value = Wish> {
     )
 }
 
-/// Mostly such as the provider is paid for, and seldom one that is not there.
+/// Picks a product, usually one with provider payment and rarely one that does not exist.
 fn product() -> impl Strategy<Value = u8> {
     select(vec![0, 0, 1, 1, 1, 2, 2, 2, 3, 4, 4, 4, 4, 5])
 }
 
-/// The same, or one of a wide group.
+/// Picks a product to reserve, which may be in the large group.
 fn wished() -> impl Strategy<Value = u8> {
     prop_oneof![3 => product(), 2 => names::WIDE]
 }
@@ -364,7 +364,7 @@ fn id() -> impl Strategy<Value = Id> {
     prop_oneof![12 => Just(Id::Fresh), 1 => (0..6_u8).prop_map(Id::Known)]
 }
 
-/// Now and then two payments are to become one order.
+/// Picks a payment's order id. Reuses ids more often than `id`, so that two payments compete for one order.
 fn promised() -> impl Strategy<Value = Id> {
     prop_oneof![5 => Just(Id::Fresh), 2 => (0..4_u8).prop_map(Id::Known)]
 }

@@ -1,4 +1,4 @@
-//! The few things that there are, by number, and how they are called in a story.
+//! The products, buyers and ids that the sequences use, addressed by number.
 
 use engine::{
     AdjustmentId, BuyerId, Details, LogTime, Metadata, Money, OrderId, ProductId, RefundId, ReservationId,
@@ -6,20 +6,20 @@ use engine::{
 };
 
 pub(crate) const SHARD: ShardId = ShardId(0);
-/// When a story begins.
+/// The start time of every sequence.
 pub(crate) const START: LogTime = LogTime(1_795_737_600_000);
 
-/// What is sold: three of one group, of which the provider is paid for one, something free, something that the provider
-/// is paid for, and what is never put on sale but by chance.
+/// Three products of one group (one with provider payment), a free product, a provider-paid product, and one
+/// that exists only if a random move creates it.
 const PRODUCTS: [&str; 6] = ["shoe.42", "shoe.43", "shoe.44", "slot", "card", "shoe.45"];
 const BUYERS: [&str; 4] = ["alice", "bob", "carol", "dora"];
 
-/// The lowest number of what comes about by a move. What was there before has lower ones.
+/// The first id number used by random moves. The setup uses lower ones.
 pub(crate) const FIRST: u64 = 100;
 
-/// What is on sale from the beginning.
+/// The products created by the setup.
 pub(crate) const ON_SALE: [u8; 5] = [0, 1, 2, 3, 4];
-/// What is on sale beside it where the group is wide: so many that a buyer's limits are counted otherwise.
+/// Extra products for `Setup::LargeGroup`, enough to make a buyer's usage counters switch representation.
 pub(crate) const WIDE: std::ops::Range<u8> = 6..18;
 
 pub(crate) fn product(number: u8) -> ProductId {
@@ -35,12 +35,12 @@ pub(crate) fn buyer(number: u8) -> BuyerId {
 
 pub(crate) fn another(buyer: &BuyerId) -> BuyerId {
     let others = BUYERS.map(text::<BuyerId>).into_iter().filter(|other| other != buyer);
-    others.last().expect("there are several")
+    others.last().expect("there are several buyers")
 }
 
 pub(crate) fn metadata(keys: u8) -> Metadata {
     Metadata::new((0..keys).map(|key| (format!("key-{key}"), "value".to_owned())).collect())
-        .expect("few keys")
+        .expect("valid metadata")
 }
 
 pub(crate) fn details(number: u8) -> Details {
@@ -71,12 +71,12 @@ pub(crate) fn adjustment(number: u64) -> AdjustmentId {
     AdjustmentId::new(SHARD, 0, number)
 }
 
-/// The number in an id's random bits.
+/// Extracts the number from an id's random bits.
 pub(crate) fn number(random: u64) -> u64 {
     random & 0x3fff_ffff_ffff_ffff
 }
 
-/// A text of some kind that is known to be well formed.
+/// Parses text that is known to be valid.
 pub(crate) fn text<T: std::str::FromStr>(text: &str) -> T {
-    text.parse().ok().expect("it is well formed")
+    text.parse().ok().expect("fixture text should be valid")
 }

@@ -1,4 +1,4 @@
-//! Which of the things that there are is meant.
+//! Resolves a [`Pick`] to an existing object.
 
 use engine::ReservationId;
 
@@ -6,7 +6,8 @@ use super::moves::Pick;
 use super::names;
 use super::reference::{Reservation, Shop};
 
-/// A reservation of the better ones, if such are wanted and there are any, or of all; or one that is not there.
+/// Picks a preferred reservation if `pick` is `Live` and there is one, otherwise an eligible one. Falls back
+/// to an unknown id.
 pub(crate) fn picked_reservation(
     pick: Pick,
     shop: &Shop,
@@ -29,7 +30,7 @@ pub(crate) fn picked<T: Copy>(things: &[T], pick: Pick) -> Option<T> {
     }
 }
 
-/// The place of the n-th from the end, round and round.
+/// Returns the index of the n-th item from the end, wrapping around.
 pub(crate) fn nth_newest(many: usize, nth: u8) -> Option<usize> {
     (many > 0).then(|| many - 1 - usize::from(nth) % many)
 }

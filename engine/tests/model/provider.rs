@@ -1,4 +1,4 @@
-//! What the provider is said to have done: reports and notices, mostly such as fit.
+//! Builds task reports and provider events, most of them valid for the current state.
 
 use engine::command::Notice;
 use engine::saga::{Finding, Report};
@@ -14,7 +14,7 @@ pub(crate) fn report(pick: Pick, attempt: Option<u8>, noticed: u64, find: Find, 
     let has_open = |one: &Reservation| one.tries.iter().any(is_open);
     let reservation = picked_reservation(pick, shop, has_open, |one| !one.tries.is_empty());
     let last = shop.reservations.get(&reservation).map_or(1, |one| one.tries.len());
-    let last = u8::try_from(last).expect("there are three at most");
+    let last = u8::try_from(last).expect("at most three payment attempts");
     let attempt = match attempt {
         None => last,
         Some(7) => last + 1,
@@ -42,7 +42,7 @@ fn leads_on(tried: &Try, finding: &Finding) -> bool {
     }
 }
 
-/// The first of those that lead on is how it goes when all is well.
+/// Returns the candidate results. The first one that advances an attempt is always the success path.
 fn findings(reservation: ReservationId, attempt: u8) -> Vec<Finding> {
     let intent = format!("pi-{}-{attempt}", number(reservation.random()));
     vec![
@@ -65,7 +65,8 @@ fn findings(reservation: ReservationId, attempt: u8) -> Vec<Finding> {
     ]
 }
 
-/// A report about a refund; if it is not in the name of its own payment, in that of the next try.
+/// Builds a report on a refund. Unless `is_matching`, it names the following payment attempt instead of the
+/// right one.
 pub(crate) fn report_refund(pick: Pick, find: u8, is_its: bool, shop: &Shop) -> Command {
     let (refund, reservation, attempt) = refund(pick, shop);
     let findings = [
@@ -97,7 +98,7 @@ pub(crate) fn notice_refund(pick: Pick, event: u8, is_its: bool, shop: &Shop) ->
     Command::Notice(Notice { event, reservation, intent: None, refund: Some(refund) })
 }
 
-/// A refund, preferably by the provider, with its reservation and its try.
+/// Picks a refund, usually a provider refund, and returns it with its reservation and payment attempt.
 fn refund(pick: Pick, shop: &Shop) -> (RefundId, ReservationId, u8) {
     let paid = |id: &RefundId| &shop.orders[&shop.refunds[id].order].paid;
     let is_ours = |id: &RefundId| matches!(paid(id), Paid::Provider { .. });

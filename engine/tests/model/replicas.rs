@@ -1,5 +1,5 @@
-//! Two replicas of one shard: one applies command by command and is replaced by its own snapshot now and then, the other
-//! applies the same commands in batches of its own, and never starts again.
+//! Two replicas of one shard. The first applies one command at a time and is sometimes reloaded from its
+//! snapshot. The second applies the same commands in larger batches and never restarts.
 
 use engine::{Batch, Event, Fingerprint, Loader, Outcome, Proposal, Shard};
 
@@ -7,22 +7,22 @@ use super::names::SHARD;
 use super::reference::Sent;
 use super::resolve::SECRET;
 
-/// What came of some commands.
+/// The outcomes and events of some commands.
 #[derive(Default)]
 pub(crate) struct Came {
     pub(crate) outcomes: Vec<Outcome>,
     pub(crate) events: Vec<Event>,
 }
 
-/// Why a test fails: a sentence.
+/// The result of a check, with a description of the mismatch on failure.
 pub(crate) type Verdict = Result<(), String>;
 
 pub(crate) struct Replicas {
     pub(crate) first: Shard,
     second: Shard,
-    /// What the first replica applied and the second did not yet: all at one time, by one version of the rules.
+    /// The commands that only the first replica has applied. They share one time and one rules version.
     behind: Option<Batch>,
-    /// What came of that at the first.
+    /// The first replica's results for `pending`.
     came: Came,
 }
 
@@ -32,8 +32,8 @@ impl Replicas {
         Replicas { first: shard(), second: shard(), behind: None, came: Came::default() }
     }
 
-    /// The first replica applies some commands as one batch, and the second will. Those of another time than the ones
-    /// before make it catch up first.
+    /// Applies the requests to the first replica as one batch and queues them for the second. If their time
+    /// or rules version differs from the queued batch, the second replica catches up first.
     pub(crate) fn apply(&mut self, sent: &[Sent]) -> Result<Came, String> {
         let (now, rules) = (sent[0].now, sent[0].rules);
         let time = now.max(self.first.now());
@@ -50,25 +50,26 @@ impl Replicas {
         Ok(came)
     }
 
-    /// The second replica applies what it is behind by. Nothing tells it from the first then.
+    /// Applies the queued batch to the second replica and checks that both replicas agree.
     pub(crate) fn catch_up(&mut self) -> Verdict {
         let Some(batch) = self.behind.take() else { return Ok(()) };
         let (came, expected) = (apply(&mut self.second, batch), std::mem::take(&mut self.came));
-        equal("the outcomes of one batch and of many", &expected.outcomes, &came.outcomes)?;
-        equal("the events of one batch and of many", &expected.events, &came.events)?;
-        equal("the hashes after one batch and after many", &self.first.hash(), &self.second.hash())
+        equal("outcomes of separate and combined batches", &expected.outcomes, &came.outcomes)?;
+        equal("events of separate and combined batches", &expected.events, &came.events)?;
+        equal("hash after separate and combined batches", &self.first.hash(), &self.second.hash())
     }
 
-    /// Writes the first replica and reads what was written, which must be the same; goes on with it if `goes_on`.
+    /// Checks that the first replica survives a snapshot round trip. If `replace` is set, continues with the
+    /// loaded copy.
     pub(crate) fn reload(&mut self, goes_on: bool) -> Verdict {
         let loaded = loaded(&self.first)?;
-        equal("the hash before and after a load", &self.first.hash(), &loaded.hash())?;
+        equal("hash before and after a reload", &self.first.hash(), &loaded.hash())?;
         if goes_on {
-            equal("the hash that is kept up and a new one", &loaded.recomputed_hash(), &loaded.hash())?;
+            equal("recomputed and incremental hash", &loaded.recomputed_hash(), &loaded.hash())?;
             let (before, after) = (self.first.tasks(None), loaded.tasks(None));
             let (before, after) = (before.collect::<Vec<_>>(), after.collect::<Vec<_>>());
-            equal("what is to be done before and after a load", &before, &after)?;
-            equal("the alarms before and after a load", &self.first.alarms(), &loaded.alarms())?;
+            equal("tasks before and after a reload", &before, &after)?;
+            equal("alarms before and after a reload", &self.first.alarms(), &loaded.alarms())?;
             self.first = loaded;
         }
         Ok(())
@@ -79,22 +80,22 @@ pub(crate) fn equal<T: PartialEq + std::fmt::Debug>(what: &str, expected: &T, is
     if expected == is {
         Ok(())
     } else {
-        Err(format!("{what}: not the same\n  expected {expected:?}\n  but is   {is:?}"))
+        Err(format!("mismatch in {what}\n  expected {expected:?}\n  actual   {is:?}"))
     }
 }
 
 fn loaded(shard: &Shard) -> Result<Shard, String> {
     let mut loader = Loader::new(SHARD);
     for chunk in shard.capture().chunks() {
-        loader.feed(&chunk).map_err(|error| format!("a snapshot is not readable: {error}"))?;
+        loader.feed(&chunk).map_err(|error| format!("failed to load a snapshot chunk: {error}"))?;
     }
-    loader.finish().map_err(|error| format!("a snapshot is not whole: {error}"))
+    loader.finish().map_err(|error| format!("failed to finish loading a snapshot: {error}"))
 }
 
 fn apply(shard: &mut Shard, batch: Batch) -> Came {
     let mut came = Came::default();
     shard.apply(&batch, &mut came.outcomes, &mut came.events);
-    // Nobody here asks what changed; the lists of it are not part of the state.
+    // Drain the change lists. They are not part of the replicated state and are not checked here.
     let _ = (shard.touched(), shard.take_changed_tasks());
     came
 }

@@ -1,4 +1,4 @@
-//! From moves to commands: which things a move is about, as the shop is when it is made.
+//! Turns moves into commands by resolving their targets against the model's current state.
 
 use engine::command::{
     ActivateRules, AdjustStock, Cancel, ChangeGroup, ChangeStatus, ChangeStock, Checkout, Confirm, Found,
@@ -18,7 +18,7 @@ use super::reference::{Reservation, Sent, Shop};
 
 pub(crate) const SECRET: [u8; 16] = [9; 16];
 
-/// What was sent so far, and which ids were given out.
+/// The requests sent and the ids issued so far.
 #[derive(Default)]
 pub(crate) struct Resolver {
     pub(crate) history: Vec<Sent>,
@@ -28,7 +28,7 @@ pub(crate) struct Resolver {
 }
 
 impl Resolver {
-    /// The command of a deed. A deed that is about nothing there is takes something unknown.
+    /// Builds the command for an action. If no target exists, the command uses an unknown id.
     pub(crate) fn command(&mut self, deed: &Deed, shop: &Shop) -> Command {
         match deed {
             Deed::Found => Command::Found(Found { secret: [7; 16] }),
@@ -120,7 +120,7 @@ impl Resolver {
         }
     }
 
-    /// What was sent before, to be sent again at `now`.
+    /// Returns a copy of an earlier request, to be resent at `now`.
     pub(crate) fn again(&mut self, past: Past, is_same: bool, now: LogTime, shop: &Shop) -> Option<Sent> {
         let old = match past {
             Past::Sent(nth) => nth_newest(self.history.len(), nth).map(|at| &self.history[at])?,
@@ -213,7 +213,7 @@ impl Resolver {
         order
     }
 
-    /// The order that a payment is to become; now and then one that another payment is to become.
+    /// Returns the order id for a payment, which is sometimes the one that another active payment uses.
     fn promised(&mut self, id: Id, shop: &Shop) -> OrderId {
         let tries = shop.reservations.values().flat_map(|one| &one.tries);
         let orders =
@@ -244,7 +244,7 @@ fn is_paid_outside(one: &Reservation) -> bool {
     one.status == ReservationStatus::Paying && one.tries.is_empty()
 }
 
-/// A reservation, and in whose name something is done to it.
+/// Picks a reservation and the buyer on whose behalf the command is sent.
 fn of(
     pick: Pick,
     by: Caller,
@@ -284,12 +284,12 @@ fn put(product: u8, change: Change, revision: Option<bool>, shop: &Shop) -> PutP
     PutProduct { product, description, if_revision }
 }
 
-/// The product's revision, or a wrong one.
+/// Returns the product's revision if `is_current`, otherwise a wrong one.
 fn revision_of(product: &str, is_right: bool, shop: &Shop) -> u64 {
     shop.products.get(product).map_or(0, |known| known.revision) + u64::from(!is_right)
 }
 
-/// How a product is when it is new.
+/// Returns a product's initial description.
 pub(crate) fn described(product: &str) -> Description {
     Description {
         name: text("A thing"),

@@ -1,10 +1,10 @@
-//! Who sends a command, and on which path: within that an idempotency key means one request.
+//! Idempotency scopes: the principal and route within which a key identifies one request.
 
 use engine::{BuyerId, Command, Scope};
 
 use super::moves::Key;
 
-/// The scope of a key that comes with `command`. What replicas tell each other has none of its own.
+/// Returns the scope of `key` for `command`, or `None` for a `Key::Own` on a command that has no route here.
 pub(crate) fn scope(command: &Command, key: Key) -> Option<Scope> {
     let (principal, route, key) = match key {
         Key::Own(key) => (principal(command), route(command)?, key),
@@ -44,7 +44,8 @@ fn route(command: &Command) -> Option<String> {
         Command::Release(release) => reservation(release.reservation, "release"),
         Command::Pay(pay) => reservation(pay.reservation, "payment"),
         Command::Refund(refund) => format!("POST /v1/orders/{}/refunds", refund.order),
-        // What is between the replicas or the provider and the shard has no route. Of lanes none is in the model.
+        // Internal commands have no route, and lane commands are not modelled. Catalog edits use shared keys
+        // only.
         _ => return None,
     };
     Some(route)

@@ -1,4 +1,4 @@
-//! Shorter sequences that still fail: whatever can be left out of one is left out.
+//! Shrinks a failing sequence by removing moves.
 
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -7,8 +7,8 @@ use super::moves::Move;
 use super::tally::Tally;
 use super::trial::{Case, Trial};
 
-/// A case that fails, without the moves that it fails without. A shrunk sequence has such, for what they did before was
-/// made simpler only after they were tried.
+/// Removes every move that the failure does not need. Proptest can leave such moves behind, because it tries
+/// to remove moves before it simplifies the remaining ones.
 pub(crate) fn shorten(mut case: Case) -> Case {
     let mut size = case.moves.len() / 2;
     while size > 0 {

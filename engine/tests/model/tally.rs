@@ -1,4 +1,4 @@
-//! What a run came past: a test of random sequences is worth as much as what they reach.
+//! Counts the situations that a run reaches, to verify that the random sequences cover the state space.
 
 use std::collections::BTreeMap;
 use std::iter::Sum;
@@ -7,21 +7,22 @@ use engine::{Command, Done, Outcome, Refusal, Status};
 
 use super::reference::{Sent, Shop};
 
-/// How often what happened.
+/// Hit counts by label.
 #[derive(Default)]
 pub(crate) struct Tally {
-    /// Random commands, without those that every case begins with.
+    /// The number of random commands, excluding each case's setup.
     pub(crate) commands: u64,
     pub(crate) counts: BTreeMap<String, u64>,
-    /// Where the payment is that is reported about, and what is found.
+    /// The transition table cell (stage and result) of the report being applied.
     cell: Option<String>,
 }
 
 impl Tally {
-    /// Notes where a payment is that a report is about.
+    /// Records the state before a request is applied, including the stage of the payment that a report refers
+    /// to.
     pub(crate) fn note_before(&mut self, shop: &Shop, sent: &Sent) {
         if shop.next_end().is_some_and(|(at, _)| at.0 == shop.now.0 + 1) {
-            self.count("a millisecond before an end".into());
+            self.count("one millisecond before a timeout".into());
         }
         self.cell = match &sent.command {
             Command::Report(report) if !word(&report.finding).starts_with("Refund") => {
@@ -41,7 +42,7 @@ impl Tally {
         }
         self.count(match outcome {
             Outcome::Done(done) => format!("{command} done {}", of_done(done)),
-            Outcome::Replayed(done) => format!("{command} again {}", of_done(done)),
+            Outcome::Replayed(done) => format!("{command} replayed {}", of_done(done)),
             Outcome::Refused(refusal) => format!("{command} refused {}", of_refusal(refusal)),
         });
     }
@@ -68,7 +69,7 @@ impl Sum for Tally {
 fn of_done(done: &Done) -> String {
     match done {
         Done::Product { created: true, .. } => "Created".into(),
-        Done::PaymentBegun { attempt, .. } => format!("PaymentBegun {attempt}"),
+        Done::PaymentBegun { attempt, .. } => format!("PaymentStarted {attempt}"),
         _ => word(done),
     }
 }
@@ -77,17 +78,17 @@ fn of_refusal(refusal: &Refusal) -> String {
     match refusal {
         Refusal::Invalid(field) => format!("Invalid {}", word(field)),
         Refusal::LimitReached { in_group: true, .. } => "LimitReached in group".into(),
-        Refusal::SoldOut { may_return: false, .. } => "SoldOut for good".into(),
+        Refusal::SoldOut { may_return: false, .. } => "SoldOut permanently".into(),
         Refusal::Conflict(Status::Product(status)) => format!("Conflict {status:?}"),
         Refusal::Conflict(Status::Reservation(status)) => format!("Conflict {status:?}"),
         Refusal::Conflict(Status::Order(status)) => format!("Conflict order {status:?}"),
-        Refusal::Conflict(Status::TriesUsedUp) => "Conflict TriesUsedUp".into(),
-        Refusal::Conflict(Status::PaidOtherwise(_, mode)) => format!("Conflict PaidOtherwise {mode:?}"),
+        Refusal::Conflict(Status::TriesUsedUp) => "Conflict PaymentAttemptsExhausted".into(),
+        Refusal::Conflict(Status::PaidOtherwise(_, mode)) => format!("Conflict PaymentModeMismatch {mode:?}"),
         _ => word(refusal),
     }
 }
 
-/// The name of a variant.
+/// Returns the variant name from a value's `Debug` output.
 fn word(of: &impl std::fmt::Debug) -> String {
     let whole = format!("{of:?}");
     let end = whole.find(|c: char| !c.is_ascii_alphanumeric()).unwrap_or(whole.len());

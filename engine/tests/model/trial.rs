@@ -1,4 +1,4 @@
-//! One sequence, played in the model and in the engine side by side.
+//! Runs one sequence on the model and the engine in lockstep.
 
 use std::cell::RefCell;
 
@@ -15,7 +15,7 @@ use super::scopes::scope;
 use super::tally::Tally;
 use super::words;
 
-/// A sequence of moves, and what was before them.
+/// A setup and the sequence of moves that follows it.
 #[derive(Clone, Debug)]
 pub(crate) struct Case {
     pub(crate) before: Before,
@@ -24,19 +24,19 @@ pub(crate) struct Case {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Before {
-    /// Nothing: the shard is not even founded.
+    /// The shard is not initialized.
     Nothing,
     /// Some products are on sale.
     Sale,
-    /// The same, and for one buyer nearly as many answers are remembered as can be.
+    /// Like `Sale`, and one buyer is close to the idempotency key limit.
     Crowd,
-    /// The same, and one buyer holds something of most of a wide group.
+    /// Like `Sale`, and one buyer holds a unit of most products in a large group.
     Wide,
-    /// Some products are on sale, and rules 2 are active.
+    /// Like `Sale`, with rules version 2 active.
     Upgraded,
 }
 
-/// How many answers are remembered of the crowd's buyer: two fewer than can be.
+/// The number of keys that `Setup::NearKeyLimit` uses: two below the per-buyer limit.
 const CROWD: u64 = 998;
 
 pub(crate) struct Trial<'a> {
@@ -44,10 +44,10 @@ pub(crate) struct Trial<'a> {
     replicas: Replicas,
     resolver: Resolver,
     seen: Seen,
-    /// What the engine said when something was first done under a key.
+    /// The engine's first result for each idempotency key.
     firsts: Vec<(Scope, Done)>,
     tally: &'a RefCell<Tally>,
-    /// What happened, in words.
+    /// A readable log of the steps, recorded only if set.
     pub(crate) story: Option<Vec<String>>,
 }
 
@@ -64,7 +64,7 @@ impl<'a> Trial<'a> {
         }
     }
 
-    /// Plays a case to its end, or to the first difference.
+    /// Runs a case to its end or to the first mismatch.
     pub(crate) fn play(&mut self, case: &Case) -> Verdict {
         self.begin(case.before)?;
         for one in &case.moves {
@@ -100,7 +100,7 @@ impl<'a> Trial<'a> {
         }
     }
 
-    /// One buyer holds something of most of a wide group.
+    /// Reserves most products of the large group for one buyer.
     fn wide(&mut self) -> Verdict {
         for number in names::WIDE.skip(1) {
             let reserve = reserve(u64::from(number), number);
@@ -109,7 +109,7 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// One buyer gives a hold back again and again, each time with another key.
+    /// Uses up one buyer's keys by cancelling the same hold repeatedly, each time with a new key.
     fn crowd(&mut self) -> Verdict {
         let reserve = reserve(1, 0);
         let reservation = reserve.reservation;
@@ -123,7 +123,7 @@ impl<'a> Trial<'a> {
         let came = self.replicas.apply(&cancels)?;
         self.resolver.history.extend(cancels.iter().cloned());
         for (sent, outcome) in cancels.iter().zip(&came.outcomes) {
-            equal("the outcomes", &self.shop.send(sent).0, outcome)?;
+            equal("outcome", &self.shop.send(sent).0, outcome)?;
         }
         self.seen.compare(&self.shop, &self.replicas.first, &came.events)
     }
@@ -179,7 +179,7 @@ impl<'a> Trial<'a> {
         Sent { now, rules: one.rules.unwrap_or(self.shop.rules()), command, key, not_after }
     }
 
-    /// Sends a command to the model and to the engine, and compares all that can be seen.
+    /// Sends a request to the model and the engine, and compares all observable state.
     fn send(&mut self, sent: Sent, reloads: bool) -> Verdict {
         self.resolver.history.push(sent.clone());
         self.shop.pass(sent.now);
@@ -197,22 +197,22 @@ impl<'a> Trial<'a> {
     fn compare(&mut self, sent: &Sent, came: &Came) -> Verdict {
         let (expected, answer) = self.shop.send(sent);
         let is = &came.outcomes[0];
-        equal("the outcomes", &expected, &compare::outcome(is, &expected))?;
+        equal("outcome", &expected, &compare::outcome(is, &expected))?;
         if let (Some(expected), Outcome::Done(done) | Outcome::Replayed(done)) = (&answer, is) {
             let given = self.replicas.first.answer(done);
-            equal("the answers", expected, &compare::answer(&given))?;
+            equal("response", expected, &compare::answer(&given))?;
             self.compare_with_first(sent, is, done)?;
         }
         self.seen.compare(&self.shop, &self.replicas.first, &came.events)
     }
 
-    /// What is told again is what was told first, to the last bit.
+    /// Checks that a replayed result is exactly the first result for its key.
     fn compare_with_first(&mut self, sent: &Sent, is: &Outcome, done: &Done) -> Verdict {
         let Some(scope) = &sent.key else { return Ok(()) };
         let known = self.firsts.iter().position(|(known, _)| known == scope);
         match (is, known) {
             (Outcome::Replayed(_), Some(known)) => {
-                equal("what was done first and what is told again", &self.firsts[known].1, done)
+                equal("first and replayed result", &self.firsts[known].1, done)
             }
             (Outcome::Replayed(_), None) => Ok(()),
             (_, Some(known)) => {
@@ -227,7 +227,7 @@ impl<'a> Trial<'a> {
     }
 }
 
-/// What one buyer reserves before anything else happens.
+/// Builds a reservation for the setup's buyer.
 fn reserve(id: u64, product: u8) -> Reserve {
     Reserve {
         reservation: names::reservation(id),

@@ -1,4 +1,4 @@
-//! A sequence in words, for whoever has to find out why it failed.
+//! Formats the steps of a failing sequence for debugging.
 
 use engine::saga::Report;
 use engine::{
@@ -8,7 +8,7 @@ use engine::{
 use super::names::{START, number};
 use super::reference::Sent;
 
-/// One step and what came of it.
+/// Formats one request and its outcome.
 pub(crate) fn step(sent: &Sent, outcome: &Outcome, reloads: bool) -> String {
     let mut line = format!("{} {}", time(sent.now), command(&sent.command));
     if let Some(key) = &sent.key {
@@ -22,20 +22,20 @@ pub(crate) fn step(sent: &Sent, outcome: &Outcome, reloads: bool) -> String {
     }
     let came = match outcome {
         Outcome::Done(done) => format!("done: {}", what(done)),
-        Outcome::Replayed(done) => format!("again: {}", what(done)),
+        Outcome::Replayed(done) => format!("replayed: {}", what(done)),
         Outcome::Refused(Refusal::LimitReached { limit, live, .. }) => {
             format!("refused: limit of {limit} reached, {} are live", live.len())
         }
         Outcome::Refused(refusal) => format!("refused: {refusal:?}"),
     };
-    format!("{line}\n    {came}{}", if reloads { "\n    loaded from its snapshot" } else { "" })
+    format!("{line}\n    {came}{}", if reloads { "\n    reloaded from its snapshot" } else { "" })
 }
 
 fn what(done: &Done) -> String {
     match done {
-        Done::Internal => "nothing to tell".into(),
+        Done::Internal => "no response".into(),
         Done::Product { created, product } => {
-            let made = if *created { "created" } else { "there" };
+            let made = if *created { "created" } else { "existing" };
             format!("{made}, {:?}, revision {}", product.status, product.revision)
         }
         Done::Adjusted(adjustment) => format!("{:?}", adjustment.stock),
@@ -50,11 +50,13 @@ fn what(done: &Done) -> String {
         Done::ReleasedToExpired(id) => format!("{} expired", r(*id)),
         Done::Refunded(id) => format!("{} succeeded", f(*id)),
         Done::RefundBegun(id) => format!("{} pending", f(*id)),
-        Done::PaymentBegun { reservation, attempt } => format!("{} paying, try {attempt}", r(*reservation)),
+        Done::PaymentBegun { reservation, attempt } => {
+            format!("{} paying, attempt {attempt}", r(*reservation))
+        }
     }
 }
 
-/// A product's description, its window only if it has one.
+/// Formats a product's description, omitting a default window and lane count.
 fn description(is: &Description) -> String {
     let mut text = format!("{} for {}, by {:?}", is.stock, is.price, is.payment);
     text.push_str(&format!(
@@ -73,7 +75,7 @@ fn description(is: &Description) -> String {
     text
 }
 
-/// Milliseconds since the story began.
+/// Formats a time relative to the start of the sequence.
 fn time(at: LogTime) -> String {
     let millis = i128::from(at.0) - i128::from(START.0);
     format!("{}.{:03} s", millis.div_euclid(1_000), millis.rem_euclid(1_000))
@@ -81,7 +83,7 @@ fn time(at: LogTime) -> String {
 
 fn command(command: &Command) -> String {
     match command {
-        Command::Found(_) => "found".into(),
+        Command::Found(_) => "init shard".into(),
         Command::ActivateRules(rules) => format!("activate rules {}", rules.version),
         Command::PutProduct(put) => {
             let only = put.if_revision.map_or(String::new(), |revision| format!(" if revision {revision}"));
@@ -113,12 +115,12 @@ fn command(command: &Command) -> String {
             format!("refund {amount} of {} as {}{restock}", o(refund.order), f(refund.id))
         }
         Command::Report(Report { reservation, attempt, noticed, finding }) => {
-            format!("report {} try {attempt} noticed {noticed}: {finding:?}", r(*reservation))
+            format!("report {} attempt {attempt} last seen event {noticed}: {finding:?}", r(*reservation))
         }
         Command::Notice(notice) => {
             let refund = notice.refund.map_or(String::new(), |refund| format!(" refund {}", f(refund)));
             let intent = notice.intent.as_ref().map_or(String::new(), |intent| format!(" intent {intent}"));
-            format!("notice {} event {}{intent}{refund}", r(notice.reservation), notice.event)
+            format!("provider event for {}: {}{intent}{refund}", r(notice.reservation), notice.event)
         }
         other => format!("{other:?}"),
     }

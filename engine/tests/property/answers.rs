@@ -1,4 +1,4 @@
-//! The first answer of every key.
+//! Oracle for idempotency: tracks the first response for each key.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::Sent;
 
-/// For each key: what was sent, when it was done, and what was answered.
+/// The request, execution time and response for each key.
 #[derive(Default)]
 pub(crate) struct Answers {
     first: BTreeMap<u8, (String, u64, Answer)>,
@@ -43,14 +43,14 @@ impl Answers {
             }
             Outcome::Refused(_) => {
                 let same = self.first.get(&key).is_some_and(|(first, _, _)| *first == meaning(sent));
-                prop_assert!(!same, "a known request was refused");
+                prop_assert!(!same, "a retry of a recorded request was refused");
             }
         }
         Ok(())
     }
 }
 
-/// What a request means: all of it but the ids that the gateway makes.
+/// Returns a request's canonical form, without the ids that the gateway generates.
 fn meaning(sent: &Sent) -> String {
     let mut command = sent.command.clone();
     match &mut command {

@@ -1,4 +1,4 @@
-//! A naive model of the stock: what the facts alone say, counted anew each time.
+//! Oracle for stock: recounts it from the events alone.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,12 @@ use engine::view::{OrderStatus, RefundStatus, ReservationView};
 use engine::{Event, Fact, OrderId, ProductId, ReservationId, Shard};
 use proptest::prelude::*;
 
-/// What has become known by events.
+/// The state reconstructed from events.
 #[derive(Default)]
 pub(crate) struct Books {
     sequence: u64,
     reservations: BTreeMap<ReservationId, ReservationView>,
-    /// The units of orders that did not go back.
+    /// The product of each order and its units, which are 0 once restocked.
     orders: BTreeMap<OrderId, (ProductId, u64)>,
     adjusted: BTreeMap<ProductId, i64>,
 }
@@ -19,8 +19,12 @@ pub(crate) struct Books {
 impl Books {
     pub(crate) fn note(&mut self, events: &[Event]) {
         for event in events {
-            // The products that every replica begins with were the first five events.
-            assert_eq!(event.sequence, self.sequence.max(5) + 1, "events are counted without a gap");
+            // The first five events created the initial products.
+            assert_eq!(
+                event.sequence,
+                self.sequence.max(5) + 1,
+                "event sequence numbers should have no gaps"
+            );
             self.sequence = event.sequence;
             match &event.fact {
                 Fact::Product(_) => {}

@@ -1,4 +1,4 @@
-//! The lists, held against everything that there ever was, one by one.
+//! Oracle for lists: compares them with individual queries for every id seen in an event.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{Answer, BuyerId, Event, Fact, OrderId, ProductId, Query, ReservationId, Shard};
 use proptest::prelude::*;
 
-/// Lists that are renewed now and then, and whatever might be on them.
+/// Incrementally updated lists, and every id that could appear in them.
 #[derive(Default)]
 pub(crate) struct Lists {
     shown: Option<ShardLists>,
@@ -33,7 +33,7 @@ impl Lists {
         }
     }
 
-    /// Renews the lists, and compares some of them, each time others.
+    /// Updates the lists and checks them with a filter that changes on each call.
     pub(crate) fn check(&mut self, shard: &Shard) -> Result<(), TestCaseError> {
         match &mut self.shown {
             Some(shown) => shown.renew(shard.capture()),

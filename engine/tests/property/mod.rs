@@ -1,4 +1,4 @@
-//! Replicas, commands and oracles for the properties.
+//! Replicas, generators and oracles for the property tests.
 
 mod answers;
 mod books;

@@ -1,11 +1,11 @@
-//! A provider that keeps its own books, does what it is asked to with whatever luck, and cannot be asked back.
+//! A fake payment provider with its own ledger and randomized results.
 
 use std::collections::BTreeMap;
 
 use engine::saga::{Finding, Report, Step, Task};
 use engine::{IntentId, ProviderRefundId};
 
-/// How an intent is.
+/// The status of an intent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Intent {
     Open,
@@ -15,16 +15,17 @@ pub(crate) enum Intent {
     Dead,
 }
 
-/// The provider's books. What is asked for twice under one key is done once.
+/// The provider's ledger. Requests with the same idempotency key take effect once.
 #[derive(Default)]
 pub(crate) struct Provider {
     pub(crate) intents: BTreeMap<IntentId, (Intent, u64)>,
-    /// By the key they were asked for with: of which intent, how much, and once it is known whether it failed.
+    /// Refunds by idempotency key: the intent, the amount and, once decided, whether the refund failed.
     pub(crate) refunds: BTreeMap<String, (IntentId, u64, Option<bool>)>,
 }
 
 impl Provider {
-    /// Does a task with some luck: 0 is the best. Tells what a caller who was not cut off would report.
+    /// Executes a task and returns the executor's report. `roll` selects the result, and 0 always selects
+    /// success.
     pub(crate) fn carry_out(&mut self, task: &Task, luck: u8) -> Report {
         let finding = match &task.step {
             Step::Begin => Finding::Begun,
@@ -64,13 +65,13 @@ impl Provider {
         Report { reservation, attempt, noticed: noticed.unwrap_or(0), finding }
     }
 
-    /// What the provider has of an intent's money.
+    /// Returns an intent's captured amount minus its refunds that have not failed.
     pub(crate) fn net(&self, intent: &IntentId) -> u64 {
         let Some(&(Intent::Taken, amount)) = self.intents.get(intent) else { return 0 };
         let back = self.refunds.values().filter(|(of, _, failed)| of == intent && *failed != Some(true));
         amount
             .checked_sub(back.map(|&(_, amount, _)| amount).sum())
-            .expect("never more goes back than was taken")
+            .expect("refunds never exceed the captured amount")
     }
 
     fn create(&mut self, task: &Task) -> Finding {
@@ -126,7 +127,7 @@ impl Provider {
         }
     }
 
-    /// Sometimes somebody takes the money by hand just before.
+    /// Cancels the intent, unless `roll` simulates a manual capture just before.
     fn cancel(&mut self, id: &IntentId, luck: u8) -> Finding {
         let intent = self.intent(id);
         *intent = match *intent {
@@ -140,22 +141,22 @@ impl Provider {
     fn give_back(&mut self, key: String, intent: &IntentId, amount: u64) -> ProviderRefundId {
         let id = format!("re-{key}").parse().expect("well formed");
         if !self.refunds.contains_key(&key) {
-            assert!(amount <= self.net(intent), "the provider is asked for more than it has of {intent}");
+            assert!(amount <= self.net(intent), "refund exceeds the remaining amount of {intent}");
             self.refunds.insert(key, (intent.clone(), amount, None));
         }
         id
     }
 
     fn fails(&mut self, made: &ProviderRefundId, luck: u8) -> bool {
-        let key = made.strip_prefix("re-").expect("ours");
-        let refund = self.refunds.get_mut(key).expect("only what was made is asked for");
+        let key = made.strip_prefix("re-").expect("the id was issued by this provider");
+        let refund = self.refunds.get_mut(key).expect("the refund exists");
         *refund.2.get_or_insert(luck % 6 == 2)
     }
 
-    /// Whether the bank sends back what had arrived.
+    /// Returns whether the bank has returned a succeeded refund.
     fn is_returned(&mut self, made: &ProviderRefundId, luck: u8) -> bool {
-        let key = made.strip_prefix("re-").expect("ours");
-        let refund = self.refunds.get_mut(key).expect("only what was made is asked for");
+        let key = made.strip_prefix("re-").expect("the id was issued by this provider");
+        let refund = self.refunds.get_mut(key).expect("the refund exists");
         if luck % 6 == 2 {
             refund.2 = Some(true);
         }
@@ -173,7 +174,7 @@ impl Provider {
     }
 
     fn intent(&mut self, id: &IntentId) -> &mut Intent {
-        &mut self.intents.get_mut(id).expect("only what was created is asked for").0
+        &mut self.intents.get_mut(id).expect("the intent exists").0
     }
 }
 

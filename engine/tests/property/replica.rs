@@ -1,4 +1,4 @@
-//! One replica of a shard.
+//! A shard wrapper that applies generated batches and checks invariants.
 
 use engine::command::{Found, PutProduct};
 use engine::{
@@ -9,14 +9,13 @@ use proptest::prelude::*;
 
 use super::{Sent, Tallies, Turn};
 
-/// What came of some commands.
+/// The outcomes and events of some commands.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Came {
     pub(crate) outcomes: Vec<Outcome>,
     pub(crate) events: Vec<Event>,
 }
 
-/// A replica.
 pub(crate) struct Replica {
     shard: Shard,
     tallies: Tallies,
@@ -25,7 +24,7 @@ pub(crate) struct Replica {
 const SECRET: [u8; 16] = [9; 16];
 
 impl Replica {
-    /// A founded shard with some products.
+    /// Creates an initialized shard with five products.
     pub(crate) fn new() -> Replica {
         let mut replica = Replica { shard: Shard::new(ShardId(0)), tallies: Tallies::default() };
         let found = Command::Found(Found { secret: SECRET });
@@ -75,7 +74,8 @@ impl Replica {
         self.apply_proposals(now, rules, sent.iter().map(proposal).collect())
     }
 
-    /// What the leader would find out about an attempt before it proposes it.
+    /// Returns the result of the leader's check before proposing. Returns `None` if the request is not an
+    /// attempt, has a known key or is past its deadline.
     pub(crate) fn foresee(&self, sent: &Sent) -> Option<Result<(), Refusal>> {
         let attempt = sent.command.attempt()?;
         let key = proposal(sent).key;
@@ -86,13 +86,13 @@ impl Replica {
         Some(room.map(|room| assert!(room.available >= u64::from(attempt.reserve.quantity))))
     }
 
-    /// Writes the shard and goes on with what is read.
+    /// Replaces the shard with one loaded from its snapshot.
     pub(crate) fn reload(&mut self) {
         self.shard = reloaded(&self.shard);
         self.tallies = Tallies::default();
     }
 
-    /// What holds after every batch.
+    /// Checks the invariants that hold after every batch.
     pub(crate) fn check(&mut self) -> Result<(), TestCaseError> {
         self.tallies.check(&mut self.shard)?;
         for audit in self.shard.capture().audit(None) {
@@ -111,16 +111,16 @@ impl Replica {
     }
 }
 
-/// A shard of its own, founded and with products.
+/// Returns an initialized shard with five products.
 pub(crate) fn shop() -> Shard {
     Replica::new().shard
 }
 
-/// A shard as it is read from its own snapshot.
+/// Returns a copy of the shard, loaded from its snapshot.
 pub(crate) fn reloaded(shard: &Shard) -> Shard {
     let mut loader = Loader::new(ShardId(0));
-    shard.capture().chunks().for_each(|chunk| loader.feed(&chunk).expect("a chunk of our own"));
-    loader.finish().expect("a snapshot of our own")
+    shard.capture().chunks().for_each(|chunk| loader.feed(&chunk).expect("a fresh snapshot should load"));
+    loader.finish().expect("a fresh snapshot should load")
 }
 
 fn proposal(sent: &Sent) -> Proposal {

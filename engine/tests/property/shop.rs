@@ -1,4 +1,4 @@
-//! A shop that sells by card, with two saga actors of which one is always behind, and a provider with its own books.
+//! Saga simulation: a shard, a fake provider, and two task executors, one of which runs stale tasks.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use proptest::prelude::*;
 use super::provider::{Intent, Provider};
 use super::replica;
 
-/// Something that happens. Numbers are taken modulo what there is.
+/// One step of the simulation. Indexes are taken modulo the number of existing items.
 #[derive(Clone, Debug)]
 pub(crate) enum Deed {
     Purchase(u64, u64),
@@ -24,11 +24,11 @@ pub(crate) enum Deed {
     Cancel(u64),
     Refund(u64, u64, Option<u64>, bool),
     Notice(u64, u8),
-    /// A task that is open is carried out with some luck; its report arrives or not.
+    /// Executes a pending task with the given roll. The flag says whether its report is delivered.
     CarryOut(usize, u8, bool),
-    /// So is one that was open once, by an actor that is behind.
+    /// Like `Execute`, but for any task that was ever pending, as a stale executor would.
     CarryOutOld(usize, u8, bool),
-    /// A report arrives once more, or for the first time.
+    /// Delivers an earlier report, as a duplicate or late.
     Redeliver(usize),
     Wait(u64),
     Reload,
@@ -55,12 +55,12 @@ pub(crate) fn deeds(most: usize) -> impl Strategy<Value = Vec<Deed>> {
     prop::collection::vec(deed, 1..most)
 }
 
-/// The shop, its actors and its provider.
+/// The state of the simulation.
 pub(crate) struct Shop {
     shard: Shard,
     now: LogTime,
     provider: Provider,
-    /// Every task that ever was, and every report that was ever made.
+    /// Every task and every report so far.
     old: Vec<Task>,
     reports: Vec<Report>,
 }
@@ -122,7 +122,7 @@ impl Shop {
         }
     }
 
-    /// From now on all goes well, and time goes on: every saga must come to its end.
+    /// Runs all tasks successfully while time advances, and fails if any saga does not finish.
     pub(crate) fn comes_to_rest(&mut self) -> Result<(), TestCaseError> {
         for _ in 0..200 {
             let (rechecks, open): (Vec<Task>, Vec<Task>) =
@@ -137,10 +137,10 @@ impl Shop {
             open.iter().for_each(|task| self.carry_out(task, 0, true));
             self.does(&Deed::Wait(30_000));
         }
-        Err(TestCaseError::fail(format!("these have no end: {:?}", self.tasks())))
+        Err(TestCaseError::fail(format!("tasks did not finish: {:?}", self.tasks())))
     }
 
-    /// What holds at every moment.
+    /// Checks the invariants that hold after every step.
     pub(crate) fn check(&mut self) -> Result<(), TestCaseError> {
         prop_assert_eq!(self.shard.hash(), self.shard.recomputed_hash());
         prop_assert!(self.shard.next_deadline().is_none_or(|at| at > self.shard.now()));
@@ -159,7 +159,8 @@ impl Shop {
         Ok(())
     }
 
-    /// What holds in the end: our books are the provider's, nobody paid for nothing, and no card is held for nothing.
+    /// Checks the final state: the orders match the provider's ledger, no buyer is charged without an order,
+    /// and no authorization is left open.
     pub(crate) fn balances(&self) -> Result<(), TestCaseError> {
         let mut intents = self.provider.intents.iter();
         let held = intents.find(|(_, (intent, _))| matches!(intent, Intent::Held | Intent::Working));
@@ -224,7 +225,7 @@ impl Shop {
             order: order(other),
             product: "card".parse().expect("well formed"),
             buyer: format!("buyer-{}", number % 5).parse().expect("well formed"),
-            quantity: 1 + u32::try_from(number % 2).expect("small"),
+            quantity: 1 + u32::try_from(number % 2).expect("the value is small"),
             metadata: Default::default(),
             reference: None,
             purchase: true,

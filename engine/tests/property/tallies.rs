@@ -1,4 +1,4 @@
-//! The tallies, held against a recount of every reservation and order.
+//! Oracle for sales statistics: recounts every reservation and order.
 
 use std::collections::BTreeMap;
 
@@ -17,12 +17,12 @@ const RESERVATIONS: [ReservationStatus; 5] = [
 const ORDERS: [OrderStatus; 4] =
     [OrderStatus::Confirmed, OrderStatus::PartiallyRefunded, OrderStatus::Refunded, OrderStatus::Cancelled];
 
-/// What a shard told of its products' tallies.
+/// The latest statistics that the shard reported for each product.
 #[derive(Default)]
 pub(crate) struct Tallies(BTreeMap<ProductId, Tally>);
 
 impl Tallies {
-    /// Takes in what changed, and compares all.
+    /// Collects the changed statistics, then compares those of every product with a recount.
     pub(crate) fn check(&mut self, shard: &mut Shard) -> Result<(), TestCaseError> {
         self.0.extend(shard.take_changed_tallies());
         prop_assert!(shard.take_changed_tallies().is_empty());

@@ -1,4 +1,4 @@
-//! Random commands over so few things that they meet.
+//! Generates batches of random commands over a small id space, so that commands often interact.
 
 use engine::command::{
     ActivateRules, AdjustStock, Cancel, Checkout, Confirm, Notice, Pay, Purchase, PutProduct, Refund,
@@ -13,16 +13,16 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-/// A moment, and what is sent then.
+/// A batch time and its commands.
 #[derive(Clone, Debug)]
 pub(crate) struct Turn {
     pub(crate) now: LogTime,
     pub(crate) commands: Vec<Sent>,
-    /// Whether one of the replicas is loaded from its snapshot before.
+    /// Whether one replica is reloaded from its snapshot before the batch.
     pub(crate) reload: bool,
 }
 
-/// A command with its key and its deadline.
+/// A command with its idempotency key and deadline.
 #[derive(Clone, Debug)]
 pub(crate) struct Sent {
     pub(crate) command: Command,
@@ -32,7 +32,8 @@ pub(crate) struct Sent {
 
 const START: u64 = 1_795_737_600_000;
 
-/// Up to `most` turns. Time mostly goes on by little, now and then by a hold, a day or backwards.
+/// Generates fewer than `max_len` batches. Time usually advances a little, but sometimes jumps by a hold
+/// duration or a day, or goes backwards.
 pub(crate) fn turns(most: usize) -> impl Strategy<Value = Vec<Turn>> {
     let step = prop_oneof![
         4 => Just(0_i64),
@@ -115,7 +116,7 @@ fn pay() -> impl Strategy<Value = Command> {
     })
 }
 
-/// Most are about the first try, and in the order in which a payment goes; any can come at any time.
+/// Generates any report at any time, weighted towards the first attempt and the success path.
 fn report() -> impl Strategy<Value = Command> {
     let code = || "no".parse().expect("well formed");
     let made = || "re-1".parse().expect("well formed");
@@ -227,7 +228,7 @@ fn reservation() -> impl Strategy<Value = ReservationId> {
     prop_oneof![0..12_u64, 0..60_u64].prop_map(|number| ReservationId::new(ShardId(0), 0, number))
 }
 
-/// So few that a payment comes to its end now and then.
+/// Picks from few enough reservations that some payments run to completion.
 fn few_reservations() -> impl Strategy<Value = ReservationId> {
     (0..12_u64).prop_map(|number| ReservationId::new(ShardId(0), 0, number))
 }

@@ -1,4 +1,4 @@
-//! A small shard with something of everything.
+//! Small sample shards that together contain every kind of record.
 
 use engine::command::{
     AdjustStock, Cancel, Checkout, Confirm, Found, Notice, Pay, Purchase, PutProduct, Refund, Reserve,
@@ -13,8 +13,8 @@ pub(crate) const SHARD: ShardId = ShardId(3);
 const START: LogTime = LogTime(1_795_737_600_000);
 const SECRET: [u8; 16] = [5; 16];
 
-/// Products of a group, one that is paused and one that opens later; holds, a payment under way, reservations that are
-/// over, orders with and without payment, refunds, an adjustment, remembered answers of all kinds.
+/// Returns a shard with grouped, paused and scheduled products; held, paying and final reservations; orders
+/// with and without payment; refunds; an adjustment; and idempotency records for all of these.
 pub(crate) fn shard() -> Shard {
     let mut shard = Shard::new(SHARD);
     for (number, command) in commands().into_iter().enumerate() {
@@ -28,9 +28,8 @@ pub(crate) fn shard() -> Shard {
     shard
 }
 
-/// The same with payments by the provider: one that waits in the queue, one whose buyer has to do something, one that
-/// was declined and is tried again, one that is unsettled, an order whose money is to be taken, one whose money was,
-/// and refunds of it.
+/// Returns [`shard`] plus provider payments in various stages: queued, requiring action, processing,
+/// unsettled and retried, authorized, and captured with refunds.
 pub(crate) fn paid_shard() -> Shard {
     let mut shard = shard();
     for (number, command) in (100..).zip(payments()) {
@@ -45,7 +44,7 @@ pub(crate) fn paid_shard() -> Shard {
     shard
 }
 
-/// What is done to it, in order.
+/// Returns the commands that [`shard_with_payments`] applies on top of [`shard`].
 pub(crate) fn payments() -> Vec<Command> {
     let code = || "insufficient_funds".parse().expect("well formed");
     let made = |name: &str| name.parse::<engine::ProviderRefundId>().expect("well formed");
@@ -78,7 +77,7 @@ pub(crate) fn payments() -> Vec<Command> {
     commands
 }
 
-/// What is done to it, in order.
+/// Returns the commands that build [`shard`].
 pub(crate) fn commands() -> Vec<Command> {
     vec![
         Command::Found(Found { secret: SECRET }),
@@ -101,7 +100,7 @@ pub(crate) fn commands() -> Vec<Command> {
     ]
 }
 
-/// Its snapshot.
+/// Returns the shard's encoded snapshot.
 pub(crate) fn chunks(shard: &Shard) -> Vec<Vec<u8>> {
     shard.capture().chunks().collect()
 }
@@ -159,7 +158,9 @@ fn means() -> Means {
 }
 
 fn purchase(buyer: &str, number: u64) -> Command {
-    let Command::Reserve(reserve) = reserve("card", buyer, number) else { panic!("it reserves") };
+    let Command::Reserve(reserve) = reserve("card", buyer, number) else {
+        panic!("expected a Reserve command")
+    };
     Command::Purchase(Box::new(Purchase { reserve, means: means() }))
 }
 

@@ -1,4 +1,4 @@
-//! Times as a script has them: `12:00:00.000`, and `12:00:00+1d` on the next day.
+//! Time syntax: `12:00:00.000`, or `12:00:00+1d` for the next day.
 
 use engine::{LogTime, Span};
 
@@ -6,7 +6,7 @@ use engine::{LogTime, Span};
 const DAY_ZERO: u64 = 1_795_737_600_000;
 const DAY: u64 = 86_400_000;
 
-/// Reads a time of day.
+/// Parses a time of day.
 pub(crate) fn time(text: &str) -> Option<LogTime> {
     let (clock, days) = match text.split_once('+') {
         Some((clock, days)) => (clock, days.strip_suffix('d')?.parse::<u64>().ok()?),
@@ -28,7 +28,7 @@ fn seconds_and_millis(text: &str) -> Option<(u64, u64)> {
     }
 }
 
-/// Writes a time of day.
+/// Formats a time of day.
 pub(crate) fn show(LogTime(at): LogTime) -> String {
     let (days, millis) = (at.saturating_sub(DAY_ZERO) / DAY, at.saturating_sub(DAY_ZERO) % DAY);
     let (seconds, rest) = (millis / 1_000, millis % 1_000);
@@ -42,7 +42,7 @@ pub(crate) fn show(LogTime(at): LogTime) -> String {
     text
 }
 
-/// Reads a length of time: `10m`, `90s`, `1h`, `2d`, `500ms`.
+/// Parses a duration such as `500ms`, `90s`, `10m`, `1h` or `2d`.
 pub(crate) fn span(text: &str) -> Option<Span> {
     let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let number = text[..digits].parse::<u64>().ok()?;

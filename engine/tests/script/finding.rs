@@ -1,4 +1,4 @@
-//! Findings and notices as a script has them: `report r1 try 2 declined no-money`, `notice r1 event evt-1`.
+//! Parses task reports and provider events: `report r1 try 2 declined no-money`, `notice r1 event evt-1`.
 
 use engine::command::Notice;
 use engine::saga::{Finding, Report};
@@ -6,8 +6,8 @@ use engine::saga::{Finding, Report};
 use super::names;
 use super::words::Words;
 
-/// Reads what came of a task. Without a number it is about the first try; it is of a look that began after all notices if
-/// it does not say which were known. Other words go to `extra`.
+/// Parses a task report. By default it refers to the first payment attempt and covers all provider events so
+/// far.
 pub(crate) fn report(words: &mut Words<'_>, mut extra: impl FnMut(&str, &mut Words<'_>)) -> Report {
     let reservation = words.read("a name like r1", names::reservation);
     let (mut attempt, mut noticed, mut found) = (1, u64::MAX, None);
@@ -21,7 +21,7 @@ pub(crate) fn report(words: &mut Words<'_>, mut extra: impl FnMut(&str, &mut Wor
             },
         }
     }
-    let finding = found.unwrap_or_else(|| words.fail("a finding"));
+    let finding = found.unwrap_or_else(|| words.fail("a provider result"));
     Report { reservation, attempt, noticed, finding }
 }
 
@@ -55,7 +55,7 @@ fn refund(words: &mut Words<'_>) -> engine::RefundId {
     words.read("a name like f1", names::refund)
 }
 
-/// Reads what the provider told.
+/// Parses a provider event.
 pub(crate) fn notice(words: &mut Words<'_>, mut extra: impl FnMut(&str, &mut Words<'_>)) -> Notice {
     let reservation = words.read("a name like r1", names::reservation);
     let event = "evt-1".parse().expect("an event");

@@ -1,11 +1,11 @@
-//! Lanes in a script: `send 3 units of x from 0 to 1 number 1`, and how a lane looks.
+//! Parses lane transfers (`send x units 3 from 0 to 1 number 1`) and formats lanes.
 
 use engine::Command;
 use engine::lane::{LaneView, Neighbour, Transfer};
 
 use super::words::Words;
 
-/// Reads a step of a transfer.
+/// Parses a `send`, `receive` or `settle` step.
 pub(crate) fn transfer(
     verb: &str,
     words: &mut Words<'_>,
@@ -29,7 +29,6 @@ pub(crate) fn transfer(
     }
 }
 
-/// How a lane looks.
 pub(crate) fn show(view: &LaneView) -> Vec<String> {
     let (lane, stock) = (view.lane, view.stock);
     let mut lines = vec![format!(

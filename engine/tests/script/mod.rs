@@ -1,4 +1,4 @@
-//! Runs scripts against a shard.
+//! Parses golden scripts and runs them against a shard.
 
 mod catalog;
 mod clock;

@@ -1,12 +1,12 @@
-//! Ids as a script has them: `r1` is a reservation, `o1` an order, `f1` a refund, `a1` an adjustment.
+//! Short names for ids: `r1` is a reservation, `o1` an order, `f1` a refund and `a1` an adjustment.
 
 use engine::{AdjustmentId, OrderId, RefundId, ReservationId, ShardId};
 
-/// The shard that all ids carry.
+/// The shard encoded in all ids.
 pub(crate) const SHARD: ShardId = ShardId(3);
 const MILLIS: u64 = 1_795_737_600_000;
 
-/// Declares how the ids of one kind are read and written.
+/// Defines the parser and the formatter for one id type.
 macro_rules! names {
     ($read:ident, $write:ident, $kind:ident, $letter:literal) => {
         pub(crate) fn $read(text: &str) -> Option<$kind> {

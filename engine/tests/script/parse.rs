@@ -1,4 +1,4 @@
-//! From the words of a step to what is to be done.
+//! Parses script lines into steps.
 
 use engine::command::{
     Acknowledge, ActivateRules, AdjustStock, Cancel, Checkout, Confirm, Found, Pay, Purchase, PutLane,
@@ -14,7 +14,8 @@ use super::words::Words;
 use super::world::World;
 use super::{catalog, finding};
 
-/// Reads one step. The world knows how products are described so far, for a `put` says only what is new.
+/// Parses one step. `world` supplies the current product descriptions, because a `put` lists only the changed
+/// fields.
 pub(crate) fn step(line: &str, world: &mut World) -> Step {
     let mut words = Words::new(line);
     match words.next().unwrap_or_default() {
@@ -48,7 +49,7 @@ pub(crate) fn step(line: &str, world: &mut World) -> Step {
     }
 }
 
-/// Reads a command with its key, its deadline and the rules of its batch.
+/// Parses a command with its idempotency key, deadline and rules version.
 pub(crate) fn sent(line: &str, world: &mut World) -> Sent {
     let mut words = Words::new(line);
     let mut extras = Extras::default();
@@ -62,7 +63,7 @@ pub(crate) fn sent(line: &str, world: &mut World) -> Sent {
     Sent { proposal, scope, rules: extras.rules.unwrap_or(world.rules()) }
 }
 
-/// What can stand behind any command.
+/// The options that can follow any command.
 #[derive(Default)]
 struct Extras {
     principal: Option<String>,
@@ -77,7 +78,7 @@ impl Extras {
             "key" => self.key = Some(words.parse("a key")),
             "until" => self.not_after = Some(words.time()),
             "rules" => self.rules = Some(words.parse("a version")),
-            _ => words.fail(&format!("another word than '{word}'")),
+            _ => words.fail(&format!("a known option instead of '{word}'")),
         }
     }
 
@@ -132,7 +133,7 @@ fn command(verb: &str, words: &mut Words<'_>, extras: &mut Extras, world: &mut W
         }
         "confirm" => Command::Confirm(confirm(words, extras)),
         "refund" => Command::Refund(refund(words, extras)),
-        _ => words.fail("a step that is known"),
+        _ => words.fail("a known step"),
     }
 }
 
@@ -197,7 +198,7 @@ fn adjust(words: &mut Words<'_>, extras: &mut Extras) -> AdjustStock {
     adjust
 }
 
-/// Without a name of its own, the order of `r7` is `o7`.
+/// Parses a reservation attempt. The order of `r7` defaults to `o7`.
 fn reserve(words: &mut Words<'_>, extras: &mut Extras, means: &mut Option<Means>) -> Reserve {
     let product = words.parse("a product");
     let mut reserve = Reserve {
@@ -247,7 +248,7 @@ fn on_reservation(
     (reservation, buyer)
 }
 
-/// Without a name of its own, the order of `r7` is `o7`.
+/// Parses a confirmation. The order of `r7` defaults to `o7`.
 fn confirm(words: &mut Words<'_>, extras: &mut Extras) -> Confirm {
     let reservation = words.read("a name like r1", names::reservation);
     let name = names::of_reservation(reservation).replace('r', "o");
@@ -270,7 +271,7 @@ fn confirm(words: &mut Words<'_>, extras: &mut Extras) -> Confirm {
     confirm
 }
 
-/// Without a name of its own, the order of `r7` is `o7`.
+/// Parses a payment. The order of `r7` defaults to `o7`.
 fn pay(words: &mut Words<'_>, extras: &mut Extras) -> Pay {
     let reservation = words.read("a name like r1", names::reservation);
     let name = names::of_reservation(reservation).replace('r', "o");
@@ -309,7 +310,7 @@ fn refund(words: &mut Words<'_>, extras: &mut Extras) -> Refund {
 }
 
 fn query(words: &mut Words<'_>) -> Query {
-    let name = words.next().unwrap_or_else(|| words.fail("what to show"));
+    let name = words.next().unwrap_or_else(|| words.fail("an object to show"));
     let mut buyer = || (words.next() == Some("for")).then(|| words.parse("a buyer"));
     if let Some(id) = names::reservation(name) {
         Query::Reservation(id, buyer())
@@ -318,6 +319,6 @@ fn query(words: &mut Words<'_>) -> Query {
     } else if let Some(id) = names::refund(name) {
         Query::Refund(id)
     } else {
-        Query::Product(name.parse().unwrap_or_else(|_| words.fail("the name of something")))
+        Query::Product(name.parse().unwrap_or_else(|_| words.fail("a reservation, order, refund or product")))
     }
 }

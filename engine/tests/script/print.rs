@@ -1,4 +1,4 @@
-//! How things look in a script.
+//! Formats engine values as script output.
 
 use engine::saga::{self, Task};
 use engine::snapshot::{First, OpenAlarm, OpenAlarms, Payments};
@@ -102,7 +102,7 @@ fn payment(view: &PaymentView) -> String {
     text
 }
 
-/// What is to be done at the provider.
+/// Formats a pending provider task.
 pub(crate) fn task(task: &Task) -> String {
     let step = match &task.step {
         saga::Step::Begin => "begin".into(),
@@ -298,7 +298,7 @@ fn amount(minor: u64) -> String {
     format!("{}.{:02}", minor / 100, minor % 100)
 }
 
-/// `SalePaused` as `sale paused`.
+/// Converts a variant name to lower-case words: `SalePaused` becomes `sale paused`.
 fn words(name: &str) -> String {
     let mut text = String::new();
     for letter in name.chars() {

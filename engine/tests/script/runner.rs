@@ -1,4 +1,4 @@
-//! Plays a script line by line, and writes down what came of it.
+//! Runs a script line by line and records the output.
 
 use std::path::Path;
 
@@ -6,8 +6,8 @@ use super::parse;
 use super::step::{Sent, Step};
 use super::world::World;
 
-/// Plays the steps of `text`, and gives the text with what came of them. Lines that are indented are what came of the
-/// step above when the script was written, and are written anew.
+/// Runs the steps in `text` and returns the script with fresh output. The existing output (indented lines) is
+/// discarded.
 pub(crate) fn run(path: &Path, text: &str, mut world: World) -> String {
     let mut result = String::new();
     let mut together = None::<Vec<Sent>>;
@@ -20,14 +20,14 @@ pub(crate) fn run(path: &Path, text: &str, mut world: World) -> String {
         }
         let came = play(line, &mut world, &mut together, lines.get(at + 1).copied().unwrap_or_default());
         came.iter().for_each(|line| {
-            assert!(!line.contains('\n'), "{}: what comes of a step is a line each", path.display());
+            assert!(!line.contains('\n'), "{}: output lines must not contain newlines", path.display());
             result.push_str(&format!("    {line}\n"));
         });
     }
     result
 }
 
-/// Commands behind a dash are collected until the last of them.
+/// Runs one line. Consecutive commands that start with a dash are collected and sent as one batch.
 fn play(line: &str, world: &mut World, together: &mut Option<Vec<Sent>>, next: &str) -> Vec<String> {
     if let Some(command) = line.strip_prefix("- ") {
         let sent = parse::sent(command, world);
@@ -39,7 +39,7 @@ fn play(line: &str, world: &mut World, together: &mut Option<Vec<Sent>>, next: &
         return world.send(together.take().unwrap_or_default());
     }
     if let Some((often, command)) = line.split_once(" times ") {
-        let often = often.parse().expect("a number stands before 'times'");
+        let often = often.parse().expect("expected a number before 'times'");
         return play_often(often, command, world);
     }
     let step = parse::step(line, world);
@@ -49,7 +49,8 @@ fn play(line: &str, world: &mut World, together: &mut Option<Vec<Sent>>, next: &
     world.play(step)
 }
 
-/// Sends a command again and again, with the number of each time where a `#` stands. Told is how often what came of it.
+/// Repeats a command, replacing `#` with the iteration number. Returns each distinct output line with its
+/// count.
 fn play_often(often: u32, command: &str, world: &mut World) -> Vec<String> {
     let mut came = Vec::<(String, u32)>::new();
     for number in 1..=often {
@@ -64,7 +65,7 @@ fn play_often(often: u32, command: &str, world: &mut World) -> Vec<String> {
     came.into_iter().map(|(line, count)| format!("{count} times {line}")).collect()
 }
 
-/// The steps that came out otherwise, with what was expected and what came.
+/// Returns a diff of the steps whose output differs.
 pub(crate) fn difference(expected: &str, result: &str) -> String {
     let (expected, result) = (blocks(expected), blocks(result));
     let mut text = String::new();
@@ -80,12 +81,12 @@ pub(crate) fn difference(expected: &str, result: &str) -> String {
             .for_each(|line| text.push_str(&format!("  + {line}\n")));
     }
     if expected.len() != result.len() {
-        text.push_str(&format!("  {} steps became {}\n", expected.len(), result.len()));
+        text.push_str(&format!("  expected {} steps, got {}\n", expected.len(), result.len()));
     }
     text
 }
 
-/// Each line that is not indented, with those below it that are.
+/// Splits a script into blocks of one unindented line and its indented output.
 fn blocks(text: &str) -> Vec<Vec<&str>> {
     let mut blocks = Vec::<Vec<&str>>::new();
     for line in text.lines() {

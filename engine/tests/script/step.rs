@@ -3,53 +3,53 @@
 use engine::command::Reserve;
 use engine::{ConsumerName, LogTime, ProductId, Proposal, Query, Scope, Span};
 
-/// One step.
+/// A parsed script line.
 pub(crate) enum Step {
-    /// The clock goes to a time.
+    /// Sets the clock.
     At(LogTime),
-    /// The clock goes on for a while.
+    /// Advances the clock.
     After(Span),
-    /// A shard of its own, not founded.
+    /// Replaces the shard with an uninitialized one.
     Unfounded,
-    /// A batch without commands.
+    /// Applies an empty batch.
     Tick,
-    /// One command, as a batch of its own.
+    /// Applies one command in its own batch.
     Propose(Sent),
-    /// Commands of one batch follow.
+    /// Starts a batch of several commands.
     Together,
-    /// How something is now.
+    /// Runs a query.
     Show(Query),
-    /// What the leader would be told of an attempt, which came with a card or not.
+    /// Runs the leader's check of an attempt. The flag says whether it has a payment method.
     Consider(Reserve, bool),
-    /// When something next ends by itself.
+    /// Shows the next deadline.
     Deadline,
-    /// How far time can go with about so many ends.
+    /// Shows how far time can advance while about this many timers fire.
     Cap(usize),
-    /// How far the recount of a product agrees with its books.
+    /// Recounts a product's units and compares them with its stock.
     Audit(ProductId),
-    /// All that is to be done at the provider.
+    /// Lists the pending provider tasks.
     Tasks,
-    /// What somebody has to look at.
+    /// Shows the alarm counts.
     Alarms,
-    /// What the provider took and gave back for a product's orders.
+    /// Shows the captured and refunded totals of a product's orders.
     Takings(ProductId),
-    /// How many payments for a product stand where, and its alarms one by one.
+    /// Shows a product's payment counts and its open alarms.
     Payments(ProductId),
-    /// What a consumer has not acknowledged.
+    /// Lists a consumer's unacknowledged events.
     Outbox(ConsumerName),
-    /// The lane of a product that lies here.
+    /// Shows this shard's lane of a product.
     Lane(ProductId),
-    /// The transfers that left lanes of this shard and are not settled.
+    /// Lists the unsettled outgoing transfers.
     Transfers,
-    /// The shard is captured, written, read and goes on from there.
+    /// Replaces the shard with one loaded from its snapshot.
     Reload,
 }
 
-/// A command with what goes with it.
+/// A parsed command and its options.
 pub(crate) struct Sent {
     pub(crate) proposal: Proposal,
-    /// The scope of the key, if it has one. The fingerprint is made when it is sent.
+    /// The idempotency scope, if any. The fingerprint is computed when the command is sent.
     pub(crate) scope: Option<Scope>,
-    /// The rules of the batch.
+    /// The batch's rules version.
     pub(crate) rules: u16,
 }

@@ -1,4 +1,4 @@
-//! The words of one step.
+//! The tokenizer for script lines.
 
 use std::str::FromStr;
 
@@ -6,7 +6,7 @@ use engine::{LogTime, Money, Span};
 
 use super::clock;
 
-/// Reads a step word by word. A word in quotes may have spaces.
+/// A cursor over the words of one step. A quoted word may contain spaces.
 pub(crate) struct Words<'a> {
     step: &'a str,
     rest: &'a str,
@@ -17,24 +17,24 @@ impl<'a> Words<'a> {
         Words { step, rest: step.trim() }
     }
 
-    /// The next word, if there is one.
+    /// Returns the next word, if any.
     pub(crate) fn next(&mut self) -> Option<&'a str> {
         let rest = self.rest.trim_start();
         let (word, rest) = match rest.strip_prefix('"') {
-            Some(quoted) => quoted.split_once('"').unwrap_or_else(|| self.fail("a quote that ends")),
+            Some(quoted) => quoted.split_once('"').unwrap_or_else(|| self.fail("a closing quote")),
             None => rest.split_once(' ').unwrap_or((rest, "")),
         };
         self.rest = rest;
         (!word.is_empty()).then_some(word)
     }
 
-    /// The next word, which must be there and be read by `read`.
+    /// Converts the next word with `read`. Panics if the word is missing or invalid.
     pub(crate) fn read<T>(&mut self, what: &str, read: impl FnOnce(&str) -> Option<T>) -> T {
         let word = self.next().unwrap_or_else(|| self.fail(what));
         read(word).unwrap_or_else(|| self.fail(what))
     }
 
-    /// The next word as whatever has a textual form of its own.
+    /// Parses the next word with `FromStr`.
     pub(crate) fn parse<T: FromStr>(&mut self, what: &str) -> T {
         self.read(what, |word| word.parse().ok())
     }
@@ -44,10 +44,10 @@ impl<'a> Words<'a> {
     }
 
     pub(crate) fn span(&mut self) -> Span {
-        self.read("a span like 10m", clock::span)
+        self.read("a duration like 10m", clock::span)
     }
 
-    /// An amount like `99.00` in minor units, and a currency.
+    /// Parses an amount such as `99.00`, followed by a currency.
     pub(crate) fn money(&mut self) -> Money {
         Money { amount: self.amount(), currency: self.parse("a currency") }
     }
@@ -59,8 +59,8 @@ impl<'a> Words<'a> {
         })
     }
 
-    /// Ends the test: the step does not say what is needed.
+    /// Panics with a syntax error.
     pub(crate) fn fail(&self, needed: &str) -> ! {
-        panic!("the step '{}' needs {needed} at '{}'", self.step, self.rest)
+        panic!("invalid step '{}': expected {needed} at '{}'", self.step, self.rest)
     }
 }

@@ -1,4 +1,4 @@
-//! The shard that a script is played on, with its clock.
+//! The shard and clock that a script runs against.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::names::SHARD;
 use super::step::{Sent, Step};
 use super::{clock, lanes, names, print};
 
-/// A shard, a clock, and what was shown last.
+/// A shard, its clock, and the stock and tasks last printed, so that only changes are shown.
 pub(crate) struct World {
     shard: Shard,
     now: LogTime,
@@ -24,7 +24,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// A founded shard at 12:00:00.
+    /// Creates an initialized shard at 12:00:00.
     pub(crate) fn new() -> World {
         let now = clock::time("12:00:00").expect("a time");
         let mut world = World {
@@ -40,17 +40,17 @@ impl World {
         world
     }
 
-    /// One that loads its shard anew before every step.
+    /// Creates a world that reloads its shard from a snapshot before every step.
     pub(crate) fn that_reloads() -> World {
         World { reloads: true, ..World::new() }
     }
 
-    /// The active rules version.
+    /// Returns the active rules version.
     pub(crate) fn rules(&self) -> u16 {
         self.shard.rules()
     }
 
-    /// How a product is described so far.
+    /// Returns a product's current description, or the defaults for a new product.
     pub(crate) fn description(&self, product: &ProductId) -> Description {
         let of_new = || Description {
             name: "A thing".parse().expect("a name"),
@@ -67,7 +67,7 @@ impl World {
         self.described.get(product).cloned().unwrap_or_else(of_new)
     }
 
-    /// Does a step, and tells what came of it, a line each.
+    /// Runs a step and returns its output lines.
     pub(crate) fn play(&mut self, step: Step) -> Vec<String> {
         if self.reloads {
             self.reload();
@@ -138,8 +138,12 @@ impl World {
         let batch = Batch { now: self.now, rules, proposals };
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
         self.shard.apply(&batch, &mut outcomes, &mut events);
-        assert_eq!(outcomes.len(), batch.proposals.len(), "one outcome each");
-        assert_eq!(self.shard.hash(), self.shard.recomputed_hash(), "the hash was kept up");
+        assert_eq!(outcomes.len(), batch.proposals.len(), "one outcome per command");
+        assert_eq!(
+            self.shard.hash(),
+            self.shard.recomputed_hash(),
+            "the incremental hash should match the recomputed one"
+        );
         self.check_payments();
         self.note_descriptions();
         let outcomes = outcomes.iter().map(|outcome| self.outcome(outcome));
@@ -156,7 +160,7 @@ impl World {
         assert_eq!(payments.alarms.counts(), self.shard.alarms(), "every alarm is listed");
     }
 
-    /// How many payments stand where, and the alarms one by one.
+    /// Formats a product's payment counts and open alarms.
     fn payments(&self, product: &ProductId) -> Vec<String> {
         let capture = self.shard.capture();
         let mut lines: Vec<String> =
@@ -165,12 +169,16 @@ impl World {
         lines
     }
 
-    /// All tasks, a page of one saga at a time.
+    /// Formats all tasks, reading one saga per page.
     fn tasks(&self) -> Vec<String> {
         let mut lines = Vec::new();
         let mut after = None;
         while let Some(page) = self.shard.tasks(after).next() {
-            assert_eq!(page, self.shard.tasks_of(page.reservation), "a page is what is asked for by itself");
+            assert_eq!(
+                page,
+                self.shard.tasks_of(page.reservation),
+                "paged tasks should match a direct lookup"
+            );
             after = Some(page.reservation);
             lines.extend(page.tasks.iter().map(print::task));
         }
@@ -180,7 +188,7 @@ impl World {
         lines
     }
 
-    /// What the shard tells of changes must be all that changed: beside it stands what was known before.
+    /// Formats the task changes that the shard reports, and asserts that they account for all pending tasks.
     fn tasks_that_changed(&mut self) -> Vec<String> {
         let mut lines = Vec::new();
         for saga in self.shard.take_changed_tasks() {
@@ -199,7 +207,7 @@ impl World {
             .tasks(None)
             .map(|saga| (saga.reservation, saga.tasks.iter().map(print::task).collect::<Vec<_>>()));
         let all = all.filter(|(_, tasks)| !tasks.is_empty()).collect::<BTreeMap<_, _>>();
-        assert_eq!(all, self.tasks, "every change was told");
+        assert_eq!(all, self.tasks, "every task change should be reported");
         lines
     }
 
@@ -234,9 +242,9 @@ impl World {
     fn reload(&mut self) {
         let mut loader = Loader::new(SHARD);
         for chunk in self.shard.capture().chunks() {
-            loader.feed(&chunk).expect("a chunk of our own");
+            loader.feed(&chunk).expect("a fresh snapshot should load");
         }
-        let loaded = loader.finish().expect("a snapshot of our own");
+        let loaded = loader.finish().expect("a fresh snapshot should load");
         assert_eq!(loaded.hash(), self.shard.hash(), "a loaded shard has the same hash");
         self.shard = loaded;
     }

@@ -1,4 +1,4 @@
-//! Attempts to reserve, alone or with a payment.
+//! Reservation attempts, with or without a payment.
 
 use engine::command::Reserve;
 use engine::view::ReservationStatus;
@@ -12,7 +12,7 @@ use super::things::{Paid, Reservation};
 use super::tries::Try;
 
 impl Shop {
-    /// All that stands in the way of an attempt, which `has_means` to pay or not.
+    /// Collects every refusal that applies to a reservation attempt.
     pub(crate) fn against_attempt(
         &self,
         reserve: &Reserve,
@@ -82,7 +82,8 @@ impl Shop {
         }
     }
 
-    /// Holds the units, begins to pay them, or makes the order where nothing is to be paid.
+    /// Holds the units, then starts the payment if there is one. A product without payment is ordered
+    /// immediately.
     pub(crate) fn attempt(&mut self, reserve: &Reserve, has_means: bool) -> Done {
         let id = reserve.reservation;
         let description = &self.products[&reserve.product].description;
@@ -106,7 +107,7 @@ impl Shop {
         };
         self.reservations.insert(id, one);
         if self.products_of(&reserve.buyer) > 8 {
-            self.used.push("a buyer has more than eight products".into());
+            self.used.push("buyer has more than eight products".into());
         }
         if mode == PaymentMode::None {
             self.make_order(id, reserve.order, Paid::Nothing);

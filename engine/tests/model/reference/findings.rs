@@ -1,4 +1,4 @@
-//! What a finding about a try leads to, row by row as the table of `engine/src/shard/saga/mod.rs` has it.
+//! The payment attempt transition table of `engine/src/shard/saga/mod.rs`, with one function per row.
 
 use engine::saga::Finding;
 use engine::view::PaymentError;
@@ -6,35 +6,35 @@ use engine::{DeclineCode, IntentId, ProviderRefundId};
 
 use super::tries::{Stage, Try};
 
-/// What a finding leads to.
+/// The effect of a provider result on a payment attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Leads {
-    /// It does not fit.
+    /// The result is invalid in this stage.
     Refused,
-    /// No news.
+    /// The result is accepted without effect.
     Nowhere,
-    /// The try moves on, and nothing else does.
+    /// Only the attempt's stage changes.
     To(Stage),
     /// The intent is recorded.
     Created(IntentId),
-    /// The try comes to nothing, and a reservation that waits for it leaves payment.
+    /// The attempt fails, and a reservation that waits for it leaves `paying`.
     Leaves(Stage, Option<PaymentError>),
-    /// The order is made, or the payment is undone if it cannot be.
+    /// The order is created. If that is impossible, the payment is undone.
     Order(Stage),
-    /// The money of the order is taken.
+    /// The order's amount is captured.
     Taken,
-    /// The money of the order cannot be taken: it is cancelled.
+    /// The capture failed, so the order is cancelled.
     Untaken(Stage, DeclineCode),
-    /// The provider's refund of money that is to go back.
+    /// The compensating refund is recorded.
     Made(ProviderRefundId),
-    /// Money that is to go back is back.
+    /// The compensating refund succeeded.
     Back,
-    /// It did not go back, and must be given back once more.
+    /// The compensating refund failed, so another one is needed.
     Again,
 }
 
 impl Leads {
-    /// The table.
+    /// Looks up the transition for `result` in the attempt's current stage.
     pub(crate) fn of(one: &Try, finding: &Finding) -> Leads {
         let is_its = matches!(finding, Finding::Created(intent) if one.intent.as_ref() == Some(intent));
         if is_its || *finding == Finding::Unchanged {
@@ -102,7 +102,7 @@ fn cancelling(finding: &Finding) -> Leads {
     }
 }
 
-/// Nobody waits for it any more, and it is being cancelled.
+/// Handles an abandoned attempt whose intent is being cancelled in the background.
 fn given_up(finding: &Finding, on_authorized: Leads) -> Leads {
     match finding {
         Finding::Authorized { .. } => on_authorized,
@@ -117,14 +117,14 @@ fn compensating(one: &Try, finding: &Finding) -> Leads {
         Finding::Captured => Leads::Nowhere,
         Finding::CompensationMade(made) if one.compensation.is_none() => Leads::Made(made.clone()),
         Finding::CompensationMade(made) => no_news_if(one.compensation.as_ref() == Some(made)),
-        // Nothing can have arrived before it is on record.
+        // A refund must be recorded before it can succeed.
         Finding::Compensated if one.compensation.is_some() => Leads::Back,
         Finding::CompensationFailed(_) => Leads::Again,
         _ => Leads::Refused,
     }
 }
 
-/// Without an intent nothing was ever confirmed, and whatever is found is refused.
+/// Without a recorded intent nothing was ever confirmed, so every result is refused.
 fn dead(one: &Try, finding: &Finding) -> Leads {
     match finding {
         _ if one.intent.is_none() => Leads::Refused,

@@ -1,4 +1,4 @@
-//! What becomes of a hold: it is given back, or the shop takes the payment.
+//! Commands on a hold: cancellation and the steps of an external payment.
 
 use engine::command::{Cancel, Checkout, Confirm, Release};
 use engine::view::ReservationStatus;
@@ -35,7 +35,7 @@ impl Shop {
     }
 
     pub(crate) fn checkout(&mut self, id: ReservationId) -> Done {
-        let one = self.reservations.get_mut(&id).expect("it was found");
+        let one = self.reservations.get_mut(&id).expect("existence was checked earlier");
         one.status = ReservationStatus::Paying;
         Done::CheckedOut { reservation: id, pay_by: one.release_by() }
     }
@@ -79,16 +79,18 @@ impl Shop {
             self.finish(id, ReservationStatus::Expired);
             return Done::ReleasedToExpired(id);
         }
-        self.reservations.get_mut(&id).expect("it was found").status = ReservationStatus::Held;
+        self.reservations.get_mut(&id).expect("existence was checked earlier").status =
+            ReservationStatus::Held;
         Done::Released(id)
     }
 
-    /// What is somebody else's is not there.
+    /// Returns the reservation unless it belongs to another buyer.
     pub(crate) fn visible(&self, id: ReservationId, buyer: Option<&BuyerId>) -> Option<&Reservation> {
         self.reservations.get(&id).filter(|one| buyer.is_none_or(|buyer| *buyer == one.buyer))
     }
 
-    /// The shop takes no payment that the provider was asked for, nor of a hold on what the provider takes the money for.
+    /// Refuses an external payment if the reservation has had a provider payment attempt, or is held for a
+    /// provider-paid product.
     fn against_outside(&self, one: &Reservation, against: &mut Objections) {
         if !one.status.is_live() {
             return;
@@ -108,7 +110,7 @@ impl Shop {
     }
 }
 
-/// An expired reservation is expired, whatever is asked of it; any other has a status that will do or does not.
+/// Refuses a reservation whose status is not in `allowed`. An expired one always gets `ReservationExpired`.
 pub(crate) fn against_status(one: &Reservation, will_do: &[ReservationStatus], against: &mut Objections) {
     if one.status == ReservationStatus::Expired {
         return against.add(Refusal::ReservationExpired);

@@ -1,4 +1,4 @@
-//! Idempotency keys: what was done under them is told again for a day.
+//! Idempotency records: the result of a request with a key is replayed for a day.
 
 use engine::{AccountName, Answer, BuyerId, Command, Done, Scope};
 
@@ -6,7 +6,7 @@ use super::shop::Shop;
 use super::spans::{DAY, later};
 use super::things::Remembered;
 
-/// How many answers are remembered for one buyer.
+/// The maximum number of idempotency records per buyer.
 const ANSWERS_MOST: usize = 1_000;
 
 impl Shop {
@@ -19,11 +19,12 @@ impl Shop {
         theirs.count() < ANSWERS_MOST
     }
 
-    /// Remembers what was done under a key. What ends or confirms a hold is done even if there is no room for its answer.
+    /// Records a result under its key, unless the buyer is at the key limit. Commands that end or confirm a
+    /// hold are executed even then.
     pub(crate) fn remember(&mut self, scope: &Scope, command: &Command, done: &Done, answer: &Answer) {
         let buyer = self.buyer_of(done);
         if buyer.as_ref().is_some_and(|buyer| !self.has_room_for_answers(buyer)) {
-            return self.used.push("no room for an answer".into());
+            return self.used.push("result not recorded at the key limit".into());
         }
         if let Some(one) = reservation_of(done).and_then(|id| self.reservations.get_mut(&id))
             && !one.status.is_live()
@@ -50,7 +51,7 @@ impl Shop {
     }
 }
 
-/// The reservation that something was done to.
+/// Returns the reservation that a result refers to.
 pub(crate) fn reservation_of(done: &Done) -> Option<engine::ReservationId> {
     match done {
         Done::Reserved(id)
@@ -70,7 +71,8 @@ pub(crate) fn reservation_of(done: &Done) -> Option<engine::ReservationId> {
     }
 }
 
-/// What a request asks for: all of it but what the gateway adds, which are the ids that it makes and a payment's account.
+/// Returns a request's canonical form, without the fields that the gateway adds: generated ids and the
+/// provider account.
 pub(crate) fn meaning(command: &Command) -> String {
     let any = || AccountName::new("any").expect("well formed");
     let mut command = command.clone();

@@ -1,9 +1,9 @@
-//! The reference model: a shop as the documents describe it, in plain maps and lists.
+//! The reference model: the documented behaviour, implemented with plain maps and lists.
 //!
-//! It is written from `docs/api.md` and the docstrings of the vocabulary, and shares nothing with the engine but the words.
-//! Nothing that follows from something else is kept: units, allowances and what went back of an order are counted anew
-//! whenever they are asked for, deadlines are looked for among all that is there, and a refusal is chosen among all that
-//! hold. It is slow, and meant to be obvious.
+//! It follows `docs/api.md` and the documentation of the engine's public types, and shares only those types
+//! with the engine. It caches nothing: stock, allowances and refunded amounts are recounted on every use,
+//! deadlines are found by a full scan, and a refusal is chosen from all that apply. It is slow so that it can
+//! be obviously correct.
 
 mod attempts;
 mod findings;

@@ -1,8 +1,8 @@
-//! What stands in the way of a command: all of it, of which the first in the documented order is told.
+//! Selects the refusal with the highest documented precedence.
 
 use engine::Refusal;
 
-/// Everything that stands in the way.
+/// All refusals that apply to a command.
 #[derive(Default)]
 pub(crate) struct Objections(Vec<Refusal>);
 
@@ -17,7 +17,7 @@ impl Objections {
         }
     }
 
-    /// What is told: the first in the order of the codes of `docs/api.md`; of one code, what was added first.
+    /// Returns the first refusal in the order of the codes in `docs/api.md`. Ties go to the one added first.
     pub(crate) fn first(self) -> Option<Refusal> {
         self.0.into_iter().min_by_key(rank)
     }

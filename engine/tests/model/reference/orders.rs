@@ -1,4 +1,4 @@
-//! How a reservation becomes an order.
+//! Order creation.
 
 use engine::view::ReservationStatus;
 use engine::{OrderId, Refusal, ReservationId, Status};
@@ -8,7 +8,7 @@ use super::shop::Shop;
 use super::spans::{DAY, later};
 use super::things::{Order, Paid};
 
-/// An order's id is there once.
+/// Refuses an order id that is already in use.
 pub(crate) fn against_id(shop: &Shop, id: OrderId, against: &mut Objections) {
     if shop.orders.contains_key(&id) {
         against.add(Refusal::Conflict(Status::Order(shop.order_status(id))));
@@ -18,7 +18,7 @@ pub(crate) fn against_id(shop: &Shop, id: OrderId, against: &mut Objections) {
 impl Shop {
     pub(crate) fn make_order(&mut self, reservation: ReservationId, id: OrderId, paid: Paid) {
         self.finish(reservation, ReservationStatus::Paid);
-        let one = self.reservations.get_mut(&reservation).expect("it is there");
+        let one = self.reservations.get_mut(&reservation).expect("the record exists");
         one.order = Some(id);
         let order = Order {
             reservation,
@@ -38,10 +38,10 @@ impl Shop {
         self.orders.insert(id, order);
     }
 
-    /// A reservation gets its final status, and is kept for a day more.
+    /// Sets a reservation's final status and retains it for another day.
     pub(crate) fn finish(&mut self, id: ReservationId, status: ReservationStatus) {
         let kept_until = later(self.now, DAY);
-        let one = self.reservations.get_mut(&id).expect("it is there");
+        let one = self.reservations.get_mut(&id).expect("the record exists");
         (one.status, one.kept_until) = (status, kept_until);
     }
 }

@@ -1,4 +1,4 @@
-//! How payments by the provider begin.
+//! Starting a provider payment.
 
 use engine::command::Pay;
 use engine::view::ReservationStatus;
@@ -10,7 +10,7 @@ use super::orders;
 use super::shop::Shop;
 use super::tries::Try;
 
-/// How often the payment of one reservation may be tried.
+/// The maximum number of payment attempts per reservation.
 const TRIES_MOST: usize = 3;
 
 impl Shop {
@@ -32,10 +32,10 @@ impl Shop {
     }
 
     pub(crate) fn begin_payment(&mut self, id: ReservationId, one: Try) -> Done {
-        let reservation = self.reservations.get_mut(&id).expect("it was found");
+        let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
         reservation.tries.push(one);
         reservation.status = ReservationStatus::Paying;
-        let attempt = u8::try_from(reservation.tries.len()).expect("there are three at most");
+        let attempt = u8::try_from(reservation.tries.len()).expect("at most three payment attempts");
         Done::PaymentBegun { reservation: id, attempt }
     }
 }

@@ -1,4 +1,4 @@
-//! What operators do to products.
+//! Operator commands on products.
 
 use engine::command::{ChangeGroup, ChangeStock, PutProduct, StockChange};
 use engine::view::{Adjustment, GroupSummary};
@@ -11,7 +11,7 @@ use super::things::Product;
 const UNITS_MOST: u64 = 1_000_000_000;
 
 impl Shop {
-    /// How a product is; each of these outdoes those below it.
+    /// Returns a product's status. The first matching condition wins.
     pub(crate) fn product_status(&self, id: &ProductId) -> ProductStatus {
         let product = &self.products[id];
         let Description { opens_at, closes_at, .. } = product.description;
@@ -23,7 +23,7 @@ impl Shop {
             (self.available(id) == 0, ProductStatus::SoldOut),
             (true, ProductStatus::Open),
         ];
-        holds.into_iter().find(|&(holds, _)| holds).expect("the last one holds").1
+        holds.into_iter().find(|&(holds, _)| holds).expect("the last condition is always true").1
     }
 
     pub(crate) fn against_put(&self, put: &PutProduct, against: &mut Objections) {
@@ -42,7 +42,7 @@ impl Shop {
             .add_if(wanted.is_some_and(|wanted| wanted != revision), Refusal::RevisionMismatch { revision });
     }
 
-    /// One put for each product of the group; `None` for an archived one.
+    /// Returns one put per product of the group, or `None` for an archived product.
     fn group_puts(&self, command: &ChangeGroup) -> Vec<Option<PutProduct>> {
         let members = self.products.iter().filter(|(id, _)| id.group() == &*command.group);
         let put = |(id, product): (&ProductId, &Product)| {
@@ -99,7 +99,7 @@ impl Shop {
         self.product_done(id, created)
     }
 
-    /// What stands in the way of pausing, resuming and, with less strictness, of archiving.
+    /// Collects the refusals for pausing, resuming or archiving. Archiving an archived product is allowed.
     pub(crate) fn against_operation(&self, id: &ProductId, archives: bool, against: &mut Objections) {
         let Some(product) = self.products.get(id) else { return against.add(Refusal::NotFound) };
         if product.archived && !archives {
@@ -108,7 +108,7 @@ impl Shop {
     }
 
     pub(crate) fn operate(&mut self, id: &ProductId, change: impl FnOnce(&mut Product)) -> Done {
-        change(self.products.get_mut(id).expect("it was found"));
+        change(self.products.get_mut(id).expect("existence was checked earlier"));
         self.product_done(id, false)
     }
 
@@ -139,7 +139,7 @@ impl Shop {
 
     pub(crate) fn adjust(&mut self, adjust: &ChangeStock) -> Done {
         let total = u64::try_from(self.new_total(adjust).0).expect("it was validated");
-        let product = self.products.get_mut(&adjust.product).expect("it was found");
+        let product = self.products.get_mut(&adjust.product).expect("existence was checked earlier");
         let delta = total.cast_signed() - product.total.cast_signed();
         product.total = total;
         Done::Adjusted(Box::new(Adjustment {
@@ -161,7 +161,7 @@ impl Shop {
     }
 }
 
-/// The fields that take something else, in their order.
+/// Returns the invalid fields in order of precedence.
 fn wrong_fields(description: &Description) -> Vec<Field> {
     let (shortest, longest) = (Span(1_000), Span(86_400_000));
     let wrong = [

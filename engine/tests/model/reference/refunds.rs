@@ -1,4 +1,4 @@
-//! Money that goes back to a buyer.
+//! Refunds.
 
 use engine::command::Refund as Asked;
 use engine::saga::{Finding, Report};
@@ -26,10 +26,10 @@ impl Shop {
         against.add_if(cannot_restock, Refusal::Invalid(Field::Restock));
     }
 
-    /// Where the shop took the money it has given it back; where the provider did, that is to.
+    /// Records an external refund as succeeded, or a provider refund as pending.
     pub(crate) fn refund(&mut self, asked: &Asked) -> Done {
         let amount = self.amount(asked);
-        let order = self.orders.get_mut(&asked.order).expect("it was found");
+        let order = self.orders.get_mut(&asked.order).expect("existence was checked earlier");
         let by_provider = matches!(order.paid, Paid::Provider { .. });
         let status = if by_provider { RefundStatus::Pending } else { RefundStatus::Succeeded };
         order.returned |= asked.restock && !by_provider;
@@ -56,7 +56,7 @@ impl Shop {
     }
 
     pub(crate) fn refund_report(&mut self, finding: &Finding, id: RefundId) {
-        let refund = self.refunds.get_mut(&id).expect("it was found");
+        let refund = self.refunds.get_mut(&id).expect("existence was checked earlier");
         match finding {
             Finding::RefundMade(_, made) => refund.made = Some(made.clone()),
             Finding::RefundSucceeded(_) => {
@@ -70,7 +70,7 @@ impl Shop {
         let (id, has_arrived) = (refund.order, matches!(finding, Finding::RefundSucceeded(_)));
         let wants = refund.restock && refund.status == RefundStatus::Succeeded;
         let back = self.refunded(id);
-        let order = self.orders.get_mut(&id).expect("it is there");
+        let order = self.orders.get_mut(&id).expect("the record exists");
         order.restocks |= wants;
         order.returned |= has_arrived && order.restocks && back >= order.price.amount;
     }
@@ -79,14 +79,15 @@ impl Shop {
         asked.amount.unwrap_or(self.rest(asked.order))
     }
 
-    /// Whether all of it went back, is on its way back, or was never taken. What was free can be refunded once.
+    /// Returns whether the order is cancelled, or fully covered by succeeded and pending refunds. A free
+    /// order can be refunded once.
     fn has_nothing_left(&self, id: OrderId) -> bool {
         let is_over = matches!(self.order_status(id), OrderStatus::Refunded | OrderStatus::Cancelled);
         is_over || (self.orders[&id].price.amount > 0 && self.rest(id) == 0)
     }
 }
 
-/// How the money of an order stands, if it is the one that the report is about.
+/// Returns the order's capture status if the report names the payment attempt that paid for it.
 fn its_capture(order: &Order, report: &Report) -> Option<Capture> {
     match order.paid {
         Paid::Provider { attempt, capture, .. } => {
@@ -96,7 +97,8 @@ fn its_capture(order: &Order, report: &Report) -> Option<Capture> {
     }
 }
 
-/// A refund that failed stays so; one that succeeded can still fail.
+/// Returns whether `result` is valid for the refund. A failure is final, but a succeeded refund can still
+/// fail.
 fn fits(refund: &Refund, finding: &Finding) -> bool {
     match finding {
         Finding::RefundMade(_, made) => match &refund.made {

@@ -1,4 +1,4 @@
-//! What comes of reports about a try, and of the provider's notices.
+//! Task reports on payment attempts, and provider events.
 
 use engine::command::Notice;
 use engine::saga::{Finding, Report};
@@ -12,7 +12,7 @@ use super::spans::{DAY, later};
 use super::things::{Paid, Reservation};
 use super::tries::{Stage, Try};
 
-/// How many of the provider's events are remembered with a reservation.
+/// The number of provider event ids kept per reservation to detect duplicates.
 const EVENTS_MOST: usize = 16;
 
 impl Shop {
@@ -34,7 +34,7 @@ impl Shop {
         let leads = Leads::of(self.tried(id, attempt), &report.finding);
         let now = self.now;
         match leads {
-            Leads::Refused => unreachable!("it was refused"),
+            Leads::Refused => unreachable!("invalid reports are refused before this point"),
             Leads::Nowhere => {}
             Leads::To(stage) => self.move_on(id, attempt, stage, &report.finding),
             Leads::Created(intent) => {
@@ -83,19 +83,19 @@ impl Shop {
         }
     }
 
-    /// Whether the reservation is being paid by this try.
+    /// Returns whether the reservation is waiting for this payment attempt.
     fn waits_for(&self, id: ReservationId, attempt: u8) -> bool {
         let one = &self.reservations[&id];
         one.status == ReservationStatus::Paying && one.tries.len() == usize::from(attempt)
     }
 
-    /// Held again while time is left, else over.
+    /// Returns the reservation to `held`, or expires it if its hold has run out.
     pub(crate) fn leave_payment(&mut self, id: ReservationId, attempt: u8) {
         if !self.waits_for(id, attempt) {
             return;
         }
         if self.now < self.reservations[&id].expires_at {
-            self.reservations.get_mut(&id).expect("it is there").status = ReservationStatus::Held;
+            self.reservations.get_mut(&id).expect("the record exists").status = ReservationStatus::Held;
         } else {
             self.finish(id, ReservationStatus::Expired);
         }
@@ -105,7 +105,7 @@ impl Shop {
         let waits = self.waits_for(id, attempt);
         let order = self.tried(id, attempt).order;
         if !waits || self.orders.contains_key(&order) {
-            self.used.push(format!("no order can be made of what is {stage:?}"));
+            self.used.push(format!("cannot create an order for a payment that is {stage:?}"));
             let tried = self.tried(id, attempt);
             tried.blame(PaymentError::Cancelled);
             return tried.go(match stage {
@@ -115,22 +115,22 @@ impl Shop {
         }
         let tried = self.tried(id, attempt);
         tried.go(stage);
-        let intent = tried.intent.clone().expect("it was recorded before");
+        let intent = tried.intent.clone().expect("the intent is recorded before authorization");
         let is_taken = stage == Stage::Captured;
         let capture = if is_taken { Capture::Captured } else { Capture::Pending };
         self.make_order(id, order, Paid::Provider { intent, attempt, capture });
     }
 
-    /// The order is cancelled, its units go back on sale, and refunds that waited for its money fail.
+    /// Cancels the order, restocks its units and fails the refunds that were waiting for the capture.
     fn cannot_be_taken(&mut self, id: ReservationId, attempt: u8, stage: Stage, code: &DeclineCode) {
         let kept_until = later(self.now, DAY);
         let tried = self.tried(id, attempt);
         tried.blame(PaymentError::CaptureFailed(code.clone()));
         tried.go(stage);
-        let one = self.reservations.get_mut(&id).expect("it is there");
+        let one = self.reservations.get_mut(&id).expect("the record exists");
         one.kept_until = kept_until;
-        let order_id = one.order.expect("what is authorized is an order");
-        let order = self.orders.get_mut(&order_id).expect("it is there");
+        let order_id = one.order.expect("an authorized payment has an order");
+        let order = self.orders.get_mut(&order_id).expect("the record exists");
         (order.cancelled, order.returned) = (true, true);
         for refund in self.refunds.values_mut().filter(|refund| refund.order == order_id) {
             (refund.status, refund.error) = (RefundStatus::Failed, Some(code.clone()));
@@ -139,9 +139,11 @@ impl Shop {
     }
 
     fn set_capture(&mut self, id: ReservationId, how: Capture) {
-        let order = self.reservations[&id].order.expect("what is authorized is an order");
-        let order = self.orders.get_mut(&order).expect("it is there");
-        let Paid::Provider { capture, .. } = &mut order.paid else { unreachable!("the provider was paid") };
+        let order = self.reservations[&id].order.expect("an authorized payment has an order");
+        let order = self.orders.get_mut(&order).expect("the record exists");
+        let Paid::Provider { capture, .. } = &mut order.paid else {
+            unreachable!("the order was paid through the provider")
+        };
         *capture = how;
     }
 
@@ -156,14 +158,15 @@ impl Shop {
         against.add_if(!is_there, Refusal::NotFound);
     }
 
-    /// A try that there is news of is to be looked at, once for every event; of a refund it changes nothing that is seen.
+    /// Counts each distinct event against its payment attempt, which then needs a poll. Refund events have no
+    /// observable effect in the model.
     pub(crate) fn notice(&mut self, notice: &Notice) {
         if notice.refund.is_some() {
             return;
         }
-        let one = self.reservations.get_mut(&notice.reservation).expect("it was found");
+        let one = self.reservations.get_mut(&notice.reservation).expect("existence was checked earlier");
         if !is_new(&mut one.seen, &notice.event) {
-            return self.used.push("an event came twice".into());
+            return self.used.push("duplicate provider event".into());
         }
         let its = one.tries.iter().position(|tried| notice.intent.is_some() && tried.intent == notice.intent);
         let last = one.tries.len() - 1;
@@ -171,7 +174,7 @@ impl Shop {
     }
 
     pub(crate) fn tried(&mut self, id: ReservationId, attempt: u8) -> &mut Try {
-        let one = self.reservations.get_mut(&id).expect("it was found");
+        let one = self.reservations.get_mut(&id).expect("existence was checked earlier");
         &mut one.tries[usize::from(attempt) - 1]
     }
 }

@@ -1,4 +1,4 @@
-//! A command on its way through the shop.
+//! Validates and executes a command in the model.
 
 use engine::command::{AdjustStock, ChangeStock, StatusChange, StockChange};
 use engine::saga::Finding;
@@ -10,10 +10,10 @@ use super::objections::Objections;
 use super::shop::Shop;
 use super::tries::Try;
 
-/// A command, and all that it comes with.
+/// A command with its batch time, rules version, idempotency key and deadline.
 #[derive(Clone, Debug)]
 pub(crate) struct Sent {
-    /// When its batch is to be applied, if that is not in the past.
+    /// The batch time. Log time does not go back if this is in the past.
     pub(crate) now: LogTime,
     pub(crate) rules: u16,
     pub(crate) command: Command,
@@ -22,7 +22,7 @@ pub(crate) struct Sent {
 }
 
 impl Shop {
-    /// What a command comes to, and what its sender is answered if it is done.
+    /// Applies a request. Returns its outcome and, unless it is refused, the client's response.
     pub(crate) fn send(&mut self, sent: &Sent) -> (Outcome, Option<Answer>) {
         self.pass(sent.now);
         let founds = matches!(sent.command, Command::Found(_));
@@ -34,7 +34,7 @@ impl Shop {
             if known.meaning == meaning(&sent.command) {
                 let (done, answer) = (known.done.clone(), known.answer.clone());
                 if known.ends_at().0 == self.now.0 + 1 {
-                    self.used.push("an answer is told again in its last millisecond".into());
+                    self.used.push("response replayed in its last millisecond".into());
                 }
                 return (Outcome::Replayed(done), Some(answer));
             }
@@ -88,7 +88,7 @@ impl Shop {
                 None => self.against_report(report, against),
             },
             Command::Notice(notice) => self.against_notice(notice, against),
-            _ => unreachable!("lanes and the outbox have models of their own"),
+            _ => unreachable!("lanes and the outbox have separate tests"),
         }
     }
 
@@ -124,13 +124,14 @@ impl Shop {
                 None => self.report(report),
             },
             Command::Notice(notice) => self.notice(notice),
-            _ => unreachable!("lanes and the outbox have models of their own"),
+            _ => unreachable!("lanes and the outbox have separate tests"),
         }
         Done::Internal
     }
 
-    /// What the sender of a command that was done gets to see: the thing as it is now. Only of a payment that came to
-    /// nothing before a hold was given back nothing else is told, whatever became known of it since.
+    /// Returns the response to an executed command: the object's current view. The exception is a
+    /// cancellation, whose response always shows an earlier payment as declined, regardless of later provider
+    /// results.
     fn answer(&self, done: &Done) -> Answer {
         match done {
             Done::Internal => Answer::Nothing,
@@ -139,7 +140,7 @@ impl Shop {
             Done::Group(summary) => Answer::Group(*summary),
             Done::Refunded(id) | Done::RefundBegun(id) => Answer::Refund(Box::new(self.refund_view(*id))),
             _ => {
-                let id = reservation_of(done).expect("all others are about reservations");
+                let id = reservation_of(done).expect("the remaining results refer to a reservation");
                 let view = self.reservation_view(id);
                 let payment = view.payment.map(|payment| match done {
                     Done::Cancelled(_) => {
@@ -176,7 +177,7 @@ fn unconditional(adjust: &AdjustStock) -> ChangeStock {
     }
 }
 
-/// The refund that a finding is about, if it is about one.
+/// Returns the refund that a provider result refers to, if any.
 pub(crate) fn refund_of(finding: &Finding) -> Option<RefundId> {
     match finding {
         Finding::RefundMade(refund, _)

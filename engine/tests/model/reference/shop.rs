@@ -1,4 +1,4 @@
-//! A shop, and how what there is in it is counted.
+//! The model's state and the quantities derived from it.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use engine::{BuyerId, LogTime, OrderId, ProductId, RefundId, ReservationId};
 
 use super::things::{Order, Product, Refund, Remembered, Reservation};
 
-/// A shop.
+/// The model of one shard.
 #[derive(Default)]
 pub(crate) struct Shop {
     pub(crate) founded: bool,
@@ -19,7 +19,7 @@ pub(crate) struct Shop {
     pub(crate) orders: BTreeMap<OrderId, Order>,
     pub(crate) refunds: BTreeMap<RefundId, Refund>,
     pub(crate) remembered: Vec<Remembered>,
-    /// Rules that were used since this was last emptied: for whoever wants to know whether all were.
+    /// Labels of the edge cases reached since the coverage counter last drained this list.
     pub(crate) used: Vec<String>,
 }
 
@@ -41,10 +41,11 @@ impl Shop {
 
     pub(crate) fn available(&self, product: &ProductId) -> u64 {
         let taken = self.held(product) + self.sold(product);
-        self.products[product].total.checked_sub(taken).expect("nothing is held or sold that is not there")
+        self.products[product].total.checked_sub(taken).expect("held and sold units never exceed the total")
     }
 
-    /// How many units a buyer holds or has bought, and did not give back, of the products that count.
+    /// Returns the units that a buyer holds or has bought, excluding restocked ones, over the matching
+    /// products.
     pub(crate) fn units(&self, buyer: &BuyerId, counts: impl Fn(&ProductId) -> bool) -> u64 {
         let live = self.reservations.values().filter(|one| one.status.is_live());
         let held = live.filter(|one| one.buyer == *buyer && counts(&one.product)).map(|one| one.quantity);
@@ -53,23 +54,23 @@ impl Shop {
         held.chain(sold.map(|order| order.quantity)).map(u64::from).sum()
     }
 
-    /// A buyer's live reservations of the products that count.
+    /// Returns a buyer's live reservations of the matching products.
     pub(crate) fn live(&self, buyer: &BuyerId, counts: impl Fn(&ProductId) -> bool) -> Vec<ReservationId> {
         let live = self.reservations.iter().filter(|(_, one)| one.status.is_live());
         live.filter(|(_, one)| one.buyer == *buyer && counts(&one.product)).map(|(&id, _)| id).collect()
     }
 
-    /// Of how many products a buyer has any units.
+    /// Returns the number of products of which a buyer has any units.
     pub(crate) fn products_of(&self, buyer: &BuyerId) -> usize {
         self.products.keys().filter(|&product| self.units(buyer, |id| id == product) > 0).count()
     }
 
-    /// How much went back of an order.
+    /// Returns the sum of an order's succeeded refunds.
     pub(crate) fn refunded(&self, order: OrderId) -> u64 {
         self.refunds_of(order, RefundStatus::Succeeded).map(|refund| refund.amount).sum()
     }
 
-    /// How much of an order can still go back, beside what is on its way.
+    /// Returns the amount not covered by succeeded or pending refunds.
     pub(crate) fn rest(&self, order: OrderId) -> u64 {
         let pending = self.refunds_of(order, RefundStatus::Pending).map(|refund| refund.amount);
         self.orders[&order].price.amount - self.refunded(order) - pending.sum::<u64>()
@@ -77,7 +78,8 @@ impl Shop {
 
     pub(crate) fn order_status(&self, id: OrderId) -> OrderStatus {
         let (order, refunded) = (&self.orders[&id], self.refunded(id));
-        // What was free is refunded by any refund, and stays so: there is nothing of it that could be returned.
+        // Any successful refund marks a free order as refunded for good: there is no money for a bank to
+        // return.
         let mut arrived = self.refunds.values().filter(|refund| refund.order == id && refund.arrived);
         let was_free_and_refunded = order.price.amount == 0 && arrived.next().is_some();
         match refunded {

@@ -1,4 +1,4 @@
-//! What there is in a shop.
+//! The model's records.
 
 use engine::view::{Capture, RefundStatus, ReservationStatus};
 use engine::{
@@ -13,7 +13,7 @@ pub(crate) struct Product {
     pub(crate) description: Description,
     pub(crate) details: Details,
     pub(crate) revision: u64,
-    /// All units there are: those it was created with, and what was adjusted since.
+    /// The initial stock plus all adjustments.
     pub(crate) total: u64,
     pub(crate) paused: bool,
     pub(crate) archived: bool,
@@ -33,7 +33,7 @@ pub(crate) struct Reservation {
     pub(crate) order: Option<OrderId>,
     pub(crate) tries: Vec<Try>,
     pub(crate) seen: Vec<ProviderEventId>,
-    /// When it is forgotten, once it is over.
+    /// The time at which a final reservation is purged.
     pub(crate) kept_until: LogTime,
 }
 
@@ -47,16 +47,16 @@ pub(crate) struct Order {
     pub(crate) reference: Option<Reference>,
     pub(crate) sku: Option<Sku>,
     pub(crate) paid: Paid,
-    /// Whether its money could not be taken.
+    /// Whether the capture failed.
     pub(crate) cancelled: bool,
     /// Whether its units went back on sale.
     pub(crate) returned: bool,
-    /// Whether the units go back on sale once all of the money is back.
+    /// Whether the units go back on sale once the order is fully refunded.
     pub(crate) restocks: bool,
     pub(crate) created_at: LogTime,
 }
 
-/// By whom an order was paid.
+/// How an order was paid.
 #[derive(Clone)]
 pub(crate) enum Paid {
     Nothing,
@@ -69,7 +69,7 @@ pub(crate) struct Refund {
     pub(crate) amount: u64,
     pub(crate) restock: bool,
     pub(crate) status: RefundStatus,
-    /// Whether it ever succeeded, whatever became of it since.
+    /// Whether the refund ever succeeded, even if it failed later.
     pub(crate) arrived: bool,
     pub(crate) error: Option<DeclineCode>,
     pub(crate) made: Option<ProviderRefundId>,
@@ -77,12 +77,12 @@ pub(crate) struct Refund {
 }
 
 impl Reservation {
-    /// When a payment ends in any case, whoever takes it.
+    /// Returns the final deadline for any payment, external or through the provider.
     pub(crate) fn release_by(&self) -> LogTime {
         later(self.expires_at, GRACE)
     }
 
-    /// When it goes on by itself, if ever.
+    /// Returns the time of the next timeout, if any.
     pub(crate) fn ends_at(&self) -> Option<LogTime> {
         match self.status {
             ReservationStatus::Held => Some(self.expires_at),
@@ -95,13 +95,13 @@ impl Reservation {
     }
 }
 
-/// One answer.
+/// The stored result for one idempotency key.
 pub(crate) struct Remembered {
     pub(crate) scope: Scope,
-    /// What was asked.
+    /// The request in canonical form.
     pub(crate) meaning: String,
     pub(crate) at: LogTime,
-    /// For whom it counts; for nobody, if an operator asked.
+    /// The buyer whose key limit the record counts against, or `None` for an operator's request.
     pub(crate) buyer: Option<BuyerId>,
     pub(crate) done: Done,
     pub(crate) answer: Answer,

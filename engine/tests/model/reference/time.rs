@@ -1,4 +1,4 @@
-//! What happens by itself as time goes on.
+//! Timeouts and retention.
 
 use engine::view::{PaymentError, ReservationStatus};
 use engine::{LogTime, ReservationId};
@@ -8,7 +8,7 @@ use super::spans::{DAY, WATCH, later};
 use super::tries::{Stage, Try};
 
 impl Shop {
-    /// Time goes on to `now`, never back. All that is due by then comes about at that moment.
+    /// Advances time to `now`, never backwards. Everything due by then takes effect at the new time.
     pub(crate) fn pass(&mut self, now: LogTime) {
         self.now = self.now.max(now);
         self.forget();
@@ -17,12 +17,12 @@ impl Shop {
         }
     }
 
-    /// When a hold or a payment next ends by itself, and whose.
+    /// Returns the earliest hold or payment timeout and its reservation.
     pub(crate) fn next_end(&self) -> Option<(LogTime, ReservationId)> {
         self.reservations.iter().filter_map(|(&id, one)| Some((one.ends_at()?, id))).min()
     }
 
-    /// When sales open and close that have not yet.
+    /// Returns the future opening and closing times of all sales.
     pub(crate) fn windows(&self) -> impl Iterator<Item = LogTime> {
         let on_sale = self.products.values().filter(|product| !product.archived);
         let moments = on_sale.flat_map(|product| {
@@ -34,7 +34,7 @@ impl Shop {
     fn forget(&mut self) {
         let now = self.now;
         if self.remembered.iter().any(|remembered| remembered.ends_at() == now) {
-            self.used.push("an answer is forgotten at its very moment".into());
+            self.used.push("idempotency record expires exactly on time".into());
         }
         self.remembered.retain(|remembered| remembered.ends_at() > now);
         self.reservations.retain(|_, one| {
@@ -42,24 +42,23 @@ impl Shop {
                 return true;
             }
             let is_wanted = one.tries.iter().any(|tried| is_wanted(tried, now));
-            let when = if one.kept_until == now { " at its very moment" } else { "" };
-            self.used
-                .push(format!("a reservation is {}{when}", if is_wanted { "kept" } else { "forgotten" }));
+            let when = if one.kept_until == now { " exactly on time" } else { "" };
+            self.used.push(format!("reservation is {}{when}", if is_wanted { "retained" } else { "purged" }));
             one.kept_until = later(now, DAY);
             is_wanted
         });
     }
 
     fn time_is_up(&mut self, at: LogTime, id: ReservationId) {
-        let one = self.reservations.get_mut(&id).expect("it was found");
+        let one = self.reservations.get_mut(&id).expect("existence was checked earlier");
         let release_by = one.release_by();
         let is_last_call = one.status == ReservationStatus::Held || at >= release_by;
         let (rule, expected) = (format!("{:?}, {}", one.status, name(one.tries.last())), one.ends_at());
-        self.used.push(format!("time is up: {rule}{}", if is_last_call { ", for good" } else { "" }));
+        self.used.push(format!("timeout: {rule}{}", if is_last_call { ", final" } else { "" }));
         if at == self.now {
-            self.used.push("something ends at its very moment".into());
+            self.used.push("timeout fires exactly on time".into());
         }
-        assert_eq!(expected, Some(at), "it was found by this");
+        assert_eq!(expected, Some(at), "the timeout should match the reservation's deadline");
         if one.status == ReservationStatus::Paying
             && let Some(last) = one.tries.last_mut()
         {
@@ -68,14 +67,14 @@ impl Shop {
         if is_last_call {
             return self.finish(id, ReservationStatus::Expired);
         }
-        let attempt = u8::try_from(one.tries.len()).expect("there are three at most");
+        let attempt = u8::try_from(one.tries.len()).expect("at most three payment attempts");
         if one.tries.last().is_some_and(|last| last.stage == Stage::Dead) {
             self.leave_payment(id, attempt);
         }
     }
 }
 
-/// Whether anything may still come of a try.
+/// Returns whether a payment attempt can still change, which keeps its reservation from being purged.
 fn is_wanted(one: &Try, now: LogTime) -> bool {
     let may_return = one.compensation.is_some() && now < later(one.back_since, WATCH);
     match one.stage {
@@ -85,7 +84,8 @@ fn is_wanted(one: &Try, now: LogTime) -> bool {
     }
 }
 
-/// What was never confirmed is dead, the rest is undone; at the last call what is not known to be dead is unsettled.
+/// Times out the last attempt. Without an intent it is dead. With one it is cancelling, or unsettled at the
+/// final deadline.
 fn run_out_of_time(last: &mut Try, is_last_call: bool) {
     let undone = if is_last_call { Stage::Unsettled } else { Stage::Cancelling };
     if last.stage.is_active() {
@@ -97,5 +97,5 @@ fn run_out_of_time(last: &mut Try, is_last_call: bool) {
 }
 
 fn name(last: Option<&Try>) -> String {
-    last.map_or("without a try".into(), |last| format!("{:?}", last.stage))
+    last.map_or("no attempt".into(), |last| format!("{:?}", last.stage))
 }

@@ -1,11 +1,11 @@
-//! A try to pay by the provider.
+//! The model of a provider payment attempt.
 
 use engine::view::{PaymentError, PaymentStatus};
 use engine::{IntentId, LogTime, NextAction, OrderId, ProviderRefundId};
 
 use super::spans::{WINDOW, later};
 
-/// Where a try is: the rows of the table in `engine/src/shard/saga/mod.rs`.
+/// The stage of a payment attempt: a row of the table in `engine/src/shard/saga/mod.rs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stage {
     Queued,
@@ -23,13 +23,12 @@ pub(crate) enum Stage {
 }
 
 impl Stage {
-    /// Whether it may still be authorized.
+    /// Returns whether the attempt can still be authorized.
     pub(crate) fn is_active(self) -> bool {
         self <= Stage::RequiresAction
     }
 }
 
-/// A try to pay.
 #[derive(Clone, Debug)]
 pub(crate) struct Try {
     pub(crate) stage: Stage,
@@ -38,11 +37,11 @@ pub(crate) struct Try {
     pub(crate) intent: Option<IntentId>,
     pub(crate) action: Option<NextAction>,
     pub(crate) error: Option<PaymentError>,
-    /// The provider's refund of money that should not have been taken.
+    /// The provider's id of the compensating refund.
     pub(crate) compensation: Option<ProviderRefundId>,
-    /// When that money was known to be back.
+    /// The time at which the compensating refund succeeded.
     pub(crate) back_since: LogTime,
-    /// How many notices of it there were, and how many of them were known to a look that was reported.
+    /// The number of provider events received, and how many of them a reported poll has covered.
     pub(crate) noticed: u64,
     pub(crate) settled: u64,
 }
@@ -67,17 +66,17 @@ impl Try {
         (self.stage, self.action) = (stage, None);
     }
 
-    /// The first reason why it came to nothing stays.
+    /// Records the error unless an earlier one is already recorded.
     pub(crate) fn blame(&mut self, error: PaymentError) {
         self.error.get_or_insert(error);
     }
 
-    /// Until when it must be authorized.
+    /// Returns the deadline for the authorization.
     pub(crate) fn pay_by(&self, release_by: LogTime) -> LogTime {
         self.begun_at.map_or(release_by, |begun| later(begun, WINDOW).min(release_by))
     }
 
-    /// How it looks, while the reservation is being paid or not.
+    /// Returns the status that clients see. `is_paying` says whether the reservation is `paying`.
     pub(crate) fn status(&self, is_paying: bool) -> PaymentStatus {
         match self.stage {
             Stage::Queued => PaymentStatus::Queued,

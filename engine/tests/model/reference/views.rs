@@ -1,4 +1,5 @@
-//! How things look. A stock's version is left at nothing: the documents only say that it grows.
+//! Client-visible views. The stock version is always 0, because the documentation only promises that it
+//! increases.
 
 use engine::view::{
     Capture, OrderView, PaymentView, ProductView, RefundView, ReservationStatus, ReservationView,
@@ -38,7 +39,7 @@ impl Shop {
         let payment = one.tries.last().map(|last| {
             Box::new(PaymentView {
                 status: last.status(is_paying),
-                attempt: u8::try_from(one.tries.len()).expect("there are three at most"),
+                attempt: u8::try_from(one.tries.len()).expect("at most three payment attempts"),
                 pay_by: last.pay_by(one.release_by()),
                 next_action: last.action.clone(),
                 error: last.error.clone(),
