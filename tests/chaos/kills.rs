@@ -1,18 +1,18 @@
-//! The kill loop: any process, at any moment, under load, again and again, from a seed.
+//! Seeded loop that kills random nodes at random times under load.
 //!
-//! `FLASHSALE_KILLS=200 FLASHSALE_SEED=7 cargo test --test chaos kills:: -- --nocapture` runs the long one; `FLASHSALE_BIN` runs
-//! another binary than the one that was built with the test.
+//! For the long version, run `FLASHSALE_KILLS=200 FLASHSALE_SEED=7 cargo test --test chaos kills:: --
+//! --nocapture`. Set `FLASHSALE_BIN` to test a different binary.
 
 use std::time::Duration;
 
 use cluster::invariants::{Verdict, back, check_answers, check_books, conserved};
 use cluster::{Chance, Cluster, Crowd, Deal, Manners, Product, Pulse, Settings, Strike, Watcher};
 
-/// How many units each product has.
+/// Units per product.
 const STOCK: u64 = 60;
-/// After how many kills all is checked.
+/// Number of kills between invariant checks.
 const KILLS_PER_ROUND: u64 = 5;
-/// How many kills there are unless `FLASHSALE_KILLS` says otherwise.
+/// Default for `FLASHSALE_KILLS`.
 const KILLS: u64 = 10;
 
 #[tokio::test]
@@ -31,17 +31,15 @@ async fn any_process_is_killed_at_any_moment() {
         let granted = all.iter().filter(|deal| deal.reservation().is_some()).count();
         let unsure = all.iter().filter(|deal| deal.unsure).count();
         let attempts = all.len();
-        eprintln!(
-            "{done} of {kills} kills: {attempts} attempts, {granted} granted, {unsure} unsure on the way"
-        );
+        eprintln!("{done} of {kills} kills: {attempts} attempts, {granted} granted, {unsure} ambiguous");
     }
-    // What was acknowledged before any of the kills is there after all of them.
+    // Writes acknowledged in earlier rounds must have survived all later kills.
     check_books(&cluster, &all).await;
     check_answers(&cluster, &all).await;
-    assert!(all.iter().any(|deal| deal.unsure), "the kills met nothing under way");
+    assert!(all.iter().any(|deal| deal.unsure), "no kill interrupted a request");
 }
 
-/// A crowd buys while `count` kills happen. Gives the deals.
+/// Runs `count` kills under load and returns the attempt records.
 async fn round(
     cluster: &mut Cluster,
     pulse: &mut Pulse,
@@ -59,7 +57,7 @@ async fn round(
         outages.push(Strike::make(cluster, pulse, chance, &crowd.product()).await.outage);
     }
     let (deals, samples) = (crowd.leave().await, watcher.end().await);
-    cluster.story.tell(format!("{count} kills, {} attempts, back after {outages:?}", deals.len()));
+    cluster.story.tell(format!("{count} kills, {} attempts, recovered after {outages:?}", deals.len()));
     assert!(deals.iter().any(|deal| deal.reservation().is_some()), "nothing was sold");
     let mut verdict = Verdict::default();
     verdict.add(conserved::violations(&samples, STOCK)).add(back::violations(&outages)).holds();

@@ -1,7 +1,8 @@
-//! What must hold whatever happens to nodes, wires, disks, clocks and the payment provider, on clusters of real processes
-//! under load.
+//! Fault-injection tests on clusters of real processes under load. They cover node, network, disk, clock and
+//! payment provider faults.
 //!
-//! One binary, so that two clusters are always under way: `tests/cluster/src/turn.rs` says why not more.
+//! The tests share one binary so that two clusters are always running. `tests/cluster/src/slot.rs` explains
+//! that limit.
 
 mod faults;
 mod kills;

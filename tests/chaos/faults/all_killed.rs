@@ -1,4 +1,4 @@
-//! All three nodes are killed at one moment, and started again.
+//! Kills all three nodes at once and restarts them.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ const STOCK: u64 = 150;
 async fn what_was_acknowledged_is_there_after_all_nodes_were_killed() {
     let mut cluster = Cluster::start(Settings::default()).await;
     let mut pulse = Pulse::begin(&cluster.api).await;
-    // So many at once that much is under way at any moment.
+    // High concurrency keeps many requests in flight at the time of the kill.
     let manners = Manners { buyers: 64, pause: Duration::from_millis(1), ..Manners::default() };
     let crowd = Crowd::enter(&cluster, Product::new("shoe", STOCK), manners).await;
     let watcher = Watcher::begin(&cluster, &crowd);
@@ -26,6 +26,6 @@ async fn what_was_acknowledged_is_there_after_all_nodes_were_killed() {
     }
     crowd.buys(1).await;
     let (deals, samples) = (crowd.leave().await, watcher.end().await);
-    assert!(deals.iter().any(|deal| deal.unsure), "the kills met nothing under way");
+    assert!(deals.iter().any(|deal| deal.unsure), "no kill interrupted a request");
     check_all(&cluster, &deals, &samples, STOCK, &outages).await;
 }

@@ -1,14 +1,14 @@
-//! A node whose state is not the one that the others have: it ends itself once a majority is against it, and not before.
+//! A node whose state has diverged exits once a quorum disagrees with it, and not earlier.
 
 use std::time::Duration;
 
 use super::forgery;
 use cluster::{Cluster, Crowd, Manners, Product, Settings, until};
 
-/// The shard that node 1 leads when all are well.
+/// The shard whose preferred leader is node 1.
 const SHARD: u16 = 0;
 const SEEN_WITHIN: Duration = Duration::from_secs(20);
-const DIFFER: &str = "replicas of a shard have different states at log index";
+const DIFFER: &str = "replica states differ at log index";
 
 #[tokio::test]
 async fn one_that_differs_from_two_ends_itself_and_does_not_start_again() {
@@ -22,20 +22,20 @@ async fn one_that_differs_from_two_ends_itself_and_does_not_start_again() {
     assert_eq!(exit.status, Some(1), "{}", exit.stderr);
     let said: Vec<&str> = exit.stderr.lines().filter(|line| line.contains("diverged")).collect();
     let directory = cluster.data(3).display().to_string();
-    assert_eq!(said.len(), 1, "it says so once: {}", exit.stderr);
+    assert_eq!(said.len(), 1, "divergence is logged once: {}", exit.stderr);
     for words in ["node 3", "shard 0", "at log index", "keep", &*directory, "replace the node"] {
-        assert!(said[0].contains(words), "`{words}` is not in: {}", said[0]);
+        assert!(said[0].contains(words), "`{words}` not found in: {}", said[0]);
     }
 
     let exit = cluster.start_in_vain(3).await;
     let said = exit.stderr.lines().last().unwrap_or_default();
     assert_eq!(exit.status, Some(1), "{}", exit.stderr);
-    assert!(said.contains("node 3 diverged") && said.contains("does not start"), "{said}");
+    assert!(said.contains("node 3 diverged") && said.contains("refusing to start"), "{said}");
 
     crowd.buys(20).await;
     drop(crowd.leave().await);
     for node in [1, 2] {
-        assert!(cluster.node(node).condition().contains("runs"), "the others go on");
+        assert!(cluster.node(node).condition().contains("is running"), "the other nodes keep running");
         until("the others agree", SEEN_WITHIN, || async { differing(&cluster, node).await == Some(0) }).await;
     }
 }
@@ -57,15 +57,18 @@ async fn two_that_differ_go_on_and_say_so_until_the_third_tells_who_is_right() {
     cluster.start_node(2);
     for node in [1, 2] {
         let loud = || async { differing(&cluster, node).await == Some(1) };
-        until("a node sees that the other differs", SEEN_WITHIN, loud).await;
+        until("the node detects the mismatch", SEEN_WITHIN, loud).await;
     }
-    until("the node that differs leads", SEEN_WITHIN, || async {
+    until("the diverged node leads", SEEN_WITHIN, || async {
         cluster.api.shard(2, SHARD).await.is_some_and(|shard| shard.leader == Some(1))
     })
     .await;
     for node in [1, 2] {
-        assert!(cluster.node(node).condition().contains("runs"), "nobody knows who is right");
-        assert_eq!(cluster.node(node).said(DIFFER), 1, "it is said once a minute");
+        assert!(
+            cluster.node(node).condition().contains("is running"),
+            "no node exits without a quorum against it"
+        );
+        assert_eq!(cluster.node(node).said(DIFFER), 1, "the mismatch is logged once a minute");
     }
 
     cluster.start_node(3);
@@ -73,7 +76,7 @@ async fn two_that_differ_go_on_and_say_so_until_the_third_tells_who_is_right() {
     assert_eq!(status.code(), Some(1));
     assert_eq!(cluster.node(1).said("node 1 diverged"), 1);
     let leader = cluster.leader_of(&name).await;
-    assert!([2, 3].contains(&leader), "another leads: {leader}");
+    assert!([2, 3].contains(&leader), "unexpected leader: {leader}");
     let crowd = Crowd::enter(&cluster, Product::on_shard(SHARD, "hat", 400), Manners::default()).await;
     crowd.buys(20).await;
     drop(crowd.leave().await);
@@ -82,12 +85,12 @@ async fn two_that_differ_go_on_and_say_so_until_the_third_tells_who_is_right() {
     }
 }
 
-/// How many nodes have another state of the shard than `node`, as far as that one knows.
+/// Returns the number of replicas of the shard that `node` has found to differ from its own.
 async fn differing(cluster: &Cluster, node: u64) -> Option<u64> {
     cluster.api.metric(node, "flashsale_raft_differing_replicas", "shard=\"0\"").await
 }
 
 async fn forge(cluster: &Cluster, node: u64) {
-    cluster.story.tell(format!("forge the log of {node}"));
+    cluster.story.tell(format!("alter the log of {node}"));
     forgery::forge(&cluster.data(node).join("log"), SHARD, Settings::default().segment_bytes).await;
 }

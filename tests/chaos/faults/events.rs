@@ -1,4 +1,4 @@
-//! Events on their way to a shop that now and then refuses them, while those who deliver them are killed.
+//! Webhook delivery to an endpoint that sometimes fails, while leaders are killed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::IntoFuture;
@@ -16,11 +16,11 @@ use serde_json::Value;
 use cluster::{ADMIN, Cluster, Crowd, Errand, Manners, Product, Settings, until, until_some};
 
 const KILLS: usize = 3;
-/// One in so many deliveries is refused.
+/// The endpoint fails every nth delivery.
 const REFUSED: usize = 7;
 const SOON: Duration = Duration::from_secs(60);
 
-/// What a shop was told, in that order.
+/// State of the webhook endpoint, with the accepted events in arrival order.
 #[derive(Default)]
 struct Shop {
     deliveries: usize,
@@ -28,7 +28,7 @@ struct Shop {
 }
 
 async fn take(State(shop): State<Arc<Mutex<Shop>>>, Json(delivery): Json<Value>) -> StatusCode {
-    let mut shop = shop.lock().expect("unbroken");
+    let mut shop = shop.lock().expect("lock is not poisoned");
     shop.deliveries += 1;
     if shop.deliveries.is_multiple_of(REFUSED) {
         return StatusCode::INTERNAL_SERVER_ERROR;
@@ -40,23 +40,23 @@ async fn take(State(shop): State<Arc<Mutex<Shop>>>, Json(delivery): Json<Value>)
 
 fn ids(events: &Value) -> Vec<EventId> {
     let events = events.as_array().expect("a list").iter();
-    events.map(|event| event["id"].as_str().expect("an id").parse().expect("one of ours")).collect()
+    events.map(|event| event["id"].as_str().expect("an id").parse().expect("valid event id")).collect()
 }
 
-/// Where in its shard an event stands.
+/// Returns an event's shard and sequence number.
 fn place(event: &EventId) -> (ShardId, u64) {
-    // The two highest bits are the same in each id.
+    // The top two bits are the same in every id.
     (event.shard(), event.random() << 2 >> 2)
 }
 
-/// All that can be read of a node.
+/// Reads all event ids from `node`.
 async fn read(cluster: &Cluster, node: u64) -> Vec<EventId> {
     let (mut all, mut after) = (Vec::new(), String::new());
     loop {
         let page = Errand::new(Method::GET, format!("/v1/events?limit=100{after}")).token(ADMIN);
-        let page = cluster.api.door.send(node, &page).await.expect("the node answers").body;
+        let page = cluster.api.door.send(node, &page).await.expect("node responds").body;
         all.extend(ids(&page["data"]));
-        after = format!("&after={}", page["next_cursor"].as_str().expect("always a cursor"));
+        after = format!("&after={}", page["next_cursor"].as_str().expect("every page has a cursor"));
         if page["has_more"] == false {
             return all;
         }
@@ -83,30 +83,30 @@ async fn a_shop_is_told_of_every_event_in_order_whoever_dies() {
     }
     crowd.leave().await;
 
-    let told = until_some("two nodes tell the same", SOON, async || {
+    let told = until_some("two nodes list the same events", SOON, async || {
         let told = read(&cluster, 1).await;
         (told == read(&cluster, 2).await).then_some(told)
     })
     .await;
     let last: BTreeMap<ShardId, u64> = told.iter().map(place).collect();
     let is_taken = async || {
-        let taken: BTreeSet<_> = shop.lock().expect("unbroken").taken.iter().map(place).collect();
+        let taken: BTreeSet<_> = shop.lock().expect("lock is not poisoned").taken.iter().map(place).collect();
         last.iter().all(|(shard, sequence)| taken.contains(&(*shard, *sequence)))
     };
-    until("the shop has the last event of each shard", SOON, is_taken).await;
+    until("the endpoint has the last event of each shard", SOON, is_taken).await;
 
-    let shop = shop.lock().expect("unbroken");
+    let shop = shop.lock().expect("lock is not poisoned");
     let mut newest: BTreeMap<ShardId, u64> = BTreeMap::new();
     for (shard, sequence) in shop.taken.iter().map(place) {
         let before = newest.entry(shard).or_insert(sequence - 1);
-        assert!(sequence <= *before + 1, "{shard}: {sequence} was told behind {before}");
+        assert!(sequence <= *before + 1, "{shard}: gap between events {before} and {sequence}");
         *before = sequence.max(*before);
     }
     let taken: BTreeSet<&EventId> = shop.taken.iter().collect();
     let again = shop.taken.len() - taken.len();
-    assert!(taken.len() > 600, "each purchase is an event or more, and there were {}", taken.len());
+    assert!(taken.len() > 600, "expected at least one event per purchase, got {}", taken.len());
     cluster.story.tell(format!(
-        "{} events in {} deliveries, {again} told again",
+        "{} events in {} deliveries, {again} duplicates",
         taken.len(),
         shop.deliveries
     ));

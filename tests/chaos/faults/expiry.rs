@@ -1,4 +1,4 @@
-//! Holds that end while their shard has no leader: neither early nor late.
+//! Holds that are due while their shard has no leader expire neither early nor late.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -10,9 +10,9 @@ use cluster::{Cluster, NODES, Product, Pulse, Settings, Weather, until};
 
 const HOLD: Duration = Duration::from_secs(4);
 const HOLDS: u64 = 40;
-/// How long before the first of them ends the leader is killed: nobody else is elected so soon.
+/// Time between the kill and the first expiry. Too short for an election.
 const BEFORE: Duration = Duration::from_millis(150);
-/// How long all nodes are down.
+/// Duration of the full outage.
 const DOWN: Duration = Duration::from_millis(2_500);
 
 #[tokio::test]
@@ -21,24 +21,29 @@ async fn holds_end_in_time_across_a_failover() {
     let mut pulse = Pulse::begin(&cluster.api).await;
     cluster.api.put(&Product::new("shoe", HOLDS).holding(HOLD.as_secs())).await;
     let holds = hold_all(&cluster.api, NODES[0], "shoe", HOLD, 0..HOLDS).await;
-    let first = holds.iter().map(|hold| hold.granted).min().expect("some");
+    let first = holds.iter().map(|hold| hold.granted).min().expect("at least one hold");
     let leader = cluster.leader_of("shoe").await;
     let watching: Vec<_> =
         holds.into_iter().map(|hold| tokio::spawn(watch(cluster.api.clone(), hold))).collect();
-    until("the first is about to end", HOLD, || std::future::ready(first.elapsed() >= HOLD - BEFORE)).await;
-    // With its machine, which would tell the others otherwise, and nothing would end in the outage.
+    until("the first hold is about to expire", HOLD, || std::future::ready(first.elapsed() >= HOLD - BEFORE))
+        .await;
+    // Blackhole the links first. Otherwise closed connections would trigger fast failover, and no hold would
+    // be due during the outage.
     cluster.weather_around(leader, Weather::Silent);
     cluster.kill(&[leader]);
     let killed = Instant::now();
     let outage = back::look(&mut pulse, killed).await;
     let mut endings = Vec::new();
     for ending in watching {
-        let mut ending = ending.await.expect("every hold ends");
+        let mut ending = ending.await.expect("poll task does not panic");
         ending.back = Some(killed + outage);
         endings.push(ending);
     }
-    assert!(endings.iter().any(|ending| ending.granted + HOLD < killed + outage), "none ended in the outage");
-    cluster.story.tell(format!("back after {outage:?}"));
+    assert!(
+        endings.iter().any(|ending| ending.granted + HOLD < killed + outage),
+        "no hold was due during the outage"
+    );
+    cluster.story.tell(format!("recovered after {outage:?}"));
     Verdict::default().add(violations(&endings)).add(back::violations(&[outage])).holds();
     cluster.weather_around(leader, Weather::Fair);
     cluster.start_node(leader);
@@ -55,14 +60,14 @@ async fn holds_end_in_time_although_all_nodes_were_down() {
     let watching: Vec<_> =
         holds.into_iter().map(|hold| tokio::spawn(watch(cluster.api.clone(), hold))).collect();
     cluster.kill(&NODES);
-    // Not to wait for anything: this is how long the outage lasts, and time goes on meanwhile.
+    // This sleep sets the length of the outage, during which holds keep aging.
     tokio::time::sleep(DOWN).await;
     NODES.into_iter().for_each(|node| cluster.start_node(node));
     let healed = Instant::now();
     let outage = back::look(&mut pulse, healed).await;
     let mut endings = Vec::new();
     for ending in watching {
-        let mut ending = ending.await.expect("every hold ends");
+        let mut ending = ending.await.expect("poll task does not panic");
         ending.back = Some(healed + outage);
         endings.push(ending);
     }
@@ -71,12 +76,12 @@ async fn holds_end_in_time_although_all_nodes_were_down() {
     all_came_back(&cluster).await;
 }
 
-/// Every unit is free again, everywhere, and nobody can tell that there was a hold.
+/// Asserts that every node shows all units as available.
 async fn all_came_back(cluster: &Cluster) {
     caught_up(cluster).await;
     let mut seen = BTreeMap::new();
     for node in NODES {
-        let stock = cluster.api.stock(node, "shoe").await.expect("it answers");
+        let stock = cluster.api.stock(node, "shoe").await.expect("node responds");
         seen.insert(node, (stock["available"].as_u64(), stock["held"].as_u64(), stock["sold"].as_u64()));
     }
     assert!(seen.values().all(|units| *units == (Some(HOLDS), Some(0), Some(0))), "{seen:?}");

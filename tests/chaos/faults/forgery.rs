@@ -1,5 +1,5 @@
-//! Logs that no node wrote so: one that is whole by every checksum and does not say what the others' logs say, as if memory had
-//! failed between a leader's hand and the disk; and one whose last write the disk did half.
+//! Tampers with the write-ahead log of a stopped node, to simulate memory corruption (valid checksums,
+//! different content) or a torn final write.
 
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -14,53 +14,54 @@ use raft::disk::RealDisk;
 use raft::log::{Log, Options};
 use raft::types::{Entry, Payload, Types};
 
-/// Has the last product that was put on sale in `shard` have a unit more, in the log in `directory`, which nobody uses.
+/// Adds one unit to the stock in the shard's last `PutProduct` command. The log in `directory` must not be in
+/// use.
 pub(crate) async fn forge(directory: &Path, shard: u16, segment_bytes: u32) {
     let options = Options { segment_bytes, ..Options::default() };
-    let log = Log::open(Arc::new(RealDisk), directory, options).expect("the log of a node that was stopped");
+    let log = Log::open(Arc::new(RealDisk), directory, options).expect("log of a stopped node opens");
     let mut shard = log.shard(ShardId(shard));
     let entries = shard.try_get_log_entries(..).await.expect("entries can be read");
     let forged = entries.iter().enumerate().rev().find_map(|(place, entry)| Some((place, forged(entry)?)));
-    let (place, forged) = forged.expect("a product was put on sale");
+    let (place, forged) = forged.expect("log has a PutProduct command");
     let rest: Vec<Entry> = std::iter::once(forged).chain(entries[place + 1..].iter().cloned()).collect();
-    shard.truncate_after(Some(entries[place - 1].log_id)).await.expect("cut");
+    shard.truncate_after(Some(entries[place - 1].log_id)).await.expect("truncation succeeds");
     let (sender, synced) = Types::oneshot();
-    shard.append(rest, IOFlushed::signal(sender)).await.expect("appended");
-    synced.await.expect("the log tells").expect("synced");
+    shard.append(rest, IOFlushed::signal(sender)).await.expect("append succeeds");
+    synced.await.expect("log reports the flush").expect("sync succeeds");
     log.close().await;
 }
 
-/// Begins another frame behind the last one in `directory`, the log of a node that was killed: its header, and a few bytes more.
+/// Appends a partial frame (the header and a few more bytes) to the log of a killed node.
 pub(crate) async fn tear(directory: &Path, shard: u16, segment_bytes: u32) {
     const WRITTEN: usize = 40;
-    // Written whole, but in a copy.
+    // Write a complete frame to a copy of the log, then transfer only its first bytes.
     let whole = directory.with_extension("whole");
-    std::fs::create_dir(&whole).expect("created");
+    std::fs::create_dir(&whole).expect("directory is created");
     for file in files(directory, "") {
-        std::fs::copy(&file, whole.join(file.file_name().expect("a file"))).expect("copied");
+        std::fs::copy(&file, whole.join(file.file_name().expect("a file"))).expect("file is copied");
     }
     let options = Options { segment_bytes, ..Options::default() };
-    let log = Log::open(Arc::new(RealDisk), &whole, options).expect("the log of a node that was killed");
+    let log = Log::open(Arc::new(RealDisk), &whole, options).expect("log of a killed node opens");
     let mut shard = log.shard(ShardId(shard));
-    let vote = shard.read_vote().await.expect("it can be read").expect("somebody was elected");
-    shard.save_vote(&vote).await.expect("written");
+    let vote = shard.read_vote().await.expect("vote is readable").expect("log has a vote");
+    shard.save_vote(&vote).await.expect("vote is saved");
     drop(shard);
     log.close().await;
     let torn = files(directory, ".log").into_iter().find_map(|file| {
         let written = std::fs::read(whole.join(file.file_name()?)).ok()?;
-        let before = std::fs::read(&file).expect("it is there");
+        let before = std::fs::read(&file).expect("file exists");
         let place = before.iter().zip(&written).position(|(before, written)| before != written)?;
         Some((file, place, written[place..place + WRITTEN].to_vec()))
     });
-    let (file, place, bytes) = torn.expect("a vote is written");
-    let file = std::fs::File::options().write(true).open(file).expect("it is there");
-    file.write_all_at(&bytes, place as u64).expect("written");
-    std::fs::remove_dir_all(whole).expect("removed");
+    let (file, place, bytes) = torn.expect("saving the vote changed a segment");
+    let file = std::fs::File::options().write(true).open(file).expect("file exists");
+    file.write_all_at(&bytes, place as u64).expect("file is written");
+    std::fs::remove_dir_all(whole).expect("directory is removed");
 }
 
 fn forged(entry: &Entry) -> Option<Entry> {
     let EntryPayload::Normal(payload) = &entry.payload else { return None };
-    let mut numbered = raft::entry::decode(&payload.bytes).expect("an entry of ours");
+    let mut numbered = raft::entry::decode(&payload.bytes).expect("valid entry");
     let mut commands = numbered.batch.proposals.iter_mut().map(|proposal| &mut proposal.command);
     let put = commands.find_map(|command| match command {
         Command::PutProduct(put) => Some(put),

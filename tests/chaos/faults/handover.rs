@@ -1,4 +1,5 @@
-//! A planned stop of the leader under load: it hands over, finishes what is under way, and ends with 0.
+//! Graceful shutdown of the leader under load: it transfers leadership, drains requests and exits with code
+//! 0.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +7,8 @@ use cluster::invariants::{back, check_all};
 use cluster::{Cluster, Crowd, Manners, Product, Pulse, Settings, Watcher};
 
 const STOCK: u64 = 400;
-/// A node that leads nothing any more has nothing to wait for but what is under way: requests are tried for five seconds.
+/// Shorter than the five-second request deadline, so the test fails if a request keeps waiting for the former
+/// leader.
 const STOPPED_WITHIN: Duration = Duration::from_secs(4);
 
 #[tokio::test]
@@ -22,12 +24,12 @@ async fn a_leader_that_is_told_to_stop_loses_no_answer() {
         let told = Instant::now();
         let (status, outage) = tokio::join!(cluster.stop(leader), back::look(&mut pulse, told));
         let stopped = told.elapsed();
-        assert_eq!(status.code(), Some(0), "a planned stop is no failure: {status}");
-        assert!(stopped < STOPPED_WITHIN, "requests waited for a leader that was none any more: {stopped:?}");
+        assert_eq!(status.code(), Some(0), "graceful shutdown failed: {status}");
+        assert!(stopped < STOPPED_WITHIN, "shutdown took {stopped:?}; requests waited for the former leader");
         assert_eq!(
-            cluster.node(leader).said("took the shard over in time"),
+            cluster.node(leader).said("leadership transfer timed out"),
             0,
-            "every shard was handed over"
+            "every leadership transfer completes"
         );
         outages.push(outage);
         cluster.start_node(leader);

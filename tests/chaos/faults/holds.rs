@@ -1,4 +1,4 @@
-//! Holds that are taken, and looked at until they have ended.
+//! Creates holds and polls them until they expire.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use cluster::invariants::punctual::Ending;
 use cluster::{Answer, Api, NODES, Placing};
 
-/// How often each hold is looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(25);
 
 /// A hold of one unit.
@@ -18,11 +17,12 @@ pub(crate) struct Hold {
     length: Duration,
     pub(crate) asked: Instant,
     pub(crate) granted: Instant,
-    /// The node that granted it.
+    /// The node that responded with the grant.
     pub(crate) node: u64,
 }
 
-/// Buyers of these numbers take a unit of `product` each, all at once, for `length`, asking `node` first.
+/// Concurrently reserves one unit of `product` for each of `buyers`, trying `node` first. `length` must match
+/// the product's hold duration.
 pub(crate) async fn hold_all(
     api: &Api,
     node: u64,
@@ -43,7 +43,7 @@ pub(crate) async fn hold_all(
     futures_util::future::join_all(holds).await
 }
 
-/// Looks at a hold, at one node after the other, until it has ended.
+/// Polls a hold on each node in turn until it expires.
 pub(crate) async fn watch(api: Api, hold: Hold) -> Ending {
     let Hold { length, asked, granted, .. } = hold;
     let mut last_held = asked;
@@ -54,9 +54,9 @@ pub(crate) async fn watch(api: Api, hold: Hold) -> Ending {
             Ok((200, "held")) => last_held = looked,
             Ok((200, "expired")) => break,
             Ok((503, _)) | Err(_) => {}
-            other => panic!("a hold can only be held or expired: {other:?}"),
+            other => panic!("expected held or expired: {other:?}"),
         }
-        assert!(looked.elapsed() + (looked - asked) < length * 10, "it never ends: {hold:?}");
+        assert!(looked.elapsed() + (looked - asked) < length * 10, "hold did not expire: {hold:?}");
         tokio::time::sleep(LOOK_EVERY).await;
     }
     Ending { length, asked, granted, last_held, first_ended: Instant::now(), back: None }

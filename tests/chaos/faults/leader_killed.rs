@@ -1,4 +1,4 @@
-//! The leader of the product on sale is killed, again and again, in one sale.
+//! Repeatedly kills the leader during one sale.
 
 use std::time::Instant;
 
@@ -12,7 +12,7 @@ const KILLS: usize = 4;
 async fn the_leader_is_killed_several_times_in_one_sale() {
     let mut cluster = Cluster::start(Settings::default()).await;
     let mut pulse = Pulse::begin(&cluster.api).await;
-    // Nobody gives anything back, so that what is sold out stays so.
+    // No cancellations, so a sold-out product stays sold out.
     let manners = Manners { cancel_percent: 0, restocked: false, ..Manners::default() };
     let crowd = Crowd::enter(&cluster, Product::new("shoe", STOCK), manners).await;
     let watcher = Watcher::begin(&cluster, &crowd);
@@ -31,6 +31,6 @@ async fn the_leader_is_killed_several_times_in_one_sale() {
     let (deals, samples) = (crowd.leave().await, watcher.end().await);
     check_all(&cluster, &deals, &samples, STOCK, &outages).await;
     let granted = deals.iter().filter(|deal| deal.reservation().is_some()).count();
-    assert_eq!(granted as u64, STOCK, "exactly what there is was granted");
+    assert_eq!(granted as u64, STOCK, "grants must equal the stock");
     Verdict::default().add(in_order::violations(&deals)).holds();
 }

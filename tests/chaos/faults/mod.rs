@@ -1,4 +1,4 @@
-//! One fault after the other, on clusters of real processes under load, and what must hold all the same.
+//! Tests that each inject one kind of fault into a cluster of real processes.
 
 mod all_killed;
 mod damage;

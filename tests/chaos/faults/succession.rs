@@ -1,11 +1,11 @@
-//! A leader's process ends, and its successor does not wait until it has been silent for as long as a leader may be.
+//! When the leader's process exits, a new leader is elected without waiting for the election timeout.
 
 use std::time::{Duration, Instant};
 
 use cluster::invariants::check_books;
 use cluster::{Cluster, Crowd, Manners, NODES, Product, Settings};
 
-/// How long a leader may be silent, at least: far longer than all of this takes.
+/// Minimum election timeout, far longer than the test takes.
 const SILENCE: Duration = Duration::from_secs(30);
 
 #[tokio::test]
@@ -25,7 +25,7 @@ async fn whoever_kills_a_leader_meets_the_next_before_an_election_is_due() {
         cluster.kill(&[leader]);
         let killed = Instant::now();
         crowd.buys(20).await;
-        assert!(killed.elapsed() < SILENCE, "somebody waited");
+        assert!(killed.elapsed() < SILENCE, "failover waited for the election timeout");
         cluster.start_node(leader);
         cluster.ready().await;
     }

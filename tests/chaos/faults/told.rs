@@ -1,4 +1,5 @@
-//! What operators are told while nodes are away: of whom it is true, and nothing that nobody knows.
+//! Audit and cluster status while nodes are down: unreachable nodes are listed, and no leader is reported
+//! without a quorum.
 
 use std::time::Duration;
 
@@ -28,7 +29,7 @@ async fn who_could_not_be_asked_is_named_and_who_led_without_a_majority_is_not()
     );
 
     cluster.kill(&[2]);
-    until("nobody is said to lead", SEEN_WITHIN, || leaders(|shard| shard.leader.is_none())).await;
+    until("no leader is reported", SEEN_WITHIN, || leaders(|shard| shard.leader.is_none())).await;
     let one = api.audit(1).await.expect("an audit");
     assert_eq!((&one["ok"], &one["not_reached"]), (&json!(false), &json!([2, 3])), "{one}");
 }

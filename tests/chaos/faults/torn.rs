@@ -1,4 +1,4 @@
-//! A node is killed while it writes to its log, and the disk has only the beginning of it.
+//! A node is killed during a log write, and only the start of the frame reaches the disk.
 
 use super::forgery;
 use cluster::invariants::check_books;
@@ -17,7 +17,7 @@ async fn what_was_half_written_is_cut_and_the_node_goes_on() {
         forgery::tear(&cluster.data(victim).join("log"), SHARD, Settings::default().segment_bytes).await;
         cluster.start_node(victim);
         cluster.ready().await;
-        assert_eq!(cluster.node(victim).said("is torn; nobody was told of it, so it is cut"), 1);
+        assert_eq!(cluster.node(victim).said("discarding torn final frame"), 1);
         crowd.buys(20).await;
     }
     let deals = crowd.leave().await;

@@ -1,4 +1,5 @@
-//! A request that lay unread while its node was stopped, and whose buyer was refused elsewhere meanwhile, holds nothing.
+//! A request that waits unread on a paused node must not be granted after its retry was refused on another
+//! node.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,7 +9,8 @@ use tokio::net::TcpStream;
 
 use cluster::{Cluster, Errand, Placing, Product, Settings, pass};
 
-/// After what time without an answer a buyer asks elsewhere: shorter lapses are none.
+/// Time that the buyer waits before retrying on another node. Must be long enough for the node to detect the
+/// pause.
 const PATIENCE: Duration = Duration::from_millis(300);
 
 #[tokio::test]
@@ -18,7 +20,7 @@ async fn what_a_stopped_node_reads_late_was_settled_by_what_another_answered() {
     let leader = cluster.leader_of("shoe").await;
     let [stopped, other] = cluster.others(leader);
     let placing = Placing { product: "shoe".to_owned(), buyer: "first".to_owned(), key: "first".to_owned() };
-    let held = cluster.api.settle(leader, &placing.errand()).await.answer.expect("definite");
+    let held = cluster.api.settle(leader, &placing.errand()).await.answer.expect("definite response");
 
     cluster.pause(stopped);
     let unread = ask(cluster.ports.http(stopped)).await;
@@ -26,17 +28,18 @@ async fn what_a_stopped_node_reads_late_was_settled_by_what_another_answered() {
     let refused = answer(ask(cluster.ports.http(other)).await).await;
     assert!(refused.starts_with("HTTP/1.1 409") && refused.contains("sold_out"), "{refused}");
     let cancel = Errand::new(reqwest::Method::DELETE, format!("/v1/reservations/{}", held.text("id")));
-    let cancelled = cluster.api.settle(leader, &cancel.by("first")).await.answer.expect("definite");
+    let cancelled = cluster.api.settle(leader, &cancel.by("first")).await.answer.expect("definite response");
     assert_eq!(cancelled.status, 200, "{cancelled:?}");
     cluster.resume(stopped);
 
     let late = answer(unread).await;
     assert!(late.starts_with("HTTP/1.1 503") && late.contains("unavailable"), "{late}");
-    let stock = cluster.api.stock(leader, "shoe").await.expect("it answers");
-    assert_eq!(stock["held"], 0, "nobody was told of more: {stock}");
+    let stock = cluster.api.stock(leader, "shoe").await.expect("node responds");
+    assert_eq!(stock["held"], 0, "no unacknowledged hold may exist: {stock}");
 }
 
-/// Asks for a shoe under the same key each time. When this returns, the request is in the node's hands, or its system's.
+/// Sends a reservation request with a fixed idempotency key. Returns once the kernel has accepted the bytes,
+/// even if the node is paused.
 async fn ask(node: SocketAddr) -> TcpStream {
     let body = r#"{"quantity":1}"#;
     let request = format!(
@@ -44,13 +47,13 @@ async fn ask(node: SocketAddr) -> TcpStream {
          Content-Type: application/json\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
         body.len()
     );
-    let mut stream = TcpStream::connect(node).await.expect("the system takes it in");
-    stream.write_all(request.as_bytes()).await.expect("the system takes it in");
+    let mut stream = TcpStream::connect(node).await.expect("kernel accepts the connection");
+    stream.write_all(request.as_bytes()).await.expect("kernel buffers the request");
     stream
 }
 
 async fn answer(mut stream: TcpStream) -> String {
     let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.expect("an answer");
+    stream.read_to_string(&mut answer).await.expect("response is readable");
     answer
 }

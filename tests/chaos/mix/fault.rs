@@ -1,15 +1,15 @@
-//! What happens to processes, wires and clocks.
+//! Process, network and clock faults for the random mix.
 
 use std::time::Duration;
 
 use cluster::{self, Chance, Cluster, NODES, Weather};
 
-/// How long a fault lasts, in milliseconds: some are over before anybody was elected, some long after.
+/// Upper bound of a fault's duration. Some faults end before an election and some long after.
 const LASTS_MS: u64 = 2_500;
-/// By how much a clock is wrong, either way, in milliseconds: not at all, half a minute, an hour, a day.
+/// Clock skew magnitudes: none, 30 seconds, an hour and a day.
 const WRONG_BY_MS: [i64; 4] = [0, 30_000, 3_600_000, 86_400_000];
 
-/// What can happen.
+/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fault {
     KillOne,
@@ -41,14 +41,15 @@ pub(crate) const FAULTS: [Fault; 12] = [
     Fault::WallClock,
 ];
 
-/// A cluster that things happen to.
+/// Injects faults into a cluster.
 pub(crate) struct Havoc<'a> {
     pub(crate) cluster: &'a mut Cluster,
     pub(crate) chance: &'a mut Chance,
 }
 
 impl Havoc<'_> {
-    /// Has a fault happen, mostly to the leader, and undoes it, but for a clock: that is as it is until the next time.
+    /// Injects a fault, biased toward the leader, and then heals it. Clock skew persists until the next clock
+    /// fault.
     pub(crate) async fn strike(&mut self, fault: Fault, leader: u64) {
         let victim = if self.chance.below(2) == 0 { leader } else { self.chance.pick(&NODES) };
         let [one, other] = self.cluster.others(victim);
@@ -95,7 +96,7 @@ impl Havoc<'_> {
             }
             Fault::HandOver => {
                 let status = self.cluster.stop(leader).await;
-                assert!(status.success(), "a planned stop is no failure: {status}");
+                assert!(status.success(), "graceful shutdown failed: {status}");
                 self.lasts().await;
                 self.cluster.start_node(leader);
             }
@@ -103,8 +104,10 @@ impl Havoc<'_> {
         }
     }
 
-    /// A clock is wrong from now on, or right again. It is the same one each time: of two that are wrong nobody can tell, and what a node
-    /// said before its clock was right may still be under way when another's is wrong.
+    /// Sets or clears the clock skew, always on the same node.
+    ///
+    /// The cluster cannot tolerate two wrong clocks. Even if the first were reset, its old readings could
+    /// still be in flight when a second is skewed.
     fn set_the_clock(&mut self) {
         let node = NODES[usize::try_from(self.cluster.seed % 3).expect("below three")];
         let by = self.chance.pick(&WRONG_BY_MS);

@@ -1,8 +1,8 @@
-//! The long mix: whatever can happen to processes, wires and clocks, and whatever the payment provider can do wrong, drawn
-//! from a seed, under load, again and again.
+//! Seeded random mix of process, network, clock and payment provider faults under load.
 //!
-//! `FLASHSALE_MINUTES=60 FLASHSALE_SEED=7 cargo test --test chaos mix:: -- --nocapture` runs the long one; `FLASHSALE_BIN` runs
-//! another binary than the one that was built with the test, which must have the feature `offset` of `wall-clock`.
+//! For the long version, run `FLASHSALE_MINUTES=60 FLASHSALE_SEED=7 cargo test --test chaos mix:: --
+//! --nocapture`. Set `FLASHSALE_BIN` to test a different binary, which must be built with the `offset`
+//! feature of `wall-clock`.
 
 mod fault;
 mod payers;
@@ -15,13 +15,13 @@ use cluster::{Chance, Cluster, Crowd, Deal, Manners, Product, Pulse, Settings, W
 use fault::{FAULTS, Fault, Havoc};
 use payers::Payers;
 
-/// How many units each product has.
+/// Units per product.
 const STOCK: u64 = 60;
-/// After how many faults all is checked.
+/// Number of faults between invariant checks.
 const FAULTS_PER_ROUND: usize = 5;
-/// How long it goes on unless `FLASHSALE_MINUTES` says otherwise.
+/// Default for `FLASHSALE_MINUTES`.
 const MINUTES: f64 = 0.5;
-/// How late a fault may be, from when it is let loose, in milliseconds.
+/// Upper bound of the random delay before a fault.
 const LATE_MS: u64 = 500;
 
 #[tokio::test]
@@ -33,12 +33,12 @@ async fn anything_happens_at_any_moment() {
         mix.round().await;
         mix.tell();
     }
-    // What was acknowledged before any of the faults is there after all of them.
+    // Writes acknowledged in earlier rounds must have survived all later faults.
     check_books(&mix.cluster, &mix.deals).await;
     check_answers(&mix.cluster, &mix.deals).await;
     mix.payers.check(&mix.cluster).await;
     mix.tell();
-    assert!(mix.deals.iter().any(|deal| deal.unsure), "the faults met nothing under way");
+    assert!(mix.deals.iter().any(|deal| deal.unsure), "no fault interrupted a request");
 }
 
 struct Mix {
@@ -63,7 +63,7 @@ impl Mix {
         Mix { cluster, pulse, chance, payers, deals: Vec::new(), fired: BTreeMap::new(), rounds: 0 }
     }
 
-    /// A crowd buys while faults happen; then all that was acknowledged is checked.
+    /// Injects faults under load, then checks the writes acknowledged in this round.
     async fn round(&mut self) {
         let product = Product::new(format!("drop-{}", self.rounds), STOCK);
         self.rounds += 1;
@@ -76,7 +76,7 @@ impl Mix {
         let mut outages = Vec::new();
         for _ in 0..FAULTS_PER_ROUND {
             crowd.buys(1).await;
-            // Not to wait for anything: this is when the fault is due.
+            // This sleep randomizes the time of the fault. It does not wait for a condition.
             cluster::pass(Duration::from_millis(self.chance.below(LATE_MS))).await;
             let fault = self.chance.pick(&FAULTS);
             *self.fired.entry(fault).or_default() += 1;
@@ -85,7 +85,7 @@ impl Mix {
             let (cluster, chance) = (&mut self.cluster, &mut self.chance);
             Havoc { cluster, chance }.strike(fault, leader).await;
             outages.push(back::look(&mut self.pulse, Instant::now()).await);
-            // At times, the next fault comes before all have found their feet.
+            // One time in three, inject the next fault before all nodes are ready.
             if self.chance.below(3) > 0 {
                 self.cluster.ready().await;
             }
@@ -93,7 +93,7 @@ impl Mix {
         self.cluster.ready().await;
         let (deals, samples) = (crowd.leave().await, watcher.end().await);
         assert!(deals.iter().any(|deal| deal.reservation().is_some()), "nothing was sold");
-        assert!(!samples.is_empty(), "nobody saw the stock");
+        assert!(!samples.is_empty(), "no stock samples were taken");
         let mut verdict = Verdict::default();
         verdict.add(conserved::violations(&samples, STOCK)).add(back::violations(&outages)).holds();
         check_books(&self.cluster, &deals).await;
@@ -101,15 +101,16 @@ impl Mix {
         self.payers.leave(&self.cluster, paying).await;
     }
 
-    /// Prints the figures so far. There is no violation among them: the first ends the test.
+    /// Prints the totals so far. The violation count is always zero, because the first violation fails the
+    /// test.
     fn tell(&self) {
         let fired: u64 = self.fired.values().sum();
         let granted = self.deals.iter().filter(|deal| deal.reservation().is_some()).count();
         let unsure = self.deals.iter().filter(|deal| deal.unsure).count();
         let sends: u64 = self.deals.iter().map(|deal| u64::from(deal.sends)).sum();
         eprintln!(
-            "seed {}: {} rounds, {fired} faults {:?}; {} attempts in {sends} sends, {granted} granted, {unsure} unsure on \
-             the way; {}; 0 violations",
+            "seed {}: {} rounds, {fired} faults {:?}; {} attempts in {sends} sends, {granted} granted, \
+             {unsure} ambiguous; {}; 0 violations",
             self.cluster.seed,
             self.rounds,
             self.fired,

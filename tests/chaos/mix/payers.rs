@@ -1,4 +1,4 @@
-//! Those who pay with cards meanwhile, at a bank with troubles of its own.
+//! Card payments that run during the random mix, against a provider with its own faults.
 
 use std::time::Duration;
 
@@ -7,15 +7,15 @@ use futures_util::future::BoxFuture;
 use cluster::invariants::{charged_once, check_settled, judge};
 use cluster::{Bank, Card, Chance, Cluster, Customer, Deal, Fate, NODES, Product, Till, until};
 
-/// How many units there are for them each round, and how many come for them.
+/// Units for card payments in each round.
 const STOCK: u64 = 12;
 const CUSTOMERS: usize = 16;
-/// How many are at the till at once.
+/// Number of concurrent customers.
 const AT_ONCE: usize = 4;
-/// How long it may take until nothing is left to be done: the waits between tries double up to a minute.
+/// Time allowed for payment tasks to finish. Retry backoff doubles up to one minute.
 const THROUGH_WITHIN: Duration = Duration::from_secs(120);
 
-/// What they have on them. Whoever can be asked to prove themselves does so.
+/// Card sequences to choose from. Each ends with a card that passes authentication if challenged.
 const WALLETS: [&[Card]; 5] = [
     &[Card::GOOD.approved()],
     &[Card::GOOD.approved()],
@@ -24,7 +24,7 @@ const WALLETS: [&[Card]; 5] = [
     &[Card::STOLEN, Card::GOOD.approved()],
 ];
 
-/// What the bank does wrong, with each request or event and by chance: the kind, its options, and how often.
+/// Provider faults as (kind, options, probability per request or event).
 const TROUBLES: [(&str, &str, f64); 9] = [
     ("reset_before", "", 0.03),
     ("reset_after", "", 0.05),
@@ -37,18 +37,18 @@ const TROUBLES: [(&str, &str, f64); 9] = [
     ("webhook_drop", "event = \"*\"", 0.3),
 ];
 
-/// Those who pay, and what became of them.
+/// The provider simulator and the results of all card payments.
 pub(crate) struct Payers {
     bank: Bank,
     products: Vec<String>,
     deals: Vec<Deal>,
 }
 
-/// Those who are at the till.
+/// The card payments of a round in progress.
 pub(crate) type Paying = BoxFuture<'static, Vec<Deal>>;
 
 impl Payers {
-    /// Opens the bank of a cluster of which nothing runs yet.
+    /// Starts the provider simulator. Call this before starting any node.
     pub(crate) async fn prepare(cluster: &Cluster) -> Payers {
         let rule = |(kind, options, probability): (&str, &str, f64)| {
             format!(
@@ -59,7 +59,7 @@ impl Payers {
         Payers { bank: Bank::open(cluster, &script).await, products: Vec::new(), deals: Vec::new() }
     }
 
-    /// What is paid by card goes on sale, and they come.
+    /// Creates the round's product and starts its customers.
     pub(crate) async fn come(&mut self, cluster: &Cluster, round: u64) -> Paying {
         let product = Product::new(format!("card-{round}"), STOCK).paid_at_the_bank();
         cluster.api.put(&product).await;
@@ -72,18 +72,19 @@ impl Payers {
         let customers = customers.collect();
         self.products.push(product.id);
         let served = tokio::spawn(Till::open(cluster).serve_all(customers, AT_ONCE));
-        Box::pin(async { served.await.expect("no buyer meets what must not be") })
+        Box::pin(async { served.await.expect("buyer task does not panic") })
     }
 
-    /// They have all been served, and the money is where it belongs. Nodes all run.
+    /// Waits for the round's customers and for their payments to settle, then checks for duplicate charges.
+    /// All nodes must be running.
     pub(crate) async fn leave(&mut self, cluster: &Cluster, paying: Paying) {
         let deals = paying.await;
         let unknown = deals.iter().filter(|deal| deal.fate == Fate::Unknown);
         let mut wrong: Vec<String> =
-            unknown.map(|deal| format!("I10: nothing definite, to the end: {deal:?}")).collect();
+            unknown.map(|deal| format!("I10: no definite outcome: {deal:?}")).collect();
         self.deals.extend(deals);
         self.bank.settles().await;
-        until("nothing is left to be done", THROUGH_WITHIN, || async {
+        until("no payment tasks remain", THROUGH_WITHIN, || async {
             cluster.api.payment_tasks(&NODES).await == Some(0)
         })
         .await;
@@ -91,18 +92,18 @@ impl Payers {
         judge(&self.bank, wrong);
     }
 
-    /// All of them together: the bank's ledger against the orders of every node.
+    /// Checks the provider's ledger against every node's orders, for all rounds.
     pub(crate) async fn check(&self, cluster: &Cluster) {
         let products: Vec<&str> = self.products.iter().map(String::as_str).collect();
         check_settled(cluster, &self.bank, &products, &self.deals).await;
-        assert!(self.paid() > 0, "nobody paid");
-        assert!(self.bank.faults_struck().iter().sum::<u64>() > 0, "the bank did nothing wrong");
+        assert!(self.paid() > 0, "no payment succeeded");
+        assert!(self.bank.faults_struck().iter().sum::<u64>() > 0, "no provider fault fired");
     }
 
-    /// The figures so far.
+    /// Formats the totals so far.
     pub(crate) fn told(&self) -> String {
         let troubles: u64 = self.bank.faults_struck().iter().sum();
-        format!("{} of {} paid by card, {troubles} troubles of the bank", self.paid(), self.deals.len())
+        format!("{} of {} paid by card, {troubles} provider faults", self.paid(), self.deals.len())
     }
 
     fn paid(&self) -> usize {

@@ -1,4 +1,4 @@
-//! A node that hears of nobody: the leader, and a follower.
+//! Isolates the leader or a follower from all other nodes.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +6,7 @@ use super::sale::Sale;
 use super::stubborn::Stubborn;
 use cluster::{Cluster, Settings, Weather, pass};
 
-/// How long a follower is left alone: it would stand for election several times.
+/// Duration of a follower's isolation. Spans several election timeouts.
 const ALONE: Duration = Duration::from_millis(1_500);
 
 #[tokio::test]
@@ -41,7 +41,7 @@ async fn a_follower_alone_disturbs_nobody_when_it_comes_back() {
         sale.goes_on().await;
         sale.heal().await;
         sale.goes_on().await;
-        assert_eq!(sale.term(leader).await, term, "nobody had to be elected anew");
+        assert_eq!(sale.term(leader).await, term, "the rejoining follower must not force an election");
     }
     sale.close(Vec::new()).await;
 }

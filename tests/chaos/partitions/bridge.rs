@@ -1,4 +1,4 @@
-//! A bridge: two nodes hear nothing of each other, and both of the third.
+//! Bridge partition: two nodes cannot reach each other, but both can reach the third.
 
 use super::sale::Sale;
 use cluster::Weather;
@@ -9,7 +9,7 @@ async fn one_node_between_two_that_do_not_hear_each_other_is_enough() {
     for weather in [Weather::Silent, Weather::Cut] {
         let leader = sale.leader().await;
         let [one, other] = sale.cluster.others(leader);
-        // The leader in the middle, then at an end.
+        // The leader is first the bridge, then one of the separated nodes.
         for (left, right) in [(one, other), (leader, other)] {
             sale.cluster.weather_between(left, right, weather);
             sale.is_back().await;

@@ -1,5 +1,4 @@
-//! What happens to the wires between nodes: partitions of every kind, delay, loss and resets, on clusters of real
-//! processes under load, and what must hold all the same.
+//! Network faults between nodes under load: partitions, delay, loss and connection resets.
 
 mod alone;
 mod bridge;

@@ -1,4 +1,4 @@
-//! Wires that work one way: who cannot ask, and who hears no answer.
+//! Asymmetric partitions, in which a node cannot send requests or cannot receive responses.
 
 use super::sale::Sale;
 use cluster::Weather;
@@ -6,7 +6,8 @@ use cluster::Weather;
 #[tokio::test]
 async fn a_leader_that_cannot_be_heard_is_replaced() {
     let mut sale = Sale::open().await;
-    // It cannot ask; it asks and hears no answer, so that its entries arrive and it never knows.
+    // With `OneWay`, the leader's entries arrive but it gets no acknowledgements. With the other states, it
+    // cannot send at all.
     for weather in [Weather::Silent, Weather::Deaf, Weather::Cut] {
         let leader = sale.leader().await;
         let others = sale.cluster.others(leader);

@@ -1,5 +1,5 @@
-//! A follower alone, while the other, without which there is no majority, is killed and comes back; and leaders that
-//! change under load.
+//! Restarts combined with network faults: one follower restarts while the other is isolated, and leaders
+//! restart on slow links.
 
 use super::sale::Sale;
 use cluster::Weather;
@@ -16,7 +16,8 @@ async fn what_was_promised_outlives_a_partition_and_a_restart_at_once() {
         sale.cluster.start_node(restarted);
         sale.is_back().await;
         sale.goes_on().await;
-        // Who comes back may lead at once, and did not see what the others agreed on.
+        // The isolated node rejoins without the latest committed entries, and may start an election
+        // immediately.
         sale.cluster.kill(&[restarted]);
         sale.cluster.weather_around(alone, Weather::Fair);
         sale.is_back().await;

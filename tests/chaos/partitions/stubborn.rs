@@ -1,4 +1,4 @@
-//! Buyers who know one node alone and ask there, whatever happens to it.
+//! Buyers that send every request to one node and never fail over.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -7,16 +7,16 @@ use tokio::task::JoinSet;
 
 use cluster::{Api, Chance, Cluster, Deal, Door, Manners, Placing, visit};
 
-/// How many there are.
 const BUYERS: u64 = 8;
 
-/// Stubborn buyers under way.
+/// Running buyers that are pinned to one node.
 pub(crate) struct Stubborn {
     asking: JoinSet<Deal>,
 }
 
 impl Stubborn {
-    /// Lets them ask at `node`, each once and under the same key as often as it takes. They keep what they get.
+    /// Starts the buyers. Each retries one attempt on `node` with the same idempotency key and keeps any hold
+    /// it gets.
     pub(crate) fn ask(cluster: &Cluster, node: u64, product: &str, visit_number: u64) -> Stubborn {
         let address: SocketAddr = cluster.ports.http(node);
         let door = Door::new(vec![(node, address)]).answering_within(Duration::from_secs(2));
@@ -35,11 +35,12 @@ impl Stubborn {
         Stubborn { asking }
     }
 
-    /// Waits until all have their answers, of which none may have come before `healed`: the node could not know.
+    /// Waits for all buyers and asserts that none finished before `healed_at`, since an isolated node cannot
+    /// know the outcome.
     pub(crate) async fn answered_after(self, healed: Instant) -> Vec<Deal> {
         let deals = self.asking.join_all().await;
         for deal in &deals {
-            assert!(deal.ended > healed, "answered by a node that could not know: {deal:?}");
+            assert!(deal.ended > healed, "isolated node gave a definite response: {deal:?}");
         }
         deals
     }

@@ -1,4 +1,4 @@
-//! The books, when the last buyer has gone: what is still open, and what became of every payment.
+//! Determines which payments are unsettled after the last buyer has finished, and the final state of each.
 
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, SystemTime};
@@ -12,47 +12,48 @@ use cluster::invariants::in_time::Course;
 use cluster::invariants::paid_for;
 use cluster::{ADMIN, Api, Bank, Deal, Errand, Fate, NODES, Order, moment, orders};
 
-/// Where all is written down.
+/// Reads payment state from the cluster and the provider.
 pub(crate) struct Books<'a> {
     pub(crate) api: &'a Api,
     pub(crate) bank: &'a Bank,
     pub(crate) goods: &'a Goods,
 }
 
-/// What became of all payments.
+/// Final state of all payments.
 #[derive(Debug, Default)]
 pub(crate) struct Ends {
-    /// What was dealt, with what became of it since the buyers were told.
+    /// Attempt records, updated to the final hold state.
     pub(crate) deals: Vec<Deal>,
     pub(crate) courses: Vec<Course>,
-    /// How many tries there were, of all reservations.
+    /// Total payment attempts across all reservations.
     pub(crate) tries: u64,
-    /// How many orders' money was gone.
+    /// Number of orders cancelled because the capture failed.
     pub(crate) cancelled: usize,
-    /// How many orders' units went back on sale with a refund that the bank returned.
+    /// Number of orders whose units were restocked by a refund that later failed.
     pub(crate) returned: usize,
-    /// How many were authorized when the hold would have been over.
+    /// Number of orders authorized after the hold's expiry time.
     pub(crate) late: usize,
     pub(crate) wrong: Vec<String>,
 }
 
 impl Books<'_> {
-    /// What is not at its end: money on hold or on its way back, something to be done, orders that are not what the bank
-    /// has. Refunds that take days, and watching them, are not meant.
+    /// Lists everything unsettled: uncaptured authorizations, pending refunds, payment tasks, and orders that
+    /// differ from the ledger. Ignores refunds that take days and the tasks that poll them.
     pub(crate) async fn left_open(&self) -> Vec<String> {
         let ledger = self.bank.ledger();
         let on_hold = ledger.iter().filter(|intent| intent.holds_money());
-        let mut open: Vec<String> = on_hold.map(|intent| format!("money is on hold: {intent:?}")).collect();
+        let mut open: Vec<String> =
+            on_hold.map(|intent| format!("uncaptured authorization: {intent:?}")).collect();
         let tomorrow = SystemTime::now() + Duration::from_secs(86_400);
         let changes = ledger.iter().flat_map(|intent| &intent.changes).copied();
         let (for_days, soon): (Vec<SystemTime>, Vec<SystemTime>) = changes.partition(|at| *at > tomorrow);
         let for_days = for_days.len() as u64;
         if !soon.is_empty() {
-            open.push(format!("refunds will end or fail: {soon:?}"));
+            open.push(format!("refunds will change status at {soon:?}"));
         }
         let tasks = self.api.payment_tasks(&NODES).await;
         if tasks != Some(for_days) {
-            open.push(format!("{tasks:?} tasks are left, {for_days} of them refunds that take days"));
+            open.push(format!("{tasks:?} tasks remain, expected {for_days} for refunds that take days"));
         }
         if !open.is_empty() {
             return open;
@@ -72,9 +73,9 @@ impl Books<'_> {
         Some(all)
     }
 
-    /// What became of everything, once nothing is open.
+    /// Collects the final state of all payments. Call this once nothing is unsettled.
     pub(crate) async fn ends(&self, visits: &[Visit]) -> Ends {
-        let orders = self.orders(NODES[0]).await.expect("it listed them just now");
+        let orders = self.orders(NODES[0]).await.expect("node lists its orders");
         let orders: HashMap<&str, &Order> = orders.iter().map(|order| (order.id.as_str(), order)).collect();
         let mut heard: HashMap<String, SystemTime> = HashMap::new();
         for intent in self.bank.ledger() {
@@ -87,7 +88,9 @@ impl Books<'_> {
         let (owed, wanted) =
             (visits.iter().filter(owed).filter(|visit| visit.restocks()).count(), returned.len());
         if owed != wanted {
-            ends.wrong.push(format!("I5: {wanted} refunds are returned, {owed} of them were to restock"));
+            ends.wrong.push(format!(
+                "I5: {wanted} refund_returned alarms, but only {owed} are for restocking refunds"
+            ));
         }
         for visit in visits {
             let mut deal = visit.deal.clone();
@@ -114,10 +117,10 @@ impl Books<'_> {
             Some(buyer) => errand.by(buyer),
             None => errand.token(ADMIN),
         };
-        self.api.settle(NODES[0], &errand).await.answer.expect("a definite answer").body
+        self.api.settle(NODES[0], &errand).await.answer.expect("definite response").body
     }
 
-    /// What became of a visit, if that can follow from what the buyer was told.
+    /// Returns the final hold state, or `None` if it is inconsistent with what the buyer observed.
     async fn fate(
         &self,
         visit: &Visit,
@@ -140,15 +143,15 @@ impl Books<'_> {
         }
     }
 
-    /// The reservations of the orders whose units went back on sale with a refund that the bank returned.
+    /// Returns the ids of reservations whose units were restocked by a refund that later failed.
     async fn returned(&self) -> HashSet<String> {
-        let audit = self.api.audit(NODES[0]).await.expect("it answers");
+        let audit = self.api.audit(NODES[0]).await.expect("node responds");
         let alarms = audit["payments"]["open_alarms"].as_array().cloned().unwrap_or_default();
         let returned = alarms.iter().filter(|alarm| alarm["alarm"] == "refund_returned");
         returned.filter_map(|alarm| Some(alarm["reservation_id"].as_str()?.to_owned())).collect()
     }
 
-    /// Whether units are back on sale by a refund that succeeded.
+    /// Returns whether a successful refund restocked the session's units.
     async fn is_restocked(&self, visit: &Visit) -> bool {
         let Some(asked) = visit.refund.as_ref().filter(|asked| asked.restock) else { return false };
         self.read(format!("/v1/refunds/{}", asked.refund), None).await["status"] == "succeeded"
@@ -165,7 +168,7 @@ impl Ends {
     ) {
         let Some((pay_by, release_by)) = deadlines(found) else {
             if !found["payment"].is_null() {
-                self.wrong.push(format!("I6: a payment without deadlines: {found}"));
+                self.wrong.push(format!("I6: payment has no deadlines: {found}"));
             }
             return;
         };

@@ -1,9 +1,8 @@
-//! Who comes to pay, by the seed: with which cards, at what, and how they go about it.
+//! Seeded generation of customers: their product, cards and checkout flow.
 
 use cluster::{Card, Chance, Customer};
 
-/// What buyers have on them, and how many of a hundred do. Whoever can be asked to prove themselves does so, but for
-/// those who are somebody else, and those who leave.
+/// Card sequences with their percentage of customers. Holders pass any challenge, except with `AUTH_FAILS`.
 const WALLETS: [(u64, &[Card]); 8] = [
     (44, &[GOOD]),
     (12, &[Card::EMPTY, GOOD]),
@@ -15,27 +14,28 @@ const WALLETS: [(u64, &[Card]); 8] = [
     (6, &[Card::TAKES_TIME.approved()]),
 ];
 const GOOD: Card = Card::GOOD.approved();
-/// At what is held for a short time, the bank asks everybody, and they take their time to answer.
+/// Card sequences for the short-hold product. Each triggers a challenge, to which the holder responds after
+/// the hold's expiry time.
 const SLOW: [&[Card]; 3] = [
     &[Card::APPROVED.dawdling()],
     &[Card::STOLEN.dawdling()],
     &[Card::EMPTY, Card::APPROVED.dawdling(), Card::APPROVED.dawdling()],
 ];
 
-/// Of a hundred, how many buy what is held for a short time, and how many never answer the bank.
+/// Percentage of customers that buy the short-hold product.
 const SHORT_PERCENT: u64 = 20;
 const GONE_PERCENT: u64 = 5;
 
-/// What they buy.
+/// Ids of the two products on sale.
 #[derive(Clone, Debug)]
 pub(crate) struct Goods {
-    /// Its holds outlast the test.
+    /// Product whose holds outlast the test.
     pub(crate) long: String,
-    /// Its holds end while they are paid.
+    /// Product whose holds reach their expiry time during payment.
     pub(crate) short: String,
 }
 
-/// The buyer of a number. Where `some_leave`, some never answer the bank.
+/// Generates customer `number`. With `allow_abandon`, some customers never respond to the challenge.
 pub(crate) fn buyer(seed: u64, number: usize, goods: &Goods, some_leave: bool) -> Customer {
     let mut chance = Chance::new(seed, (1 << 32) + number as u64);
     let is_short = chance.below(100) < SHORT_PERCENT;
@@ -46,7 +46,7 @@ pub(crate) fn buyer(seed: u64, number: usize, goods: &Goods, some_leave: bool) -
         (_, false) => wallet(chance.below(100)),
     };
     let customer = Customer::new(if is_short { &goods.short } else { &goods.long }, number, cards);
-    // Only in one call is the payment sure to begin before a short hold ends.
+    // Only a single request guarantees that the payment starts before a short hold expires.
     if is_short || chance.below(2) == 0 { customer.at_once() } else { customer }
 }
 

@@ -1,5 +1,7 @@
-//! A forger: sends the nodes events that the provider never sent, about payments that are under way. What is not signed by
-//! the provider is refused; what is, and is not true, changes nothing, since an event is but a hint to look.
+//! Sends the nodes forged webhook events about recent payments.
+//!
+//! Events with an invalid or stale signature must be rejected. Correctly signed but false events must change
+//! nothing, because an event only prompts the node to query the provider.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,9 +13,9 @@ use tokio::task::JoinHandle;
 
 use cluster::{self, Bank, Chance, Cluster, Intent, NODES, WEBHOOKS};
 
-/// How long they wait between two events: not so long that a payment is through meanwhile.
+/// Delay between events. Shorter than a payment takes.
 const PAUSE: Duration = Duration::from_millis(100);
-/// What is said of an intent.
+/// Event types to forge.
 const LIES: [&str; 5] = [
     "payment_intent.succeeded",
     "payment_intent.canceled",
@@ -21,37 +23,37 @@ const LIES: [&str; 5] = [
     "charge.captured",
     "charge.refunded",
 ];
-/// Older than any event may be that is taken.
+/// Signature age beyond the accepted tolerance.
 const STALE: Duration = Duration::from_secs(600);
 
-/// A forger at work.
+/// Background task that sends forged events.
 pub(crate) struct Forger {
     closing: Arc<AtomicBool>,
     forging: JoinHandle<Forged>,
 }
 
-/// What was sent and answered.
+/// Results of the forged events.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Forged {
-    /// How many were refused that had to be, and how many were taken that could be.
+    /// Number of invalid events that were correctly rejected.
     pub(crate) refused: usize,
     pub(crate) taken: usize,
     pub(crate) wrong: Vec<String>,
 }
 
-/// How an event is forged.
+/// Kind of forged event.
 #[derive(Clone, Copy, Debug)]
 enum Forgery {
-    /// By somebody who does not know the secret.
+    /// Signed with the wrong secret.
     Unknowing,
-    /// By the provider, long ago.
+    /// Signed correctly, but too long ago.
     Stale,
-    /// By the provider, and not true; or not yet, or not any more.
+    /// Signed correctly, but not necessarily true of the intent's current state.
     Untrue,
 }
 
 impl Forger {
-    /// Begins to forge.
+    /// Starts sending events.
     pub(crate) fn begin(cluster: &Cluster, bank: Arc<Bank>) -> Forger {
         let closing = Arc::new(AtomicBool::new(false));
         let addresses = NODES.map(|node| cluster.ports.http(node));
@@ -60,10 +62,10 @@ impl Forger {
         Forger { closing, forging }
     }
 
-    /// Stops. Tells what came of it.
+    /// Stops sending and returns the results.
     pub(crate) async fn end(self) -> Forged {
         self.closing.store(true, Relaxed);
-        self.forging.await.expect("forging cannot fail")
+        self.forging.await.expect("forger task does not panic")
     }
 }
 
@@ -73,7 +75,7 @@ async fn forge(
     mut chance: Chance,
     closing: Arc<AtomicBool>,
 ) -> Forged {
-    let http = reqwest::Client::builder().no_proxy().build().expect("a client");
+    let http = reqwest::Client::builder().no_proxy().build().expect("HTTP client builds");
     let mut forged = Forged::default();
     for number in 0_u64.. {
         if closing.load(Relaxed) {
@@ -84,22 +86,25 @@ async fn forge(
         if ledger.is_empty() {
             continue;
         }
-        let place =
-            ledger.len() - 1 - usize::try_from(chance.below(ledger.len().min(20) as u64)).expect("a place");
+        let place = ledger.len()
+            - 1
+            - usize::try_from(chance.below(ledger.len().min(20) as u64)).expect("index fits in usize");
         let intent = &ledger[place];
         let forgery = chance.pick(&[Forgery::Unknowing, Forgery::Stale, Forgery::Untrue]);
         let event = event(number, chance.pick(&LIES), intent);
         let signature = sign(&bank, intent, &event, forgery);
         let url = format!("http://{}{WEBHOOKS}", chance.pick(&addresses));
         let answer = http.post(url).header("Stripe-Signature", signature).body(event.clone()).send().await;
-        // Nodes are killed meanwhile.
+        // The node may have been killed.
         let Ok(answer) = answer else { continue };
         match (forgery, answer.status().as_u16()) {
-            // Nobody leads, or whether it was taken is not known: the provider would send it again.
+            // There is no leader or the outcome is unknown. The real provider would retry.
             (_, 503 | 504) => {}
             (Forgery::Untrue, 200) => forged.taken += 1,
             (Forgery::Unknowing | Forgery::Stale, 400) => forged.refused += 1,
-            (_, status) => forged.wrong.push(format!("an event {forgery:?} is answered {status}: {event}")),
+            (_, status) => {
+                forged.wrong.push(format!("unexpected status {status} for {forgery:?} event: {event}"))
+            }
         }
     }
     forged

@@ -1,5 +1,5 @@
-//! Payments while nodes are killed: at every step between what the provider did and the record of it, and at any moment
-//! while the provider does all that a provider can do wrong.
+//! Payments under node failures: between each provider call and its commit, and at random times combined with
+//! provider faults.
 
 #[path = "../../payments/sale.rs"]
 mod sale;

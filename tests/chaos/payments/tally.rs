@@ -1,25 +1,25 @@
-//! The tally of a run: what happened in it, and so was survived.
+//! Checks that a run exercised every scenario often enough.
 
 use super::books::Ends;
 use super::forger::Forged;
 use super::visit::Visit;
 use cluster::{Fate, Strike};
 
-/// How many payments there are for each time that nodes are killed.
+/// Number of payments per kill cycle.
 pub(crate) const PAYMENTS_PER_STRIKE: usize = 50;
 
-/// How many there were of each.
+/// Number of times each scenario occurred.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
     payments: usize,
     orders: usize,
-    /// Orders that were authorized when the hold would have been over.
+    /// Orders authorized after the hold's expiry time.
     late_orders: usize,
-    /// Orders whose money was gone when it was to be taken.
+    /// Orders cancelled because the capture failed.
     moneyless_orders: usize,
     refunds_asked: usize,
     units_back: usize,
-    /// Units that were sold again, or are on sale, while the bank returned the refund.
+    /// Refunds that failed after their units were restocked.
     refunds_returned: usize,
     held_again: usize,
     expired: usize,
@@ -53,28 +53,26 @@ impl Tally {
         }
     }
 
-    /// What did not happen, or not often enough, and so was not survived.
+    /// Reports the scenarios that occurred too rarely.
     pub(crate) fn missing(&self, is_long: bool) -> Vec<String> {
         let (some, half) = (1, self.payments / 2);
         let needed = [
             ("orders", self.orders, half),
             ("late orders", self.late_orders, some),
-            ("orders without money", self.moneyless_orders, some),
+            ("failed captures", self.moneyless_orders, some),
             ("refunds", self.refunds_asked, self.payments / 10),
-            ("units back on sale", self.units_back, some),
+            ("restocked units", self.units_back, some),
             ("refunds returned", self.refunds_returned, usize::from(is_long)),
             ("holds that outlasted their payment", self.held_again, some),
-            ("holds that ended", self.expired, some),
-            ("payments left alone", self.left_alone, if is_long { self.payments / 50 } else { 0 }),
+            ("expired holds", self.expired, some),
+            ("abandoned payments", self.left_alone, if is_long { self.payments / 50 } else { 0 }),
             ("forged events", self.forged_events_refused, some),
-            ("untrue events", self.untrue_events_taken, some),
-            ("strikes", self.strikes, self.payments / PAYMENTS_PER_STRIKE),
-            ("strikes at leaders", self.strikes_at_leaders, self.strikes.div_ceil(2)),
+            ("false events", self.untrue_events_taken, some),
+            ("kill cycles", self.strikes, self.payments / PAYMENTS_PER_STRIKE),
+            ("leader kills", self.strikes_at_leaders, self.strikes.div_ceil(2)),
             ("kills", self.kills, self.strikes),
         ];
         let missing = needed.into_iter().filter(|(_, count, least)| count < least);
-        missing
-            .map(|(what, count, least)| format!("{count} {what}, and {least} at least are needed"))
-            .collect()
+        missing.map(|(what, count, least)| format!("{count} {what}, expected at least {least}")).collect()
     }
 }

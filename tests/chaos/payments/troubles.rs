@@ -1,16 +1,17 @@
-//! Troubles: all that the provider does wrong, as a fault script. Every fault strikes every step of a payment once for
-//! certain, early or late by the seed, and then again and again by chance.
+//! Fault script for the provider simulator.
+//!
+//! Each request fault hits each payment step once on a request chosen by the seed, and then at random.
 
 use std::collections::BTreeMap;
 
 use cluster::{Bank, Chance};
 
-/// The steps that change something at the provider, and those that look. How often it is looked is nobody's promise, so
-/// that nothing is certain about the latter.
+/// Provider calls that change state. The number of `READ_STEPS` calls is unspecified, so those get only
+/// random faults.
 const STEPS: [&str; 5] = ["create", "confirm", "capture", "cancel", "refund"];
 const LOOKS: [&str; 3] = ["retrieve", "list_refunds", "retrieve_refund"];
 
-/// What strikes a step: the kind, its options, and how often.
+/// Request faults as (kind, options, probability).
 const AILMENTS: [(&str, &str, f64); 11] = [
     ("reset_before", "", 0.02),
     ("reset_after", "", 0.03),
@@ -24,12 +25,12 @@ const AILMENTS: [(&str, &str, f64); 11] = [
     ("stall_before", "milliseconds = 1500", 0.01),
     ("stall_after", "milliseconds = 1500", 0.01),
 ];
-/// Longer than the client waits for an answer to the step.
+/// A stall in milliseconds that exceeds the client's timeout for the step.
 const SHORT_STALL: (&str, u64) = ("create", 21_000);
 const LONG_STALLS: [(&str, u64); 5] =
     [("create", 21_000), ("confirm", 61_000), ("capture", 81_000), ("cancel", 81_000), ("refund", 81_000)];
 
-/// What comes out otherwise: the kind, its options, and how often.
+/// Faults that change the result of a call, as (kind, options, probability).
 const TWISTS: [(&str, &str, f64); 5] = [
     ("decline", "", 0.03),
     ("authenticate", "", 0.03),
@@ -38,7 +39,7 @@ const TWISTS: [(&str, &str, f64); 5] = [
     ("refund_pends", "seconds = 432000", 0.03),
 ];
 
-/// What becomes of events. Many are lost for good: whatever they would have told is found by looking.
+/// Webhook faults. Many events are dropped permanently, so the nodes must discover those changes by polling.
 const NOTICES: [(&str, &str, f64); 5] = [
     ("webhook_drop", "event = \"refund.*\"", 0.5),
     ("webhook_drop", "event = \"payment_intent.*\"", 0.2),
@@ -47,26 +48,27 @@ const NOTICES: [(&str, &str, f64); 5] = [
     ("webhook_delay", "seconds = 4", 0.2),
 ];
 
-/// Among how many of a step's requests the one is that a fault strikes for certain: fewer than there are refunds in the
-/// smallest run.
+/// Each guaranteed fault hits one of this many first requests of its step. Less than the number of refunds in
+/// the smallest run.
 const EARLY: u64 = 10;
-/// Every how manieth order's money is gone when it is to be taken.
+/// Every nth order has its authorization expire before the capture.
 const GONE_EVERY: u64 = 11;
 
-/// A rule, and what it is about.
+/// One rule of the fault script.
 struct Rule {
     kind: &'static str,
     step: &'static str,
     options: String,
 }
 
-/// The bank's troubles.
+/// The provider faults of a run.
 pub(crate) struct Troubles {
     rules: Vec<Rule>,
 }
 
 impl Troubles {
-    /// Those of a seed. In a long run there are also stalls that outlast every patience.
+    /// Generates the faults for a seed. A long run adds stalls beyond the client's timeout for every write
+    /// step.
     pub(crate) fn of(seed: u64, is_long: bool) -> Troubles {
         let mut troubles = Troubles { rules: Vec::new() };
         troubles.lose_money();
@@ -95,7 +97,7 @@ impl Troubles {
         troubles
     }
 
-    /// Some holds last a second, and their captures come after three.
+    /// Makes some authorizations expire after one second and delays their captures by three.
     fn lose_money(&mut self) {
         let every = format!("every_order = {GONE_EVERY}\ntimes_per_order = 1\n");
         self.add("hold_ends", "confirm", format!("{every}seconds = 1"));
@@ -115,7 +117,7 @@ impl Troubles {
         self.rules.push(Rule { kind, step, options });
     }
 
-    /// The script.
+    /// Renders the rules as a simulator fault script.
     pub(crate) fn script(&self) -> String {
         let rule = |rule: &Rule| {
             let Rule { kind, step, options } = rule;
@@ -125,7 +127,7 @@ impl Troubles {
         self.rules.iter().map(rule).collect()
     }
 
-    /// How often each kind has struck each step.
+    /// Returns how many times each fault kind has fired on each step.
     pub(crate) fn struck(&self, bank: &Bank) -> BTreeMap<(&'static str, &'static str), u64> {
         let mut all = BTreeMap::new();
         for (rule, struck) in self.rules.iter().zip(bank.faults_struck()) {
@@ -134,13 +136,13 @@ impl Troubles {
         all
     }
 
-    /// What was spared, and so not survived.
+    /// Reports the required faults that never fired.
     pub(crate) fn spared(&self, bank: &Bank) -> Vec<String> {
         let struck = self.struck(bank);
         let ails = AILMENTS.iter().flat_map(|(kind, _, _)| STEPS.map(|step| (*kind, step)));
         let others = TWISTS.iter().chain(&NOTICES).map(|(kind, _, _)| (*kind, ""));
         let all = ails.chain(others).chain([("hold_ends", "confirm")]);
         let idle = all.filter(|what| struck.get(what).is_none_or(|times| *times == 0));
-        idle.map(|what| format!("it never struck: {what:?}")).collect()
+        idle.map(|what| format!("fault never fired: {what:?}")).collect()
     }
 }

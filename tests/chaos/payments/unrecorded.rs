@@ -1,6 +1,5 @@
-//! A leader dies, or hangs and comes back believing that it leads, between what the provider did and the record of it,
-//! at each step of a payment: another leader carries the step out again, finds it done, and goes on. Nothing is done
-//! twice.
+//! At each payment step, kills or pauses the leader after the provider has executed the call but before the
+//! result is committed. The next leader repeats the call and continues, and nothing takes effect twice.
 
 use std::future::ready;
 use std::time::{Duration, Instant};
@@ -15,12 +14,13 @@ use cluster::{ADMIN, Card, Cluster, Customer, Dashboard, Deal, Errand, Fate, Int
 use cluster::{until, until_some};
 
 const STOCK: u64 = 10;
-/// How much later than it happens a step is answered: the time for the kill.
+/// Delay of the provider's response, which leaves time to inject the fault.
 const ANSWERED_AFTER: Duration = Duration::from_secs(5);
 const SEEN_WITHIN: Duration = Duration::from_secs(20);
 const OVER_WITHIN: Duration = Duration::from_secs(60);
 
-/// A step of a payment, the call that does it, the card that leads to it, and how the ledger shows that it was done.
+/// A payment step, the provider call that the next leader makes for it, the card that triggers it, and a
+/// predicate that detects its execution in the ledger.
 struct Moment {
     step: &'static str,
     call: &'static str,
@@ -28,7 +28,7 @@ struct Moment {
     is_done: fn(&Intent) -> bool,
 }
 
-/// Each is the moment of the intent of its number.
+/// Scenario n applies to the nth intent.
 const MOMENTS: [Moment; 6] = [
     Moment { step: "create", call: "create_intent", card: Card::GOOD, is_done: |_| true },
     Moment { step: "confirm", call: "confirm_intent", card: Card::GOOD, is_done: Intent::holds_money },
@@ -47,20 +47,21 @@ const MOMENTS: [Moment; 6] = [
     Moment { step: "refund", call: "create_refund", card: Card::GOOD, is_done: |intent| intent.refunded > 0 },
     Moment {
         step: COMPENSATE,
-        // Whoever is to give all of it back looks first what is on its way.
+        // A full refund first lists the existing refunds.
         call: "list_refunds",
         card: Card::EMPTY,
         is_done: |intent| intent.refunded > 0,
     },
 ];
-/// A refund as well, of money that somebody takes by hand while our cancel is on its way.
+/// Refund of a payment that was captured manually while the node's cancel call was in flight.
 const COMPENSATE: &str = "compensate";
 
-/// What happens to the leader.
+/// The fault injected into the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Blow {
     Killed,
-    /// It hangs until another has done all, and then hears the answers to its own calls.
+    /// Paused until another leader has finished. It then resumes as a stale leader and reads the responses to
+    /// its own calls.
     Paused,
 }
 
@@ -95,10 +96,11 @@ async fn all_are_met(blow: Blow) {
         (IntentStatus::Succeeded, 1, 1),
         (IntentStatus::Succeeded, 2, 1),
     ];
-    assert_eq!(done, expected, "once each: {ledger:#?}");
+    assert_eq!(done, expected, "each step must take effect once: {ledger:#?}");
 }
 
-/// Late answers to what the moments are about. No event tells of it either: that would be another way to know.
+/// Returns a fault script that delays the response to each scenario's step. It also drops all webhooks, which
+/// would otherwise reveal the result.
 fn script() -> String {
     let ms = ANSWERED_AFTER.as_millis();
     let late = (1..).zip(&MOMENTS).map(|(order, Moment { step, .. })| {
@@ -112,11 +114,15 @@ fn script() -> String {
     late.chain([slow, "[[fault]]\nkind = \"webhook_drop\"\n".to_owned()]).collect()
 }
 
-/// Somebody pays, and who leads gets the blow when the ledger shows that the step was done. The others see it to its end
-/// before that one is back.
+/// Runs one payment and injects `fault` into the leader once the ledger shows the step as executed. The other
+/// nodes finish the payment before the old leader returns.
 async fn meet(sale: &mut Sale, number: u64, moment: &Moment, blow: Blow) -> Deal {
     let Sale { cluster, bank, till, .. } = sale;
-    let customer = Customer::new(PRODUCT, usize::try_from(number).expect("one of six"), &[moment.card]);
+    let customer = Customer::new(
+        PRODUCT,
+        usize::try_from(number).expect("scenario number fits in usize"),
+        &[moment.card],
+    );
     let served = {
         let (till, api) = (till.clone(), cluster.api.clone());
         let wants_refund = moment.step == "refund";
@@ -144,7 +150,7 @@ async fn meet(sale: &mut Sale, number: u64, moment: &Moment, blow: Blow) -> Deal
     }
     let is_done = || bank.ledger().iter().any(|intent| intent.number == number && (moment.is_done)(intent));
     let mut not_yet = Instant::now();
-    until(&format!("the provider has done the {}", moment.step), SEEN_WITHIN, || {
+    until(&format!("the provider has executed the {}", moment.step), SEEN_WITHIN, || {
         let (looked, is_done) = (Instant::now(), is_done());
         if !is_done {
             not_yet = looked;
@@ -152,44 +158,44 @@ async fn meet(sale: &mut Sale, number: u64, moment: &Moment, blow: Blow) -> Deal
         ready(is_done)
     })
     .await;
-    // Asked now: leaderships are handed over in the first seconds, so that each node has some.
+    // Look up the leader only now, because leadership is rebalanced during the first seconds.
     let leader = cluster.leader_of(PRODUCT).await;
-    let calls = calls(cluster, leader, moment).await.expect("the others run");
+    let calls = calls(cluster, leader, moment).await.expect("the other nodes are running");
     match blow {
         Blow::Killed => cluster.kill(&[leader]),
         Blow::Paused => cluster.pause(leader),
     }
-    assert!(not_yet.elapsed() < ANSWERED_AFTER, "the {} was answered before the blow", moment.step);
+    assert!(not_yet.elapsed() < ANSWERED_AFTER, "the {} response arrived before the fault", moment.step);
     goes_on(cluster, leader, moment, calls).await;
     match blow {
         Blow::Killed => cluster.start_node(leader),
         Blow::Paused => cluster.resume(leader),
     }
-    let deal = served.await.expect("no buyer meets what must not be");
+    let deal = served.await.expect("buyer task does not panic");
     cluster.story.tell(format!("{}: {deal:?}", moment.step));
     cluster.ready().await;
-    until("nobody has anything left to do", OVER_WITHIN, || async {
+    until("no payment tasks remain", OVER_WITHIN, || async {
         cluster.api.payment_tasks(&NODES).await == Some(0)
     })
     .await;
-    assert_eq!(bank.ledger().len() as u64, number, "one intent each: {:#?}", bank.ledger());
+    assert_eq!(bank.ledger().len() as u64, number, "expected one intent per payment: {:#?}", bank.ledger());
     deal
 }
 
-/// Waits until another leader has made the call again, and then until nothing is left to be done.
+/// Waits until another leader has repeated the call and no payment tasks remain.
 async fn goes_on(cluster: &Cluster, dead: u64, moment: &Moment, before: u64) {
-    until(&format!("another leader carries out the {}", moment.step), SEEN_WITHIN, || async move {
+    until(&format!("another leader repeats the {}", moment.step), SEEN_WITHIN, || async move {
         calls(cluster, dead, moment).await.is_some_and(|now| now > before)
     })
     .await;
     let others = cluster.others(dead);
-    until(&format!("the {} is seen to its end", moment.step), OVER_WITHIN, || async move {
+    until(&format!("the {} is complete", moment.step), OVER_WITHIN, || async move {
         cluster.api.payment_tasks(&others).await == Some(0)
     })
     .await;
 }
 
-/// How many calls of a moment's kind the others than `dead` have had answered.
+/// Returns how many of the scenario's provider calls have completed on nodes other than `old_leader`.
 async fn calls(cluster: &Cluster, dead: u64, moment: &Moment) -> Option<u64> {
     let mut calls = 0;
     for node in cluster.others(dead) {

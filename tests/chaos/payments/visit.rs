@@ -1,5 +1,5 @@
-//! A visit: a buyer pays, and an operator may give the money back; or the buyer leaves the payment alone, and it is
-//! watched until it is over.
+//! One buyer's session: a payment with an optional refund, or an abandoned payment that is polled until it
+//! ends.
 
 use std::time::{Duration, SystemTime};
 
@@ -8,14 +8,15 @@ use serde_json::{Value, json};
 
 use cluster::{ADMIN, Api, Card, Chance, Customer, Deal, Errand, Fate, NODES, PRICE, Story, Till, moment};
 
-/// Of a hundred orders, how many are given back, in full or in part.
+/// Percentage of orders that are fully or partly refunded.
 const REFUND_PERCENT: u64 = 30;
-/// How often a payment that was left alone is looked at, as clients pause.
+/// Interval at which an abandoned payment is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// How long it may take until it is over: its two minutes, and an undoing whose answers are lost.
+/// Time allowed for an abandoned payment to end: the two-minute payment window, plus a cancellation whose
+/// responses are lost.
 const OVER_WITHIN: Duration = Duration::from_secs(420);
 
-/// What came of a visit.
+/// Result of a buyer's session.
 #[derive(Clone, Debug)]
 pub(crate) struct Visit {
     pub(crate) deal: Deal,
@@ -23,30 +24,31 @@ pub(crate) struct Visit {
     pub(crate) left: Option<LeftAlone>,
 }
 
-/// A refund that was asked for.
+/// A refund that the cluster accepted.
 #[derive(Clone, Debug)]
 pub(crate) struct Asked {
     pub(crate) refund: String,
-    /// Whether its units go back on sale, should it succeed.
+    /// Whether the units are restocked if the refund succeeds.
     pub(crate) restock: bool,
 }
 
 impl Visit {
-    /// Whether the units were to go back on sale with a refund.
+    /// Returns whether a refund with restocking was requested.
     pub(crate) fn restocks(&self) -> bool {
         self.refund.as_ref().is_some_and(|asked| asked.restock)
     }
 }
 
-/// What was seen of a payment that its buyer left alone.
+/// Observations of an abandoned payment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LeftAlone {
-    /// When the last looks began that found that it could still be authorized, and that it was not over.
+    /// Start of the last poll that found the payment authorizable. `last_paying` is the same for the `paying`
+    /// status.
     pub(crate) last_payable: SystemTime,
     pub(crate) last_paying: SystemTime,
 }
 
-/// Where visits are made.
+/// Runs buyer sessions against a cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Shop {
     pub(crate) api: Api,
@@ -56,12 +58,12 @@ pub(crate) struct Shop {
 }
 
 impl Shop {
-    /// What happens at the counter.
+    /// Runs a customer's checkout and randomly refunds the order.
     pub(crate) async fn serve(&self, customer: &Customer, number: usize) -> Visit {
         let mut chance = Chance::new(self.seed, (2 << 32) + number as u64);
         let deal = self.till.serve(customer, number as u64).await;
         let refund = match &deal.fate {
-            // There are few of them, and what the bank returns must be seen.
+            // Always refund these rare cards, so that the run includes a refund that fails after restocking.
             Fate::Paid { order } if pays_with(customer, Card::FAILS_LATER) => {
                 self.give_back(order, chance.pick(&NODES), None, true).await
             }
@@ -78,23 +80,25 @@ impl Shop {
         Visit { deal, refund, left: None }
     }
 
-    /// An operator gives money back at a node: all of it unless an amount is said, with the units or without.
+    /// Requests a refund through `node`, in full unless `amount` is given. Returns `None` if it is refused
+    /// with 409.
     async fn give_back(&self, order: &str, node: u64, amount: Option<u64>, restock: bool) -> Option<Asked> {
         let errand = Errand::new(Method::POST, format!("/v1/orders/{order}/refunds")).token(ADMIN);
         let errand = errand.key(format!("back-{order}"));
         let errand = errand.body(json!({ "amount": amount, "restock": restock }));
         let sent = self.api.settle(node, &errand).await;
-        let answer =
-            sent.answer.unwrap_or_else(|| panic!("no definite answer about {order}: {:?}", sent.heard));
+        let answer = sent
+            .answer
+            .unwrap_or_else(|| panic!("no definite response to the refund of {order}: {:?}", sent.heard));
         if answer.status == 409 {
-            self.story.tell(format!("{order} cannot be given back: {answer:?}"));
+            self.story.tell(format!("cannot refund {order}: {answer:?}"));
             return None;
         }
         assert_eq!(answer.status, 202, "{answer:?}");
         Some(Asked { refund: answer.text("id").to_owned(), restock })
     }
 
-    /// Watches a payment that was left alone until it is over.
+    /// Polls the session's payment until it ends, if it was abandoned.
     pub(crate) async fn watch(&self, mut visit: Visit) -> Visit {
         let (Fate::Paying, Some(reservation)) = (&visit.deal.fate, visit.deal.reservation()) else {
             return visit;
@@ -109,7 +113,7 @@ impl Shop {
                 break;
             }
             let waited = now.duration_since(began).unwrap_or_default();
-            assert!(waited < OVER_WITHIN, "a payment that was left alone does not end: {answer:?}");
+            assert!(waited < OVER_WITHIN, "abandoned payment did not end: {answer:?}");
             seen.last_paying = now;
             if is_payable(&answer.body) {
                 seen.last_payable = now;
@@ -121,18 +125,18 @@ impl Shop {
     }
 }
 
-/// Whether the card that paid, the last one tried, is this one, whatever its holder answers.
+/// Returns whether the customer's last card has the same payment method as `card`.
 fn pays_with(customer: &Customer, card: Card) -> bool {
     customer.cards.last().is_some_and(|last| last.method == card.method)
 }
 
-/// Whether an authorization would still make an order.
+/// Returns whether an authorization would still create an order.
 fn is_payable(reservation: &Value) -> bool {
     let status = reservation["payment"]["status"].as_str();
     status.is_some_and(|status| matches!(status, "queued" | "processing" | "requires_action"))
 }
 
-/// When a reservation's payment had to be authorized, and when its units were free in any case.
+/// Returns a reservation's authorization deadline and the deadline for releasing its units.
 pub(crate) fn deadlines(reservation: &Value) -> Option<(SystemTime, SystemTime)> {
     const GRACE: Duration = Duration::from_secs(15 * 60);
     Some((moment(&reservation["payment"], "pay_by")?, moment(reservation, "expires_at")? + GRACE))

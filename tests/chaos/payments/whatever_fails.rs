@@ -1,9 +1,10 @@
-//! Everything at once: the provider loses answers, forgets, refuses and stalls, its events are lost, doubled, late and
-//! forged, buyers leave and come back late, money is given back, and nodes are killed at any moment. In the end all is
-//! settled, and by the provider's own ledger nobody has paid twice, for nothing, or too late.
+//! Payments under all faults at once: failed, lost and stalled provider calls; dropped, duplicated, late and
+//! forged webhooks; slow or absent buyers; refunds; and node kills. Everything must settle, and the
+//! provider's ledger must show no duplicate, unmatched or late charge.
 //!
-//! `FLASHSALE_PAYMENTS=1000 FLASHSALE_SEED=7 cargo test --test chaos payments:: -- --nocapture` runs the long one, in which
-//! some buyers never answer their bank, and some calls are not answered before the client gives up.
+//! For the long version, run `FLASHSALE_PAYMENTS=1000 FLASHSALE_SEED=7 cargo test --test chaos payments:: --
+//! --nocapture`. It adds buyers that abandon authentication, and more calls that outlast the client's
+//! timeout.
 
 use std::future::ready;
 use std::sync::Arc;
@@ -24,25 +25,25 @@ use cluster::invariants::{Verdict, back, check_settled, conserved, in_time, judg
 use cluster::{Bank, Chance, Cluster, Customer, Fate, NODES, Product, Pulse, Shelf, Strike, Watcher};
 use cluster::{Settings, shard_of, until, until_none};
 
-/// How many pay unless `FLASHSALE_PAYMENTS` says otherwise.
+/// Default for `FLASHSALE_PAYMENTS`.
 const PAYMENTS: usize = 150;
-/// From how many on a run is long.
+/// Number of payments from which a run counts as long.
 const LONG: usize = 500;
-/// How many are at the counter at once.
+/// Number of concurrent checkouts.
 const AT_ONCE: usize = 32;
-/// How many payments are under way when nodes are killed, at least.
+/// Minimum number of payments in flight before a kill cycle starts.
 const UNDER_WAY: u64 = 8;
-/// How long the holds last that end while they are paid.
+/// Hold duration of the product whose holds reach their expiry time during payment.
 const SHORT_SECONDS: u64 = 5;
-/// How long it may take until as many are served as a kill waits for.
+/// Time allowed to reach the progress that the next kill waits for.
 const SERVED_WITHIN: Duration = Duration::from_secs(120);
-/// How long a payment may take: its two minutes, and an undoing whose answers are lost.
+/// Time allowed for a payment: the two-minute payment window, plus a cancellation whose responses are lost.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// How often refunds that arrived are looked at again: what the bank returns, and tells by an event that is lost, is
-/// known before the test is over.
+/// Interval for rechecking succeeded refunds. Short, so that a later failure is found during the test even if
+/// its webhook is dropped.
 const RECHECK: &str = "5s";
-/// How long it may take, once all have gone, until nothing is open. What stalls is given up after eighty seconds, and
-/// the waits between tries grow up to sixty.
+/// Time allowed for everything to settle after the last buyer. Stalled calls time out after 80 seconds, and
+/// retry backoff grows to 60.
 const SETTLED_WITHIN: Duration = Duration::from_secs(300);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -68,10 +69,10 @@ async fn every_payment_ends_well_whatever_fails() {
     let served = Arc::new(AtomicU64::new(0));
     let crowd = tokio::spawn(serve_all(shop.clone(), customers.clone(), Arc::clone(&served)));
     let strikes = strike(&mut cluster, &shop, &goods, payments, &served).await;
-    let visits = crowd.await.expect("no buyer meets what must not be");
+    let visits = crowd.await.expect("buyer task does not panic");
     cluster.ready().await;
     let forged = forger.end().await;
-    cluster.story.tell(format!("all have gone; struck {:?}", troubles.struck(&bank)));
+    cluster.story.tell(format!("all buyers finished; provider faults: {:?}", troubles.struck(&bank)));
 
     let mut samples = watcher.end().await;
     samples.extend(short_watcher.end().await);
@@ -92,13 +93,10 @@ async fn every_payment_ends_well_whatever_fails() {
     let struck = troubles.struck(&bank).into_iter().filter(|((kind, _), _)| !kind.starts_with("webhook"));
     let faults: u64 = struck.map(|(_, times)| times).sum();
     let (took, back) = (began.elapsed(), outages.iter().max());
-    eprintln!(
-        "seed {}, {faults} faults in {took:.1?}, back after at most {back:.1?}: {tally:?}",
-        cluster.seed
-    );
+    eprintln!("seed {}, {faults} faults in {took:.1?}, longest outage {back:.1?}: {tally:?}", cluster.seed);
 }
 
-/// Puts on sale what is held for a short time, on another shard.
+/// Creates the short-hold product on a different shard and starts sampling its stock.
 async fn open_short(cluster: &Cluster, payments: usize) -> (Goods, Watcher) {
     let other = (shard_of(PRODUCT) + 1) % 3;
     let short = Product::on_shard(other, "dash", payments as u64).holding(SHORT_SECONDS).paid_at_the_bank();
@@ -107,13 +105,13 @@ async fn open_short(cluster: &Cluster, payments: usize) -> (Goods, Watcher) {
     (goods, Watcher::watch(cluster, shelf))
 }
 
-/// Serves everybody, so many at once. Those who leave their payment alone do not stand in the way of others.
+/// Runs all customers, `CONCURRENCY` at a time. Polling an abandoned payment does not hold a permit.
 async fn serve_all(shop: Shop, customers: Vec<Customer>, served: Arc<AtomicU64>) -> Vec<Visit> {
     let counter = Arc::new(Semaphore::new(AT_ONCE));
     let visits = customers.into_iter().enumerate().map(|(number, customer)| {
         let (shop, counter, served) = (shop.clone(), Arc::clone(&counter), Arc::clone(&served));
         tokio::spawn(async move {
-            let turn = counter.acquire_owned().await.expect("nobody closes the counter");
+            let turn = counter.acquire_owned().await.expect("semaphore is never closed");
             let visit = shop.serve(&customer, number).await;
             drop(turn);
             served.fetch_add(1, Relaxed);
@@ -121,10 +119,11 @@ async fn serve_all(shop: Shop, customers: Vec<Customer>, served: Arc<AtomicU64>)
         })
     });
     let visits: Vec<_> = visits.collect();
-    join_all(visits).await.into_iter().map(|visit| visit.expect("no buyer meets what must not be")).collect()
+    join_all(visits).await.into_iter().map(|visit| visit.expect("buyer task does not panic")).collect()
 }
 
-/// Kills nodes again and again while people pay, every other time a leader, of either product's shard.
+/// Runs kill cycles while payments are in flight. Each targets a random product's shard, and every other one
+/// always kills its leader.
 async fn strike(
     cluster: &mut Cluster,
     shop: &Shop,
@@ -138,7 +137,7 @@ async fn strike(
     let count = (payments / PAYMENTS_PER_STRIKE).max(1);
     for number in 1..=count {
         let enough = (payments * number / (count + 2)) as u64;
-        until("enough are served, and others are paying", SERVED_WITHIN, || {
+        until("enough checkouts are complete and others are in flight", SERVED_WITHIN, || {
             ready(served.load(Relaxed) >= enough && shop.till.under_way() >= UNDER_WAY)
         })
         .await;
@@ -147,26 +146,26 @@ async fn strike(
             1 => Strike::at_leader(cluster, &mut pulse, &mut chance, target).await,
             _ => Strike::make(cluster, &mut pulse, &mut chance, target).await,
         };
-        cluster.story.tell(format!("{strike:?}; {} served", served.load(Relaxed)));
+        cluster.story.tell(format!("{strike:?}; {} checkouts complete", served.load(Relaxed)));
         strikes.push(strike);
     }
     strikes
 }
 
-/// Waits until nothing is open. Gives what became of everything.
+/// Waits until all payments have settled, and returns their final state.
 async fn settle(cluster: &Cluster, bank: &Bank, goods: &Goods, visits: &[Visit]) -> Ends {
     let unknown = visits.iter().filter(|visit| visit.deal.fate == Fate::Unknown);
-    let unknown = unknown.map(|visit| format!("I10: nothing definite, to the end: {visit:?}")).collect();
+    let unknown = unknown.map(|visit| format!("I10: no definite outcome: {visit:?}")).collect();
     judge(bank, unknown);
     let books = Books { api: &cluster.api, bank, goods };
-    until_none("nothing is open any more", SETTLED_WITHIN, || books.left_open()).await;
+    until_none("all payments have settled", SETTLED_WITHIN, || books.left_open()).await;
     let mut ends = books.ends(visits).await;
     judge(bank, std::mem::take(&mut ends.wrong));
     ends
 }
 
-/// Every order whose money is gone has its alarm, or whose unit is with another while the bank returned the refund, at
-/// every node, and there are no others.
+/// Checks that every node has exactly one alarm for each failed capture and each refund that failed after
+/// restocking, and no others.
 async fn check_alarms(cluster: &Cluster, ends: &Ends) {
     let mut wrong = Vec::new();
     for node in NODES {
@@ -180,14 +179,14 @@ async fn check_alarms(cluster: &Cluster, ends: &Ends) {
             let label = format!("kind=\"{kind}\"");
             let alarms = cluster.api.metric(node, "flashsale_payment_alarms", &label).await;
             if alarms != Some(expected) {
-                wrong.push(format!("I5: node {node} has {alarms:?} alarms {kind}, expected are {expected}"));
+                wrong.push(format!("I5: node {node} has {alarms:?} {kind} alarms, expected {expected}"));
             }
         }
     }
     Verdict::default().add(wrong).holds();
 }
 
-/// I7: every attempt that was granted has the same answer still.
+/// Checks I7: resending a granted attempt replays its result.
 async fn check_attempts(cluster: &Cluster, customers: &[Customer], ends: &Ends) {
     let mut wrong = Vec::new();
     for (customer, deal) in customers.iter().zip(&ends.deals) {
@@ -198,19 +197,20 @@ async fn check_attempts(cluster: &Cluster, customers: &[Customer], ends: &Ends) 
             .as_ref()
             .is_some_and(|answer| answer.is_done() && answer.replayed && answer.text("id") == reservation);
         if !same {
-            wrong.push(format!("I7: granted as {deal:?}, but asked again: {sent:?}"));
+            wrong.push(format!("I7: granted as {deal:?}, but the resend returned {sent:?}"));
         }
     }
     Verdict::default().add(wrong).holds();
 }
 
-/// However often a step was repeated, there is at most one intent for each try; and one more for each that was made and
-/// then denied, whose id nobody was told.
+/// Checks that retries created no extra intents. There may be one per payment attempt, plus one for each
+/// create call that took effect but returned an error.
 fn intents(bank: &Bank, troubles: &Troubles, ends: &Ends) -> Vec<String> {
     let denied = troubles.struck(bank)[&("error_after", "create")];
     let intents = bank.ledger().len() as u64;
     let is_right = intents <= ends.tries + denied;
-    let wrong =
-        (!is_right).then(|| format!("I4: {intents} intents for {} tries, {denied} denied", ends.tries));
+    let wrong = (!is_right).then(|| {
+        format!("I4: {intents} intents for {} payment attempts and {denied} failed creates", ends.tries)
+    });
     wrong.into_iter().collect()
 }

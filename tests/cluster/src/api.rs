@@ -1,4 +1,4 @@
-//! The calls that tests make, and what they read off the answers.
+//! Typed wrappers for the API calls that tests make.
 
 use std::time::Duration;
 
@@ -9,16 +9,16 @@ use crate::door::{Answer, Door, Errand, Lost, Sent};
 use crate::settings::{ADMIN, SERVICE};
 use crate::shelf::{PRICE, Product};
 
-/// How long a definite answer may take: several elections on a loaded machine.
+/// Time allowed for a definite response. Covers several elections on a loaded machine.
 pub(crate) const SETTLED_WITHIN: Duration = Duration::from_secs(30);
 
-/// The calls to a cluster.
+/// API client for a test cluster.
 #[derive(Clone, Debug)]
 pub struct Api {
     pub door: Door,
 }
 
-/// An attempt of a buyer, to be sent as often as it takes.
+/// A buyer's reservation attempt. Retries reuse its idempotency key.
 #[derive(Clone, Debug)]
 pub struct Placing {
     pub product: String,
@@ -26,16 +26,16 @@ pub struct Placing {
     pub key: String,
 }
 
-/// A shard as a node sees it.
+/// One node's view of a shard.
 #[derive(Clone, Debug)]
 pub struct ShardState {
     pub leader: Option<u64>,
     pub term: u64,
-    /// Those that could be reached.
+    /// The replicas that the node could reach.
     pub replicas: Vec<ReplicaState>,
 }
 
-/// A replica as a node sees it.
+/// One node's view of a replica.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplicaState {
     pub node: u64,
@@ -45,19 +45,19 @@ pub struct ReplicaState {
 }
 
 impl ShardState {
-    /// The replica on a node, if that could be reached.
+    /// Returns the replica on `node`, if it was reachable.
     pub fn replica(&self, node: u64) -> Option<ReplicaState> {
         self.replicas.iter().copied().find(|replica| replica.node == node)
     }
 }
 
 impl Placing {
-    /// The attempt as a request.
+    /// Builds the request for one unit.
     pub fn errand(&self) -> Errand {
         self.of_quantity(1)
     }
 
-    /// The same for `quantity` units: the same key with another body.
+    /// Builds the request for `quantity` units, with the same idempotency key.
     pub fn of_quantity(&self, quantity: u32) -> Errand {
         let path = format!("/v1/products/{}/reservations", self.product);
         let errand = Errand::new(Method::POST, path).by(&self.buyer).key(&self.key);
@@ -65,12 +65,12 @@ impl Placing {
     }
 }
 
-/// A buyer gives a reservation back.
+/// Builds a request that cancels a reservation.
 pub(crate) fn cancel(reservation: &str, buyer: &str) -> Errand {
     Errand::new(Method::DELETE, format!("/v1/reservations/{reservation}")).by(buyer)
 }
 
-/// The shop was paid for a reservation.
+/// Builds a request that confirms an external payment for a reservation.
 pub fn confirm(reservation: &str, buyer: &str) -> Errand {
     let body = json!({ "payment_reference": format!("paid-{buyer}"), "amount": PRICE, "currency": "usd" });
     let errand = Errand::new(Method::POST, format!("/v1/reservations/{reservation}/confirm"));
@@ -78,41 +78,42 @@ pub fn confirm(reservation: &str, buyer: &str) -> Errand {
 }
 
 impl Api {
-    /// Puts a product on sale.
+    /// Creates or updates a product.
     pub async fn put(&self, product: &Product) {
         let path = format!("/v1/products/{}", product.id);
         let errand = Errand::new(Method::PUT, path).token(ADMIN).body(product.form());
         let sent = self.settle(1, &errand).await;
         let answer =
-            sent.answer.unwrap_or_else(|| panic!("{} is not put on sale: {:?}", product.id, sent.heard));
-        assert!(answer.is_done(), "{} is not put on sale: {answer:?}", product.id);
+            sent.answer.unwrap_or_else(|| panic!("cannot create product {}: {:?}", product.id, sent.heard));
+        assert!(answer.is_done(), "cannot create product {}: {answer:?}", product.id);
     }
 
-    /// Sends an errand until its answer is definite.
+    /// Retries a request across the nodes, starting at `first`, until the response is definite or time runs
+    /// out.
     pub async fn settle(&self, first: u64, errand: &Errand) -> Sent {
         self.door.settle(first, errand, SETTLED_WITHIN).await
     }
 
-    /// A reservation as a node gives it.
+    /// Reads a reservation from `node`.
     pub async fn reservation(&self, node: u64, id: &str, buyer: &str) -> Result<Answer, Lost> {
         let errand = Errand::new(Method::GET, format!("/v1/reservations/{id}")).by(buyer);
         self.door.send(node, &errand).await
     }
 
-    /// A product's stock as a node shows it.
+    /// Reads a product's stock from `node`.
     pub async fn stock(&self, node: u64, product: &str) -> Option<Value> {
         let errand = Errand::new(Method::GET, format!("/v1/products/{product}/stock"));
         let answer = self.door.send(node, &errand).await.ok()?;
         answer.is_done().then_some(answer.body)
     }
 
-    /// What the audit says at a node.
+    /// Runs an audit on `node`.
     pub async fn audit(&self, node: u64) -> Option<Value> {
         let answer = self.door.send(node, &Errand::new(Method::GET, "/v1/audit").token(ADMIN)).await.ok()?;
         answer.is_done().then_some(answer.body)
     }
 
-    /// What a gauge or a counter of a node comes to, over all its labels that have `label` among them.
+    /// Returns the sum of a gauge or counter on `node` over all series whose labels contain `label`.
     pub async fn metric(&self, node: u64, name: &str, label: &str) -> Option<u64> {
         let text = self.door.text(node, &Errand::new(Method::GET, "/metrics").token(ADMIN)).await?;
         let values = text.lines().filter_map(|line| {
@@ -124,7 +125,7 @@ impl Api {
         Some(values.sum())
     }
 
-    /// How many tasks of the payment saga there are on these nodes.
+    /// Returns the total number of payment tasks on `nodes`.
     pub async fn payment_tasks(&self, nodes: &[u64]) -> Option<u64> {
         let mut tasks = 0;
         for &node in nodes {
@@ -133,18 +134,18 @@ impl Api {
         Some(tasks)
     }
 
-    /// Whether a node is ready.
+    /// Returns whether `/readyz` succeeds on `node`.
     pub async fn is_ready(&self, node: u64) -> bool {
         let answer = self.door.send(node, &Errand::new(Method::GET, "/readyz")).await;
         answer.is_ok_and(|answer| answer.is_done())
     }
 
-    /// A shard as a node sees it.
+    /// Returns `node`'s view of a shard.
     pub async fn shard(&self, node: u64, shard: u16) -> Option<ShardState> {
         self.shards(node).await?.into_iter().nth(usize::from(shard))
     }
 
-    /// All shards as a node sees them, in their order.
+    /// Returns `node`'s view of all shards, in shard order.
     pub async fn shards(&self, node: u64) -> Option<Vec<ShardState>> {
         let answer =
             self.door.send(node, &Errand::new(Method::GET, "/v1/cluster").token(ADMIN)).await.ok()?;

@@ -1,24 +1,27 @@
-//! What cargo built, and where it has room for what tests make. A library is not told, so the running test says where it is
-//! itself: in `deps`, below the directory of its profile.
+//! Paths in the Cargo target directory.
+//!
+//! Cargo does not pass these paths to a library crate, so they are derived from the running test binary,
+//! which is in `target/<profile>/deps`.
 
 use std::path::PathBuf;
 
-/// The binary under test: `FLASHSALE_BIN`, else the one that was built with the test.
+/// Returns the binary under test: `FLASHSALE_BIN` if set, otherwise the one built with the test.
 pub fn binary() -> PathBuf {
     std::env::var_os("FLASHSALE_BIN").map_or_else(|| profile().join("flashsale"), PathBuf::from)
 }
 
-/// A directory on the disk of the build, which need not be that of the system's temporary files: those may be in memory.
+/// Returns a scratch directory in the target directory. The system's temporary directory is avoided because
+/// it may be in memory.
 pub(crate) fn scratch() -> PathBuf {
     let mut scratch = profile();
     scratch.pop();
     scratch.push("tmp");
-    std::fs::create_dir_all(&scratch).expect("the build's directory can be written");
+    std::fs::create_dir_all(&scratch).expect("target directory is writable");
     scratch
 }
 
 fn profile() -> PathBuf {
-    let mut directory = std::env::current_exe().expect("a test knows where it is");
+    let mut directory = std::env::current_exe().expect("path of the test binary is known");
     directory.pop();
     directory.pop();
     directory

@@ -1,16 +1,16 @@
-//! Randomness that a seed repeats.
+//! Seeded random numbers.
 
-/// A stream of random numbers (SplitMix64).
+/// A SplitMix64 random number generator.
 #[derive(Clone, Debug)]
 pub struct Chance(u64);
 
 impl Chance {
-    /// The stream of `seed`, apart from those of other `streams`.
+    /// Creates a generator. Different values of `stream` give different sequences for the same seed.
     pub fn new(seed: u64, stream: u64) -> Chance {
         Chance(seed ^ stream.wrapping_mul(0xd6e8_feb8_6659_fd93))
     }
 
-    /// A number below `bound`.
+    /// Returns a number below `bound`.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -19,19 +19,19 @@ impl Chance {
         (mixed ^ (mixed >> 31)) % bound.max(1)
     }
 
-    /// One of `all`.
+    /// Returns a random element of `items`.
     pub fn pick<T: Copy>(&mut self, all: &[T]) -> T {
-        let index = usize::try_from(self.below(all.len() as u64)).expect("an index");
+        let index = usize::try_from(self.below(all.len() as u64)).expect("index fits in usize");
         all[index]
     }
 }
 
-/// The seed of this run: `FLASHSALE_SEED`, else a new one.
+/// Returns `FLASHSALE_SEED` if set, otherwise a random seed.
 pub(crate) fn seed() -> u64 {
     use std::hash::{BuildHasher, RandomState};
     let given = std::env::var("FLASHSALE_SEED").ok();
     given.map_or_else(
         || RandomState::new().hash_one(0) % 1_000_000,
-        |seed| seed.parse().expect("FLASHSALE_SEED takes a number"),
+        |seed| seed.parse().expect("FLASHSALE_SEED must be a number"),
     )
 }

@@ -1,4 +1,4 @@
-//! The crowd: buyers who come at all nodes for as long as they are let in.
+//! Load generator: concurrent buyers that send attempts to all nodes until stopped.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -14,19 +14,19 @@ use crate::shelf::{Product, Shelf};
 use crate::visit;
 use crate::wait::until;
 
-/// How a crowd behaves.
+/// Concurrency and behavior of the simulated buyers.
 #[derive(Clone, Copy, Debug)]
 pub struct Manners {
-    /// How many buyers are under way at once.
+    /// Number of concurrent buyers.
     pub buyers: u64,
-    /// How long it is from a buyer's end to the next one's beginning: the load.
+    /// Delay between one buyer finishing and the next starting. Controls the request rate.
     pub pause: Duration,
-    /// How long a buyer waits for an answer before asking at another node.
+    /// Request timeout, after which a buyer retries on another node.
     pub patience: Duration,
-    /// Of a hundred holds, how many are given back, and how many are paid.
+    /// Percentage of holds that are cancelled.
     pub cancel_percent: u64,
     pub pay_percent: u64,
-    /// Whether another product is put on sale when one is gone.
+    /// Whether to create another product when the current one sells out.
     pub restocked: bool,
 }
 
@@ -43,12 +43,13 @@ impl Default for Manners {
     }
 }
 
-/// How long it may take to sell what a test waits for, on a machine that builds something else as well.
+/// Time allowed to reach a grant count, even while the machine is running a build.
 const SOLD_WITHIN: Duration = Duration::from_secs(60);
-/// How many are refused before the next product comes: refusals under load are of interest too.
+/// Number of `sold_out` refusals before the next product is created, so that refusals are also tested under
+/// load.
 const REFUSED_PER_PRODUCT: u64 = 40;
 
-/// Buyers under way.
+/// A running load generator.
 #[derive(Debug)]
 pub struct Crowd {
     shared: Arc<Shared>,
@@ -70,7 +71,7 @@ struct Shared {
 }
 
 impl Crowd {
-    /// Lets a crowd in to buy `product`.
+    /// Creates `product` and starts the buyers.
     pub async fn enter(cluster: &Cluster, product: Product, manners: Manners) -> Crowd {
         let shelf = Shelf::open(cluster.api.clone(), product, manners.restocked).await;
         let shared = Arc::new(Shared {
@@ -89,49 +90,49 @@ impl Crowd {
         Crowd { buyers: buyers.collect(), shared }
     }
 
-    /// How many units were granted so far.
+    /// Returns the number of units granted so far.
     pub fn granted(&self) -> u64 {
         self.shared.granted.load(Relaxed)
     }
 
-    /// Waits until `more` units than by now are granted.
+    /// Waits until `more` additional units have been granted.
     pub async fn buys(&self, more: u64) {
         self.reaches(self.granted() + more).await;
     }
 
-    /// Waits until `units` are granted in all.
+    /// Waits until `units` have been granted in total.
     pub async fn reaches(&self, units: u64) {
         let what = format!("{units} units are granted");
         until(&what, SOLD_WITHIN, || std::future::ready(self.granted() >= units)).await;
     }
 
-    /// From now on nobody pauses.
+    /// Removes the delay between buyers.
     pub fn hurry(&self) {
         self.shared.in_a_hurry.store(true, Relaxed);
     }
 
-    /// The product on sale.
+    /// Returns the id of the product currently on sale.
     pub fn product(&self) -> String {
         self.shared.shelf.current()
     }
 
-    /// The shelf that it buys from.
+    /// Returns the product rotation that the buyers use.
     pub fn shelf(&self) -> Shelf {
         self.shared.shelf.clone()
     }
 
-    /// All that have been on sale.
+    /// Returns the ids of all products created so far.
     pub fn products(&self) -> Vec<String> {
         self.shared.shelf.all()
     }
 
-    /// Lets nobody in any more, and waits until all who are under way have their answers. Gives the deals.
+    /// Stops starting buyers, waits for the active ones to finish, and returns the records of all attempts.
     pub async fn leave(self) -> Vec<Deal> {
         self.shared.closing.store(true, Relaxed);
         for buyer in self.buyers {
-            buyer.await.expect("no buyer meets what must not be");
+            buyer.await.expect("buyer task does not panic");
         }
-        std::mem::take(&mut *self.shared.deals.lock().expect("unbroken"))
+        std::mem::take(&mut *self.shared.deals.lock().expect("lock is not poisoned"))
     }
 }
 
@@ -141,7 +142,7 @@ impl Shared {
             let number = self.next_buyer.fetch_add(1, Relaxed);
             let product = self.shelf.current();
             let (buyer, key) = (format!("buyer-{number}-of-{product}"), format!("visit-{number}"));
-            // An id has at most 64 characters.
+            // Buyer ids are limited to 64 characters.
             let buyer = buyer.chars().take(64).collect();
             let placing = Placing { product: product.clone(), buyer, key };
             let mut chance = Chance::new(self.seed, number);
@@ -158,7 +159,7 @@ impl Shared {
         match &deal.outcome {
             Outcome::Granted { .. } => drop(self.granted.fetch_add(1, Relaxed)),
             Outcome::Refused(code) => {
-                assert_eq!(code, "sold_out", "nothing else stands in the way of {deal:?}");
+                assert_eq!(code, "sold_out", "unexpected refusal: {deal:?}");
                 let refused = self.refused_of_late.fetch_add(1, Relaxed) + 1;
                 if refused >= REFUSED_PER_PRODUCT && product == self.shelf.current() {
                     self.shelf.restock(&product).await;
@@ -167,6 +168,6 @@ impl Shared {
             }
             Outcome::Unknown => {}
         }
-        self.deals.lock().expect("unbroken").push(deal);
+        self.deals.lock().expect("lock is not poisoned").push(deal);
     }
 }

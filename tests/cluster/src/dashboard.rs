@@ -1,4 +1,5 @@
-//! The bank by its own API, past the cluster: as a buyer's browser calls it, and as the shop's people do in its dashboard.
+//! Direct calls to the provider simulator that bypass the cluster, as made by a buyer's browser or from the
+//! merchant dashboard.
 
 use reqwest::redirect::Policy;
 use serde_json::Value;
@@ -6,14 +7,14 @@ use serde_json::Value;
 use crate::intent::Intent;
 use crate::local::Cluster;
 
-/// The bank's API, with whichever key.
+/// HTTP client for the provider simulator.
 #[derive(Clone, Debug)]
 pub struct Dashboard {
     url: String,
     http: reqwest::Client,
 }
 
-/// What the bank answered.
+/// A response from the provider simulator.
 #[derive(Clone, Debug)]
 pub struct Said {
     pub status: u16,
@@ -21,14 +22,14 @@ pub struct Said {
 }
 
 impl Said {
-    /// A text in the body, by its path.
+    /// Returns the string at a JSON pointer in the body. Panics if there is none.
     #[track_caller]
     pub fn at(&self, pointer: &str) -> &str {
         let found = self.body.pointer(pointer).and_then(Value::as_str);
-        found.unwrap_or_else(|| panic!("no text at {pointer} in {self:?}"))
+        found.unwrap_or_else(|| panic!("no string at {pointer} in {self:?}"))
     }
 
-    /// The same, of which it is certain that it was done.
+    /// Asserts that the status is 200.
     #[track_caller]
     pub fn done(self) -> Said {
         assert_eq!(self.status, 200, "{self:?}");
@@ -37,25 +38,25 @@ impl Said {
 }
 
 impl Dashboard {
-    /// The bank of a cluster.
+    /// Creates a client for the cluster's provider simulator.
     pub fn of(cluster: &Cluster) -> Dashboard {
         let http = reqwest::Client::builder().no_proxy().redirect(Policy::none()).build();
-        Dashboard { url: format!("http://{}", cluster.ports.bank()), http: http.expect("a client") }
+        Dashboard { url: format!("http://{}", cluster.ports.bank()), http: http.expect("HTTP client builds") }
     }
 
-    /// Reads something with a key.
+    /// Sends a GET request with an API key.
     pub async fn get(&self, key: &str, path: &str) -> Said {
         self.send(self.http.get(self.address(path)).bearer_auth(key)).await
     }
 
-    /// Does something with a key. A page that a browser would open takes any.
+    /// Posts a form with an API key. Browser-facing pages accept any key.
     pub async fn post(&self, key: &str, path: &str, form: &str) -> Said {
         let request = self.http.post(self.address(path)).bearer_auth(key);
         let request = request.header("Content-Type", "application/x-www-form-urlencoded");
         self.send(request.body(form.to_owned())).await
     }
 
-    /// Confirms an intent with another card and captures it, as the shop's people could by hand.
+    /// Confirms an intent with another card and captures it, as a merchant could do manually.
     pub async fn take(&self, intent: &Intent, card: &str) {
         let number: u16 = intent.account.trim_start_matches("acct_1flashsale").parse().expect("a number");
         let key = simulator::Account::numbered(number).secret_key;
@@ -70,9 +71,9 @@ impl Dashboard {
     }
 
     async fn send(&self, request: reqwest::RequestBuilder) -> Said {
-        let response = request.send().await.expect("the bank is open");
+        let response = request.send().await.expect("simulator is reachable");
         let status = response.status().as_u16();
-        let body = response.bytes().await.expect("a whole answer");
+        let body = response.bytes().await.expect("complete response body");
         Said { status, body: serde_json::from_slice(&body).unwrap_or(Value::Null) }
     }
 }

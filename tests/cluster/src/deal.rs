@@ -1,57 +1,57 @@
-//! Deals: what each buyer asked for, what was acknowledged to them, and what they did with it.
+//! Client-side history: each buyer's attempt, its outcome, and what happened to the hold.
 
 use std::time::Instant;
 
-/// A buyer's attempt, from its first send to the last answer about it.
+/// A buyer's attempt, from the first request to the last response about it.
 #[derive(Clone, Debug)]
 pub struct Deal {
     pub product: String,
     pub buyer: String,
     pub key: String,
-    /// When the first send began, and when the definite answer was there.
+    /// Start of the first request. `finished_at` is when the definite response arrived or retrying stopped.
     pub began: Instant,
     pub ended: Instant,
     pub sends: u32,
-    /// Whether it is unknown what came of a send before the last.
+    /// Whether any send had an unknown outcome.
     pub unsure: bool,
     pub outcome: Outcome,
     pub fate: Fate,
 }
 
-/// What an attempt came to, as far as the buyer was told.
+/// Outcome of an attempt as seen by the buyer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Units are held in a reservation.
+    /// Units were reserved.
     Granted { reservation: String, replayed: bool },
-    /// A definite refusal, with its code.
+    /// A definite refusal, with its error code.
     Refused(String),
-    /// Nothing definite, to the end.
+    /// No definite response arrived before the deadline.
     Unknown,
 }
 
-/// What was acknowledged about a hold after it was granted.
+/// Last acknowledged state of a granted hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// Nothing: it is held.
+    /// Still held.
     Kept,
     Cancelled,
     Paid {
         order: String,
     },
-    /// It was paid, and its units went back on sale since: the money could not be taken, or was given back.
+    /// Paid, but the units were restocked after a failed capture or a refund.
     Undone {
         order: String,
     },
-    /// A payment is under way, and its buyer has gone.
+    /// The buyer abandoned a payment in progress.
     Paying,
-    /// Its time was up before it was paid.
+    /// Expired before it was paid.
     Expired,
-    /// It was asked for and nothing definite was heard.
+    /// A cancellation or payment was requested, with no definite result.
     Unknown,
 }
 
 impl Deal {
-    /// The reservation, if there is one.
+    /// Returns the reservation id, if the attempt was granted.
     pub fn reservation(&self) -> Option<&str> {
         match &self.outcome {
             Outcome::Granted { reservation, .. } => Some(reservation),
@@ -59,7 +59,7 @@ impl Deal {
         }
     }
 
-    /// The order that it became, if it did.
+    /// Returns the order id, if the hold was paid.
     pub fn order(&self) -> Option<&str> {
         match &self.fate {
             Fate::Paid { order } | Fate::Undone { order } => Some(order),
@@ -67,7 +67,7 @@ impl Deal {
         }
     }
 
-    /// The status that the reservation must have, while its hold lasts.
+    /// Returns the status that the reservation must have while its hold lasts, if known.
     pub fn status(&self) -> Option<&'static str> {
         match self.fate {
             Fate::Kept => Some("held"),
@@ -80,7 +80,7 @@ impl Deal {
     }
 }
 
-/// A deal for the unit tests of invariants: told of from the outside, it could have been.
+/// Builds a record for unit tests of the invariants.
 #[cfg(test)]
 pub(crate) fn told(buyer: &str, outcome: Outcome, fate: Fate) -> Deal {
     let now = Instant::now();
@@ -97,7 +97,7 @@ pub(crate) fn told(buyer: &str, outcome: Outcome, fate: Fate) -> Deal {
     }
 }
 
-/// A grant for the unit tests of invariants.
+/// Builds a granted outcome for unit tests of the invariants.
 #[cfg(test)]
 pub(crate) fn granted(reservation: &str) -> Outcome {
     Outcome::Granted { reservation: reservation.to_owned(), replayed: false }

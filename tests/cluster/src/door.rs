@@ -1,4 +1,4 @@
-//! The doors of a cluster: requests over HTTP, to one node, or to one after the other until the answer is definite.
+//! HTTP client that sends a request to one node, or retries it across nodes until the response is definite.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use reqwest::Method;
 use serde_json::Value;
 
-/// How long an answer may take: a node itself waits at most five seconds for its shard.
+/// Default request timeout. A node waits at most five seconds for a shard.
 const ANSWER_WITHIN: Duration = Duration::from_secs(6);
-/// How long to wait before asking the next node, as clients do.
+/// Delay before retrying on the next node.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// A request that can be sent again as it is.
+/// An HTTP request that can be resent unchanged.
 #[derive(Clone, Debug)]
 pub struct Errand {
     pub method: Method,
@@ -23,7 +23,7 @@ pub struct Errand {
     pub body: Option<Value>,
 }
 
-/// What a node answered.
+/// An HTTP response from a node.
 #[derive(Clone, Debug)]
 pub struct Answer {
     pub node: u64,
@@ -32,64 +32,64 @@ pub struct Answer {
     pub body: Value,
 }
 
-/// No answer came.
+/// A request that received no response.
 #[derive(Clone, Debug)]
 pub struct Lost {
-    /// Whether the request may have got there.
+    /// Whether the request may have reached the node.
     pub may_have_happened: bool,
     pub why: String,
 }
 
-/// What came of sending an errand until its answer was definite, or time was up.
+/// Result of retrying a request until a definite response or the deadline.
 #[derive(Clone, Debug)]
 pub struct Sent {
-    /// The definite answer.
+    /// The definite response, or `None` if the deadline passed.
     pub answer: Option<Answer>,
-    /// Whether it is unknown what came of a send before the last.
+    /// Whether any send had an unknown outcome.
     pub unsure: bool,
     pub sends: u32,
     pub began: Instant,
     pub ended: Instant,
-    /// When the first 503 or 504 came.
+    /// Time of the first 503 or 504 response.
     pub put_off: Option<Instant>,
-    /// What was heard that was not definite.
+    /// Descriptions of the failed sends.
     pub heard: Vec<String>,
 }
 
-/// The doors of a cluster.
+/// HTTP client for the nodes of a cluster.
 #[derive(Clone, Debug)]
 pub struct Door {
     nodes: Vec<(u64, SocketAddr)>,
-    /// Those of them that are the cluster's, for all clones alike.
+    /// Ids of the current members, shared between clones.
     members: Arc<Mutex<Vec<u64>>>,
     http: reqwest::Client,
 }
 
 impl Errand {
-    /// A request without a body, by nobody.
+    /// Creates an anonymous request without a body.
     pub fn new(method: Method, path: impl Into<String>) -> Errand {
         Errand { method, path: path.into(), buyer: None, key: None, token: None, body: None }
     }
 
-    /// The same by a buyer.
+    /// Sets the `Buyer-Id` header.
     pub fn by(mut self, buyer: impl Into<String>) -> Errand {
         self.buyer = Some(buyer.into());
         self
     }
 
-    /// The same under a key.
+    /// Sets the `Idempotency-Key` header.
     pub fn key(mut self, key: impl Into<String>) -> Errand {
         self.key = Some(key.into());
         self
     }
 
-    /// The same with a token.
+    /// Sets the bearer token.
     pub fn token(mut self, token: &'static str) -> Errand {
         self.token = Some(token);
         self
     }
 
-    /// The same with a body.
+    /// Sets the JSON body.
     pub fn body(mut self, body: Value) -> Errand {
         self.body = Some(body);
         self
@@ -97,54 +97,57 @@ impl Errand {
 }
 
 impl Answer {
-    /// A text field.
+    /// Returns a string field of the body, or an empty string if it is missing.
     pub fn text(&self, field: &str) -> &str {
         self.body[field].as_str().unwrap_or_default()
     }
 
-    /// Whether what was asked for is done.
+    /// Returns whether the status is 2xx.
     pub fn is_done(&self) -> bool {
         (200..300).contains(&self.status)
     }
 
-    /// Whether it settles the request: 503 says that nothing happened, 504 that something may have.
+    /// Returns whether the response is final. A 503 means that nothing happened, and a 504 that the outcome
+    /// is unknown.
     pub fn is_definite(&self) -> bool {
         !matches!(self.status, 503 | 504)
     }
 }
 
 impl Door {
-    /// The doors of `nodes`, all of which are members until [`Door::set_members`] is called.
+    /// Creates a client. All `nodes` are members until [`ClusterClient::set_members`] is called.
     pub fn new(nodes: Vec<(u64, SocketAddr)>) -> Door {
         let members = Arc::new(Mutex::new(nodes.iter().map(|&(node, _)| node).collect()));
-        let http = reqwest::Client::builder().no_proxy().timeout(ANSWER_WITHIN).build().expect("a client");
+        let http =
+            reqwest::Client::builder().no_proxy().timeout(ANSWER_WITHIN).build().expect("HTTP client builds");
         Door { nodes, members, http }
     }
 
-    /// The same with other patience for each answer.
+    /// Returns a client for the same nodes with a different request timeout.
     pub fn answering_within(&self, patience: Duration) -> Door {
-        let http = reqwest::Client::builder().no_proxy().timeout(patience).build().expect("a client");
+        let http =
+            reqwest::Client::builder().no_proxy().timeout(patience).build().expect("HTTP client builds");
         Door { nodes: self.nodes.clone(), members: Arc::clone(&self.members), http }
     }
 
-    /// The nodes that are the cluster's.
+    /// Returns the ids of the current members.
     pub fn members(&self) -> Vec<u64> {
-        self.members.lock().expect("unbroken").clone()
+        self.members.lock().expect("lock is not poisoned").clone()
     }
 
     /// Sets which nodes are members of the cluster.
     pub fn set_members(&self, nodes: impl IntoIterator<Item = u64>) {
-        *self.members.lock().expect("unbroken") = nodes.into_iter().collect();
+        *self.members.lock().expect("lock is not poisoned") = nodes.into_iter().collect();
     }
 
-    /// From now on, `new` is one of the cluster's in the place of `old`.
+    /// Replaces `old` with `new` in the member list.
     pub fn replaced(&self, old: u64, new: u64) {
-        let mut members = self.members.lock().expect("unbroken");
-        *members.iter_mut().find(|node| **node == old).expect("a node of the cluster") = new;
+        let mut members = self.members.lock().expect("lock is not poisoned");
+        *members.iter_mut().find(|node| **node == old).expect("node is in the cluster") = new;
         members.sort_unstable();
     }
 
-    /// Sends an errand to a node once.
+    /// Sends a request to a node once.
     pub async fn send(&self, node: u64, errand: &Errand) -> Result<Answer, Lost> {
         let response = self.request(self.address(node), errand).send().await.map_err(|error| lost(&error))?;
         let status = response.status().as_u16();
@@ -154,13 +157,14 @@ impl Door {
         Ok(Answer { node, status, replayed, body })
     }
 
-    /// What a node answers to an errand, as it stands there; nothing if it does not do it.
+    /// Sends a request once and returns the raw body, or `None` unless the status is 2xx.
     pub async fn text(&self, node: u64, errand: &Errand) -> Option<String> {
         let response = self.request(self.address(node), errand).send().await.ok()?;
         if response.status().is_success() { response.text().await.ok() } else { None }
     }
 
-    /// Sends an errand to one node after the other, from `first` on, until the answer is definite.
+    /// Sends a request to each node in turn, starting at `first`, until the response is definite or `timeout`
+    /// has passed.
     pub async fn settle(&self, first: u64, errand: &Errand, within: Duration) -> Sent {
         let began = Instant::now();
         let mut sent = Sent {
@@ -200,7 +204,7 @@ impl Door {
     }
 
     fn address(&self, node: u64) -> SocketAddr {
-        self.nodes.iter().find(|(id, _)| *id == node).expect("a node of the cluster").1
+        self.nodes.iter().find(|(id, _)| *id == node).expect("node is in the cluster").1
     }
 
     fn request(&self, address: SocketAddr, errand: &Errand) -> reqwest::RequestBuilder {

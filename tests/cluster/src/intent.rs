@@ -1,34 +1,34 @@
-//! The provider's ledger, one intent a line, with what the invariants want to know of it.
+//! Payment intents from the provider's ledger, reduced to the fields that the invariants need.
 
 use std::time::{Duration, SystemTime};
 
 use simulator::{AccountAudit, AuditedIntent, IntentStatus, RefundStatus};
 
-/// An intent, as the provider's own ledger has it. Amounts are in minor units.
+/// A payment intent in the provider's ledger. Amounts are in minor units.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Intent {
     pub account: String,
     pub id: String,
-    /// The how-manieth of the provider it is, over all accounts.
+    /// Sequence number across all accounts, starting at 1.
     pub number: u64,
-    /// Which reservation it is to pay, by the word of whoever made it.
+    /// Reservation id from the intent's metadata.
     pub reservation: String,
     pub status: IntentStatus,
     pub created: SystemTime,
-    /// How often a bank was asked for the money, and how many refunds there are, whatever came of them.
+    /// Number of charges, including failed ones. `refunds` also includes failures.
     pub charges: usize,
     pub refunds: usize,
     pub captured: i64,
-    /// What went back, by refunds that succeeded and have not failed since.
+    /// Total of the refunds that succeeded and have not failed since.
     pub refunded: i64,
-    /// What is on its way back.
+    /// Total of the pending refunds.
     pub refunding: i64,
-    /// When refunds end or fail by themselves, on their way back or there already.
+    /// Times at which pending or succeeded refunds are scheduled to change status.
     pub changes: Vec<SystemTime>,
 }
 
 impl Intent {
-    /// Those of an account.
+    /// Returns the intents of an account.
     pub fn of(account: &AccountAudit) -> impl Iterator<Item = Intent> {
         account.intents.iter().map(|intent| Intent::read(&account.account, intent))
     }
@@ -51,12 +51,12 @@ impl Intent {
         }
     }
 
-    /// What the shop has of it.
+    /// Returns the captured amount minus refunds.
     pub fn net(&self) -> i64 {
         self.captured - self.refunded
     }
 
-    /// Whether a buyer's money is on hold.
+    /// Returns whether the intent is authorized but not yet captured or cancelled.
     pub fn holds_money(&self) -> bool {
         self.status == IntentStatus::RequiresCapture
     }
@@ -66,7 +66,7 @@ fn moment(ms: i64) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_millis(ms.unsigned_abs())
 }
 
-/// An intent for the unit tests of invariants.
+/// Builds an intent for unit tests of the invariants.
 #[cfg(test)]
 pub(crate) fn noted(reservation: &str, status: IntentStatus, captured: i64, refunded: i64) -> Intent {
     Intent {

@@ -1,6 +1,6 @@
-//! A whole cluster of real processes, what can be done to it, a crowd that buys from it, and the invariants that must
-//! hold whatever is done. Shared by all tests over whole clusters.
-#![allow(missing_docs, reason = "the fields of what tests look at say by their names what they are")]
+//! Test harness for clusters of real processes: process control, fault injection, load generation and
+//! invariant checks.
+#![allow(missing_docs, reason = "field names of test types are self-explanatory")]
 
 mod api;
 mod bank;

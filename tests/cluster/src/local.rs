@@ -1,4 +1,4 @@
-//! A cluster of real processes on this machine.
+//! A cluster of real processes on the local machine.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -20,16 +20,18 @@ use crate::turn::Turn;
 use crate::wait::until;
 use crate::wires::Wires;
 
-/// The nodes of a cluster of the default size.
+/// Node ids of a cluster of the default size.
 pub const NODES: [u64; 3] = [1, 2, 3];
 
-/// How long a cluster or a node may take to be ready, on a machine that builds something else as well.
+/// Time allowed for a cluster or node to become ready, even while the machine is running a build.
 pub(crate) const READY_WITHIN: Duration = Duration::from_secs(30);
-/// How much of each node's log is shown when a test fails.
+/// Number of log lines printed per node on failure.
 const LOG_LINES: usize = 40;
 
-/// A cluster of real processes. When it is dropped they are killed; if that is because the test fails, it tells the seed,
-/// what was done when, how the nodes' logs end, and last the reason again.
+/// A cluster of real processes, killed on drop.
+///
+/// If dropped during a panic, it prints the seed, the timeline, the tail of each node's log and finally the
+/// panic message.
 #[derive(Debug)]
 pub struct Cluster {
     pub seed: u64,
@@ -38,11 +40,11 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     pub ports: Ports,
     pub(super) wires: Option<Wires>,
-    /// By which clients get to nodes that speak HTTPS.
+    /// Proxies that let plain HTTP clients reach HTTPS nodes.
     _tunnels: Vec<Tunnel>,
     directory: TempDir,
     settings: Settings,
-    // Last, so that the next test begins when all of this one is gone.
+    // Dropped last, so that the next test starts only after this cluster is gone.
     turn: Turn,
 }
 
@@ -54,7 +56,7 @@ impl Cluster {
         cluster
     }
 
-    /// The same with wires between the nodes, for [`Cluster::weather`].
+    /// Starts a cluster whose peer connections go through proxies, for [`Cluster::set_link`].
     pub async fn wired(settings: Settings) -> Cluster {
         let mut cluster = Cluster::prepare(settings);
         cluster.string_wires().await;
@@ -62,27 +64,27 @@ impl Cluster {
         cluster
     }
 
-    /// Strings wires between nodes of which none runs yet.
+    /// Routes peer connections through proxies. Call this before starting any node.
     pub async fn string_wires(&mut self) {
         let wires = Wires::string(self.ports, self.seed).await;
         NODES.into_iter().for_each(|node| self.node(node).told(wires.environment(node)));
         self.wires = Some(wires);
     }
 
-    /// Starts all nodes, of which none was started yet, and waits until they are ready.
+    /// Starts all nodes for the first time and waits until they are ready.
     pub async fn begin(&mut self) {
         (1..=self.settings.nodes).for_each(|node| self.start_node(node));
         self.ready().await;
     }
 
-    /// A cluster of which nothing runs yet.
+    /// Creates the directory and configuration of a cluster without starting any node.
     pub fn prepare(settings: Settings) -> Cluster {
         reason::remember();
         let turn = if settings.alone { Turn::take_alone() } else { Turn::take() };
         let seed = chance::seed();
         let directory = tempfile::tempdir_in(built::scratch()).expect("a directory");
         let ports = Ports::free(turn.place);
-        std::fs::write(directory.path().join("cluster.toml"), settings.text(ports)).expect("written");
+        std::fs::write(directory.path().join("cluster.toml"), settings.text(ports)).expect("file is written");
         let ids = (1..=settings.nodes).chain(settings.spares.iter().copied());
         let nodes = ids.map(|id| Node::new(id, ports.http(id), directory.path(), settings.also_logs));
         let nodes: Vec<Node> = nodes.collect();
@@ -112,57 +114,57 @@ impl Cluster {
         }
     }
 
-    /// Where the configuration is.
+    /// Returns the path of the configuration file.
     pub fn config(&self) -> PathBuf {
         self.file("cluster.toml")
     }
 
-    /// A file beside the configuration.
+    /// Returns the path of a file in the cluster's directory.
     pub fn file(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
 
-    /// From now on, nodes are started with `settings`, on other ports.
+    /// Rewrites the configuration with `settings` and new ports. Running nodes are unaffected.
     pub fn configure_aside(&mut self, settings: &Settings) {
         self.ports = Ports::free(self.turn.place);
-        std::fs::write(self.config(), settings.text(self.ports)).expect("written");
+        std::fs::write(self.config(), settings.text(self.ports)).expect("file is written");
     }
 
-    /// A configuration in which `new` has the place of `old`, beside that of the others.
+    /// Writes a separate configuration in which `new` replaces `old`, and returns its path.
     pub fn config_with(&self, old: u64, new: u64) -> PathBuf {
         let members = self.api.door.members().into_iter();
         let nodes: Vec<u64> = members.map(|node| if node == old { new } else { node }).collect();
         let path = self.file(&format!("cluster-with-{new}.toml"));
-        std::fs::write(&path, self.settings.text_of(self.ports, &nodes)).expect("written");
+        std::fs::write(&path, self.settings.text_of(self.ports, &nodes)).expect("file is written");
         path
     }
 
-    /// The configuration of another cluster on the same machine, with data of its own.
+    /// Writes the configuration of a second cluster with its own data directory, and returns its path.
     pub fn config_of_another(&self, name: &'static str, nodes: &[u64], banked: bool) -> PathBuf {
         let settings = Settings { name, banked, ..self.settings.clone() };
         let text =
             settings.text_of(self.ports, nodes).replace("data = \"nodes\"", &format!("data = \"{name}\""));
         let path = self.file(&format!("{name}.toml"));
-        std::fs::write(&path, text).expect("written");
+        std::fs::write(&path, text).expect("file is written");
         path
     }
 
-    /// Where a node's data is.
+    /// Returns a node's data directory.
     pub fn data(&self, node: u64) -> PathBuf {
         self.directory.path().join("nodes").join(format!("node-{node}"))
     }
 
-    /// A node.
+    /// Returns the node with this id.
     pub fn node(&mut self, id: u64) -> &mut Node {
-        self.nodes.iter_mut().find(|node| node.id == id).expect("a node of the cluster")
+        self.nodes.iter_mut().find(|node| node.id == id).expect("node is in the cluster")
     }
 
-    /// The nodes that were not killed.
+    /// Returns the ids of the running nodes.
     pub fn up(&self) -> Vec<u64> {
         self.nodes.iter().filter(|node| node.is_up()).map(|node| node.id).collect()
     }
 
-    /// Waits until every node that runs answers, and knows a leader of every shard.
+    /// Waits until every running node is ready and knows a leader for every shard.
     pub async fn ready(&mut self) {
         let (api, up) = (self.api.clone(), self.up());
         until("the cluster is ready", READY_WITHIN, || all_ready(&api, &up)).await;
@@ -188,15 +190,15 @@ impl Drop for Cluster {
         if !std::thread::panicking() {
             return;
         }
-        eprintln!("\n--- the story; what follows repeats it: {}", self.story.text());
+        eprintln!("\n--- timeline; reproduce with {}", self.story.text());
         for node in &mut self.nodes {
             let (id, condition) = (node.id, node.condition());
-            eprintln!("--- node {id} {condition}; the end of its log:\n{}\n", node.last_words(LOG_LINES));
+            eprintln!("--- node {id} {condition}; log tail:\n{}\n", node.last_words(LOG_LINES));
         }
         if std::env::var_os("FLASHSALE_KEEP").is_some() {
             self.directory.disable_cleanup(true);
             eprintln!("--- kept: {}", self.directory.path().display());
         }
-        eprintln!("--- the reason, FLASHSALE_SEED={}: {}", self.seed, reason::last());
+        eprintln!("--- failure, FLASHSALE_SEED={}: {}", self.seed, reason::last());
     }
 }

@@ -1,5 +1,7 @@
-//! A metronome: what the machine itself stood still for. It writes and syncs a page every now and then, as the nodes do and
-//! on their disk, and takes no part in anything else: where its beat is late, everybody was, and no node is to blame.
+//! Detects stalls of the whole machine, so that they are not counted as cluster downtime.
+//!
+//! A thread periodically writes and syncs one page on the disk that the nodes use. It does nothing else, so a
+//! late tick means that the machine stalled.
 
 use std::fs::File;
 use std::io::{Seek, Write};
@@ -10,12 +12,12 @@ use std::time::{Duration, Instant};
 
 use crate::built;
 
-/// How long it waits between beats.
+/// Delay between ticks.
 const PAUSE: Duration = Duration::from_millis(50);
-/// From what lateness on the machine stood still: shorter waits for a core or the disk are part of the load.
+/// Lateness above which a tick counts as a stall. Shorter waits for CPU or disk are normal under load.
 const STALL_MIN: Duration = Duration::from_millis(250);
 
-/// A metronome, stopped when dropped.
+/// A stall detector. Its thread stops on drop.
 #[derive(Debug)]
 pub(crate) struct Metronome {
     beats: Arc<Beats>,
@@ -25,12 +27,12 @@ pub(crate) struct Metronome {
 #[derive(Debug)]
 struct Beats {
     stopped: AtomicBool,
-    // The last beat, and the stalls before it.
+    // Time of the last tick, and the start and end of each earlier stall.
     seen: Mutex<(Instant, Vec<(Instant, Instant)>)>,
 }
 
 impl Metronome {
-    /// Starts one.
+    /// Starts the detector thread.
     pub(crate) fn start() -> Metronome {
         let file = tempfile::tempfile_in(built::scratch()).expect("a file");
         let seen = Mutex::new((Instant::now(), Vec::new()));
@@ -42,9 +44,9 @@ impl Metronome {
         Metronome { beats, beating: Some(beating) }
     }
 
-    /// For how much of the time between two moments the machine stood still.
+    /// Returns how long the machine was stalled between `from` and `to`.
     pub(crate) fn stalled(&self, from: Instant, to: Instant) -> Duration {
-        let seen = self.beats.seen.lock().expect("nobody panics while looking");
+        let seen = self.beats.seen.lock().expect("lock is not poisoned");
         let going_on = (seen.0, to);
         let stalls = seen.1.iter().copied().chain([going_on]).filter(|stall| is_stall(*stall));
         stalls.map(|(begin, end)| end.min(to).saturating_duration_since(begin.max(from))).sum()
@@ -66,8 +68,8 @@ impl Beats {
             std::thread::sleep(PAUSE);
             let written =
                 file.rewind().and_then(|()| file.write_all(&[0; 4096])).and_then(|()| file.sync_data());
-            written.expect("the disk of the tests takes a page");
-            let mut seen = self.seen.lock().expect("nobody panics while looking");
+            written.expect("scratch disk is writable");
+            let mut seen = self.seen.lock().expect("lock is not poisoned");
             let beat = (seen.0, Instant::now());
             seen.0 = beat.1;
             if is_stall(beat) {
@@ -96,7 +98,7 @@ mod tests {
         let stalled = |from: u64, to: u64| metronome.stalled(at(from), at(to)).as_millis();
         assert_eq!(stalled(1_100, 5_000), 0);
         assert_eq!(stalled(600, 5_500), 1_000);
-        assert_eq!(stalled(0, 7_100), 2_000, "the last beat was just now");
-        assert_eq!(stalled(6_000, 8_000), 1_000, "the next beat is late");
+        assert_eq!(stalled(0, 7_100), 2_000, "the last tick is recent");
+        assert_eq!(stalled(6_000, 8_000), 1_000, "the next tick is overdue");
     }
 }

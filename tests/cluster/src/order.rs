@@ -1,4 +1,4 @@
-//! Orders, as a node lists them.
+//! Orders as returned by the list endpoint.
 
 use std::time::SystemTime;
 
@@ -9,12 +9,12 @@ use crate::api::Api;
 use crate::door::Errand;
 use crate::settings::ADMIN;
 
-/// An order.
+/// An order, reduced to the fields that tests check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Order {
     pub id: String,
     pub reservation: String,
-    /// The intent that pays it.
+    /// Id of the payment intent.
     pub payment: String,
     pub amount: i64,
     pub refunded: i64,
@@ -24,7 +24,7 @@ pub struct Order {
 }
 
 impl Order {
-    /// Reads an order; an amount or a time that is missing is one that no order has.
+    /// Parses an order. A missing amount or timestamp becomes a value that no real order has.
     pub fn read(order: &Value) -> Order {
         let text = |field: &str| order[field].as_str().unwrap_or_default().to_owned();
         let amount = |field: &str| order[field].as_i64().unwrap_or(-1);
@@ -41,12 +41,12 @@ impl Order {
     }
 }
 
-/// A time that an object has.
+/// Parses an RFC 3339 field of a JSON object.
 pub fn moment(object: &Value, field: &str) -> Option<SystemTime> {
     humantime::parse_rfc3339(object[field].as_str()?).ok()
 }
 
-/// All orders of a product, as a node lists them; nothing if it does not answer.
+/// Lists all orders of a product on `node`. Returns `None` if a request fails.
 pub async fn orders(api: &Api, node: u64, product: &str) -> Option<Vec<Order>> {
     let (mut orders, mut after) = (Vec::new(), String::new());
     loop {

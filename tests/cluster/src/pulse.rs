@@ -1,4 +1,4 @@
-//! The pulse of a cluster: whether every shard takes attempts, found out by attempting.
+//! Measures availability by sending a reservation attempt to every shard.
 
 use std::time::{Duration, Instant};
 
@@ -6,10 +6,10 @@ use crate::api::{Api, Placing};
 use crate::metronome::Metronome;
 use crate::shelf::{Product, SHARDS};
 
-/// How long a node may take to answer before the next is asked: a paused one never does.
+/// Timeout before trying the next node. A paused node never responds.
 const ANSWER_WITHIN: Duration = Duration::from_millis(1_000);
 
-/// A product on every shard, for attempts that must be granted.
+/// Availability probe with one product per shard, stocked so that every attempt is granted.
 #[derive(Debug)]
 pub struct Pulse {
     api: Api,
@@ -19,7 +19,7 @@ pub struct Pulse {
 }
 
 impl Pulse {
-    /// Puts the products on sale.
+    /// Creates the probe's products.
     pub async fn begin(api: &Api) -> Pulse {
         let mut products = Vec::new();
         for shard in 0..SHARDS {
@@ -31,21 +31,22 @@ impl Pulse {
         Pulse { api, products, beats: 0, metronome: Metronome::start() }
     }
 
-    /// Waits until an attempt is granted on every shard, by way of any node, and tells how long after `healed` that was,
-    /// less what the machine stood still for.
+    /// Waits until every shard grants an attempt through any node. Returns the time since `healed_at`,
+    /// excluding machine stalls.
     pub async fn is_back(&mut self, healed: Instant, within: Duration) -> Duration {
         self.beats += 1;
         let beat = self.beats;
         let probes = self.products.iter().map(|product| probe(&self.api, product, beat, within));
         for granted in futures_util::future::join_all(probes).await {
-            assert!(granted.is_ok(), "{}", granted.expect_err("it is not back"));
+            assert!(granted.is_ok(), "{}", granted.expect_err("probe failed"));
         }
         let now = Instant::now();
         (now - healed).saturating_sub(self.metronome.stalled(healed, now))
     }
 }
 
-/// An attempt goes to all nodes at once, under the same key: one that hangs must not hide that others answer.
+/// Sends one attempt to all nodes at once with the same idempotency key, so that a hung node does not delay
+/// the result.
 async fn probe(api: &Api, product: &str, beat: u64, within: Duration) -> Result<(), String> {
     let placing = Placing {
         product: product.to_owned(),
@@ -59,7 +60,7 @@ async fn probe(api: &Api, product: &str, beat: u64, within: Duration) -> Result<
             let sent = api.door.settle(node, &errand, within).await;
             match sent.answer {
                 Some(answer) if answer.is_done() => Ok(()),
-                other => Err(format!("{product} grants nothing: {other:?} after {:?}", sent.heard)),
+                other => Err(format!("no grant for {product}: {other:?} after {:?}", sent.heard)),
             }
         })
     });

@@ -1,17 +1,17 @@
-//! Why a test failed, told again where its output ends: whoever sees only the end of a long story sees the reason.
+//! Records the panic message so that it can be repeated at the end of a long failure report.
 
 use std::cell::RefCell;
 use std::sync::Once;
 
-/// How much of a reason is told again, in characters.
+/// Maximum number of characters recorded.
 const TOLD_MAX: usize = 2_000;
 
 thread_local! {
-    /// Of this thread alone: another test may fail at the same time.
+    /// Thread-local because other tests may fail concurrently.
     static LAST: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
-/// From now on, remembers what the last panic said.
+/// Installs the panic hook that records messages. Later calls do nothing.
 pub(super) fn remember() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -23,7 +23,7 @@ pub(super) fn remember() {
     });
 }
 
-/// What the last panic of this thread said.
+/// Returns the last panic message of this thread.
 pub(super) fn last() -> String {
     LAST.with_borrow(Clone::clone)
 }

@@ -1,42 +1,44 @@
-//! The configuration of a test's cluster.
+//! Configuration and port allocation for a test cluster.
 
 use std::hash::{BuildHasher, RandomState};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 use crate::{bank, certificates};
 
-/// What a test may want to be different.
+/// The settings that tests can override.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub name: &'static str,
-    /// The cluster's size. Its nodes have the ids 1 to `nodes`. Wires and random strikes need three.
+    /// Cluster size. Node ids are 1 to `nodes`. Network proxies and random kills require three nodes.
     pub nodes: u64,
     pub segment_bytes: u32,
     pub snapshot_log_bytes: u32,
-    /// What nodes log beside what an operator sees by default, for a test to wait for.
+    /// Log filter directives added to the defaults, for messages that a test waits for.
     pub also_logs: Option<&'static str>,
-    /// More limits than there are: crowds of a test come from one address, and ask as often as they can.
+    /// Extra lines for the `[limits]` section. Client rate limits are off, because test load comes from one
+    /// address at full speed.
     pub limits: &'static str,
-    /// Whether products can be paid at a [`super::Bank`].
+    /// Whether the nodes are configured to use a [`super::ProviderSimulator`].
     pub banked: bool,
-    /// How often refunds that arrived are looked at again, if not daily.
+    /// Interval for rechecking succeeded refunds. Defaults to daily.
     pub refund_recheck: Option<&'static str>,
-    /// Where it is told what happens.
+    /// URL that receives webhook events.
     pub webhook: Option<String>,
-    /// Nodes that may come in later.
+    /// Ids of nodes that may join later.
     pub spares: &'static [u64],
-    /// Whether all that it says is encrypted.
+    /// Whether client and peer connections use TLS.
     pub tls: bool,
-    /// Whether no other cluster may run beside it: something is measured, or nobody may be elected for want of time.
+    /// Whether no other cluster may run concurrently. Set this for measurements, and for tests that cannot
+    /// tolerate an election caused by CPU contention.
     pub alone: bool,
 }
 
-/// When a log is purged.
+/// Log filter directive that reports Raft log purges.
 const PURGES: &str = "openraft::engine::handler::log_handler=info";
 
 impl Default for Settings {
     fn default() -> Settings {
-        // Segments are written in full when they are made: small ones start quickly.
+        // Segments are written in full when created, so small ones speed up startup.
         Settings {
             name: "test",
             nodes: 3,
@@ -55,28 +57,28 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// As small as logs and snapshots get; when a log is purged is logged.
+    /// Returns settings with the smallest segment size and snapshot threshold, and with log purges logged.
     pub fn small() -> Settings {
         let also_logs = Some(PURGES);
         Settings { segment_bytes: 1 << 20, snapshot_log_bytes: 1 << 20, also_logs, ..Settings::default() }
     }
 
-    /// With the machine to itself.
+    /// Returns settings for a cluster that needs the whole machine.
     pub fn alone() -> Settings {
         Settings { alone: true, ..Settings::default() }
     }
 
-    /// With a payment provider.
+    /// Returns settings with a payment provider.
     pub fn banked() -> Settings {
         Settings { banked: true, ..Settings::default() }
     }
 
-    /// The text of `cluster.toml`.
+    /// Renders `cluster.toml`.
     pub fn text(&self, ports: Ports) -> String {
         self.text_of(ports, &Vec::from_iter(1..=self.nodes))
     }
 
-    /// The same, with these nodes in it.
+    /// Renders `cluster.toml` with `nodes` as the members.
     pub fn text_of(&self, ports: Ports, nodes: &[u64]) -> String {
         let Settings { name, segment_bytes, snapshot_log_bytes, limits, banked, .. } = self;
         let payment = if *banked { bank::section(ports, self.refund_recheck) } else { String::new() };
@@ -94,11 +96,11 @@ impl Settings {
     }
 }
 
-/// The tokens of a test's cluster.
+/// Admin token of every test cluster.
 pub const ADMIN: &str = "admin-token-of-a-test";
 pub(crate) const SERVICE: &str = "service-token-of-a-test";
 
-/// Where the provider tells of its events.
+/// Route that receives the provider's webhook events.
 pub const WEBHOOKS: &str = "/v1/webhooks/stripe";
 
 fn webhook(url: &str) -> String {
@@ -111,18 +113,20 @@ fn section(ports: Ports, node: u64) -> String {
     format!("\n[[node]]\nid = {node}\nhttp = {{ listen = \"{http}\" }}\npeer = {{ listen = \"{peer}\" }}\n")
 }
 
-/// How many ports a cluster has: two of each node, those that may come in later included, and the payment provider's.
+/// Ports per cluster: two for each possible node and one for the payment provider.
 const PORTS: u64 = 2 * NODES_MAX + 1;
-/// The highest id of a node.
+/// Highest node id.
 const NODES_MAX: u64 = 7;
 
-/// The ports of a cluster.
+/// A cluster's range of ports.
 #[derive(Clone, Copy, Debug)]
 pub struct Ports(u16);
 
 impl Ports {
-    /// Free ports in a row, below those that the system gives to outgoing connections, and apart from those of clusters in
-    /// other places: a killed node must find its port again.
+    /// Finds a range of free ports.
+    ///
+    /// The range lies below the ephemeral ports and apart from the ranges of other slots, so that a killed
+    /// node can bind its ports again.
     pub(crate) fn free(place: u16) -> Ports {
         let first = || 10_000 * (1 + u64::from(place)) + RandomState::new().hash_one(0) % (10_000 - PORTS);
         let mut tries = (0..1_000).map(|_| Ports(first().try_into().expect("below 30000")));
@@ -130,23 +134,23 @@ impl Ports {
         tries.find(free).expect("there are free ports")
     }
 
-    /// Where a node answers HTTP.
+    /// Returns a node's HTTP address.
     pub fn http(self, node: u64) -> SocketAddr {
         self.address(node - 1)
     }
 
-    /// Where a node answers its peers.
+    /// Returns a node's peer address.
     pub fn peer(self, node: u64) -> SocketAddr {
         self.address(NODES_MAX + node - 1)
     }
 
-    /// Where the payment provider answers.
+    /// Returns the provider simulator's address.
     pub fn bank(self) -> SocketAddr {
         self.address(PORTS - 1)
     }
 
     fn address(self, above: u64) -> SocketAddr {
-        (Ipv4Addr::LOCALHOST, self.0 + u16::try_from(above).expect("one of a few")).into()
+        (Ipv4Addr::LOCALHOST, self.0 + u16::try_from(above).expect("offset fits in u16")).into()
     }
 }
 

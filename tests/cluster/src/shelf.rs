@@ -1,4 +1,4 @@
-//! Products, and the shelf from which the crowd takes the one that is on sale.
+//! Test products, and the rotation that replaces a product when it sells out.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -8,15 +8,15 @@ use serde_json::{Value, json};
 
 use crate::api::Api;
 
-/// How many shards a test's cluster has: the default.
+/// Number of shards in a test cluster, which is the default.
 pub(crate) const SHARDS: u16 = 3;
 
-/// The shard of a product.
+/// Returns the shard of a product.
 pub fn shard_of(product: &str) -> u16 {
     ShardId::of_product(&ProductId::new(product).expect("a well-formed id"), SHARDS).0
 }
 
-/// A product as a test puts it on sale.
+/// Definition of a test product.
 #[derive(Clone, Debug)]
 pub struct Product {
     pub id: String,
@@ -27,29 +27,29 @@ pub struct Product {
 }
 
 impl Product {
-    /// A product whose holds outlast the test.
+    /// Creates a product whose holds outlast the test.
     pub fn new(id: impl Into<String>, stock: u64) -> Product {
         Product { id: id.into(), stock, hold_seconds: 3_600, max_per_buyer: 1, payment: "external" }
     }
 
-    /// A product like `name` that lives on `shard`.
+    /// Creates a product whose id starts with `name` and hashes to `shard`.
     pub fn on_shard(shard: u16, name: &str, stock: u64) -> Product {
         let ids = (0..).map(|n| format!("{name}-{n}"));
-        let id = ids.into_iter().find(|id| shard_of(id) == shard).expect("a hash meets every shard");
+        let id = ids.into_iter().find(|id| shard_of(id) == shard).expect("some id hashes to the shard");
         Product::new(id, stock)
     }
 
-    /// The same with holds of `seconds`.
+    /// Sets the hold duration.
     pub fn holding(self, seconds: u64) -> Product {
         Product { hold_seconds: seconds, ..self }
     }
 
-    /// The same, paid at the payment provider.
+    /// Makes the product payable through the payment provider.
     pub fn paid_at_the_bank(self) -> Product {
         Product { payment: "provider", ..self }
     }
 
-    /// What a `PUT` takes.
+    /// Returns the body of the `PUT` request.
     pub fn form(&self) -> Value {
         json!({
             "name": self.id, "price": {"amount": PRICE, "currency": "usd"}, "stock": self.stock,
@@ -58,27 +58,27 @@ impl Product {
     }
 }
 
-/// What a unit costs.
+/// Unit price in minor units.
 pub const PRICE: u64 = 1_000;
 
-/// The shelf: one product on sale at a time, and another like it when that is gone. Clones are the same shelf.
+/// A sequence of identical products, with one on sale at a time. Clones share state.
 #[derive(Clone, Debug)]
 pub struct Shelf(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    /// What the products are like; without restocking there is only this one.
+    /// The first product and the template for later ones.
     first: Product,
     restocked: bool,
     api: Api,
     opened: Mutex<Vec<String>>,
     numbers: AtomicU64,
-    /// One at a time puts the next product on sale.
+    /// Serializes the creation of the next product.
     opening: tokio::sync::Mutex<()>,
 }
 
 impl Shelf {
-    /// A shelf that begins with `first`.
+    /// Creates `first` and starts the rotation with it.
     pub async fn open(api: Api, first: Product, restocked: bool) -> Shelf {
         api.put(&first).await;
         let opened = Mutex::new(vec![first.id.clone()]);
@@ -86,17 +86,17 @@ impl Shelf {
         Shelf(Arc::new(Inner { first, restocked, api, opened, numbers, opening }))
     }
 
-    /// The product on sale.
+    /// Returns the id of the product on sale.
     pub fn current(&self) -> String {
-        self.0.opened.lock().expect("unbroken").last().expect("one at least").clone()
+        self.0.opened.lock().expect("lock is not poisoned").last().expect("at least one product").clone()
     }
 
-    /// All that have been on sale.
+    /// Returns the ids of all products created so far.
     pub fn all(&self) -> Vec<String> {
-        self.0.opened.lock().expect("unbroken").clone()
+        self.0.opened.lock().expect("lock is not poisoned").clone()
     }
 
-    /// Puts another product on sale, if `gone` is the one that is, and there are to be others.
+    /// Creates the next product if restocking is enabled and `sold_out` is still the current one.
     pub async fn restock(&self, gone: &str) {
         if !self.0.restocked {
             return;
@@ -108,6 +108,6 @@ impl Shelf {
         let number = self.0.numbers.fetch_add(1, Relaxed);
         let next = Product { id: format!("{}-{number}", self.0.first.id), ..self.0.first.clone() };
         self.0.api.put(&next).await;
-        self.0.opened.lock().expect("unbroken").push(next.id);
+        self.0.opened.lock().expect("lock is not poisoned").push(next.id);
     }
 }

@@ -1,18 +1,18 @@
-//! A disk of a node's own that is soon full: a file system in memory, which only the node and this test see.
+//! A small tmpfs for disk-full tests, visible only to one node and the test.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// Where the system keeps its commands: nodes run without a `PATH`.
+/// Absolute path, because nodes run without a `PATH`.
 const NSENTER: &str = "/usr/bin/nsenter";
-/// What the disk is filled with, as long as there is room for that much; and in the end.
+/// Write sizes for filling the disk: large writes until one fails, then small ones.
 const LARGE: usize = 64 << 10;
 const SMALL: usize = 4 << 10;
 
-/// A small disk, mounted over a directory, in a user and mount namespace of its own: that takes no privileges. It is there
-/// until it is dropped, longer than any node that runs on it.
+/// A tmpfs mounted in its own user and mount namespaces, which requires no privileges. It exists until
+/// dropped, so its contents survive node restarts.
 #[derive(Debug)]
 pub struct SmallDisk {
     holder: Child,
@@ -20,15 +20,17 @@ pub struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// Mounts a disk of `size`, as `mount` understands it, over `directory`.
+    /// Mounts a tmpfs over `directory`. `size` uses the syntax of `mount`.
     pub fn mount(directory: &Path, size: &str) -> SmallDisk {
-        std::fs::create_dir_all(directory).expect("created");
+        std::fs::create_dir_all(directory).expect("directory is created");
         let script = "mount -t tmpfs -o \"size=$1\" tmpfs \"$2\" && echo mounted && exec cat";
         let mut command = Command::new("unshare");
         command.args(["-Urm", "sh", "-c", script, "sh", size]).arg(directory);
         let mut holder = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("unshare runs");
         let mut said = String::new();
-        BufReader::new(holder.stdout.take().expect("piped")).read_line(&mut said).expect("it can be read");
+        BufReader::new(holder.stdout.take().expect("piped"))
+            .read_line(&mut said)
+            .expect("stdout is readable");
         assert_eq!(
             said.trim(),
             "mounted",
@@ -37,15 +39,15 @@ impl SmallDisk {
         SmallDisk { holder, directory: directory.to_owned() }
     }
 
-    /// What a command must be started with to see the disk.
+    /// Returns the wrapper command that runs a process in the disk's namespaces.
     pub fn launcher(&self) -> Vec<String> {
         let holder = self.holder.id().to_string();
         [NSENTER, "--preserve-credentials", "-U", "-m", "-t", &holder, "--"].map(str::to_owned).to_vec()
     }
 
-    /// Takes all the room that is left.
+    /// Fills all remaining space with a filler file.
     pub fn fill(&self) {
-        let mut filler = File::create(self.filler()).expect("there is room for a name");
+        let mut filler = File::create(self.filler()).expect("filler file is created");
         for step in [LARGE, SMALL] {
             let zeros = vec![0; step];
             let error = std::iter::repeat_with(|| filler.write_all(&zeros)).find_map(Result::err);
@@ -53,9 +55,9 @@ impl SmallDisk {
         }
     }
 
-    /// Gives it back.
+    /// Removes the filler file.
     pub fn free(&self) {
-        std::fs::remove_file(self.filler()).expect("it is there");
+        std::fs::remove_file(self.filler()).expect("file exists");
     }
 
     fn filler(&self) -> PathBuf {
@@ -66,7 +68,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Nobody else ends it; if it ended by itself, that is as good.
+        // The holder may already have exited, so errors are ignored.
         let _ended = self.holder.kill();
         let _status = self.holder.wait();
     }

@@ -1,4 +1,4 @@
-//! Strikes: somebody is killed at some moment, and started again at another.
+//! Kills nodes at a random time and restarts them after a random delay.
 
 use std::time::{Duration, Instant};
 
@@ -7,23 +7,23 @@ use crate::invariants::back;
 use crate::local::{Cluster, NODES};
 use crate::pulse::Pulse;
 
-/// How late a kill may be, from when it is let loose, in milliseconds.
+/// Upper bound of the random delay before a kill.
 const LATE_MS: u64 = 700;
-/// How long the killed may stay down, in milliseconds.
+/// Upper bound of the random downtime.
 const DOWN_MS: u64 = 1_500;
 
-/// What a strike was like.
+/// Result of one kill and restart.
 #[derive(Clone, Debug)]
 pub struct Strike {
     pub victims: Vec<u64>,
-    /// Whether one of them led the shard that it was aimed at.
+    /// Whether a victim led the targeted shard.
     pub is_at_leader: bool,
-    /// How long service was away after it could be back.
+    /// Time to recover, measured from when a quorum of nodes was running.
     pub outage: Duration,
 }
 
 impl Strike {
-    /// Kills somebody at some moment, and starts them again at another. Aims at the shard of `product`.
+    /// Kills and restarts random nodes, biased toward the leader of the shard of `product`.
     pub async fn make(
         cluster: &mut Cluster,
         pulse: &mut Pulse,
@@ -35,7 +35,7 @@ impl Strike {
         Strike::fall(cluster, pulse, chance, leader, victims).await
     }
 
-    /// The same, and it is the leader of the shard of `product`.
+    /// Kills and restarts the leader of the shard of `product`.
     pub async fn at_leader(
         cluster: &mut Cluster,
         pulse: &mut Pulse,
@@ -46,9 +46,9 @@ impl Strike {
         Strike::fall(cluster, pulse, chance, leader, vec![leader]).await
     }
 
-    /// Lets time go by until the strike is due. Gives the leader then.
+    /// Waits for a random delay, then returns the current leader.
     async fn aim(cluster: &Cluster, chance: &mut Chance, product: &str) -> u64 {
-        // Not to wait for anything: this is when the fault is due.
+        // This sleep randomizes the time of the fault. It does not wait for a condition.
         tokio::time::sleep(Duration::from_millis(chance.below(LATE_MS))).await;
         cluster.leader_of(product).await
     }
@@ -70,7 +70,7 @@ impl Strike {
             healed = Instant::now();
         }
         let outage = back::look(pulse, healed).await;
-        // At times, the next kill comes before the victims have found their feet.
+        // One time in three, let the next kill happen before the victims are ready.
         if chance.below(3) > 0 {
             cluster.ready().await;
         }
@@ -78,7 +78,7 @@ impl Strike {
     }
 }
 
-/// Who is killed: mostly the leader, a follower, two, or all.
+/// Picks the victims: the leader (40%), any one node (30%), two nodes (20%) or all (10%).
 fn victims(cluster: &Cluster, chance: &mut Chance, leader: u64) -> Vec<u64> {
     match chance.below(10) {
         0..4 => vec![leader],

@@ -1,4 +1,4 @@
-//! The till: buyers who pay with cards at the payment provider, and what they are told.
+//! Simulated customers that pay by card through the payment provider.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -17,54 +17,54 @@ use crate::order::moment;
 use crate::story::Story;
 use crate::visit;
 
-/// How long a payment may take, faults and elections included.
+/// Default time allowed for a payment, including faults and elections.
 const PAID_WITHIN: Duration = Duration::from_secs(90);
-/// How often a buyer looks whether the payment is through.
+/// Interval at which a customer polls the payment status.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// Where a bank sends the buyer back to; nobody goes there.
+/// Return URL for 3-D Secure redirects. It is never requested.
 const BACK: &str = "http://127.0.0.1:9/back";
 
-/// A card, and what its holder answers if the bank asks who they are.
+/// A test card and its holder's response to a 3-D Secure challenge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Card {
     pub method: &'static str,
-    /// `None`: nothing, they are gone.
+    /// Challenge outcome to submit, or `None` to abandon the payment.
     pub answer: Option<&'static str>,
-    /// Whether they let the hold's end go by first.
+    /// Whether the holder responds only after the hold's expiry time.
     pub dawdles: bool,
 }
 
 impl Card {
-    /// It pays.
+    /// Succeeds.
     pub const GOOD: Card = Card::of("pm_card_visa", None);
-    /// It has not enough on it.
+    /// Is declined for insufficient funds.
     pub const EMPTY: Card = Card::of("pm_card_visa_chargeDeclinedInsufficientFunds", None);
-    /// The bank asks who is there, and is told.
+    /// Requires authentication, which succeeds.
     pub const APPROVED: Card = Card::of("pm_card_authenticationRequired", Some("succeed"));
-    /// The bank asks who is there, and it is somebody else.
+    /// Requires authentication, which fails.
     pub const STOLEN: Card = Card::of("pm_card_authenticationRequired", Some("fail"));
-    /// The bank asks who is there, and nobody answers.
+    /// Requires authentication, which the holder abandons.
     pub const ABANDONED: Card = Card::of("pm_card_authenticationRequired", None);
-    /// The bank asks who is there, is told, and declines.
+    /// Passes authentication and is then declined.
     pub const APPROVED_AND_EMPTY: Card =
         Card::of("pm_card_threeDSecureRequiredChargeDeclined", Some("succeed"));
 
-    /// It pays; refunds to it seem to succeed, and fail five seconds later.
+    /// Succeeds. Its refunds report success and fail five seconds later.
     pub const FAILS_LATER: Card = Card::of("pm_card_refundFail", None);
-    /// It pays; refunds to it take five seconds.
+    /// Succeeds. Its refunds stay pending for five seconds.
     pub const TAKES_TIME: Card = Card::of("pm_card_pendingRefund", None);
 
-    /// Another card.
+    /// Creates a card from a payment method id and a challenge outcome.
     pub const fn of(method: &'static str, answer: Option<&'static str>) -> Card {
         Card { method, answer, dawdles: false }
     }
 
-    /// The same, of somebody who proves themselves if the bank asks though this card's never does.
+    /// Makes the holder pass a challenge, even if the card does not normally require one.
     pub const fn approved(self) -> Card {
         Card { answer: Some("succeed"), ..self }
     }
 
-    /// The same, of somebody who answers the bank when the hold would be over.
+    /// Makes the holder respond to the challenge only after the hold's expiry time.
     pub const fn dawdling(self) -> Card {
         Card { dawdles: true, ..self }
     }
@@ -74,24 +74,24 @@ impl Card {
     }
 }
 
-/// A buyer, and the cards that they try one after the other.
+/// A buyer and the cards that they try, in order.
 #[derive(Clone, Debug)]
 pub struct Customer {
     pub product: String,
     pub buyer: String,
-    /// Whether they reserve and pay in one call, or in two.
+    /// Whether the customer reserves and pays in one request instead of two.
     pub at_once: bool,
     pub cards: Vec<Card>,
 }
 
 impl Customer {
-    /// A buyer who reserves and then pays.
+    /// Creates a customer that reserves and pays in separate requests.
     pub fn new(product: &str, number: usize, cards: &[Card]) -> Customer {
         let (product, buyer) = (product.to_owned(), format!("customer-{number}"));
         Customer { product, buyer, at_once: false, cards: cards.to_vec() }
     }
 
-    /// The same, but in one call.
+    /// Makes the customer reserve and pay in one request.
     pub fn at_once(self) -> Customer {
         Customer { at_once: true, ..self }
     }
@@ -100,7 +100,7 @@ impl Customer {
         format!("attempt-{}", self.buyer)
     }
 
-    /// The attempt, to be sent as often as it takes.
+    /// Builds the customer's reservation or purchase request.
     pub fn attempt(&self) -> Errand {
         let (route, mut body) = match self.cards.first().filter(|_| self.at_once) {
             Some(card) => ("purchases", card.form()),
@@ -118,18 +118,18 @@ impl Customer {
     }
 }
 
-/// What a payment came to.
+/// Result of paying with one card.
 enum Payment {
     Through(String),
     Declined,
-    /// The hold's time was up.
+    /// The hold expired.
     Expired,
-    /// The bank waits for the buyer, and nobody comes.
+    /// The customer abandoned the 3-D Secure challenge.
     Open,
     Unknown,
 }
 
-/// The till. Clones are the same one.
+/// Runs customers through reservation and payment. Clones share counters.
 #[derive(Clone, Debug)]
 pub struct Till {
     api: Api,
@@ -142,7 +142,7 @@ pub struct Till {
 }
 
 impl Till {
-    /// The till of a cluster.
+    /// Creates a checkout for `cluster`.
     pub fn open(cluster: &Cluster) -> Till {
         let browser = reqwest::Client::builder().no_proxy().redirect(Policy::none()).build();
         Till {
@@ -150,28 +150,28 @@ impl Till {
             story: cluster.story.clone(),
             seed: cluster.seed,
             patience: PAID_WITHIN,
-            browser: browser.expect("a client"),
+            browser: browser.expect("HTTP client builds"),
             under_way: Arc::default(),
             paid: Arc::default(),
         }
     }
 
-    /// The same, where a payment may take so long.
+    /// Sets the time allowed for each payment.
     pub fn patient(self, patience: Duration) -> Till {
         Till { patience, ..self }
     }
 
-    /// How many have paid.
+    /// Returns the number of successful payments.
     pub fn paid(&self) -> u64 {
         self.paid.load(Relaxed)
     }
 
-    /// How many have begun to pay and do not know yet what came of it.
+    /// Returns the number of payments whose result is still being polled.
     pub fn under_way(&self) -> u64 {
         self.under_way.load(Relaxed)
     }
 
-    /// Serves customers, so many at once, until each is served or has gone.
+    /// Runs all customers, `concurrency` at a time, until each has finished or abandoned its payment.
     pub async fn serve_all(self, customers: Vec<Customer>, at_once: usize) -> Vec<Deal> {
         use futures_util::StreamExt;
         let served = customers.into_iter().enumerate().map(|(number, customer)| {
@@ -181,7 +181,7 @@ impl Till {
         futures_util::stream::iter(served).buffer_unordered(at_once).collect().await
     }
 
-    /// Serves a customer; `number` is what their dice are thrown by.
+    /// Runs one customer. `number` selects the customer's random stream.
     pub async fn serve(&self, customer: &Customer, number: u64) -> Deal {
         let mut chance = Chance::new(self.seed, number);
         let sent = self.api.settle(chance.pick(&self.api.door.members()), &customer.attempt()).await;
@@ -202,7 +202,7 @@ impl Till {
         deal
     }
 
-    /// Tries one card after the other.
+    /// Tries the customer's cards in order until one is not declined.
     async fn pay(&self, customer: &Customer, reservation: &str, chance: &mut Chance) -> Fate {
         for (number, &card) in customer.cards.iter().enumerate() {
             if number > 0 || !customer.at_once {
@@ -234,7 +234,7 @@ impl Till {
         Fate::Kept
     }
 
-    /// Waits for a payment, and answers the bank.
+    /// Polls a payment until it has a result, responding to a 3-D Secure challenge if there is one.
     async fn payment(
         &self,
         customer: &Customer,
@@ -272,7 +272,7 @@ impl Till {
         Payment::Unknown
     }
 
-    /// Tells the bank who is there.
+    /// Submits the outcome of a 3-D Secure challenge. Returns whether it was accepted.
     async fn answer(&self, url: &str, outcome: &str) -> bool {
         let form = format!("outcome={outcome}");
         let request = self.browser.post(url).header("Content-Type", "application/x-www-form-urlencoded");
@@ -281,7 +281,7 @@ impl Till {
     }
 }
 
-/// Whether the time of a reservation's hold is up.
+/// Returns whether a reservation's `expires_at` has passed.
 fn is_over(reservation: &Value) -> bool {
     moment(reservation, "expires_at").is_some_and(|end| SystemTime::now() > end)
 }

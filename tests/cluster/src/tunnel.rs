@@ -1,4 +1,4 @@
-//! A tunnel to a node that speaks HTTPS, for clients that speak plain HTTP: all of this test's.
+//! Proxy that lets the harness's plain HTTP clients reach an HTTPS node.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsConnector;
 
-/// A tunnel. It ends when it is dropped.
+/// A plain-to-TLS proxy, stopped on drop.
 #[derive(Debug)]
 pub(super) struct Tunnel {
     pub(super) address: SocketAddr,
@@ -22,11 +22,11 @@ pub(super) struct Tunnel {
 }
 
 impl Tunnel {
-    /// Digs a tunnel to `node`, which is believed by the certificates that are in the file `ca` whenever somebody comes.
+    /// Starts a proxy to `node`. The trusted certificates are read from `ca` for each connection.
     pub(super) fn dig(node: SocketAddr, ca: PathBuf) -> Tunnel {
-        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
-        let address = listener.local_addr().expect("it is bound");
-        listener.set_nonblocking(true).expect("a socket that can wait");
+        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
+        let address = listener.local_addr().expect("listener is bound");
+        listener.set_nonblocking(true).expect("socket supports non-blocking mode");
         let listener = TcpListener::from_std(listener).expect("a runtime");
         Tunnel { address, carrying: tokio::spawn(run(listener, node, ca)) }
     }
@@ -41,10 +41,10 @@ impl Drop for Tunnel {
 async fn run(listener: TcpListener, node: SocketAddr, ca: PathBuf) {
     let mut carried = JoinSet::new();
     loop {
-        let (near, _) = listener.accept().await.expect("a listener takes connections");
+        let (near, _) = listener.accept().await.expect("accept succeeds");
         while carried.try_join_next().is_some() {}
         let ca = ca.clone();
-        // A connection that cannot be made, or breaks, is closed on this side as well.
+        // If the upstream connection fails, the client connection is closed too.
         carried.spawn(async move { carry(near, node, &ca).await.ok() });
     }
 }
@@ -58,23 +58,24 @@ async fn carry(mut near: TcpStream, node: SocketAddr, ca: &Path) -> io::Result<(
     copy_bidirectional(&mut near, &mut far).await.map(drop)
 }
 
-/// What connects to whom the certificates in `ca` vouch for, offers these protocols, and shows what the files of `own` have.
+/// Returns a TLS connector that trusts the certificates in `ca` and offers the ALPN `protocols`. `identity`
+/// is an optional client certificate and key.
 pub fn connector(ca: &Path, own: Option<[&Path; 2]>, protocols: &[&[u8]]) -> TlsConnector {
     let certificates = |path: &Path| {
-        let read = CertificateDer::pem_file_iter(path).expect("it is there");
+        let read = CertificateDer::pem_file_iter(path).expect("file exists");
         read.map(|certificate| certificate.expect("a certificate")).collect::<Vec<_>>()
     };
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates(ca));
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
-        .expect("ring has them")
+        .expect("ring supports the default versions")
         .with_root_certificates(roots);
     let mut config = match own {
         None => config.with_no_client_auth(),
         Some([certificate, key]) => {
             let key = PemObject::from_pem_file(key).expect("a key");
-            config.with_client_auth_cert(certificates(certificate), key).expect("they fit")
+            config.with_client_auth_cert(certificates(certificate), key).expect("key matches the certificate")
         }
     };
     config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();

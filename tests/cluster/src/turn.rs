@@ -1,27 +1,31 @@
-//! Two clusters at a time: one alone leaves most of a machine of two cores idle, for it waits for elections, and three would
-//! miss their elections for each other's load.
+//! Limits the machine to two concurrent clusters.
+//!
+//! One cluster leaves two cores mostly idle while it waits for elections. Three would load the machine enough
+//! to miss election timeouts.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::time::Duration;
 
 use crate::built;
 
-/// How many clusters there may be at once.
+/// Maximum number of concurrent clusters.
 const PLACES: u16 = 2;
-/// How long to wait before looking again for a free place.
+/// Interval between polls for a free slot.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// A turn, over when dropped. Held by file lock, so that it counts between the threads of a test binary and between
-/// binaries alike, and ends with the process that took it.
+/// Permission to run a cluster, released on drop.
+///
+/// Slots are file locks, so they work across threads and test binaries and are released when the process
+/// exits.
 #[derive(Debug)]
 pub(crate) struct Turn {
-    /// The lowest place that is taken: who has it has a range of ports to himself.
+    /// Lowest slot held. Each slot has its own port range.
     pub(crate) place: u16,
     _locks: Vec<File>,
 }
 
 impl Turn {
-    /// Waits for a turn beside another cluster.
+    /// Blocks until a slot is free, and takes it.
     pub(crate) fn take() -> Turn {
         let mut places: Vec<File> = (0..PLACES).map(open).collect();
         loop {
@@ -29,18 +33,19 @@ impl Turn {
                 match places[usize::from(place)].try_lock() {
                     Ok(()) => return Turn { place, _locks: vec![places.remove(usize::from(place))] },
                     Err(TryLockError::WouldBlock) => {}
-                    Err(TryLockError::Error(error)) => panic!("a file can be locked: {error}"),
+                    Err(TryLockError::Error(error)) => panic!("cannot lock slot file: {error}"),
                 }
             }
             std::thread::sleep(LOOK_EVERY);
         }
     }
 
-    /// Waits until there is no other cluster, for a test that needs the whole machine.
+    /// Blocks until it holds all slots, for a test that needs the whole machine.
     pub(crate) fn take_alone() -> Turn {
-        // All take them in this order, and whoever has one waits for none: nobody waits in a circle.
+        // No deadlock is possible: exclusive callers lock in the same order, and the holder of a single slot
+        // never waits for another.
         let places: Vec<File> = (0..PLACES).map(open).collect();
-        places.iter().for_each(|place| place.lock().expect("a file can be locked"));
+        places.iter().for_each(|place| place.lock().expect("slot file can be locked"));
         Turn { place: 0, _locks: places }
     }
 }
@@ -48,5 +53,5 @@ impl Turn {
 fn open(place: u16) -> File {
     let path = built::scratch().join(format!("cluster-{place}.lock"));
     let file = OpenOptions::new().write(true).create(true).truncate(false).open(path);
-    file.expect("the build's directory for tests can be written")
+    file.expect("scratch directory is writable")
 }

@@ -1,4 +1,4 @@
-//! A visit: a buyer attempts to get a unit, and does with the hold what their fate has for them.
+//! One buyer's flow: reserve a unit, then randomly cancel, pay for or keep the hold.
 
 use crate::api::{self, Api, Placing};
 use crate::chance::Chance;
@@ -6,7 +6,7 @@ use crate::crowd::Manners;
 use crate::deal::{Deal, Fate, Outcome};
 use crate::door::{Answer, Sent};
 
-/// Makes a visit to its end.
+/// Runs one buyer's flow and returns its record.
 pub async fn make(api: &Api, placing: Placing, manners: Manners, chance: &mut Chance) -> Deal {
     let sent = api.settle(chance.pick(&api.door.members()), &placing.errand()).await;
     let outcome = outcome(&sent);
@@ -34,7 +34,7 @@ pub async fn make(api: &Api, placing: Placing, manners: Manners, chance: &mut Ch
     deal
 }
 
-/// What an attempt came to, by what came of sending it.
+/// Classifies the result of a reservation request.
 pub(crate) fn outcome(sent: &Sent) -> Outcome {
     match &sent.answer {
         Some(answer) if answer.is_done() => {
@@ -58,7 +58,7 @@ async fn cancel(api: &Api, reservation: &str, buyer: &str, chance: &mut Chance) 
     assert_eq!(
         (answer.status, answer.text("status")),
         (200, "cancelled"),
-        "a hold cannot be given back: {answer:?} after {:?}",
+        "cannot cancel hold: {answer:?} after {:?}",
         sent.heard
     );
     Fate::Cancelled
@@ -70,7 +70,7 @@ async fn pay(api: &Api, reservation: &str, buyer: &str, chance: &mut Chance) -> 
     assert_eq!(
         (answer.status, answer.text("status")),
         (200, "paid"),
-        "a hold cannot be paid: {answer:?} after {:?}",
+        "cannot pay for hold: {answer:?} after {:?}",
         sent.heard
     );
     Fate::Paid { order: answer.text("order_id").to_owned() }

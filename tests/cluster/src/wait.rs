@@ -1,17 +1,20 @@
-//! Waiting for conditions, each with a deadline. Nothing else in these tests sleeps to wait for something, but for clients
-//! that pause before they ask again, as clients do.
+//! Polling with a deadline. Tests wait for conditions only through these functions; other sleeps are client
+//! retry delays or fault timing.
 
 use std::time::{Duration, Instant};
 
-/// How long to wait before looking again.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-/// Lets time pass, where what comes about in it is measured.
+/// Sleeps for `time`. Use this only when the elapsed time is part of the scenario.
 pub async fn pass(time: Duration) {
     tokio::time::sleep(time).await;
 }
 
-/// Waits until `look` gives something; panics with what was awaited when that takes longer than `within`.
+/// Polls until `poll` returns a value.
+///
+/// # Panics
+///
+/// Panics with `description` after `timeout`.
 #[track_caller]
 pub fn until_some<T, F: Future<Output = Option<T>>>(
     what: &str,
@@ -26,13 +29,17 @@ pub fn until_some<T, F: Future<Output = Option<T>>>(
             if let Some(found) = look().await {
                 return found;
             }
-            assert!(start.elapsed() < within, "{caller}: waited {within:?} in vain: {what}");
+            assert!(start.elapsed() < within, "{caller}: timed out after {within:?} waiting until {what}");
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }
 }
 
-/// Waits until `look` finds nothing any more; panics with what it finds when that takes longer than `within`.
+/// Polls until `poll` returns an empty list.
+///
+/// # Panics
+///
+/// Panics with `description` and the remaining items after `timeout`.
 #[track_caller]
 pub fn until_none<F: Future<Output = Vec<String>>>(
     what: &str,
@@ -48,13 +55,20 @@ pub fn until_none<F: Future<Output = Vec<String>>>(
             if left.is_empty() {
                 return;
             }
-            assert!(start.elapsed() < within, "{caller}: waited {within:?} in vain: {what}: {left:#?}");
+            assert!(
+                start.elapsed() < within,
+                "{caller}: timed out after {within:?} waiting until {what}: {left:#?}"
+            );
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }
 }
 
-/// Waits until `look` gives true; panics with what was awaited when that takes longer than `within`.
+/// Polls until `poll` returns true.
+///
+/// # Panics
+///
+/// Panics with `description` after `timeout`.
 #[track_caller]
 pub fn until<F: Future<Output = bool>>(
     what: &str,

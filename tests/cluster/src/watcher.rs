@@ -1,4 +1,4 @@
-//! A watcher: looks at the stock of what is on sale, at every node, for as long as the sale goes.
+//! Background task that samples the current product's stock on every node.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -12,10 +12,10 @@ use crate::invariants::conserved::Sample;
 use crate::local::Cluster;
 use crate::shelf::Shelf;
 
-/// How often every node is looked at.
+/// Delay between rounds of samples.
 const LOOK_EVERY: Duration = Duration::from_millis(25);
 
-/// A watcher at work.
+/// A running stock sampler.
 #[derive(Debug)]
 pub struct Watcher {
     closing: Arc<AtomicBool>,
@@ -23,22 +23,22 @@ pub struct Watcher {
 }
 
 impl Watcher {
-    /// Begins to look at what the crowd buys.
+    /// Starts sampling the products that `load` buys.
     pub fn begin(cluster: &Cluster, crowd: &Crowd) -> Watcher {
         Watcher::watch(cluster, crowd.shelf())
     }
 
-    /// Begins to look at what is on a shelf.
+    /// Starts sampling the current product of `rotation`.
     pub fn watch(cluster: &Cluster, shelf: Shelf) -> Watcher {
         let closing = Arc::new(AtomicBool::new(false));
         let looking = look(cluster.api.clone(), shelf, Arc::clone(&closing));
         Watcher { closing, looking: tokio::spawn(looking) }
     }
 
-    /// Stops looking. Gives what was seen.
+    /// Stops sampling and returns the samples.
     pub async fn end(self) -> Vec<Sample> {
         self.closing.store(true, Relaxed);
-        self.looking.await.expect("looking on cannot fail")
+        self.looking.await.expect("sampler task does not panic")
     }
 }
 

@@ -1,5 +1,5 @@
-//! The wires between nodes: a proxy for each node and each other that it dials, so that what one hears of another can be
-//! cut, held, delayed and lost, each way by itself.
+//! Network fault injection. Each ordered pair of nodes has its own TCP proxy, so each link can be
+//! disconnected, blocked, delayed or made lossy independently.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -17,38 +17,40 @@ use crate::chance::Chance;
 use crate::local::NODES;
 use crate::settings::Ports;
 
-/// How many bytes are carried at a time.
+/// Maximum size of a forwarded chunk.
 const PIECE_BYTES: usize = 16 << 10;
-/// How many pieces are under way on a wire in one direction; whoever sends more waits, as with a full buffer.
+/// Chunks buffered per connection and direction. A full buffer applies backpressure to the sender.
 const PIECES: usize = 256;
-/// How long a piece that was lost takes longer than the others: TCP sends it again, and nothing overtakes it.
+/// Minimum extra delay of a lost chunk, to which jitter is added. This models TCP retransmission, so later
+/// chunks wait too.
 const RESENT_AFTER_MS: u64 = 40;
 const RESENT_WITHIN_MS: u64 = 160;
 
-/// What a wire is like.
+/// Simulated condition of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Weather {
-    /// All passes, at once.
+    /// Data is forwarded immediately.
     #[default]
     Fair,
-    /// Connections are closed, and none comes about.
+    /// Existing and new connections are closed.
     Cut,
-    /// Nothing passes either way, and nobody is told. What was sent arrives when it clears up.
+    /// Connections stay open but no data flows. Buffered data is delivered when the link heals.
     Silent,
-    /// What the dialling node sends passes, and no answer does.
+    /// Data from the connecting node is forwarded, but responses are blocked.
     Deaf,
-    /// All passes, so much later.
+    /// Data is forwarded after a fixed delay.
     Slow(Duration),
-    /// Of a hundred pieces so many are lost, and sent again by and by; of a thousand so many take the connection with them.
+    /// Each chunk is retransmitted late with probability `lost_percent` / 100, or closes the connection with
+    /// probability `reset_permille` / 1000.
     Rough { lost_percent: u64, reset_permille: u64 },
 }
 
-/// Which way a piece goes on a wire.
+/// Direction of data within a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
-    /// From the node that dialled.
+    /// From the connecting node.
     There,
-    /// To it.
+    /// To the connecting node.
     Back,
 }
 
@@ -62,21 +64,21 @@ impl Weather {
     }
 }
 
-/// All wires of a cluster.
+/// The proxies of all links in a cluster.
 #[derive(Debug)]
 pub(crate) struct Wires {
     wires: Vec<Wire>,
     harm: Arc<Harm>,
 }
 
-/// What was done to what passed.
+/// Counts of the faults injected by lossy links.
 #[derive(Debug, Default)]
 struct Harm {
     late: AtomicU64,
     broken: AtomicU64,
 }
 
-/// The wire by which `from` dials `to`.
+/// The proxy through which `from` connects to `to`.
 #[derive(Debug)]
 struct Wire {
     from: u64,
@@ -87,13 +89,13 @@ struct Wire {
 }
 
 impl Wires {
-    /// Wires between all nodes, in fair weather.
+    /// Starts a healthy proxy for each ordered pair of nodes.
     pub(crate) async fn string(ports: Ports, seed: u64) -> Wires {
         let (mut wires, harm) = (Vec::new(), Arc::<Harm>::default());
         for from in NODES {
             for to in NODES.into_iter().filter(|&to| to != from) {
-                let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a port");
-                let address = listener.local_addr().expect("it is bound");
+                let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
+                let address = listener.local_addr().expect("listener is bound");
                 let weather = watch::Sender::new(Weather::Fair);
                 let chance = Chance::new(seed, 100 * from + to);
                 let wind = Wind { weather: weather.subscribe(), chance, harm: Arc::clone(&harm) };
@@ -104,21 +106,21 @@ impl Wires {
         Wires { wires, harm }
     }
 
-    /// What `node` must be told so that it dials the others by its wires.
+    /// Returns the environment variables that make `node` connect to its peers through the proxies.
     pub(crate) fn environment(&self, node: u64) -> Vec<(String, String)> {
         let own = self.wires.iter().filter(|wire| wire.from == node);
         own.map(|wire| (format!("FLASHSALE__NODE__{}__PEER__ADVERTISE", wire.to), wire.address.to_string()))
             .collect()
     }
 
-    /// How many pieces came late, and how many connections broke with one.
+    /// Returns the numbers of chunks delayed by simulated loss and of connections reset.
     pub(crate) fn harm(&self) -> (u64, u64) {
         (self.harm.late.load(Relaxed), self.harm.broken.load(Relaxed))
     }
 
-    /// Sets the weather on the wire by which `from` dials `to`.
+    /// Sets the state of the link from `from` to `to`.
     pub(crate) fn set(&self, from: u64, to: u64, weather: Weather) {
-        let wire = self.wires.iter().find(|wire| (wire.from, wire.to) == (from, to)).expect("two nodes");
+        let wire = self.wires.iter().find(|wire| (wire.from, wire.to) == (from, to)).expect("link exists");
         wire.weather.send_replace(weather);
     }
 }
@@ -129,7 +131,7 @@ impl Drop for Wires {
     }
 }
 
-/// The weather as it is felt, and what it does.
+/// Applies a link's state to its traffic.
 #[derive(Clone, Debug)]
 struct Wind {
     weather: watch::Receiver<Weather>,
@@ -138,23 +140,25 @@ struct Wind {
 }
 
 impl Wind {
-    /// The same with chances of its own.
+    /// Returns a copy with its own random stream.
     fn apart(&mut self) -> Wind {
         let chance = Chance::new(self.chance.below(u64::MAX), 0);
         Wind { chance, ..self.clone() }
     }
 
     async fn is_cut(&mut self) {
-        // The wires are gone at the end of a test: that is as good.
+        // An error means that the network was dropped at the end of the test, which also counts as
+        // disconnected.
         drop(self.weather.wait_for(|weather| *weather == Weather::Cut).await);
     }
 
-    /// Waits until something passes this way, or nothing ever will.
+    /// Waits until data may flow in `direction` or the link is disconnected. Returns false if the network was
+    /// dropped.
     async fn lets_pass(&mut self, way: Way) -> bool {
         self.weather.wait_for(|weather| weather.passes(way) || *weather == Weather::Cut).await.is_ok()
     }
 
-    /// When a piece arrives; nothing if the connection breaks with it.
+    /// Returns when the next chunk should be delivered, or `None` to reset the connection.
     fn due(&mut self) -> Option<Instant> {
         let (now, weather) = (Instant::now(), *self.weather.borrow());
         match weather {
@@ -172,7 +176,7 @@ impl Wind {
     }
 }
 
-/// Takes connections, each of which ends with this.
+/// Accepts connections. Aborting this task also aborts them.
 async fn run(listener: TcpListener, to: SocketAddr, mut wind: Wind) {
     let mut connections = JoinSet::new();
     loop {
@@ -200,7 +204,7 @@ async fn connect(near: TcpStream, to: SocketAddr, mut wind: Wind) {
     }
 }
 
-/// Carries what comes until the connection ends.
+/// Forwards one direction of a connection until it closes.
 async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, way: Way, mut wind: Wind) {
     let (sender, mut pieces) = mpsc::channel::<(Instant, Vec<u8>)>(PIECES);
     let mut passing = wind.clone();

@@ -1,5 +1,5 @@
-//! I3 and I7 by count: once every attempt has its definite answer, the units held and sold are those that were
-//! acknowledged, no more (a late twin, a unit granted twice) and no fewer (a hold that is gone).
+//! I3 and I7 by count: once every attempt has a definite response, the held and sold units equal the
+//! acknowledged ones. More would mean a delayed duplicate or a double grant, and fewer a lost hold.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,8 +17,8 @@ pub struct Units {
     pub sold: u64,
 }
 
-/// What is wrong with `books`, the stock of every product at the end, if `deals` are all that ever were about them, of
-/// one unit each.
+/// Compares each product's final `stock` with `records`, which must cover all of its attempts, of one unit
+/// each.
 pub fn violations(deals: &[Deal], books: &BTreeMap<String, Units>) -> Vec<String> {
     let mut wrong = Vec::new();
     for (product, units) in books {
@@ -32,15 +32,16 @@ pub fn violations(deals: &[Deal], books: &BTreeMap<String, Units>) -> Vec<String
             (least.held..=most.held).contains(&units.held) && (least.sold..=most.sold).contains(&units.sold);
         if !within {
             wrong.push(format!(
-                "I3/I7: {product}: acknowledged were {least:?} to {most:?}, the books say {units:?}"
+                "I3/I7: {product}: acknowledged between {least:?} and {most:?}, but the cluster has \
+                 {units:?}"
             ));
         }
     }
     wrong
 }
 
-/// Who has the units that nobody was told of: those reservations of `product` that no deal knows, as `node` lists them, each
-/// with what its buyer heard.
+/// Describes the reservations of `product` on `node` that match no record, each with its buyer's record.
+/// Reads only the first 100 reservations.
 pub async fn strangers(api: &Api, node: u64, product: &str, deals: &[Deal]) -> Vec<String> {
     let path = format!("/v1/products/{product}/reservations?limit=100");
     let listed = api.door.send(node, &Errand::new(Method::GET, path).token(ADMIN)).await;
@@ -51,12 +52,12 @@ pub async fn strangers(api: &Api, node: u64, product: &str, deals: &[Deal]) -> V
     unknown
         .map(|listed| {
             let deal = deals.iter().find(|deal| listed["buyer_id"] == *deal.buyer);
-            format!("nobody was told of {listed}; its buyer heard {deal:?}")
+            format!("unacknowledged reservation {listed}; its buyer's record: {deal:?}")
         })
         .collect()
 }
 
-/// What a deal counts for at least and at most.
+/// Returns the minimum and maximum units that a record can account for.
 fn counts(deal: &Deal) -> (Units, Units) {
     let units = |held, sold| Units { held, sold };
     match (deal.reservation().is_some(), &deal.fate) {
@@ -84,9 +85,9 @@ mod tests {
         ];
         let books = |held, sold| BTreeMap::from([("shoe".to_owned(), Units { held, sold })]);
         assert!(violations(&deals, &books(1, 1)).is_empty());
-        assert_eq!(violations(&deals, &books(2, 1)).len(), 1, "a late twin");
-        assert_eq!(violations(&deals, &books(0, 1)).len(), 1, "a hold is gone");
-        assert_eq!(violations(&deals, &books(1, 0)).len(), 1, "a sale is gone");
+        assert_eq!(violations(&deals, &books(2, 1)).len(), 1, "delayed duplicate");
+        assert_eq!(violations(&deals, &books(0, 1)).len(), 1, "lost hold");
+        assert_eq!(violations(&deals, &books(1, 0)).len(), 1, "lost sale");
         let unknown = told("d", Outcome::Unknown, Fate::Kept);
         assert!(violations(&[unknown], &books(1, 0)).is_empty());
     }

@@ -1,21 +1,21 @@
-//! I8: replicas have equal state hashes at equal log index.
+//! I8: replicas have the same state hash at the same log index.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// What is wrong with an audit that must compare `replicas` replicas of each of `shards` shards.
+/// Checks that the audit compared `replicas` replicas of each of `shards` shards and that their hashes match.
 pub fn violations(audit: &Value, shards: usize, replicas: usize) -> Vec<String> {
     let compared = audit["shards"].as_array().cloned().unwrap_or_default();
     let mut wrong = Vec::new();
     if compared.len() != shards {
-        wrong.push(format!("I8: of {shards} shards, {} were compared", compared.len()));
+        wrong.push(format!("I8: expected {shards} shards, but {} were compared", compared.len()));
     }
     for shard in &compared {
         let hashes: Vec<&Value> = shard["hashes"].as_array().into_iter().flatten().collect();
         let different: BTreeSet<&str> = hashes.iter().filter_map(|hash| hash["hash"].as_str()).collect();
         if shard["index"].is_null() || hashes.len() < replicas {
-            wrong.push(format!("I8: not all of {replicas} replicas were compared: {shard}"));
+            wrong.push(format!("I8: fewer than {replicas} replicas were compared: {shard}"));
         } else if different.len() != 1 {
             wrong.push(format!("I8: replicas differ: {shard}"));
         }

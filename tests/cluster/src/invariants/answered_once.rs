@@ -1,5 +1,5 @@
-//! I7: one key, one answer. What was granted under a key is granted for good, and after a refusal no earlier send of the
-//! key is granted any more.
+//! I7: an idempotency key has one result. A grant is always replayed, and a delayed duplicate is never
+//! granted after a refusal.
 
 use std::collections::HashMap;
 
@@ -9,19 +9,20 @@ use crate::door::Answer;
 
 use futures_util::StreamExt;
 
-/// How many are asked again at once.
+/// Number of concurrent resends.
 const SENDS: usize = 8;
-/// How many of the grants are asked for again: all would double a long test.
+/// Maximum number of grants to resend. Resending all would double the duration of a long test.
 const GRANTS_MAX: usize = 200;
 
-/// An attempt that was sent once more when all was over, and its answer.
+/// An attempt that was resent after the run, and its response.
 #[derive(Clone, Debug)]
 pub struct Again {
     pub deal: Deal,
     pub answer: Option<Answer>,
 }
 
-/// Sends again, under the same key: every refused attempt of which an earlier send is unknown, and some of the granted.
+/// Resends attempts with their original keys: every refused attempt that had an ambiguous send, and up to
+/// `GRANTS_MAX` granted ones.
 pub async fn ask_again(api: &Api, deals: &[Deal]) -> Vec<Again> {
     let suspects = deals.iter().filter(|deal| deal.unsure && matches!(deal.outcome, Outcome::Refused(_)));
     let granted = deals.iter().rev().filter(|deal| deal.reservation().is_some());
@@ -36,22 +37,26 @@ pub async fn ask_again(api: &Api, deals: &[Deal]) -> Vec<Again> {
     futures_util::stream::iter(sends.collect::<Vec<_>>()).buffer_unordered(SENDS).collect().await
 }
 
-/// What is wrong with answers that were given again. `Idempotent-Replayed` tells what had been granted before from what
-/// is granted now: a refused attempt that is sent again is a new try.
+/// Checks the responses to resent attempts.
+///
+/// Resending a refused attempt is a new attempt and may be granted. The `Idempotent-Replayed` header
+/// distinguishes that from an earlier grant.
 pub fn violations(agains: &[Again]) -> Vec<String> {
     let mut wrong = Vec::new();
     for Again { deal, answer } in agains {
         let Some(answer) = answer else {
-            wrong.push(format!("I7: no definite answer to {deal:?}"));
+            wrong.push(format!("I7: no definite response to {deal:?}"));
             continue;
         };
         let replayed = answer.replayed && answer.is_done();
         match &deal.outcome {
             Outcome::Granted { reservation, .. } if !replayed || answer.text("id") != reservation => {
-                wrong.push(format!("I7: granted as {deal:?}, but asked again: {answer:?}"));
+                wrong.push(format!("I7: granted as {deal:?}, but the resend returned {answer:?}"));
             }
             Outcome::Refused(_) if replayed => {
-                wrong.push(format!("I7: a late twin: refused as {deal:?}, but asked again: {answer:?}"));
+                wrong.push(format!(
+                    "I7: delayed duplicate: refused as {deal:?}, but the resend returned {answer:?}"
+                ));
             }
             _ => {}
         }
@@ -59,14 +64,14 @@ pub fn violations(agains: &[Again]) -> Vec<String> {
     wrong
 }
 
-/// Reservations that two attempts were granted.
+/// Reports reservations that were granted to more than one attempt.
 pub fn shared(deals: &[Deal]) -> Vec<String> {
     let mut owners: HashMap<&str, &Deal> = HashMap::new();
     let mut wrong = Vec::new();
     for deal in deals {
         let Some(reservation) = deal.reservation() else { continue };
         if let Some(other) = owners.insert(reservation, deal) {
-            wrong.push(format!("I7: two attempts, one reservation: {other:?} and {deal:?}"));
+            wrong.push(format!("I7: two attempts share a reservation: {other:?} and {deal:?}"));
         }
     }
     wrong
@@ -89,11 +94,11 @@ mod tests {
         let refused = || Outcome::Refused("sold_out".to_owned());
         assert_eq!(again(granted("r"), 201, "r", true), 0);
         assert_eq!(again(refused(), 409, "", false), 0);
-        assert_eq!(again(refused(), 201, "new", false), 0, "a new try");
+        assert_eq!(again(refused(), 201, "new", false), 0, "new attempt");
         assert_eq!(again(granted("r"), 201, "other", true), 1);
         assert_eq!(again(granted("r"), 201, "r", false), 1);
         assert_eq!(again(granted("r"), 409, "", false), 1);
-        assert_eq!(again(refused(), 201, "r", true), 1, "a late twin");
+        assert_eq!(again(refused(), 201, "r", true), 1, "delayed duplicate");
         let silent = Again { deal: told("b", refused(), Fate::Kept), answer: None };
         assert_eq!(violations(&[silent]).len(), 1);
     }

@@ -1,21 +1,22 @@
-//! I1 and I2 by the product's own books: the audit recounts every reservation and order on every replica.
+//! I1 and I2 according to the server's own audit, which recounts every reservation and order on every
+//! replica.
 
 use serde_json::Value;
 
-/// What is wrong with an audit that `node` gave.
+/// Checks an audit returned by `node`.
 pub fn violations(node: u64, audit: &Value) -> Vec<String> {
     let mut wrong: Vec<String> = audit["violations"]
         .as_array()
         .map(|found| found.iter().map(|what| format!("the audit of node {node}: {what}")).collect())
         .unwrap_or_default();
     if audit["ok"] != true && wrong.is_empty() {
-        wrong.push(format!("the audit of node {node} is neither clean nor says why: {audit}"));
+        wrong.push(format!("the audit of node {node} failed without listing violations: {audit}"));
     }
     for product in audit["products"].as_array().into_iter().flatten() {
         let number = |field: &str| product[field].as_u64().unwrap_or(u64::MAX >> 8);
         let (held, sold) = (number("counted_held"), number("counted_sold"));
         if number("available") + held + sold != number("total") {
-            wrong.push(format!("I2: recounted, not all units are accounted for: {product}"));
+            wrong.push(format!("I2: recounted units do not add up to the total: {product}"));
         }
     }
     wrong

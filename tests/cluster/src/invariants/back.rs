@@ -1,23 +1,23 @@
-//! I10: service is back within five seconds of healing, on every shard.
+//! I10: every shard is available within five seconds after a fault ends.
 
 use std::time::{Duration, Instant};
 
 use crate::pulse::Pulse;
 
-/// How long it may take.
+/// Maximum recovery time.
 pub const BACK_WITHIN: Duration = Duration::from_secs(5);
-/// How long it is waited for all the same, to tell slow from never.
+/// How long to keep probing, to distinguish slow recovery from none.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// Waits until every shard grants again, and tells how long after `healed` that was.
+/// Waits until every shard grants attempts again, and returns the time since `healed_at`.
 pub async fn look(pulse: &mut Pulse, healed: Instant) -> Duration {
     pulse.is_back(healed, WAIT_MAX).await
 }
 
-/// What is wrong with service that was back after `outages`.
+/// Reports the outages longer than [`RECOVERY_TIME_MAX`].
 pub fn violations(outages: &[Duration]) -> Vec<String> {
     let late = outages.iter().filter(|&&outage| outage > BACK_WITHIN);
-    late.map(|outage| format!("I10: service was back {outage:?} after healing")).collect()
+    late.map(|outage| format!("I10: recovery took {outage:?}")).collect()
 }
 
 #[cfg(test)]

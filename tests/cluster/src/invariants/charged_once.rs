@@ -1,11 +1,11 @@
-//! I4: nobody is charged twice. By the provider's own ledger, at most one charge of a reservation was captured and not
-//! given back, and there is no charge of nobody.
+//! I4: no buyer is charged twice. In the provider's ledger, each reservation has at most one captured charge
+//! that was not fully refunded, and every such charge has a reservation.
 
 use std::collections::BTreeMap;
 
 use crate::intent::Intent;
 
-/// What is wrong with a ledger.
+/// Reports duplicate charges and charges without a reservation.
 pub fn violations(ledger: &[Intent]) -> Vec<String> {
     let mut charged: BTreeMap<&str, Vec<&Intent>> = BTreeMap::new();
     for intent in ledger.iter().filter(|intent| intent.net() > 0) {
@@ -13,7 +13,9 @@ pub fn violations(ledger: &[Intent]) -> Vec<String> {
     }
     let wrong =
         charged.into_iter().filter(|(reservation, intents)| reservation.is_empty() || intents.len() > 1);
-    wrong.map(|(reservation, intents)| format!("I4: for {reservation:?} were charged {intents:?}")).collect()
+    wrong
+        .map(|(reservation, intents)| format!("I4: reservation {reservation:?} has charges {intents:?}"))
+        .collect()
 }
 
 #[cfg(test)]
@@ -29,9 +31,9 @@ mod tests {
         assert!(
             violations(&[paid(), noted("r", Canceled, 0, 0), noted("other", Succeeded, 10, 0)]).is_empty()
         );
-        assert!(violations(&[paid(), noted("r", Succeeded, 10, 10)]).is_empty(), "one was given back");
+        assert!(violations(&[paid(), noted("r", Succeeded, 10, 10)]).is_empty(), "one charge was refunded");
         assert_eq!(violations(&[paid(), paid()]).len(), 1);
-        assert_eq!(violations(&[paid(), noted("r", Succeeded, 10, 9)]).len(), 1, "not all of it");
+        assert_eq!(violations(&[paid(), noted("r", Succeeded, 10, 9)]).len(), 1, "partial refund");
         assert_eq!(violations(&[noted("", Succeeded, 10, 0)]).len(), 1);
     }
 }

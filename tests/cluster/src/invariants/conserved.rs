@@ -1,10 +1,10 @@
-//! I1 and I2: never more is held and sold than there is, and no unit is lost or found, at any moment that anybody sees.
+//! I1 and I2: in every observed sample, the product is not oversold and its units add up to the total.
 
 use std::collections::HashMap;
 
 use serde_json::Value;
 
-/// A product's stock, as a node showed it.
+/// A product's stock as reported by one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sample {
     pub node: u64,
@@ -17,7 +17,7 @@ pub struct Sample {
 }
 
 impl Sample {
-    /// Reads an answer; what is missing counts as more than there can be.
+    /// Parses a stock response. A missing field becomes an impossibly large value, so that the check fails.
     pub fn read(node: u64, product: &str, stock: &Value) -> Sample {
         let number = |field: &str| stock[field].as_u64().unwrap_or(u64::MAX >> 8);
         Sample {
@@ -36,7 +36,7 @@ impl Sample {
     }
 }
 
-/// What is wrong with `samples` of products that have `stock` units each.
+/// Checks `samples` of products that have `stock` units each.
 pub fn violations(samples: &[Sample], stock: u64) -> Vec<String> {
     let mut wrong = Vec::new();
     let mut by_version: HashMap<(&str, u64), &Sample> = HashMap::new();
@@ -45,11 +45,11 @@ pub fn violations(samples: &[Sample], stock: u64) -> Vec<String> {
             wrong.push(format!("I1: oversold: {sample:?}"));
         }
         if sample.available + sample.held + sample.sold != stock || sample.total != stock {
-            wrong.push(format!("I2: of {stock} units, not all are accounted for: {sample:?}"));
+            wrong.push(format!("I2: units do not add up to {stock}: {sample:?}"));
         }
         let first = by_version.entry((&sample.product, sample.version)).or_insert(sample);
         if first.units() != sample.units() {
-            wrong.push(format!("I8: one version, two stocks: {first:?} and {sample:?}"));
+            wrong.push(format!("I8: stock differs at the same version: {first:?} and {sample:?}"));
         }
     }
     wrong

@@ -1,10 +1,10 @@
-//! I6 of payments: no reservation stays `paying` whose buyer did what there was to do.
+//! I6 for payments: no reservation stays in `paying` unless its buyer abandoned the payment.
 
 use crate::deal::{Deal, Fate};
 
 use super::durable::Finds;
 
-/// What is still being paid of `finds`, though all is settled.
+/// Reports reservations that are still `paying` after all payments have settled.
 pub fn violations(deals: &[Deal], finds: &Finds) -> Vec<String> {
     let left: Vec<&str> =
         deals.iter().filter(|deal| deal.fate == Fate::Paying).filter_map(Deal::reservation).collect();
@@ -27,7 +27,10 @@ mod tests {
         let finds = |status: &str| Finds::from([(("r".to_owned(), 1), found(status))]);
         let deal = |fate: Fate| [told("b", granted("r"), fate)];
         assert!(violations(&deal(Fate::Unknown), &finds("held")).is_empty());
-        assert!(violations(&deal(Fate::Paying), &finds("paying")).is_empty(), "its buyer has gone");
+        assert!(
+            violations(&deal(Fate::Paying), &finds("paying")).is_empty(),
+            "the buyer abandoned the payment"
+        );
         assert_eq!(violations(&deal(Fate::Unknown), &finds("paying")).len(), 1);
     }
 }

@@ -1,4 +1,4 @@
-//! I3: what was acknowledged is there, at every node.
+//! I3: every acknowledged write is visible on every node.
 
 use crate::api::Api;
 use crate::deal::Deal;
@@ -9,26 +9,27 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 
-/// How long a node may take to answer a read, elections included.
+/// Time allowed for a read, including elections.
 const READ_WITHIN: Duration = Duration::from_secs(20);
-/// How many reservations are looked up at every node.
+/// Maximum number of reservations for which every node is queried.
 const EVERYWHERE_MAX: usize = 1_000;
-/// How many reads are under way at once.
+/// Number of concurrent reads.
 const READS: usize = 16;
 
-/// A reservation as a node gave it.
+/// Result of reading a reservation from one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
-    /// The HTTP status.
+    /// HTTP status code.
     pub answer: u16,
     pub status: String,
     pub order: String,
 }
 
-/// Reservation and node, and what the one was at the other.
+/// Read results by reservation id and node.
 pub type Finds = HashMap<(String, u64), Found>;
 
-/// Looks up every granted reservation: at every node, or, if there are very many, each at one.
+/// Reads every granted reservation from every node, or from one node each if there are more than
+/// `READ_EVERYWHERE_MAX`.
 pub async fn look(api: &Api, deals: &[Deal]) -> Finds {
     let granted: Vec<_> =
         deals.iter().filter_map(|deal| Some((deal.reservation()?.to_owned(), deal.buyer.clone()))).collect();
@@ -46,7 +47,7 @@ pub async fn look(api: &Api, deals: &[Deal]) -> Finds {
 }
 
 async fn read(api: &Api, id: &str, buyer: &str, node: u64) -> Found {
-    until_some("a node answers a read", READ_WITHIN, || async move {
+    until_some("a node responds to a read", READ_WITHIN, || async move {
         let answer = api.reservation(node, id, buyer).await.ok().filter(|answer| answer.is_definite())?;
         let (status, order) = (answer.text("status").to_owned(), answer.text("order_id").to_owned());
         Some(Found { answer: answer.status, status, order })
@@ -54,7 +55,7 @@ async fn read(api: &Api, id: &str, buyer: &str, node: u64) -> Found {
     .await
 }
 
-/// What of `deals` is not there as it was acknowledged, by holds that outlast the test.
+/// Reports reservations whose state differs from the acknowledged one. Assumes that holds outlast the test.
 pub fn violations(deals: &[Deal], finds: &Finds) -> Vec<String> {
     let nodes: BTreeSet<u64> = finds.keys().map(|(_, node)| *node).collect();
     let mut wrong = Vec::new();
@@ -63,13 +64,13 @@ pub fn violations(deals: &[Deal], finds: &Finds) -> Vec<String> {
         let found =
             nodes.iter().filter_map(|&node| Some((node, finds.get(&(reservation.to_owned(), node))?)));
         if found.clone().next().is_none() {
-            wrong.push(format!("I3: nobody looked for {reservation}"));
+            wrong.push(format!("I3: {reservation} was never read"));
         }
         for (node, found) in found {
             let is_there = found.answer == 200 && deal.status().is_none_or(|status| status == found.status);
             let has_order = deal.order().is_none_or(|order| *order == found.order && !order.is_empty());
             if !is_there || !has_order {
-                wrong.push(format!("I3: acknowledged: {deal:?}; at node {node} it is {found:?}"));
+                wrong.push(format!("I3: acknowledged {deal:?}, but node {node} has {found:?}"));
             }
         }
     }

@@ -1,12 +1,12 @@
-//! I9 and I11, as far as they can be seen from outside: where no unit ever comes back, nobody whose attempt began after
-//! another was told `sold_out` is granted one.
+//! The externally visible part of I9 and I11: if units are never released, no attempt that starts after a
+//! `sold_out` response is granted.
 
 use std::collections::HashMap;
 use std::time::Instant;
 
 use crate::deal::{Deal, Outcome};
 
-/// What is out of order in `deals` of one unit each, if no unit ever came back.
+/// Reports grants that follow a `sold_out` response. Assumes one unit per attempt and no released units.
 pub fn violations(deals: &[Deal]) -> Vec<String> {
     let mut first_sold_out: HashMap<&str, Instant> = HashMap::new();
     for deal in deals.iter().filter(|deal| deal.outcome == Outcome::Refused("sold_out".to_owned())) {
@@ -16,7 +16,7 @@ pub fn violations(deals: &[Deal]) -> Vec<String> {
     let late = deals.iter().filter(|deal| deal.reservation().is_some()).filter(|deal| {
         first_sold_out.get(deal.product.as_str()).is_some_and(|sold_out| deal.began > *sold_out)
     });
-    late.map(|deal| format!("I9: granted after all was sold out: {deal:?}")).collect()
+    late.map(|deal| format!("I9: granted after sold_out: {deal:?}")).collect()
 }
 
 #[cfg(test)]

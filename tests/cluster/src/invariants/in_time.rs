@@ -1,48 +1,50 @@
-//! I6 of payments: what is ordered was authorized in its time, and whoever leaves a payment alone is out of it when its
-//! time is up. By the cluster's clock, which on one machine is everybody's.
+//! I6 for payments: every order was authorized before its deadline, and abandoned payments end on time.
+//!
+//! Test and cluster timestamps are comparable because all processes share one machine.
 
 use std::time::{Duration, SystemTime};
 
 use super::back::BACK_WITHIN;
 
-/// How long after its moment a change may be seen: a second, and as long as a shard may be without a leader.
+/// Allowed delay before a change is visible: the maximum recovery time plus one second.
 const SEEN_AFTER: Duration = BACK_WITHIN.saturating_add(Duration::from_secs(1));
 
-/// How long a payment may take from its first request on.
+/// Time allowed for a payment, from its first request.
 const WINDOW: Duration = Duration::from_secs(120);
 
-/// How a payment went on in time.
+/// Deadlines and observed timestamps of one payment.
 #[derive(Clone, Debug)]
 pub struct Course {
     pub reservation: String,
-    /// Until when it had to be authorized, and when its units were free in any case.
+    /// Authorization deadline. `release_by` is the deadline for releasing the units.
     pub pay_by: SystemTime,
     pub release_by: SystemTime,
-    /// When the provider first heard of the last try, in whole seconds.
+    /// Creation time of the latest payment intent, in whole seconds.
     pub heard: Option<SystemTime>,
-    /// When the order was made.
+    /// Creation time of the order.
     pub ordered: Option<SystemTime>,
-    /// When the last looks began that found that it could still be authorized, and that it was not over.
+    /// Start of the last poll that found the payment authorizable. `last_paying` is the same for the `paying`
+    /// status.
     pub last_payable: Option<SystemTime>,
     pub last_paying: Option<SystemTime>,
 }
 
-/// What is wrong with `courses`.
+/// Reports payments that missed a deadline or were given too long.
 pub fn violations(courses: &[Course]) -> Vec<String> {
     let mut wrong = Vec::new();
     for course in courses {
         let is_after = |what: Option<SystemTime>, end: SystemTime| what.is_some_and(|at| at > end);
         if course.heard.is_some_and(|heard| course.pay_by > heard + WINDOW + Duration::from_secs(1)) {
-            wrong.push(format!("I6: it has more time than there is for a payment: {course:?}"));
+            wrong.push(format!("I6: payment deadline exceeds the payment window: {course:?}"));
         }
         if is_after(course.ordered, course.pay_by) {
-            wrong.push(format!("I6: ordered when its time was up: {course:?}"));
+            wrong.push(format!("I6: order created after the payment deadline: {course:?}"));
         }
         if is_after(course.last_payable, course.pay_by + SEEN_AFTER) {
-            wrong.push(format!("I6: still to be paid when its time was up: {course:?}"));
+            wrong.push(format!("I6: still payable after the payment deadline: {course:?}"));
         }
         if is_after(course.last_paying, course.release_by + SEEN_AFTER) {
-            wrong.push(format!("I6: still paying when its units had to be free: {course:?}"));
+            wrong.push(format!("I6: still paying after the release deadline: {course:?}"));
         }
     }
     wrong

@@ -1,5 +1,7 @@
-//! What must hold, one file an invariant. Each is a plain function from what was seen to what is wrong with it, so that
-//! it can be shown to find what it looks for; and each has a way to look.
+//! Invariant checks, one per module.
+//!
+//! Each check is a pure function from observations to violations, so unit tests can show that it detects
+//! them. Some modules also collect their observations.
 
 pub mod accounted;
 pub mod agreed;

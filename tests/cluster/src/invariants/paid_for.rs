@@ -1,32 +1,35 @@
-//! I5: money and orders go together. Every charge that was captured has a confirmed order that says so, or went back;
-//! every order has one captured charge of its amount, or is cancelled and nothing was charged; and once all is settled no buyer's money is on hold.
+//! I5: charges match orders once all payments have settled.
+//!
+//! - Every captured charge has an order or was fully refunded.
+//! - Every order has one captured charge for its amount, or is cancelled with no net charge.
+//! - No authorization remains uncaptured.
 
 use std::collections::HashMap;
 
 use crate::intent::Intent;
 use crate::order::Order;
 
-/// What is wrong with a ledger and the orders, when all is settled.
+/// Compares the provider's ledger with the orders.
 pub fn violations(ledger: &[Intent], orders: &[Order]) -> Vec<String> {
     let by_payment: HashMap<&str, &Order> =
         orders.iter().map(|order| (order.payment.as_str(), order)).collect();
     let by_id: HashMap<&str, &Intent> = ledger.iter().map(|intent| (intent.id.as_str(), intent)).collect();
     let mut wrong = Vec::new();
     if by_payment.len() != orders.len() {
-        wrong.push("I5: two orders are paid by one charge".to_owned());
+        wrong.push("I5: two orders share a charge".to_owned());
     }
     for intent in ledger {
         if intent.holds_money() {
-            wrong.push(format!("I5: money is on hold: {intent:?}"));
+            wrong.push(format!("I5: uncaptured authorization: {intent:?}"));
         }
         if intent.net() > 0 && !by_payment.contains_key(intent.id.as_str()) {
-            wrong.push(format!("I5: charged, and there is no order: {intent:?}"));
+            wrong.push(format!("I5: charge without an order: {intent:?}"));
         }
     }
     for order in orders {
         let intent = by_id.get(order.payment.as_str());
         if !intent.is_some_and(|intent| is_paid_by(order, intent)) {
-            wrong.push(format!("I5: the order is not what was charged: {order:?}, {intent:?}"));
+            wrong.push(format!("I5: order does not match its charge: {order:?}, {intent:?}"));
         }
     }
     wrong
@@ -71,18 +74,18 @@ mod tests {
         let (paid, fine) = ([noted("r", Succeeded, 10, 0)], [order("r", 0, "confirmed", "captured")]);
         let count = |ledger: &[Intent], orders: &[Order]| violations(ledger, orders).len();
         assert_eq!(count(&paid, &fine), 0);
-        assert_eq!(count(&[noted("r", Succeeded, 10, 10)], &[]), 0, "it went back");
+        assert_eq!(count(&[noted("r", Succeeded, 10, 10)], &[]), 0, "fully refunded");
         assert_eq!(count(&[noted("q", Canceled, 0, 0)], &[]), 0);
         assert_eq!(count(&paid, &[]), 1);
         assert_eq!(count(&[], &fine), 1);
         assert_eq!(count(&paid, &[order("r", 0, "confirmed", "pending")]), 1);
-        assert_eq!(count(&[noted("r", Succeeded, 9, 0)], &fine), 1, "another amount");
-        assert_eq!(count(&[noted("r", Succeeded, 10, 3)], &fine), 1, "a refund unknown");
+        assert_eq!(count(&[noted("r", Succeeded, 9, 0)], &fine), 1, "different amount");
+        assert_eq!(count(&[noted("r", Succeeded, 10, 3)], &fine), 1, "unrecorded refund");
         assert_eq!(count(&[noted("r", Succeeded, 10, 3)], &[order("r", 3, "refunded", "captured")]), 1);
         assert_eq!(count(&paid, &fine.clone().into_iter().chain(fine).collect::<Vec<_>>()), 1);
         let cancelled = [order("r", 0, "cancelled", "failed")];
         assert_eq!(count(&[noted("r", Canceled, 0, 0)], &cancelled), 0);
-        assert_eq!(count(&paid, &cancelled), 1, "charged for nothing");
-        assert_eq!(count(&[noted("q", RequiresCapture, 0, 0)], &[]), 1, "money on hold");
+        assert_eq!(count(&paid, &cancelled), 1, "cancelled order was charged");
+        assert_eq!(count(&[noted("q", RequiresCapture, 0, 0)], &[]), 1, "uncaptured authorization");
     }
 }

@@ -1,27 +1,28 @@
-//! I6: no hold ends early by more than a thousandth of its length, nor late by more than a second while its shard can be
-//! asked, by the real clock.
+//! I6: measured in real time, a hold expires at most 0.1% of its length early, and at most one second late
+//! while its shard is available.
 
 use std::time::{Duration, Instant};
 
-/// How much a hold may be late.
+/// Maximum expiry delay.
 const LATE_MAX: Duration = Duration::from_secs(1);
 
-/// What was seen of a hold's end. Each moment is the side of the request that favours the cluster.
+/// Observations of one hold's expiry. Each timestamp is taken at the end of the request (start or finish)
+/// that favors the cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct Ending {
     pub length: Duration,
-    /// The hold was granted between these.
+    /// Start of the reservation request. The hold was granted between this and `granted_at`.
     pub asked: Instant,
     pub granted: Instant,
-    /// The last look that found it held began then.
+    /// Start of the last poll that returned `held`.
     pub last_held: Instant,
-    /// The first look that found it ended was answered then.
+    /// Finish of the first poll that returned `expired`.
     pub first_ended: Instant,
-    /// From when on its shard could be asked, if a fault came between.
+    /// Time at which the shard became available again, if there was a fault.
     pub back: Option<Instant>,
 }
 
-/// What is wrong with `endings`.
+/// Reports holds that expired early or late.
 pub fn violations(endings: &[Ending]) -> Vec<String> {
     let mut wrong = Vec::new();
     for ending in endings {

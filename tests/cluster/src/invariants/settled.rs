@@ -1,5 +1,5 @@
-//! The verdict on payments, when all buyers have gone: waits until the money is where it belongs, then holds the
-//! provider's ledger, the orders of every node, and the reservations against each other.
+//! End-of-run payment checks. Waits for payments to settle, then cross-checks the provider's ledger, each
+//! node's orders and the reservations.
 
 use std::time::Duration;
 
@@ -10,20 +10,20 @@ use crate::local::Cluster;
 use crate::order::{Order, orders};
 use crate::wait::until_some;
 
-/// How long a node's list of orders may be behind the money: captures whose answers are lost are asked for again, with
-/// waits that double up to a minute.
+/// Time allowed for a node's order list to catch up with the provider. Captures with lost responses are
+/// retried with a backoff that doubles up to one minute.
 const LISTED_WITHIN: Duration = Duration::from_secs(60);
 
-/// Checks the payments of `deals`, all of one product, on a cluster whose nodes all run.
+/// Waits for the payments of one product to settle, then checks them. All nodes must be running.
 pub async fn check_payments(cluster: &Cluster, bank: &Bank, product: &str, deals: &[Deal]) {
-    // What is unknown is told before what is only a consequence of it.
+    // Report unknown outcomes first, because they would cause secondary violations.
     let unknown = deals.iter().filter(|deal| deal.fate == Fate::Unknown);
-    judge(bank, unknown.map(|deal| format!("I10: nothing definite, to the end: {deal:?}")).collect());
+    judge(bank, unknown.map(|deal| format!("I10: no definite outcome: {deal:?}")).collect());
     bank.settles().await;
     check_settled(cluster, bank, &[product], deals).await;
 }
 
-/// Checks the payments of `deals`, all of these products, when nothing is open any more.
+/// Checks the payments of `products`. All payments must have settled.
 pub async fn check_settled(cluster: &Cluster, bank: &Bank, products: &[&str], deals: &[Deal]) {
     let finds = durable::look(&cluster.api, deals).await;
     let mut wrong = decided::violations(deals, &finds);
@@ -36,7 +36,8 @@ pub async fn check_settled(cluster: &Cluster, bank: &Bank, products: &[&str], de
         }
         all.push(orders);
     }
-    // Last, for the ledger is to be as new as what the nodes list: they wait for captures.
+    // Read the ledger last: listing waits for captures, and the ledger must be at least as recent as the
+    // lists.
     let ledger = bank.ledger();
     wrong.extend(charged_once::violations(&ledger));
     all.iter().for_each(|orders| wrong.extend(paid_for::violations(&ledger, orders)));
@@ -45,9 +46,9 @@ pub async fn check_settled(cluster: &Cluster, bank: &Bank, products: &[&str], de
     check_books(cluster, deals).await;
 }
 
-/// Waits until a node lists as many orders as were made, and what became of their captures.
+/// Waits until `node` lists at least `sold` orders and none has a pending capture.
 pub async fn listed(cluster: &Cluster, node: u64, product: &str, sold: usize) -> Vec<Order> {
-    until_some("a node lists all orders, captured", LISTED_WITHIN, || async move {
+    until_some("a node lists all orders with no pending capture", LISTED_WITHIN, || async move {
         let orders = orders(&cluster.api, node, product).await?;
         let is_over = orders.len() >= sold && orders.iter().all(|order| order.capture != "pending");
         is_over.then_some(orders)
@@ -55,10 +56,10 @@ pub async fn listed(cluster: &Cluster, node: u64, product: &str, sold: usize) ->
     .await
 }
 
-/// Fails if anything is wrong, with what the provider's ledger has about it.
+/// Panics if there are violations, after printing the related provider ledger entries.
 pub fn judge(bank: &Bank, wrong: Vec<String>) {
     if !wrong.is_empty() {
-        eprintln!("--- what the bank has about what is wrong:\n{}", bank.about(&wrong));
+        eprintln!("--- provider ledger entries for the violations:\n{}", bank.about(&wrong));
     }
     Verdict::default().add(wrong).holds();
 }

@@ -1,4 +1,4 @@
-//! The verdict on a run: every invariant that it touched, and that something was sold at all.
+//! End-of-run checks that combine the invariants and verify that something was sold.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,25 +12,25 @@ use crate::local::Cluster;
 use crate::shelf::SHARDS;
 use crate::wait::{until, until_some};
 
-/// How long a node may take to answer an audit or a look at stock.
+/// Time allowed for an audit, a status request, or replicas to catch up.
 const ANSWER_WITHIN: Duration = Duration::from_secs(20);
-/// How many violations are told.
+/// Maximum number of violations printed.
 const TOLD_MAX: usize = 10;
 
-/// What a run came to.
+/// Violations collected from several checks.
 #[derive(Debug, Default)]
 pub struct Verdict {
     violations: Vec<String>,
 }
 
 impl Verdict {
-    /// Takes in what an invariant found.
+    /// Adds the result of a check.
     pub fn add(&mut self, violations: Vec<String>) -> &mut Verdict {
         self.violations.extend(violations);
         self
     }
 
-    /// Fails the test if anything was found.
+    /// Panics if there are any violations.
     #[track_caller]
     pub fn holds(&self) {
         let told: Vec<&String> = self.violations.iter().take(TOLD_MAX).collect();
@@ -38,8 +38,9 @@ impl Verdict {
     }
 }
 
-/// Checks all that holds after a sale in which every product had `stock` units, on a cluster whose nodes all run.
-/// `samples` were taken during the sale, `outages` are how long service was away after each healing.
+/// Runs all checks after a sale in which every product had `stock` units. All nodes must be running.
+///
+/// `samples` were taken during the sale, and `outages` are the recovery times after each fault.
 pub async fn check_all(
     cluster: &Cluster,
     deals: &[Deal],
@@ -49,37 +50,38 @@ pub async fn check_all(
 ) {
     cluster.story.tell(summary(deals, samples, outages));
     assert!(deals.iter().any(|deal| deal.reservation().is_some()), "nothing was sold");
-    assert!(!samples.is_empty(), "nobody looked at the stock");
+    assert!(!samples.is_empty(), "no stock samples were taken");
     let mut verdict = Verdict::default();
     verdict.add(conserved::violations(samples, stock)).add(back::violations(outages)).holds();
     check_books(cluster, deals).await;
     check_answers(cluster, deals).await;
 }
 
-/// What a run was like.
+/// Formats a one-line summary of a run.
 fn summary(deals: &[Deal], samples: &[Sample], outages: &[Duration]) -> String {
     let granted = deals.iter().filter(|deal| deal.reservation().is_some()).count();
     let unsure = deals.iter().filter(|deal| deal.unsure).count();
     let (attempts, looks) = (deals.len(), samples.len());
     format!(
-        "{attempts} attempts, {granted} granted, {unsure} unsure on the way, {looks} looks at stock, back after {outages:?}"
+        "{attempts} attempts, {granted} granted, {unsure} ambiguous, {looks} stock samples, recovered after \
+         {outages:?}"
     )
 }
 
-/// Checks what the cluster has in its books against what was acknowledged. Nothing may be under way.
+/// Checks the cluster's state against the acknowledged responses. No requests may be in flight.
 pub async fn check_books(cluster: &Cluster, deals: &[Deal]) {
     caught_up(cluster).await;
-    // All are asked before anything is compared, which takes the longer the more there is: the wires between the nodes lie in this
-    // thread as well, and would stand still.
+    // Make all requests before comparing. Comparison time grows with the number of records, and it would
+    // stall the network proxies, which run on this thread.
     let finds = durable::look(&cluster.api, deals).await;
     let mut audits = Vec::new();
     for node in cluster.api.door.members() {
-        let audit = until_some("a node answers an audit", ANSWER_WITHIN, || cluster.api.audit(node)).await;
+        let audit = until_some("a node returns an audit", ANSWER_WITHIN, || cluster.api.audit(node)).await;
         audits.push((node, audit));
     }
     let mut verdict = Verdict::default();
     let silent = deals.iter().filter(|deal| deal.outcome == Outcome::Unknown || deal.fate == Fate::Unknown);
-    verdict.add(silent.map(|deal| format!("I10: nothing definite, to the end: {deal:?}")).collect());
+    verdict.add(silent.map(|deal| format!("I10: no definite outcome: {deal:?}")).collect());
     verdict.add(answered_once::shared(deals));
     verdict.add(durable::violations(deals, &finds));
     for (node, audit) in audits {
@@ -96,16 +98,17 @@ pub async fn check_books(cluster: &Cluster, deals: &[Deal]) {
     verdict.holds();
 }
 
-/// Checks that the answers of old are given again. A refused attempt is a new try: this changes the books.
+/// Checks that resent attempts replay their original results. This can change the cluster's state, because a
+/// refused attempt is executed again.
 pub async fn check_answers(cluster: &Cluster, deals: &[Deal]) {
     let agains = answered_once::ask_again(&cluster.api, deals).await;
     Verdict::default().add(answered_once::violations(&agains)).holds();
 }
 
-/// Waits until every replica has applied what was acknowledged.
+/// Waits until every replica has applied all acknowledged writes.
 pub async fn caught_up(cluster: &Cluster) {
     let mut needed: Vec<u64> = Vec::new();
-    for shard in until_some("a node tells of its shards", ANSWER_WITHIN, || {
+    for shard in until_some("a node reports its shards", ANSWER_WITHIN, || {
         cluster.api.shards(cluster.api.door.members()[0])
     })
     .await
@@ -124,7 +127,7 @@ pub async fn caught_up(cluster: &Cluster) {
     .await;
 }
 
-/// What the replicas of an audit that are on `node` say of the products that were dealt in.
+/// Returns the audited unit counts on `node` for each product in `records`.
 fn books(audit: &serde_json::Value, node: u64, deals: &[Deal]) -> BTreeMap<String, Units> {
     let rows = audit["products"].as_array().into_iter().flatten();
     let own = rows.filter(|row| row["node"] == node);
@@ -138,7 +141,10 @@ fn books(audit: &serde_json::Value, node: u64, deals: &[Deal]) -> BTreeMap<Strin
         .into_iter()
         .map(|product| {
             let units = units.get(product).copied();
-            (product.clone(), units.unwrap_or_else(|| panic!("node {node} has no books of {product}")))
+            (
+                product.clone(),
+                units.unwrap_or_else(|| panic!("the audit of node {node} does not include {product}")),
+            )
         })
         .collect()
 }
