@@ -1,4 +1,4 @@
-//! `flashsale certs`, and what `config check` says of what it made.
+//! Tests `flashsale certs`, and how `config check` reports on the certificates.
 
 mod cli_runner;
 
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use cli_runner::{Run, assert_misuse, flashsale, text};
 use tempfile::TempDir;
 
-/// A cluster on a network, whose secrets are elsewhere.
+/// A cluster with non-loopback addresses whose admin token comes from the environment.
 const CONFIG: &str = r#"[cluster]
 name = "shop"
 [auth.tokens]
@@ -39,9 +39,9 @@ struct Place {
 
 impl Place {
     fn new() -> Place {
-        let dir = tempfile::tempdir().expect("a directory");
+        let dir = tempfile::tempdir().expect("create temp dir");
         let config = dir.path().join("cluster.toml");
-        std::fs::write(&config, CONFIG).expect("written");
+        std::fs::write(&config, CONFIG).expect("write file");
         Place { dir, config }
     }
 
@@ -50,7 +50,7 @@ impl Place {
     }
 
     fn read(&self, name: &str) -> String {
-        std::fs::read_to_string(self.file(name)).expect("it was made")
+        std::fs::read_to_string(self.file(name)).expect("read certificate file")
     }
 
     fn certs(&self, args: &[&str]) -> Run {
@@ -74,7 +74,7 @@ fn authorities(pem: &str) -> usize {
 }
 
 fn is_private(path: &Path) -> bool {
-    std::fs::metadata(path).expect("it is there").permissions().mode() & 0o077 == 0
+    std::fs::metadata(path).expect("file exists").permissions().mode() & 0o077 == 0
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn a_cluster_gets_a_ca_and_each_node_a_certificate_that_names_it() {
     for words in [
         "flashsale://shop/node/1, node-1.example.net, 192.0.2.1, shop.example.net, localhost",
         &format!("copy to node 2: {} ", text(&place.file("ca.crt"))),
-        "ca.key, which belongs on no node",
+        "ca.key, keep it safe and do not copy it to any node",
     ] {
         assert!(said.contains(words), "`{words}` is not in: {said}");
     }
@@ -93,7 +93,7 @@ fn a_cluster_gets_a_ca_and_each_node_a_certificate_that_names_it() {
     }
     let run = place.check(&["--node", "2"]);
     assert_eq!(run.status, 0, "{}", run.stderr);
-    assert!(run.stdout.contains("node 2 shows nodes and clients"), "{}", run.stdout);
+    assert!(run.stdout.contains("node 2 presents to nodes and clients"), "{}", run.stdout);
     assert!(!run.stdout.contains("warning"), "{}", run.stdout);
 }
 
@@ -105,7 +105,7 @@ fn what_is_there_stays_until_it_is_told_to_go() {
     assert!(!place.file("node-3.crt").exists());
     place.made(&[]);
     assert_eq!((place.read("ca.crt"), place.read("node-1.crt")), (ca.clone(), first.clone()));
-    assert!(place.file("node-3.crt").exists(), "what was missing is made");
+    assert!(place.file("node-3.crt").exists(), "the missing certificate should be created");
 
     place.made(&["--renew", "--node", "1"]);
     let renewed = place.read("node-1.crt");
@@ -130,39 +130,39 @@ fn what_is_there_stays_until_it_is_told_to_go() {
 fn without_the_ca_s_key_nothing_is_made() {
     let place = Place::new();
     place.made(&[]);
-    std::fs::remove_file(place.file("ca.key")).expect("it was there");
-    assert_misuse(&place.certs(&["--renew"]), &["ca.crt is there", "ca.key is not"]);
+    std::fs::remove_file(place.file("ca.key")).expect("remove CA key");
+    assert_misuse(&place.certs(&["--renew"]), &["ca.crt exists", "ca.key does not"]);
 }
 
 #[test]
 fn a_check_for_a_node_finds_what_is_wrong_with_its_certificates() {
     let place = Place::new();
     let run = place.check(&[]);
-    assert!(run.status == 0 && run.stdout.contains("`flashsale certs` makes them"), "{}", run.stdout);
-    assert_misuse(&place.check(&["--node", "1"]), &["node-1.crt", "`flashsale certs` makes it"]);
+    assert!(run.status == 0 && run.stdout.contains("create them with `flashsale certs`"), "{}", run.stdout);
+    assert_misuse(&place.check(&["--node", "1"]), &["node-1.crt", "create it with `flashsale certs`"]);
 
     place.made(&["--days", "20"]);
     let run = place.check(&["--node", "1"]);
     assert!(run.status == 0 && run.stdout.contains("expires in 19 days"), "{}", run.stdout);
 
-    std::fs::copy(place.file("node-2.key"), place.file("node-1.key")).expect("copied");
-    assert_misuse(&place.check(&["--node", "1"]), &["node-1.crt", "the certificate and its key"]);
-    std::fs::copy(place.file("node-2.crt"), place.file("node-1.crt")).expect("copied");
-    assert_misuse(&place.check(&["--node", "1"]), &["node-1.crt", "flashsale://shop/node/1 must be"]);
-    std::fs::write(place.file("ca.crt"), "nothing").expect("written");
-    assert_misuse(&place.check(&["--node", "2"]), &["ca.crt", "no certificate in PEM"]);
+    std::fs::copy(place.file("node-2.key"), place.file("node-1.key")).expect("copy file");
+    assert_misuse(&place.check(&["--node", "1"]), &["node-1.crt", "invalid certificate or key"]);
+    std::fs::copy(place.file("node-2.crt"), place.file("node-1.crt")).expect("copy file");
+    assert_misuse(&place.check(&["--node", "1"]), &["node-1.crt", "must include flashsale://shop/node/1"]);
+    std::fs::write(place.file("ca.crt"), "nothing").expect("write file");
+    assert_misuse(&place.check(&["--node", "2"]), &["ca.crt", "no PEM certificate found"]);
 }
 
 #[test]
 fn the_configuration_for_kubernetes_can_be_used() {
-    let dir = tempfile::tempdir().expect("a directory");
+    let dir = tempfile::tempdir().expect("create temp dir");
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/kubernetes/cluster.toml");
-    let config = std::fs::read_to_string(path).expect("it is there");
+    let config = std::fs::read_to_string(path).expect("read config file");
     let config = config.replace("/etc/flashsale/tokens", text(dir.path()));
     let file = dir.path().join("cluster.toml");
-    std::fs::write(&file, config).expect("written");
+    std::fs::write(&file, config).expect("write file");
     for (role, token) in [("admin", "0123456789abcdef"), ("service", "fedcba9876543210")] {
-        std::fs::write(dir.path().join(role), token).expect("written");
+        std::fs::write(dir.path().join(role), token).expect("write file");
     }
     let run = flashsale(&["config", "check", "--config", text(&file)], &[]);
     assert_eq!(run.status, 0, "{}", run.stderr);

@@ -1,4 +1,4 @@
-//! The command line: help worth reading, mistakes told in one line, exit statuses that scripts can use.
+//! Tests help output, one-line usage errors and exit statuses.
 
 mod cli_runner;
 
@@ -36,7 +36,7 @@ fn every_command_has_help() {
         assert_eq!((run.status, run.stderr.as_str()), (0, ""), "{command:?}");
         assert!(run.stdout.contains("Usage: flashsale"), "{}", run.stdout);
         let short = run.stdout.lines().filter(|line| line.trim_start().starts_with("--")).count();
-        assert!(run.stdout.lines().count() > 2 * short, "every option is explained: {}", run.stdout);
+        assert!(run.stdout.lines().count() > 2 * short, "every option needs a description: {}", run.stdout);
     }
 }
 
@@ -74,9 +74,12 @@ fn a_mistake_is_told_in_one_line_with_status_2() {
         (&["product", "put", "x", "--file", "/nowhere.json"], &["/nowhere.json", "JSON object"]),
         (&["product", "adjust", "x", "--delta", "1"], &["--reason"]),
         (&["audit", "--url", "nonsense"], &["nonsense", "http://127.0.0.1:8080"]),
-        (&["audit", "--url", "ftp://example.net"], &["ftp://example.net", "neither with http:// nor"]),
-        (&["audit", "--url", "http://example.net/v1"], &["http://example.net/v1", "behind the port"]),
-        (&["audit", "--url", " , "], &["--url", "there is none"]),
+        (
+            &["audit", "--url", "ftp://example.net"],
+            &["ftp://example.net", "scheme must be http:// or https://"],
+        ),
+        (&["audit", "--url", "http://example.net/v1"], &["http://example.net/v1", "after the port"]),
+        (&["audit", "--url", " , "], &["--url", "no URL given"]),
         (&["product", "put", "x", "--name", "y", "--price", "1.5"], &["'1.5'", "--price", "minor units"]),
         (&["order", "refund", "x", "--amount", "9.90"], &["'9.90'", "--amount", "minor units"]),
         (
@@ -105,7 +108,7 @@ fn what_the_command_line_gets_wrong_ends_alike() {
         let run = flashsale(args, &[]);
         assert_eq!(run.status, 2, "{args:?}");
         let helps = run.stderr.lines().count() > 1 && run.stderr.contains("Usage:");
-        assert!(helps || run.stderr.ends_with("; --help tells what it takes\n"), "{}", run.stderr);
+        assert!(helps || run.stderr.ends_with("; see --help\n"), "{}", run.stderr);
     }
 }
 
@@ -134,8 +137,8 @@ fn a_cluster_that_is_not_there_is_a_failure_and_no_mistake() {
 
 #[test]
 fn up_takes_no_directory_of_somebody_else() {
-    let dir = tempfile::tempdir().expect("a directory");
-    std::fs::write(dir.path().join("thesis.txt"), "years of work").expect("written");
+    let dir = tempfile::tempdir().expect("create temp dir");
+    std::fs::write(dir.path().join("thesis.txt"), "years of work").expect("write file");
     let run = flashsale(&["up", "--fresh", "--data", text(dir.path())], &[]);
     assert_misuse(&run, &["thesis.txt", "an empty directory"]);
     assert!(dir.path().join("thesis.txt").exists());
@@ -143,9 +146,9 @@ fn up_takes_no_directory_of_somebody_else() {
 
 #[test]
 fn up_names_a_port_in_use() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let taken = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let port = taken.local_addr().expect("it has an address").port();
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let taken = TcpListener::bind("127.0.0.1:0").expect("bind a free port");
+    let port = taken.local_addr().expect("local address").port();
     let run =
         flashsale(&["up", "--data", text(dir.path()), "--http-port", &port.min(64_000).to_string()], &[]);
     assert_eq!(run.status, 1, "{}", run.stderr);

@@ -1,7 +1,7 @@
-//! A bug that is planted in the nodes, to see that what looks at clusters of real processes finds one.
+//! Injects a bug into real nodes to verify that the cluster invariant checks detect it.
 //!
-//! Only nodes that are built together with the simulation can have one (`cargo test --workspace`): what benches measure has no
-//! such thing in it.
+//! Bug injection is compiled in only when the nodes are built together with the simulation (`cargo test
+//! --workspace`), so benchmarked binaries never contain it.
 
 use std::panic::AssertUnwindSafe;
 
@@ -20,9 +20,10 @@ async fn units_that_are_given_back_twice_are_found() {
     let found = AssertUnwindSafe(sell(&cluster))
         .catch_unwind()
         .await
-        .expect_err("it is not found; was the whole workspace built?");
-    let found = found.downcast::<String>().expect("a panic with a reason");
-    // The nodes freeze what does not add up, and a buyer may meet that before the books are looked at: nobody pauses the sale.
+        .expect_err("the injected bug was not detected; was the whole workspace built?");
+    let found = found.downcast::<String>().expect("panic payload is a string");
+    // Nodes freeze a product whose stock is inconsistent, so a buyer may get `sale_paused` before the audit
+    // runs. Nothing else pauses the sale in this test.
     assert!(found.contains("sale_paused") || found.contains("the audit of node"), "{found}");
 }
 

@@ -1,4 +1,4 @@
-//! `flashsale rehearse` against a cluster of real processes.
+//! Tests `flashsale rehearse` against a cluster of real processes.
 
 mod cli_runner;
 
@@ -17,7 +17,7 @@ fn urls(cluster: &Cluster) -> String {
     cluster.nodes.iter().map(|node| format!("http://{}", node.http)).collect::<Vec<_>>().join(",")
 }
 
-/// Rehearses at all nodes.
+/// Runs `flashsale rehearse` against all nodes.
 async fn rehearse(cluster: &Cluster, args: &[&str]) -> Run {
     let urls = urls(cluster);
     let args: Vec<String> = ["rehearse"].iter().chain(args).map(|arg| (*arg).to_owned()).collect();
@@ -25,15 +25,15 @@ async fn rehearse(cluster: &Cluster, args: &[&str]) -> Run {
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
         flashsale(&args, &[("FLASHSALE_URL", &urls), ("FLASHSALE_TOKEN", ADMIN)])
     });
-    rehearsal.await.expect("it runs")
+    rehearsal.await.expect("task does not panic")
 }
 
 fn result(run: &Run) -> Value {
     assert_eq!(run.status, 0, "{}\n{}", run.stdout, run.stderr);
-    serde_json::from_str(&run.stdout).expect("one object")
+    serde_json::from_str(&run.stdout).expect("one JSON object")
 }
 
-/// What the contract says that the object has.
+/// The documented fields of the JSON report.
 const MEMBERS: [&str; 18] = [
     "stock",
     "attempts",
@@ -70,7 +70,12 @@ async fn a_crowd_buys_all_there_is_and_the_books_add_up() {
     let number = |member: &str| report[member].as_u64().unwrap_or_else(|| panic!("{member}: {report}"));
     assert_eq!((number("attempts"), number("unknown"), number("oversold")), (200, 0, 0));
     assert_eq!((number("stock"), number("sold"), number("captured")), (STOCK, STOCK, STOCK));
-    let refused: u64 = report["refused"].as_object().expect("codes").values().filter_map(Value::as_u64).sum();
+    let refused: u64 = report["refused"]
+        .as_object()
+        .expect("counts by refusal code")
+        .values()
+        .filter_map(Value::as_u64)
+        .sum();
     assert_eq!(number("granted") + refused, 200);
     assert_eq!(report["audit"]["ok"], true);
     for percentile in ["p50", "p90", "p99", "p999", "max"] {
@@ -83,7 +88,7 @@ async fn a_crowd_buys_all_there_is_and_the_books_add_up() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_may_answer_operators_on_a_listener_of_their_own() {
     let mut cluster = Cluster::prepare(Settings::default());
-    // Where the test asks is the operators' listener, and buyers have another.
+    // The harness's usual ports become the admin listeners, and buyers use separate ports.
     let urls = NODES.map(|node| format!("http://{}", cluster.ports.http(node + 3))).join(" ");
     for node in NODES {
         let (admin, http) = (cluster.ports.http(node).to_string(), cluster.ports.http(node + 3).to_string());
@@ -105,13 +110,13 @@ async fn who_only_tries_gives_everything_back() {
     let run = ["--product", "shoe", "--buyers", "10", "--rate", "100", "--duration", "1"];
     let run = rehearse(&cluster, &run).await;
     assert_eq!(run.status, 0, "{}\n{}", run.stdout, run.stderr);
-    // Each of the ten holds one, which is all that a buyer may.
+    // The per-buyer limit is one unit, so each of the ten buyers gets one hold.
     for line in
-        ["attempts   100 by 10 buyers", "granted    10", "refused    90 limit_reached", "everything adds up"]
+        ["attempts   100 by 10 buyers", "granted    10", "refused    90 limit_reached", "audit      passed"]
     {
         assert!(run.stdout.contains(line), "{line}: {}", run.stdout);
     }
-    let stock = cluster.api.stock(1, "shoe").await.expect("it answers");
+    let stock = cluster.api.stock(1, "shoe").await.expect("node responds");
     assert_eq!((&stock["available"], &stock["held"], &stock["sold"]), (&STOCK.into(), &0.into(), &0.into()));
 
     let pays = rehearse(&cluster, &["--product", "shoe", "--pay"]).await;
@@ -126,15 +131,15 @@ async fn a_terminal_shows_how_it_goes_while_it_goes() {
     let cluster = Cluster::start(Settings::default()).await;
     cluster.api.put(&Product::new("shoe", STOCK)).await;
     let flashsale = env!("CARGO_BIN_EXE_flashsale");
-    // `script` gives it a terminal, and keeps what is written there.
+    // `script` provides a pseudo-terminal and captures its output.
     let rehearsal = format!("stty cols 200; {flashsale} rehearse --product shoe --rate 100 --duration 2");
     let mut terminal = tokio::process::Command::new("script");
     terminal.args(["--quiet", "--return", "--command", &rehearsal, "/dev/null"]);
     terminal.env("FLASHSALE_URL", urls(&cluster)).env("FLASHSALE_TOKEN", ADMIN).env("TERM", "xterm");
-    let output = terminal.output().await.expect("util-linux is there");
-    let shown = String::from_utf8(output.stdout).expect("text");
+    let output = terminal.output().await.expect("`script` from util-linux is installed");
+    let shown = String::from_utf8(output.stdout).expect("valid UTF-8");
     assert!(output.status.success(), "{shown}");
-    // Each time the line is drawn anew.
+    // Each redraw of the progress line starts with a carriage return.
     let on_the_way =
         |line: &&str| line.contains("/200 buyers") && line.contains("held 40 (paying 0)  sold 0");
     assert!(shown.split('\r').filter(on_the_way).count() > 1, "{shown}");
@@ -144,7 +149,7 @@ async fn a_terminal_shows_how_it_goes_while_it_goes() {
 async fn a_scheduled_product_is_rehearsed_on_a_copy_that_is_archived_even_after_ctrl_c() {
     let cluster = Cluster::start(Settings { nodes: 1, ..Settings::default() }).await;
     let send = async |errand: Errand| {
-        cluster.api.settle(1, &errand.token(ADMIN)).await.answer.expect("an answer").body
+        cluster.api.settle(1, &errand.token(ADMIN)).await.answer.expect("definite response").body
     };
     let product = json!({
         "name": "Shoe", "price": {"amount": 900, "currency": "eur"}, "stock": STOCK, "payment": "none",
@@ -158,17 +163,21 @@ async fn a_scheduled_product_is_rehearsed_on_a_copy_that_is_archived_even_after_
 
     let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_flashsale"));
     command.arg("rehearse").args(args).args(["10m", "--url", &urls(&cluster)]).env("FLASHSALE_TOKEN", ADMIN);
-    let mut child =
-        command.stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true).spawn().expect("it runs");
-    let mut lines = BufReader::new(child.stderr.take().expect("piped")).lines();
-    let started = lines.next_line().await.expect("text").expect("a line");
+    let mut child = command
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .expect("run flashsale");
+    let mut lines = BufReader::new(child.stderr.take().expect("stream is piped")).lines();
+    let started = lines.next_line().await.expect("valid UTF-8").expect("start message is printed");
     assert!(started.contains("for 600 s"), "{started}");
-    let pid = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("a process id");
-    kill_process(pid, Signal::INT).expect("it runs");
-    child.wait().await.expect("it exits");
+    let pid = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("valid process id");
+    kill_process(pid, Signal::INT).expect("send SIGINT");
+    child.wait().await.expect("wait for child process");
 
     let list = send(Errand::new(Method::GET, "/v1/products")).await;
-    let products = list["data"].as_array().expect("a page");
+    let products = list["data"].as_array().expect("JSON array");
     let (original, copies): (Vec<_>, Vec<_>) =
         products.iter().partition(|product| product["id"] == "shoe.42");
     for field in ["status", "revision", "current_stock"] {

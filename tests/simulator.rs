@@ -1,4 +1,4 @@
-//! `flashsale simulator` as a process, and its clock.
+//! Tests the `flashsale simulator` process and its clock.
 
 mod cli_runner;
 
@@ -12,14 +12,14 @@ use serde_json::Value;
 
 /// 2026-11-27T18:00:00Z, in milliseconds.
 const BEGIN_MS: i64 = 1_795_802_400_000;
-/// 2026-01-01T00:00:00Z: before any run of these tests.
+/// 2026-01-01T00:00:00Z, which is earlier than any run of these tests.
 const WRITTEN_MS: i64 = 1_767_225_600_000;
 const WEEK_MS: i64 = 7 * 24 * 60 * 60 * 1_000;
 
-/// A simulator that said that it is ready.
+/// A running simulator that has printed its ready line.
 struct Process {
     child: Child,
-    /// What it said.
+    /// The parsed ready line.
     told: Value,
 }
 
@@ -27,34 +27,36 @@ impl Process {
     fn start(data: &Path, options: &[&str]) -> Process {
         let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
         command.args(["simulator", "--port", "0", "--json", "--data"]).arg(data).args(options);
-        let mut child = command.env_clear().stdout(Stdio::piped()).spawn().expect("the binary runs");
+        let mut child = command.env_clear().stdout(Stdio::piped()).spawn().expect("run flashsale");
         let mut line = String::new();
-        BufReader::new(child.stdout.take().expect("its stdout is ours")).read_line(&mut line).expect("text");
+        BufReader::new(child.stdout.take().expect("stdout is piped"))
+            .read_line(&mut line)
+            .expect("valid UTF-8");
         let told = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line:?}"));
         Process { child, told }
     }
 
-    /// Ends it in good order.
+    /// Stops the simulator gracefully.
     fn stop(mut self) {
-        let pid = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw).expect("a process id");
-        kill_process(pid, Signal::TERM).expect("it runs");
-        assert!(self.child.wait().expect("a child can be waited for").success());
+        let pid = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw).expect("valid process id");
+        kill_process(pid, Signal::TERM).expect("send SIGTERM");
+        assert!(self.child.wait().expect("wait for child process").success());
     }
 
-    /// Asks it for `path`, or posts `form` there; gives the status and the object.
+    /// Sends a GET to `path`, or a POST if `form` is given. Returns the status and the JSON body.
     async fn ask(&self, path: &str, form: Option<&'static str>) -> (u16, Value) {
-        let url = format!("{}{path}", self.told["url"].as_str().expect("a url"));
-        let http = reqwest::Client::builder().no_proxy().build().expect("a client");
+        let url = format!("{}{path}", self.told["url"].as_str().expect("ready line has a URL"));
+        let http = reqwest::Client::builder().no_proxy().build().expect("build HTTP client");
         let request = match form {
             Some(form) => {
                 http.post(url).header("content-type", "application/x-www-form-urlencoded").body(form)
             }
             None => http.get(url),
         };
-        let key = self.told["accounts"][0]["secret_key"].as_str().expect("a key");
-        let answer = request.bearer_auth(key).send().await.expect("an answer");
+        let key = self.told["accounts"][0]["secret_key"].as_str().expect("ready line has a secret key");
+        let answer = request.bearer_auth(key).send().await.expect("request succeeds");
         let status = answer.status().as_u16();
-        (status, serde_json::from_str(&answer.text().await.expect("text")).expect("an object"))
+        (status, serde_json::from_str(&answer.text().await.expect("valid UTF-8")).expect("valid JSON"))
     }
 
     async fn clock(&self) -> Value {
@@ -75,7 +77,7 @@ fn standing_at(now_ms: i64) -> Value {
 
 #[tokio::test]
 async fn a_virtual_clock_begins_where_it_is_told_and_moves_when_it_is_told() {
-    let data = tempfile::tempdir().expect("a directory");
+    let data = tempfile::tempdir().expect("create temp dir");
     let simulator = Process::start(data.path(), &["--virtual-clock=2026-11-27T18:00:00Z"]);
     assert_eq!(simulator.told["clock"], standing_at(BEGIN_MS));
     let hold = "amount=2000&currency=usd&capture_method=manual&payment_method_types[]=card\
@@ -83,16 +85,17 @@ async fn a_virtual_clock_begins_where_it_is_told_and_moves_when_it_is_told() {
     let (status, intent) = simulator.ask("/v1/payment_intents", Some(hold)).await;
     assert_eq!((status, &intent["status"]), (200, &Value::from("requires_capture")), "{intent}");
     assert_eq!(intent["created"], BEGIN_MS / 1_000);
-    assert_eq!(simulator.clock().await, standing_at(BEGIN_MS), "it stands still");
+    assert_eq!(simulator.clock().await, standing_at(BEGIN_MS), "the clock should be frozen");
 
     let (status, moved) = simulator.ask("/_simulator/clock/advance", Some("seconds=604800")).await;
     assert_eq!((status, moved), (200, standing_at(BEGIN_MS + WEEK_MS)));
-    let path = format!("/v1/payment_intents/{}", intent["id"].as_str().expect("an id"));
+    let path = format!("/v1/payment_intents/{}", intent["id"].as_str().expect("valid id"));
     let (_, ended) = simulator.ask(&path, None).await;
     assert_eq!(ended["cancellation_reason"], "expired", "{ended}");
     simulator.stop();
 
-    // The hold ended a week later, and no clock goes back behind that.
+    // The hold's expiry was recorded a week later, and the clock never restarts before the last recorded
+    // time.
     let again = Process::start(data.path(), &["--virtual-clock=2026-11-27T18:00:00Z"]);
     assert_eq!(again.told["clock"], standing_at(BEGIN_MS + WEEK_MS));
     again.stop();
@@ -100,7 +103,7 @@ async fn a_virtual_clock_begins_where_it_is_told_and_moves_when_it_is_told() {
 
 #[tokio::test]
 async fn nobody_moves_the_machine_s_clock() {
-    let data = tempfile::tempdir().expect("a directory");
+    let data = tempfile::tempdir().expect("create temp dir");
     let simulator = Process::start(data.path(), &[]);
     assert_eq!(simulator.told["clock"]["virtual"], false);
     let (status, refused) = simulator.ask("/_simulator/clock/advance", Some("seconds=1")).await;
@@ -111,7 +114,7 @@ async fn nobody_moves_the_machine_s_clock() {
     );
     simulator.stop();
 
-    // Without a time it begins at the machine's, and stands there.
+    // Without a start time, the virtual clock is frozen at the current system time.
     let standing = Process::start(data.path(), &["--virtual-clock"]);
     assert_eq!(standing.clock().await, standing.told["clock"]);
     assert!(standing.told["clock"]["now_ms"].as_i64() > Some(WRITTEN_MS), "{}", standing.told);
@@ -120,12 +123,13 @@ async fn nobody_moves_the_machine_s_clock() {
 
 #[test]
 fn windows_files_and_times_with_an_offset_are_accepted() {
-    let authority = rcgen::generate_simple_self_signed(["ca".to_owned()]).expect("a certificate").cert.pem();
+    let authority =
+        rcgen::generate_simple_self_signed(["ca".to_owned()]).expect("generate certificate").cert.pem();
     for (script, pem) in windows_encodings("seed = 1\n").into_iter().zip(windows_encodings(&authority)) {
-        let dir = tempfile::tempdir().expect("a directory");
+        let dir = tempfile::tempdir().expect("create temp dir");
         let [faults, ca, data] = ["faults.toml", "ca.crt", "data"].map(|name| dir.path().join(name));
-        std::fs::write(&faults, script).expect("written");
-        std::fs::write(&ca, pem).expect("written");
+        std::fs::write(&faults, script).expect("write file");
+        std::fs::write(&ca, pem).expect("write file");
         let options =
             ["--faults", text(&faults), "--ca", text(&ca), "--virtual-clock=2026-11-27T19:00:00+01:00"];
         let simulator = Process::start(&data, &options);

@@ -1,4 +1,4 @@
-//! `flashsale up` as a process, and how it ends.
+//! Tests the startup and shutdown of the `flashsale up` process.
 
 mod cli_runner;
 
@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 use cli_runner::{assert_misuse, flashsale, text};
 use rustix::process::{Pid, Signal, kill_process};
 
-/// Well below the time after which `up` kills nodes that do not stop.
+/// Well below the grace period after which `up` kills nodes that have not stopped.
 const AT_ONCE: Duration = Duration::from_secs(10);
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-/// A running `up` that said that it is ready.
+/// A running `up` that has printed its `ready` line.
 struct Up {
     child: Child,
     output: BufReader<ChildStdout>,
@@ -28,17 +28,20 @@ impl Up {
         let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
         command.args(["up", "--http-port", "0", "--data"]).arg(data).args(options);
         command.env_clear().stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().expect("the binary runs");
-        let output = BufReader::new(child.stdout.take().expect("its stdout is ours"));
+        let mut child = command.spawn().expect("run flashsale");
+        let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
         let mut up = Up { child, output, nodes: Vec::new(), url: String::new() };
         while !up.tells_that_it_is_ready() {}
         up
     }
 
-    /// Reads a line of what it tells.
+    /// Reads one line of stdout and returns whether it is the `ready` line.
     fn tells_that_it_is_ready(&mut self) -> bool {
         let mut line = String::new();
-        assert!(self.output.read_line(&mut line).expect("text") > 0, "it ended before it was ready");
+        assert!(
+            self.output.read_line(&mut line).expect("valid UTF-8") > 0,
+            "`up` exited before it was ready"
+        );
         self.nodes.extend(pid_in(&line));
         if let Some(url) = line.strip_prefix("node 1  ").and_then(|rest| rest.split_whitespace().next()) {
             url.clone_into(&mut self.url);
@@ -47,29 +50,30 @@ impl Up {
     }
 
     fn signal(&self, signal: Signal) {
-        kill_process(pid(self.child.id()), signal).expect("it runs");
+        kill_process(pid(self.child.id()), signal).expect("send signal");
     }
 
-    /// Waits until it says `words` on stderr.
+    /// Waits until stderr contains `expected`.
     fn says(&mut self, words: &str) {
         let mut said = String::new();
-        let stderr = self.child.stderr.as_mut().expect("its stderr is ours");
+        let stderr = self.child.stderr.as_mut().expect("stderr is piped");
         let mut byte = [0];
         while !said.contains(words) {
-            let read = stderr.read(&mut byte).expect("text");
-            assert!(read > 0, "it ended without `{words}`: {said}");
+            let read = stderr.read(&mut byte).expect("valid UTF-8");
+            assert!(read > 0, "`up` exited without printing `{words}`: {said}");
             said.push(char::from(byte[0]));
         }
     }
 
     fn ended_within(&mut self, within: Duration) -> Option<ExitStatus> {
-        until(within, || self.child.try_wait().expect("a child can be waited for"))
+        until(within, || self.child.try_wait().expect("wait for child process"))
     }
 }
 
 impl Drop for Up {
     fn drop(&mut self) {
-        // Its nodes end with it, since then their stdin does; one that is stopped does not notice.
+        // The nodes exit when `up` does because their stdin closes, but a suspended node does not notice
+        // that.
         let _ = self.child.kill();
         let _ = self.child.wait();
         for &node in &self.nodes {
@@ -90,70 +94,70 @@ fn until<T>(within: Duration, mut look: impl FnMut() -> Option<T>) -> Option<T> 
 }
 
 fn pid(id: u32) -> Pid {
-    i32::try_from(id).ok().and_then(Pid::from_raw).expect("a process id")
+    i32::try_from(id).ok().and_then(Pid::from_raw).expect("valid process id")
 }
 
-/// The process id in a line like `node 1  http://…  pid 7  log …`.
+/// Parses the process id from a line like `node 1  http://…  pid 7  log …`.
 fn pid_in(line: &str) -> Option<Pid> {
     let mut words = line.split_whitespace().skip_while(|word| *word != "pid");
     words.nth(1)?.parse().ok().map(pid)
 }
 
-/// Whether a process has ended. Where nobody waits for orphans, its number stays.
+/// Returns whether a process has exited. A zombie counts, because some environments never reap orphans.
 fn is_gone(process: Pid) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", process.as_raw_nonzero()));
     stat.map_or(true, |stat| stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('Z')))
 }
 
-/// By which policy the main thread of a process runs, as sched(7) numbers them.
+/// Returns the scheduling policy of a process's main thread, numbered as in sched(7).
 fn policy(process: Pid) -> Option<u32> {
-    let process = procfs::process::Process::new(process.as_raw_nonzero().get()).expect("it runs");
-    process.stat().expect("what it runs by").policy
+    let process = procfs::process::Process::new(process.as_raw_nonzero().get()).expect("process exists");
+    process.stat().expect("read process stat").policy
 }
 
 #[test]
 fn its_nodes_wait_where_they_could_interrupt_each_other() {
     const BATCH: u32 = 3;
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = tempfile::tempdir().expect("create temp dir");
     let up = Up::start(&directory.path().join("data"), &[]);
     assert_eq!(up.nodes.iter().map(|&node| policy(node)).collect::<Vec<_>>(), [Some(BATCH); 3]);
 }
 
 #[test]
 fn a_second_interrupt_does_not_wait_for_a_node_that_hangs() {
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = tempfile::tempdir().expect("create temp dir");
     let mut up = Up::start(&directory.path().join("data"), &[]);
     assert_eq!(up.nodes.len(), 3);
-    kill_process(up.nodes[0], Signal::STOP).expect("it runs");
+    kill_process(up.nodes[0], Signal::STOP).expect("send SIGSTOP");
     up.signal(Signal::INT);
     up.says("stopping");
-    assert!(up.ended_within(Duration::from_millis(300)).is_none(), "it waits for the node that hangs");
+    assert!(up.ended_within(Duration::from_millis(300)).is_none(), "`up` should wait for the hung node");
     up.signal(Signal::INT);
-    let status = up.ended_within(AT_ONCE).expect("it ends at once");
+    let status = up.ended_within(AT_ONCE).expect("`up` exits promptly");
     assert_eq!(status.code(), Some(0));
     for &node in &up.nodes {
-        assert!(until(AT_ONCE, || is_gone(node).then_some(())).is_some(), "a node outlived it: {node:?}");
+        assert!(until(AT_ONCE, || is_gone(node).then_some(())).is_some(), "a node outlived `up`: {node:?}");
     }
 }
 
 #[test]
 fn with_tls_the_nodes_are_believed_by_the_certificate_that_it_names() {
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = tempfile::tempdir().expect("create temp dir");
     let data = directory.path().join("data");
     let mut up = Up::start(&data, &["--tls"]);
     assert!(up.url.starts_with("https://127.0.0.1:"), "{}", up.url);
-    let token = std::fs::read_to_string(data.join("admin.token")).expect("it wrote one");
+    let token = std::fs::read_to_string(data.join("admin.token")).expect("read admin token");
     let audit = |url: &str, ca: Option<&Path>| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
         command.args(["audit", "--url", url]).env_clear().env("FLASHSALE_TOKEN", token.trim());
         let ended =
-            command.args(ca.map(|ca| format!("--ca={}", ca.display()))).output().expect("the binary runs");
-        (ended.status.code(), String::from_utf8(ended.stderr).expect("text"))
+            command.args(ca.map(|ca| format!("--ca={}", ca.display()))).output().expect("run flashsale");
+        (ended.status.code(), String::from_utf8(ended.stderr).expect("valid UTF-8"))
     };
     let ca = data.join("tls").join("ca.crt");
     assert_eq!(audit(&up.url, Some(&ca)), (Some(0), String::new()));
     let (status, said) = audit(&up.url, Some(&data.join("tls").join("node-1.crt")));
-    assert!(status == Some(1) && said.contains("--ca takes"), "{said}");
+    assert!(status == Some(1) && said.contains("pass the cluster's CA certificate with --ca"), "{said}");
     let (status, said) = audit(&up.url.replace("https", "http"), None);
     assert!(status == Some(2) && said.contains("https://"), "{said}");
     up.signal(Signal::INT);
@@ -162,7 +166,7 @@ fn with_tls_the_nodes_are_believed_by_the_certificate_that_it_names() {
 
 #[test]
 fn the_size_is_kept_until_fresh() {
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = tempfile::tempdir().expect("create temp dir");
     let data = directory.path().join("data");
     for (options, size) in [(&["--nodes", "5"][..], 5), (&["--nodes", "1", "--fresh", "--tls"], 1), (&[], 1)]
     {

@@ -1,4 +1,4 @@
-//! Files and values as Windows tools save them and as people paste them.
+//! Tests files saved by Windows tools and values that were pasted.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -14,17 +14,17 @@ fn every_file_means_the_same_in_windows_encodings() {
     let auth = "\"jwt\"\ntokens.admin = [\"file:token\"]\njwt.keys = \"jwks\"\n[tls]\ndirectory = \".\"";
     let file = file(&with("\"open\"", auth));
     let jwks = format!(r#"{{"keys": [{{"kty": "oct", "k": "{}"}}]}}"#, "c2VjcmV0".repeat(6));
-    std::fs::write(file.path.with_file_name("jwks"), jwks).expect("written");
+    std::fs::write(file.path.with_file_name("jwks"), jwks).expect("write file");
     // A short token, so that a warning shows the length that was read.
-    std::fs::write(file.path.with_file_name("token"), "short\n").expect("written");
+    std::fs::write(file.path.with_file_name("token"), "short\n").expect("write file");
     assert_eq!(flashsale(&["certs", "--config", text(&file.path)], &[]).status, 0);
     let check = || flashsale(&["config", "check", "--config", text(&file.path), "--node", "1"], &[]);
     let expected = check();
     assert_eq!(expected.status, 0, "{}", expected.stderr);
     for name in ["cluster.toml", "token", "jwks", "ca.crt", "node-1.crt", "node-1.key"] {
         let path = file.path.with_file_name(name);
-        for bytes in windows_encodings(&std::fs::read_to_string(&path).expect("text")) {
-            std::fs::write(&path, bytes).expect("written");
+        for bytes in windows_encodings(&std::fs::read_to_string(&path).expect("valid UTF-8")) {
+            std::fs::write(&path, bytes).expect("write file");
             let run = check();
             assert_eq!(run.stdout, expected.stdout, "{name}: {}", run.stderr);
         }
@@ -35,7 +35,7 @@ fn every_file_means_the_same_in_windows_encodings() {
 fn variables_may_hold_the_contents_of_a_windows_file() {
     let file = file(&with("\"open\"", "\"open\"\ntokens.admin = [\"env:TOKEN\"]"));
     for mut bytes in windows_encodings("short\n") {
-        // What `$(cat FILE)` does.
+        // Imitates `$(cat FILE)`, which drops NUL bytes and the trailing newline.
         bytes.retain(|byte| !b"\0\n".contains(byte));
         let env = ["TOKEN", "FLASHSALE__CLUSTER__NAME"].map(|name| (name, OsStr::from_bytes(&bytes)));
         let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
@@ -44,7 +44,7 @@ fn variables_may_hold_the_contents_of_a_windows_file() {
             .env_clear()
             .envs(env)
             .output()
-            .expect("it runs");
+            .expect("run flashsale");
         assert!(String::from_utf8_lossy(&run.stdout).contains("a token of 5 characters"), "{run:?}");
     }
 }
@@ -65,16 +65,19 @@ async fn a_pasted_origin_a_marked_token_and_a_resaved_manifest_work() {
     cluster.node(1).told(vec![("FLASHSALE__CORS__ORIGINS".to_owned(), "https://Shop.example/".to_owned())]);
     cluster.begin().await;
     let url = format!("http://{}/", cluster.ports.http(1));
-    let http = reqwest::Client::builder().no_proxy().build().expect("a client");
+    let http = reqwest::Client::builder().no_proxy().build().expect("build HTTP client");
     let answer = http.get(format!("{url}v1/products")).header("Origin", "https://shop.example").send().await;
-    assert_eq!(answer.expect("an answer").headers()["access-control-allow-origin"], "https://shop.example");
+    assert_eq!(
+        answer.expect("request succeeds").headers()["access-control-allow-origin"],
+        "https://shop.example"
+    );
 
     let (backup, token) = (cluster.file("backup"), format!("\u{feff}{ADMIN}\r"));
     let run = flashsale(&["backup", "--url", &url, "--out", text(&backup)], &[("FLASHSALE_TOKEN", &token)]);
     assert_eq!(run.status, 0, "{}", run.stderr);
     let manifest = backup.join("manifest.json");
-    for bytes in windows_encodings(&std::fs::read_to_string(&manifest).expect("text")) {
-        std::fs::write(&manifest, bytes).expect("written");
+    for bytes in windows_encodings(&std::fs::read_to_string(&manifest).expect("valid UTF-8")) {
+        std::fs::write(&manifest, bytes).expect("write file");
         let file = file(&with("\"test\"", "\"restored\""));
         let run = flashsale(&["restore", "--from", text(&backup), "--config", text(&file.path)], &[]);
         assert_eq!(run.status, 0, "{}", run.stderr);

@@ -1,4 +1,4 @@
-//! What the environment says.
+//! Tests overrides from environment variables.
 
 use super::*;
 
@@ -13,10 +13,10 @@ fn the_environment_overrides_the_file() {
     ];
     let run = flashsale(&["config", "check", "--config", text(&file.path), "--json"], &env);
     assert_eq!(run.status, 0, "{}", run.stderr);
-    let report: serde_json::Value = serde_json::from_str(&run.stdout).expect("JSON");
+    let report: serde_json::Value = serde_json::from_str(&run.stdout).expect("valid JSON");
     let line = |key: &str| {
-        let lines = report["settings"].as_array().expect("a list");
-        lines.iter().find(|line| line["key"] == key).unwrap_or_else(|| panic!("{key} is not there")).clone()
+        let lines = report["settings"].as_array().expect("JSON array");
+        lines.iter().find(|line| line["key"] == key).unwrap_or_else(|| panic!("{key} is missing")).clone()
     };
     assert_eq!((&report["ok"], &report["warnings"]), (&true.into(), &serde_json::json!([])));
     assert_eq!(line("cluster.shards")["value"], 5);

@@ -1,4 +1,4 @@
-//! By what buyers' tokens are judged.
+//! Tests the settings for verifying buyer JWTs.
 
 use super::*;
 
@@ -8,10 +8,10 @@ fn jwt(settings: &str) -> String {
 
 #[test]
 fn what_buyers_tokens_are_judged_by_is_checked() {
-    let dir = tempfile::tempdir().expect("a directory");
+    let dir = tempfile::tempdir().expect("create temp dir");
     let key = |name: &str, content: &str| {
         let path = dir.path().join(name);
-        std::fs::write(&path, content).expect("written");
+        std::fs::write(&path, content).expect("write file");
         format!("keys = \"{}\"", text(&path))
     };
     let secret = "c2VjcmV0LXNlY3JldC1zZWNyZXQtc2VjcmV0LXNlY3JldA";
@@ -21,7 +21,7 @@ fn what_buyers_tokens_are_judged_by_is_checked() {
         (jwt(""), &["cluster.toml:4", "`auth.jwt.keys` or `auth.jwt.secrets`"]),
         (jwt("keys = \"none.json\""), &["cluster.toml:6", "`auth.jwt.keys`", "none.json: cannot be read"]),
         (jwt(&key("empty", "")), &["cluster.toml:6", "neither a JWKS", "-----BEGIN PUBLIC KEY-----"]),
-        (jwt(&key("short", &short)), &["cluster.toml:6", "its key number 1 is malformed"]),
+        (jwt(&key("short", &short)), &["cluster.toml:6", "key number 1 is malformed"]),
         (jwt("secrets = [\"four\"]"), &["cluster.toml:6", "4 bytes", "at least 32", "openssl rand -hex 32"]),
         (jwt("issuers = [\"\"]\nsecrets = [\"four\"]"), &["cluster.toml:7", "4 bytes"]),
         (

@@ -1,4 +1,4 @@
-//! Configurations: what they mean, and what is wrong with them.
+//! Tests configuration parsing, validation errors and warnings.
 
 #[path = "../cli_runner/mod.rs"]
 mod cli_runner;
@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use cli_runner::{Run, assert_misuse, flashsale, text};
 use tempfile::TempDir;
 
-/// A configuration that can be used, line by line.
+/// A valid configuration. The tests depend on its line numbers.
 const GOOD: &str = r#"[cluster]
 name = "test"
 [auth]
@@ -40,9 +40,9 @@ struct File {
 }
 
 fn file(content: &str) -> File {
-    let dir = tempfile::tempdir().expect("a directory");
+    let dir = tempfile::tempdir().expect("create temp dir");
     let path = dir.path().join("cluster.toml");
-    std::fs::write(&path, content).expect("written");
+    std::fs::write(&path, content).expect("write file");
     File { _dir: dir, path }
 }
 
@@ -51,25 +51,25 @@ fn check(content: &str, env: &[(&str, &str)]) -> Run {
     flashsale(&["config", "check", "--config", text(&file.path)], env)
 }
 
-/// The settings of an account at the payment provider that can be used.
+/// The settings of a valid payment provider account.
 const GOOD_ACCOUNT: &str = "name = \"eu\"
 secret_key = \"sk-secret\"
 publishable_key = \"pk-public\"
 webhook_secrets = [\"whsec-secret\"]
 ";
 
-/// `GOOD` with an account at the payment provider.
+/// Returns `VALID` with a payment provider account.
 fn account(settings: &str) -> String {
     with("[auth]", &format!("[[payment.account]]\n{settings}\n[auth]"))
 }
 
-/// `GOOD` with one piece of it replaced.
+/// Returns `VALID` with the first occurrence of `pattern` replaced by `other`.
 fn with(piece: &str, other: &str) -> String {
     assert!(GOOD.contains(piece), "{piece}");
     GOOD.replacen(piece, other, 1)
 }
 
-/// `GOOD` with limits.
+/// Returns `VALID` with a `[limits]` section.
 fn limits(settings: &str) -> String {
     with("[auth]", &format!("[limits]\n{settings}\n[auth]"))
 }
@@ -92,7 +92,7 @@ fn what_a_configuration_gets_wrong_is_named_with_its_line_and_what_it_takes() {
         ),
         (
             with("[auth]", "[payment]\nwebhook_secrets = [\"whsec\"]\n[auth]"),
-            &["no payment account takes buyers"],
+            &["no payment account accepts buyers"],
         ),
         (account("name = \"EU\""), &["`payment.account.name` cannot be \"EU\"", "a-z 0-9 _ -"]),
         (account("name = \"eu\""), &["`payment.account.eu.secret_key` is missing", "env:NAME"]),
@@ -107,15 +107,15 @@ fn what_a_configuration_gets_wrong_is_named_with_its_line_and_what_it_takes() {
         ),
         (
             account(&format!("{GOOD_ACCOUNT}[[payment.account]]\n{GOOD_ACCOUNT}")),
-            &["payment.account eu is there twice", "its own `name`"],
+            &["payment.account eu is defined twice", "a unique `name`"],
         ),
         (
             account(&GOOD_ACCOUNT.replace("pk-public", &format!("sk_live_{secret}"))),
-            &["publishable_key of the payment account eu begins like a secret", "begins with pk_"],
+            &["publishable_key of the payment account eu looks like a secret", "begins with pk_"],
         ),
         (
             account(&GOOD_ACCOUNT.replace("pk-public", &format!("sk_live_{secret} "))),
-            &["`payment.account.eu.publishable_key` cannot be what it is", "visible ASCII"],
+            &["`payment.account.eu.publishable_key` cannot be the given value", "visible ASCII"],
         ),
         (
             account(&GOOD_ACCOUNT.replace("sk-secret", &format!("pk_live_{secret}"))),
@@ -145,7 +145,7 @@ fn what_a_configuration_gets_wrong_is_named_with_its_line_and_what_it_takes() {
                     "[payment]\nbase_url = \"http://user:{secret}@127.0.0.1\"\n[[payment.account]]\n{GOOD_ACCOUNT}[auth]"
                 ),
             ),
-            &["cluster.toml:4", "a URL with a user in it", "perhaps with a port"],
+            &["cluster.toml:4", "a URL with credentials", "https://HOST or https://HOST:PORT"],
         ),
         (
             account(&GOOD_ACCOUNT.replace("whsec-secret", &format!("pk_live_{secret}"))),
@@ -168,7 +168,7 @@ fn what_a_configuration_gets_wrong_is_named_with_its_line_and_what_it_takes() {
             with("\"test\"", "\"test\"\nelection_timeout_max = \"200ms\""),
             &["cluster.toml:3", "more than 300ms"],
         ),
-        (with("id = 2", "id = 1"), &["cluster.toml:11", "node 1 is there twice"]),
+        (with("id = 2", "id = 1"), &["cluster.toml:11", "node 1 is defined twice"]),
         (with("id = 2", "id = 0"), &["cluster.toml:12", "`node.id` cannot be 0"]),
         (with("id = 2\n", ""), &["cluster.toml:11", "`node.id` is missing"]),
         (with("[[node]]\nid = 3", "#\n[not]"), &["`not` is not a setting"]),
@@ -192,16 +192,16 @@ fn what_a_configuration_gets_wrong_is_named_with_its_line_and_what_it_takes() {
             with("\"open\"", "\"closed\""),
             &["cluster.toml:4", "\"closed\"", "\"service\", \"jwt\" or \"open\""],
         ),
-        (with("\"open\"", "\"service\""), &["nobody could buy", "at least one service token"]),
+        (with("\"open\"", "\"service\""), &["no client can buy", "at least one service token"]),
         (
             with("\"open\"", "\"open\"\ntokens.admin = [\"file:none\"]"),
             &["cluster.toml:5", "/none: No such file"],
         ),
         (with("\"open\"", "\"open\"\ntokens.admin = [\"env:NONE\"]"), &["cluster.toml:5", "NONE is not set"]),
-        (with("\"open\"", "\"open\"\ntokens.admin = [\"\"]"), &["cluster.toml:5", "it is empty"]),
+        (with("\"open\"", "\"open\"\ntokens.admin = [\"\"]"), &["cluster.toml:5", "the secret is empty"]),
         (
             with("\"open\"", &format!("\"open\"\ntokens.admin = \"{secret}\"")),
-            &["cluster.toml:5", "`auth.tokens.admin` cannot be what it is", "a list of secrets"],
+            &["cluster.toml:5", "`auth.tokens.admin` cannot be the given value", "a list of secrets"],
         ),
         (with("\"open\"", &format!("\"open\"\ntokens = \"{secret}\"")), &["cluster.toml:5", "`auth.tokens`"]),
         (with("[auth]", &format!("[payment]\naccount = [\"{secret}\"]\n[auth]")), &["`payment.account`"]),
@@ -210,7 +210,7 @@ fn what_a_configuration_gets_wrong_is_named_with_its_line_and_what_it_takes() {
                 "\"open\"",
                 &format!("\"open\"\ntokens.admin = [\"{secret}\"]\ntokens.viewer = [\"{secret}\"]"),
             ),
-            &["`auth.tokens.admin`", "`auth.tokens.viewer`", "every token takes one place"],
+            &["`auth.tokens.admin`", "`auth.tokens.viewer`", "each token may appear only once"],
         ),
         (
             with("[auth]", "[traces]\ncollector = \"https://traces.example\"\n[auth]"),
@@ -222,11 +222,15 @@ fn what_a_configuration_gets_wrong_is_named_with_its_line_and_what_it_takes() {
         ),
         (
             with("[auth]", &format!("[traces]\ncollector = \"http://me:{secret}@here\"\n[auth]")),
-            &["`traces.collector` cannot be a URL with a user in it"],
+            &["`traces.collector` cannot be a URL with credentials"],
         ),
         (
             with("[auth]", "[cors]\norigins = [\"https://shop.example/cart\"]\n[auth]"),
-            &["cluster.toml:4", "`cors.origins` cannot have \"https://shop.example/cart\"", "without a path"],
+            &[
+                "cluster.toml:4",
+                "`cors.origins` cannot contain \"https://shop.example/cart\"",
+                "without a path",
+            ],
         ),
         (with("[auth]", "[limits]\nbody_bytes = 1\n[auth]"), &["cluster.toml:4", "bytes from 1024 to"]),
         (with("[auth]", "[limits]\ndrain_notice = \"1h\"\n[auth]"), &["cluster.toml:4", "\"0s\" to \"5m\""]),
@@ -237,7 +241,7 @@ fn what_a_configuration_gets_wrong_is_named_with_its_line_and_what_it_takes() {
         (limits("per_ip = 10"), &["cluster.toml:4", "`limits.per_ip` cannot be 10"]),
         (limits("trusted_proxies = [\"10.0.0.0/33\"]"), &["`limits.trusted_proxies`", "10.0.0.0/8"]),
         (limits("forwarded_by = \"x-real-ip\""), &["`limits.forwarded_by`", "\"forwarded\""]),
-        (limits("challenge_always = [\"a b\"]"), &["`limits.challenge_always`", "a list of products"]),
+        (limits("challenge_always = [\"a b\"]"), &["`limits.challenge_always`", "a list of product ids"]),
         (limits("verifier.url = \"https://verify.example\""), &["`limits.verifier.site_key` is missing"]),
         (
             limits(&format!(
@@ -252,8 +256,6 @@ fn what_a_configuration_gets_wrong_is_named_with_its_line_and_what_it_takes() {
         assert!(!run.stderr.contains(secret), "{}", run.stderr);
     }
 }
-
-/// `GOOD` with buyers who bring a token of their own, and these settings of what it is judged by.
 
 #[test]
 fn off_loopback_tokens_are_there_and_long() {
@@ -307,10 +309,10 @@ fn limits_are_told_as_they_are_written() {
     let env = [("FLASHSALE__LIMITS__UNLIMITED", "127.0.0.0/8, 192.0.2.7")];
     let run = flashsale(&["config", "check", "--config", text(&file.path), "--json"], &env);
     assert_eq!(run.status, 0, "{}", run.stderr);
-    let report: serde_json::Value = serde_json::from_str(&run.stdout).expect("JSON");
+    let report: serde_json::Value = serde_json::from_str(&run.stdout).expect("valid JSON");
     let value = |key: &str| {
-        let lines = report["settings"].as_array().expect("a list");
-        lines.iter().find(|line| line["key"] == key).unwrap_or_else(|| panic!("{key} is not there"))["value"]
+        let lines = report["settings"].as_array().expect("JSON array");
+        lines.iter().find(|line| line["key"] == key).unwrap_or_else(|| panic!("{key} is missing"))["value"]
             .clone()
     };
     assert_eq!(value("limits.per_ip"), "10/s burst 20");
@@ -352,7 +354,7 @@ fn a_check_for_one_node_tells_of_that_node() {
     assert_eq!(run.status, 0, "{}", run.stderr);
     assert!(run.stdout.contains("node.2.http.listen") && !run.stdout.contains("node.1."), "{}", run.stdout);
     let data = file.path.with_file_name("data").join("node-2");
-    assert!(run.stdout.contains(text(&data)), "paths begin at the file's directory: {}", run.stdout);
+    assert!(run.stdout.contains(text(&data)), "paths are relative to the config file: {}", run.stdout);
     assert_misuse(&check("4"), &["--node 4", "1, 2, 3"]);
 }
 

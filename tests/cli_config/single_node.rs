@@ -1,4 +1,4 @@
-//! The configuration of a single node.
+//! Tests single-node configurations.
 
 use super::*;
 
@@ -27,9 +27,9 @@ fn larger_clusters_need_peer_addresses() {
 fn https_needs_no_cluster_ca() {
     let file =
         file(&format!("{EXAMPLE}[tls]\ndirectory = \".\"\ncertificate = \"a.pem\"\nkey = \"a.pem\"\n"));
-    let site = rcgen::generate_simple_self_signed(["shop.example".to_owned()]).expect("a certificate");
+    let site = rcgen::generate_simple_self_signed(["shop.example".to_owned()]).expect("generate certificate");
     let pem = site.cert.pem() + &site.signing_key.serialize_pem();
-    std::fs::write(file.path.with_file_name("a.pem"), pem).expect("written");
+    std::fs::write(file.path.with_file_name("a.pem"), pem).expect("write file");
     let run = flashsale(&["config", "check", "--config", text(&file.path), "--node", "1"], &ENV);
-    assert!(run.stdout.contains("node 1 shows clients"), "{}{}", run.stdout, run.stderr);
+    assert!(run.stdout.contains("node 1 presents to clients"), "{}{}", run.stdout, run.stderr);
 }

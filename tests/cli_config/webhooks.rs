@@ -1,10 +1,10 @@
-//! Shops that are told what happens.
+//! Tests the `[[webhook]]` settings.
 
 use super::*;
 
 const KEY: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 
-/// A configuration with this in a `[[webhook]]`, which begins in line 3.
+/// Returns a configuration with `settings` in a `[[webhook]]` section that starts on line 3.
 fn webhook(settings: &str) -> String {
     with("[auth]", &format!("[[webhook]]\n{settings}\n[auth]"))
 }
@@ -24,10 +24,13 @@ fn what_a_webhook_gets_wrong_is_named() {
         (webhook(&one(&"n".repeat(49), url, KEY)), &["cluster.toml:4", "1 to 48 characters"]),
         (webhook(&one("books", "shop.example", KEY)), &["cluster.toml:5", "`webhook.books.url` cannot be"]),
         (webhook(&one("books", "ftp://shop.example/", KEY)), &["cluster.toml:5", "http:// URL"]),
-        (webhook(&one("books", "https://me:hidden@shop.example/", KEY)), &["cluster.toml:5", "a user in it"]),
+        (
+            webhook(&one("books", "https://me:hidden@shop.example/", KEY)),
+            &["cluster.toml:5", "a URL with credentials"],
+        ),
         (
             webhook(&one("books", url, "hidden")),
-            &["cluster.toml:6", "no signing key", "openssl rand -base64 32"],
+            &["cluster.toml:6", "invalid signing key", "openssl rand -base64 32"],
         ),
         (
             webhook("name = \"books\"\nurl = \"http://a/\"\nsecrets = []"),
@@ -37,7 +40,7 @@ fn what_a_webhook_gets_wrong_is_named() {
             webhook(&format!("{}\nevents = [\"sale\"]", one("books", url, KEY))),
             &["cluster.toml:7", "[\"sale\"]", "\"refund\""],
         ),
-        (with("[auth]", &format!("{many}[auth]")), &["16 [[webhook]] sections", "15 at most"]),
+        (with("[auth]", &format!("{many}[auth]")), &["16 [[webhook]] sections", "at most 15"]),
     ];
     for (content, words) in cases {
         let run = check(content, &[]);

@@ -1,28 +1,28 @@
-//! Runs the binary as a person would, and keeps what it said.
-#![allow(dead_code, reason = "each test binary compiles all of it and uses a part")]
+//! Runs the `flashsale` binary and captures its output.
+#![allow(dead_code, reason = "each test binary uses only part of this module")]
 
 use std::path::Path;
 use std::process::Command;
 
-/// What a run of the binary came to.
+/// The exit status and output of one run.
 pub(crate) struct Run {
     pub(crate) status: i32,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
 }
 
-/// Runs the binary with nothing in its environment but `env`.
+/// Runs the binary with only `env` in its environment.
 pub(crate) fn flashsale(args: &[&str], env: &[(&str, &str)]) -> Run {
     let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
-    let output = command.args(args).env_clear().envs(env.iter().copied()).output().expect("the binary runs");
+    let output = command.args(args).env_clear().envs(env.iter().copied()).output().expect("run flashsale");
     Run {
-        status: output.status.code().expect("it ends by itself"),
-        stdout: String::from_utf8(output.stdout).expect("text"),
-        stderr: String::from_utf8(output.stderr).expect("text"),
+        status: output.status.code().expect("process was not killed by a signal"),
+        stdout: String::from_utf8(output.stdout).expect("valid UTF-8"),
+        stderr: String::from_utf8(output.stderr).expect("valid UTF-8"),
     }
 }
 
-/// Asserts that a run was refused as bad usage: status 2, nothing on stdout, one line that has all of `words`.
+/// Asserts a usage error: status 2, empty stdout, and one line on stderr that contains all of `expected`.
 #[track_caller]
 pub(crate) fn assert_misuse(run: &Run, words: &[&str]) {
     let Run { status, stdout, stderr } = run;
@@ -33,12 +33,12 @@ pub(crate) fn assert_misuse(run: &Run, words: &[&str]) {
     }
 }
 
-/// A path as an argument.
+/// Converts a path to a command-line argument.
 pub(crate) fn text(path: &Path) -> &str {
-    path.to_str().expect("a path of ASCII")
+    path.to_str().expect("path is valid UTF-8")
 }
 
-/// `text` as Windows tools save it: with CRLF and a byte order mark, in UTF-8, UTF-16LE and UTF-16BE.
+/// Encodes `text` as Windows tools save it: with CRLF and a byte order mark, in UTF-8, UTF-16LE and UTF-16BE.
 pub(crate) fn windows_encodings(text: &str) -> [Vec<u8>; 3] {
     let text = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();

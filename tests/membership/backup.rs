@@ -1,5 +1,5 @@
-//! A backup is taken under load and restored into a new cluster of other nodes: all that was acknowledged before is there,
-//! keys are remembered, and it sells.
+//! Takes a backup under load and restores it into a new cluster on other nodes. The new cluster must have all
+//! acknowledged writes and idempotency keys, and must keep selling.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -12,11 +12,11 @@ use cluster::{Cluster, Crowd, Manners, Product, Settings, binary};
 const STOCK: u64 = 80;
 
 async fn restore(cluster: &Cluster, from: &Path, config: &Path) -> Run {
-    let (from, config) = (from.to_str().expect("text"), config.to_str().expect("text"));
+    let (from, config) = (from.to_str().expect("valid UTF-8"), config.to_str().expect("valid UTF-8"));
     begin(cluster, &[1], &["restore", "--from", from, "--config", config]).ended().await
 }
 
-/// Restoring is refused with `status`, in one line that has all of `words`.
+/// Asserts that the restore exits with `status` and a one-line error that contains all of `expected`.
 async fn refused(cluster: &Cluster, from: &Path, config: &Path, status: i32, words: &[&str]) {
     let run = restore(cluster, from, config).await;
     assert_eq!((run.status, run.stdout.as_str()), (Some(status), ""), "{}", run.stderr);
@@ -24,30 +24,31 @@ async fn refused(cluster: &Cluster, from: &Path, config: &Path, status: i32, wor
     words.iter().for_each(|word| assert!(run.stderr.contains(word), "`{word}` is not in: {}", run.stderr));
 }
 
-/// Nobody but its owner may look into it.
+/// Asserts that only the owner has access to `dir`.
 fn is_private(dir: &Path) {
-    let mode = std::fs::metadata(dir).expect("it is there").permissions().mode();
-    assert_eq!(mode & 0o077, 0, "{} is open to others: {mode:o}", dir.display());
+    let mode = std::fs::metadata(dir).expect("directory exists").permissions().mode();
+    assert_eq!(mode & 0o077, 0, "{} is accessible to other users: {mode:o}", dir.display());
 }
 
-/// Where another backup was broken off, none is begun.
+/// Checks that a directory holding an interrupted backup is rejected.
 async fn broken_off(cluster: &Cluster) {
     let out = cluster.file("broken-off");
-    std::fs::create_dir(&out).expect("a directory");
-    std::fs::write(out.join("shard-00000.snapshot"), "half of it").expect("written");
-    let args = ["backup", "--out", out.to_str().expect("text")];
+    std::fs::create_dir(&out).expect("create directory");
+    std::fs::write(out.join("shard-00000.snapshot"), "half of it").expect("write file");
+    let args = ["backup", "--out", out.to_str().expect("valid UTF-8")];
     let run = begin(cluster, &[1], &args).ended().await;
-    assert!(run.status == Some(2) && run.stderr.contains("was broken off"), "{}", run.stderr);
+    assert!(run.status == Some(2) && run.stderr.contains("contains an interrupted backup"), "{}", run.stderr);
 }
 
-/// Where no node answers, nothing is made.
+/// Checks that no directory is created if no node responds.
 async fn unanswered(cluster: &Cluster) {
     let (out, spare) = (cluster.file("unanswered"), 4);
-    let run = begin(cluster, &[spare], &["backup", "--out", out.to_str().expect("text")]).ended().await;
+    let run =
+        begin(cluster, &[spare], &["backup", "--out", out.to_str().expect("valid UTF-8")]).ended().await;
     assert!(run.status == Some(1) && !out.exists(), "{run:?}");
 }
 
-/// Where no file may be as long as it takes, that is said.
+/// Checks that exceeding the file size limit is reported as an error.
 async fn too_long(cluster: &Cluster) {
     let mut command = Command::new("/bin/sh");
     command.args(["-c", r#"ulimit -f 0 && exec "$0" backup --out "$1""#]);
@@ -59,9 +60,10 @@ async fn too_long(cluster: &Cluster) {
 #[tokio::test]
 async fn a_backup_under_load_becomes_a_new_cluster_with_all_that_was_acknowledged() {
     let mut cluster = Cluster::start(Settings { spares: &[4, 5, 6], ..Settings::small() }).await;
-    // So that every shard has a snapshot that is too old for the one that counts.
+    // Leaves every shard with a snapshot that is too old for the real backup to reuse.
     let early = cluster.file("early");
-    let run = begin(&cluster, &[2, 1, 3], &["backup", "--out", early.to_str().expect("text")]).ended().await;
+    let run =
+        begin(&cluster, &[2, 1, 3], &["backup", "--out", early.to_str().expect("valid UTF-8")]).ended().await;
     assert_eq!(run.status, Some(0), "{}", run.stderr);
     let crowd = Crowd::enter(&cluster, Product::new("shoe", STOCK), Manners::default()).await;
     crowd.reaches(STOCK + 20).await;
@@ -70,7 +72,7 @@ async fn a_backup_under_load_becomes_a_new_cluster_with_all_that_was_acknowledge
     let crowd = Crowd::enter(&cluster, Product::new("boot", 10_000), Manners::default()).await;
     crowd.buys(20).await;
     let out = cluster.file("backup");
-    let args = ["backup", "--out", out.to_str().expect("text")];
+    let args = ["backup", "--out", out.to_str().expect("valid UTF-8")];
     let run = begin(&cluster, &[2, 1, 3], &args).ended().await;
     assert_eq!(run.status, Some(0), "{}", run.stderr);
     crowd.buys(20).await;
@@ -83,18 +85,18 @@ async fn a_backup_under_load_becomes_a_new_cluster_with_all_that_was_acknowledge
     unanswered(&cluster).await;
     too_long(&cluster).await;
 
-    refused(&cluster, &out, &cluster.config(), 2, &["takes another name"]).await;
+    refused(&cluster, &out, &cluster.config(), 2, &["choose another name"]).await;
     let banked = cluster.config_of_another("banked", &[4, 5, 6], true);
     for account in 1..=9 {
         let secret = format!("whsec_of_a_test_{account}");
-        std::fs::write(cluster.file(&format!("webhook-{account}.secret")), secret).expect("written");
+        std::fs::write(cluster.file(&format!("webhook-{account}.secret")), secret).expect("write file");
     }
-    refused(&cluster, &out, &banked, 1, &["node 1 of the cluster \"test\" still answers"]).await;
+    refused(&cluster, &out, &banked, 1, &["node 1 of cluster \"test\" is still running"]).await;
     cluster.kill(&[1, 2, 3]);
     let restored = cluster.config_of_another("restored", &[4, 5, 6], false);
     let run = restore(&cluster, &out, &restored).await;
     assert_eq!(run.status, Some(0), "{}", run.stderr);
-    refused(&cluster, &out, &restored, 1, &["node-4 is there already"]).await;
+    refused(&cluster, &out, &restored, 1, &["node-4 already exists"]).await;
 
     for (old, new) in [(1, 4), (2, 5), (3, 6)] {
         cluster.api.door.replaced(old, new);
@@ -105,7 +107,7 @@ async fn a_backup_under_load_becomes_a_new_cluster_with_all_that_was_acknowledge
     check_answers(&cluster, &deals).await;
     let crowd = Crowd::enter(&cluster, Product::new("hat", STOCK), Manners::default()).await;
     crowd.buys(40).await;
-    // It outlives a restart of all its nodes: its own log goes on from where the backup was.
+    // The restored cluster survives a restart of all nodes, because its own log continues from the backup.
     cluster.kill(&[4, 5, 6]);
     for node in [4, 5, 6] {
         cluster.start_node_with(node, &restored);
@@ -118,25 +120,28 @@ async fn a_backup_under_load_becomes_a_new_cluster_with_all_that_was_acknowledge
     damaged(&cluster, &out).await;
 }
 
-/// A backup that is damaged, or is not whole, makes nothing.
+/// Checks that restoring a corrupt or incomplete backup fails and creates nothing.
 async fn damaged(cluster: &Cluster, out: &Path) {
     let config = cluster.config_of_another("damaged", &[1, 2, 3], false);
     let file = out.join("shard-00001.snapshot");
-    let whole = std::fs::read(&file).expect("it is there");
+    let whole = std::fs::read(&file).expect("read snapshot");
     let middle = whole.len() / 2;
     let mut bytes = whole.clone();
     bytes[middle] ^= 0x10;
-    std::fs::write(&file, &bytes).expect("written");
-    refused(cluster, out, &config, 1, &[file.to_str().expect("text"), "is damaged at byte"]).await;
-    // Whole, and not the one that was taken: another shard's, or of another time.
-    std::fs::copy(out.join("shard-00000.snapshot"), &file).expect("copied");
+    std::fs::write(&file, &bytes).expect("write file");
+    refused(cluster, out, &config, 1, &[file.to_str().expect("valid UTF-8"), "is corrupt at byte"]).await;
+    // An intact snapshot file, but from another shard.
+    std::fs::copy(out.join("shard-00000.snapshot"), &file).expect("copy file");
     refused(cluster, out, &config, 1, &["of another shard"]).await;
-    std::fs::write(&file, &whole).expect("written");
+    std::fs::write(&file, &whole).expect("write file");
     let manifest = out.join("manifest.json");
-    let text = std::fs::read_to_string(&manifest).expect("it is there");
-    std::fs::write(&manifest, text.replacen("\"log_index\": ", "\"log_index\": 1", 1)).expect("written");
-    refused(cluster, out, &config, 1, &["manifest.json", "does not match its checksum"]).await;
-    std::fs::remove_file(&manifest).expect("removed");
+    let text = std::fs::read_to_string(&manifest).expect("read manifest");
+    std::fs::write(&manifest, text.replacen("\"log_index\": ", "\"log_index\": 1", 1)).expect("write file");
+    refused(cluster, out, &config, 1, &["manifest.json", "checksum mismatch"]).await;
+    std::fs::remove_file(&manifest).expect("remove file");
     refused(cluster, out, &config, 1, &["manifest.json"]).await;
-    assert!(!cluster.file("damaged").join("node-1").exists(), "nothing was made");
+    assert!(
+        !cluster.file("damaged").join("node-1").exists(),
+        "a failed restore must not create a data directory"
+    );
 }

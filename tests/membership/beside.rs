@@ -1,5 +1,5 @@
-//! Two replacements at once: of one node, where the second is refused for as long as the first is not through; and of two
-//! nodes, where both go on.
+//! Tests concurrent replacements. A second replacement of the same node is refused while the first is in
+//! progress, and replacements of different nodes both complete.
 
 use std::time::Duration;
 
@@ -24,23 +24,32 @@ async fn two_at_once_do_not_starve_each_other() {
     }
     let beside = begin_to_replace(&cluster, &[1], 2, 4);
     let first = begin_to_replace(&cluster, &[1], 3, 5);
-    until("the first has begun", SOON, async || roles(&cluster, 1, 5).await.iter().any(Option::is_some))
-        .await;
+    until("the first replacement has started", SOON, async || {
+        roles(&cluster, 1, 5).await.iter().any(Option::is_some)
+    })
+    .await;
     let second = try_to_replace(&cluster, &[1], 3, 6).await;
     assert_eq!((second.status, second.stderr.lines().count()), (Some(1), 1), "{second:?}");
-    let words = ["node 5 is taking the place of node 3", "node 3 was replaced by node 5 before"];
-    assert!(words.iter().any(|words| second.stderr.contains(words)), "it names the first: {second:?}");
+    let words = ["node 5 is still replacing node 3", "node 3 was already replaced by node 5"];
+    assert!(
+        words.iter().any(|words| second.stderr.contains(words)),
+        "the error should name the first replacement: {second:?}"
+    );
     for (running, old, new) in [(beside, 2, 4), (first, 3, 5)] {
         let run = running.ended().await;
-        cluster.story.tell(format!("{new} in the place of {old} came to {run:?}"));
+        cluster.story.tell(format!("replacing node {old} with node {new} returned {run:?}"));
         assert_eq!(run.status, Some(0), "{}", run.stderr);
         cluster.api.door.replaced(old, new);
     }
     for node in [1, 4, 5] {
         assert_eq!(roles(&cluster, 4, node).await, vec![Some("voter".to_owned()); 3]);
     }
-    assert_eq!(roles(&cluster, 4, 6).await, [None, None, None], "the second changed nothing");
-    // Two of them end by themselves, as another test shows.
+    assert_eq!(
+        roles(&cluster, 4, 6).await,
+        [None, None, None],
+        "the refused replacement must change nothing"
+    );
+    // Nodes 2 and 3 would also exit on their own; another test covers that.
     cluster.kill(&[2, 3, 6]);
     cluster.ready().await;
     crowd.buys(20).await;

@@ -1,5 +1,4 @@
-//! Replacements that are interrupted, at several moments and in several ways: the same command again goes on from there.
-//! In the end all three nodes are others than in the beginning.
+//! Interrupts node replacements at different stages and checks that rerunning the same command resumes them.
 
 use std::time::Duration;
 
@@ -10,23 +9,23 @@ use cluster::{Cluster, Crowd, Manners, Product, Settings, Watcher, until};
 const STOCK: u64 = 300;
 const SOON: Duration = Duration::from_secs(20);
 
-/// Who is killed in the middle, and the command with them.
+/// The node that is killed during the replacement. The CLI process is killed too.
 #[derive(Clone, Copy, Debug)]
 enum Victim {
     /// The node that serves the command.
     Coordinator,
-    /// The one that comes.
+    /// The node being added.
     Newcomer,
-    /// Both.
+    /// The coordinator and the new node.
     Both,
 }
 
-/// When.
+/// The stage of the replacement at which the victim is killed.
 #[derive(Clone, Copy, Debug)]
 enum Moment {
-    /// As soon as a shard has the new node as a learner.
+    /// As soon as the new node is a learner in any shard.
     Learning,
-    /// As soon as it votes in a shard.
+    /// As soon as the new node is a voter in any shard.
     Voting,
 }
 
@@ -40,7 +39,7 @@ async fn whatever_is_killed_in_the_middle_the_same_command_goes_on_from_there() 
     let replacements = [
         (2, 4, Victim::Coordinator, Moment::Learning),
         (3, 5, Victim::Newcomer, Moment::Voting),
-        // The first newcomer goes again.
+        // Replaces the node that was added first.
         (4, 6, Victim::Both, Moment::Learning),
     ];
     for (old, new, victim, moment) in replacements {
@@ -53,11 +52,11 @@ async fn whatever_is_killed_in_the_middle_the_same_command_goes_on_from_there() 
         let staying: Vec<u64> = cluster.api.door.members().into_iter().filter(|&node| node != old).collect();
         replace(&cluster, &staying, old, new).await;
         let status = cluster.node(old).ended().await;
-        assert_eq!(status.code(), Some(1), "node {old} was told to go: {status}");
+        assert_eq!(status.code(), Some(1), "node {old} should exit after its removal: {status}");
         crowd.buys(20).await;
         cluster.ready().await;
     }
-    // All are killed, and come back with configurations that name nodes which are gone.
+    // Restart all nodes with configurations that still list removed nodes.
     let members = cluster.api.door.members();
     assert_eq!(members, [1, 5, 6]);
     cluster.kill(&members);
@@ -68,7 +67,7 @@ async fn whatever_is_killed_in_the_middle_the_same_command_goes_on_from_there() 
     check_all(&cluster, &deals, &samples, STOCK, &[]).await;
 }
 
-/// Begins to replace `old` by `new`, and strikes in the middle; starts again who was killed.
+/// Starts replacing `old` with `new`, kills the victim at the given stage and restarts it.
 async fn interrupt(
     cluster: &mut Cluster,
     configs: &[(u64, std::path::PathBuf)],
@@ -84,8 +83,8 @@ async fn interrupt(
             Moment::Voting => role != "learner",
         })
     };
-    until("the new node has come so far", SOON, async || is_there(roles(cluster, other, new).await)).await;
-    cluster.story.tell(format!("{victim:?} is struck while {moment:?}"));
+    until("the new node reaches the stage", SOON, async || is_there(roles(cluster, other, new).await)).await;
+    cluster.story.tell(format!("killing {victim:?} at stage {moment:?}"));
     let victims = match victim {
         Victim::Coordinator => vec![coordinator],
         Victim::Newcomer => vec![new],
@@ -93,7 +92,7 @@ async fn interrupt(
     };
     cluster.kill(&victims);
     drop(running);
-    // What is left: the old one is alive, so there is a majority whoever was struck.
+    // The old node is still running, so a quorum is available whichever nodes were killed.
     for victim in victims {
         start(cluster, configs, victim);
         is_up(cluster, victim).await;
@@ -101,6 +100,6 @@ async fn interrupt(
 }
 
 fn start(cluster: &mut Cluster, configs: &[(u64, std::path::PathBuf)], node: u64) {
-    let (_, config) = configs.iter().rfind(|(id, _)| *id == node).expect("it was started before");
+    let (_, config) = configs.iter().rfind(|(id, _)| *id == node).expect("node has a configuration");
     cluster.start_node_with(node, config);
 }

@@ -1,4 +1,4 @@
-//! What operators do while a crowd buys: nodes are replaced and restarted in turn, and backups are taken.
+//! Tests operator tasks under buyer load: node replacement, rolling restarts, backup and restore.
 
 mod backup;
 mod backup_paid;

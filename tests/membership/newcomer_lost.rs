@@ -1,5 +1,5 @@
-//! A newcomer that is lost for good in the middle: it has the old node's place in some shards, and in others not yet.
-//! Another one takes both their places.
+//! Tests the permanent loss of a new node that has replaced the old node in only some shards. A third node
+//! then replaces both.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,17 +11,17 @@ use cluster::{ADMIN, Cluster, Crowd, Errand, Manners, Product, Settings, Watcher
 const STOCK: u64 = 300;
 const SOON: Duration = Duration::from_secs(20);
 
-/// The node that goes, the one that comes in its place and is lost, and the one that comes in the place of both.
+/// The original node, its replacement that is lost, and the node that replaces both.
 const OLD: u64 = 3;
 const LOST: u64 = 4;
 const NEW: u64 = 5;
 
-/// What becomes of the old node when the newcomer is lost.
+/// The state of the old node after its replacement is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Old {
-    /// It runs.
+    /// The old node keeps running.
     Runs,
-    /// It is lost as well.
+    /// The old node is lost too.
     Lost,
 }
 
@@ -55,9 +55,9 @@ async fn play(old: Old) {
     is_up(&cluster, NEW).await;
     let early = try_to_replace(&cluster, &[1, 2], OLD, NEW).await;
     assert_eq!((early.status, early.stderr.lines().count()), (Some(1), 1), "{early:?}");
-    assert!(early.stderr.contains("node 4 is taking the place of node 3"), "{early:?}");
-    assert!(early.stderr.contains("`--old 4 --new 5`"), "it tells the way out: {early:?}");
-    // Whoever goes is asked first, where it runs, and sends to another.
+    assert!(early.stderr.contains("node 4 is still replacing node 3"), "{early:?}");
+    assert!(early.stderr.contains("`--old 4 --new 5`"), "the error should give the remedy: {early:?}");
+    // The old node is listed first. If it is running, it rejects the request and the CLI tries the next node.
     for (going, new) in [(LOST, NEW), (OLD, NEW)] {
         let run = try_to_replace(&cluster, &[OLD, 1, 2], going, new).await;
         assert_eq!(run.status, Some(0), "{}", run.stderr);
@@ -69,13 +69,13 @@ async fn play(old: Old) {
     }
     if old == Old::Runs {
         let status = cluster.node(OLD).ended().await;
-        assert_eq!(status.code(), Some(1), "it was told to go: {status}");
+        assert_eq!(status.code(), Some(1), "the old node should exit after its removal: {status}");
     }
     let again = try_to_replace(&cluster, &[1, 2], OLD, LOST).await;
     assert_eq!(again.status, Some(1), "{again:?}");
-    assert!(again.stderr.contains("node 4 was replaced before"), "{again:?}");
+    assert!(again.stderr.contains("node 4 was already replaced, and its id cannot be reused"), "{again:?}");
 
-    // With another one down, nothing goes without the new one.
+    // With node 2 down, every quorum needs the new node.
     crowd.buys(20).await;
     cluster.kill(&[2]);
     crowd.buys(20).await;
@@ -89,46 +89,49 @@ async fn play(old: Old) {
     }
 }
 
-/// Takes the replacement so far that the newcomer has the old node's place in some shard. In another it mostly has not: one
-/// the old node leads and has to hand over first, and one is as busy as the crowd makes it. But if they are all as far at
-/// once, what is promised is the same.
+/// Advances the replacement until it is complete in at least one shard.
+///
+/// Usually another shard is still incomplete: the old node must first transfer leadership of one, and one is
+/// under load. If all shards complete together, the test's assertions still hold.
 async fn swap_in_part(cluster: &Cluster) {
     until("every node leads a shard", SOON, async || {
         let shards = cluster.api.shards(1).await.unwrap_or_default();
         shards.iter().map(|shard| shard.leader).eq([Some(1), Some(2), Some(OLD)])
     })
     .await;
-    until("the newcomer has the place in some shard", SOON, async || {
+    until("the replacement completes in one shard", SOON, async || {
         take_further(cluster).await.iter().any(|stage| stage == "done")
     })
     .await;
     let lost = roles(cluster, 1, LOST).await;
-    assert!(lost.contains(&Some("voter".to_owned())), "it votes: {lost:?}");
+    assert!(lost.contains(&Some("voter".to_owned())), "the new node should be a voter: {lost:?}");
 }
 
-/// Asks once for the newcomer in the old node's place. How far each shard is.
+/// Sends one replacement request and returns the stage of each shard.
 async fn take_further(cluster: &Cluster) -> Vec<String> {
     let peer = cluster.ports.peer(LOST).to_string();
     let errand = Errand::new(reqwest::Method::PUT, format!("/v1/cluster/nodes/{OLD}/replacement"));
     let errand = errand.token(ADMIN).body(serde_json::json!({ "new": LOST, "peer": peer }));
     let Ok(answer) = cluster.api.door.send(1, &errand).await else { return Vec::new() };
-    cluster.story.tell(format!("asked once for {LOST} in the place of {OLD}: {}", answer.body));
+    cluster
+        .story
+        .tell(format!("one request to replace node {OLD} with node {LOST} returned {}", answer.body));
     let stages = answer.body["shards"].as_array().cloned().unwrap_or_default();
     stages.iter().filter_map(|shard| Some(shard["stage"].as_str()?.to_owned())).collect()
 }
 
-/// A node is lost with its disk.
+/// Kills a node and deletes its data directory.
 fn lose(cluster: &mut Cluster, node: u64) {
     cluster.kill(&[node]);
-    std::fs::remove_dir_all(cluster.data(node)).expect("its disk is lost");
+    std::fs::remove_dir_all(cluster.data(node)).expect("remove data directory");
 }
 
-/// Nodes that were replaced end when they are started, with whatever directory.
+/// Asserts that replaced nodes exit when they are started, even with a new data directory.
 async fn never_come_back(cluster: &mut Cluster, gone: &[(u64, PathBuf)]) {
     gone.iter().for_each(|(node, config)| cluster.start_node_with(*node, config));
     for (node, _) in gone {
         let status = cluster.node(*node).ended().await;
         assert_eq!(status.code(), Some(1), "{status}");
-        assert!(cluster.node(*node).said(&format!("node {node} was replaced by another one")) > 0);
+        assert!(cluster.node(*node).said(&format!("node {node} was replaced by another node")) > 0);
     }
 }

@@ -20,7 +20,7 @@ async fn sell(cluster: &Cluster, product: &str) -> Vec<Deal> {
 }
 
 fn configure(cluster: &Cluster, nodes: &[u64]) {
-    std::fs::write(cluster.config(), Settings::default().text_of(cluster.ports, nodes)).expect("written");
+    std::fs::write(cluster.config(), Settings::default().text_of(cluster.ports, nodes)).expect("write file");
 }
 
 #[tokio::test]
@@ -42,13 +42,13 @@ async fn check_fails_as_soon_as_the_quorum_is_lost() {
     let mut cluster = Cluster::wired(Settings::default()).await;
     cluster.weather_around(1, Weather::Cut);
     let run = check(&cluster, &[1, 2, 3], &[]).await;
-    assert_eq!(run.status, Some(0), "the majority counts, not the isolated node: {run:?}");
+    assert_eq!(run.status, Some(0), "the quorum decides, not the isolated node: {run:?}");
     cluster.pause(2);
     let run = check(&cluster, &[3], &[]).await;
     assert!(run.status == Some(1) && run.stderr.contains("no quorum for shard 0, shard 1"), "{run:?}");
     cluster.kill(&[2]);
     let run = check(&cluster, &[1, 2, 3], &["--json"]).await;
-    let status: Value = serde_json::from_str(&run.stdout).expect("JSON");
+    let status: Value = serde_json::from_str(&run.stdout).expect("valid JSON");
     assert_eq!((run.status, status["shards"][0].get("leader")), (Some(1), Some(&Value::Null)));
     assert_eq!(begin(&cluster, &[3], &["cluster", "status"]).ended().await.status, Some(0));
 }
@@ -75,8 +75,9 @@ async fn a_changed_node_count_is_refused_and_loses_nothing() {
 
     configure(&cluster, &[5]);
     let config = cluster.config();
-    let run =
-        begin(&cluster, &[], &["config", "check", "--config", config.to_str().expect("text")]).ended().await;
+    let run = begin(&cluster, &[], &["config", "check", "--config", config.to_str().expect("valid UTF-8")])
+        .ended()
+        .await;
     assert!(run.stdout.contains("node-1 holds another node's data"), "{run:?}");
 
     configure(&cluster, &[1, 2, 3]);
@@ -91,12 +92,12 @@ async fn a_backup_restores_into_any_size() {
     let mut deals = sell(&cluster, "three").await;
     for (name, size) in [("one", 1), ("seven", 7), ("five", 5)] {
         let backup = cluster.file(&format!("backup-{name}"));
-        let backup = backup.to_str().expect("text");
+        let backup = backup.to_str().expect("valid UTF-8");
         let run = begin(&cluster, &[1], &["backup", "--out", backup]).ended().await;
         assert_eq!(run.status, Some(0), "{run:?}");
         cluster.kill(&cluster.up());
         let config = cluster.config_of_another(name, &Vec::from_iter(1..=size), false);
-        let restore = ["restore", "--from", backup, "--config", config.to_str().expect("text")];
+        let restore = ["restore", "--from", backup, "--config", config.to_str().expect("valid UTF-8")];
         let run = begin(&cluster, &[], &restore).ended().await;
         assert_eq!(run.status, Some(0), "{run:?}");
         cluster.api.door.set_members(1..=size);

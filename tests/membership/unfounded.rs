@@ -1,5 +1,5 @@
-//! Two empty nodes, whose configuration names a third that has everything and is away for a moment: they are a majority of
-//! that configuration, and found nothing.
+//! Two empty nodes must not bootstrap a new cluster while the third node in their configuration, which has
+//! data, is down, even though they form a quorum.
 
 use std::future::ready;
 use std::time::Duration;
@@ -15,10 +15,15 @@ async fn two_empty_nodes_found_nothing_while_the_third_restarts() {
     cluster.kill(&[1]);
     let newcomers = [4, 5];
     newcomers.into_iter().for_each(|node| cluster.start_node_with(node, &config));
-    say(&mut cluster, newcomers, "a new cluster begins when all its nodes have answered").await;
+    say(
+        &mut cluster,
+        newcomers,
+        "waiting for all configured nodes to respond before bootstrapping the cluster",
+    )
+    .await;
     cluster.start_node(1);
-    // Whoever belongs to a group by now does not say so.
-    say(&mut cluster, newcomers, "the others have a cluster already").await;
+    // A node that had initialized a Raft group by now would not log this.
+    say(&mut cluster, newcomers, "the cluster already exists").await;
     cluster.kill(&newcomers);
     cluster.ready().await;
 }
@@ -26,6 +31,6 @@ async fn two_empty_nodes_found_nothing_while_the_third_restarts() {
 async fn say(cluster: &mut Cluster, nodes: [u64; 2], words: &str) {
     for id in nodes {
         let node = cluster.node(id);
-        until(&format!("node {id} says: {words}"), SOON, || ready(node.said(words) > 0)).await;
+        until(&format!("node {id} logs: {words}"), SOON, || ready(node.said(words) > 0)).await;
     }
 }

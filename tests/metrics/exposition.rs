@@ -1,12 +1,12 @@
-//! What `/metrics` says, read.
+//! Parser for the OpenMetrics text served at `/metrics`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A metric by what it is called in queries.
+/// A metric family, merged across nodes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Metric {
     pub(crate) kind: String,
-    /// The values that each label had.
+    /// The values seen for each label.
     pub(crate) labels: BTreeMap<String, BTreeSet<String>>,
     pub(crate) samples: Vec<Sample>,
 }
@@ -18,15 +18,16 @@ pub(crate) struct Sample {
     pub(crate) value: f64,
 }
 
-/// Reads the texts of some nodes as one. Of a histogram the counts stand for all.
+/// Parses and merges the output of several nodes, keyed by the name used in queries. Only the `_count` series
+/// of a histogram is kept.
 pub(crate) fn read(texts: &[String]) -> BTreeMap<String, Metric> {
     let mut metrics = BTreeMap::new();
     for text in texts {
-        assert!(text.ends_with("# EOF\n"), "the text is whole");
+        assert!(text.ends_with("# EOF\n"), "the exposition is truncated");
         let mut current = (String::new(), String::new());
         for line in text.lines() {
             if let Some(head) = line.strip_prefix("# TYPE ") {
-                let (family, kind) = head.split_once(' ').expect("a name and a type");
+                let (family, kind) = head.split_once(' ').expect("TYPE line has a name and a type");
                 let suffix = match kind {
                     "counter" => "_total",
                     "info" => "_info",
@@ -37,7 +38,7 @@ pub(crate) fn read(texts: &[String]) -> BTreeMap<String, Metric> {
             } else if !line.starts_with('#') {
                 let (name, kind) = &current;
                 let sampled = if kind == "histogram" { format!("{name}_count") } else { name.clone() };
-                take(metrics.get_mut(name).expect("a type before its values"), &sampled, line);
+                take(metrics.get_mut(name).expect("TYPE line precedes its samples"), &sampled, line);
             }
         }
     }
@@ -46,7 +47,7 @@ pub(crate) fn read(texts: &[String]) -> BTreeMap<String, Metric> {
 
 fn take(metric: &mut Metric, name: &str, line: &str) {
     let Some(rest) = line.strip_prefix(name) else { return };
-    let (labels, value) = rest.rsplit_once(' ').expect("a value behind the labels");
+    let (labels, value) = rest.rsplit_once(' ').expect("sample has a value");
     let labels: BTreeMap<String, String> =
         match labels.strip_prefix('{').and_then(|all| all.strip_suffix("\"}")) {
             Some(all) => all.split("\",").map(label).collect(),
@@ -58,16 +59,16 @@ fn take(metric: &mut Metric, name: &str, line: &str) {
     for (label, value) in &labels {
         metric.labels.entry(label.clone()).or_default().insert(value.clone());
     }
-    metric.samples.push(Sample { labels, value: value.parse().expect("a number") });
+    metric.samples.push(Sample { labels, value: value.parse().expect("valid number") });
 }
 
 fn label(text: &str) -> (String, String) {
-    let (name, value) = text.split_once("=\"").expect("a label and its value");
+    let (name, value) = text.split_once("=\"").expect("label has a value");
     (name.to_owned(), value.to_owned())
 }
 
 impl Metric {
-    /// The sum over all series that have these labels.
+    /// Returns the sum over all series that have these labels.
     pub(crate) fn sum(&self, labels: &[(&str, &str)]) -> f64 {
         let has = |sample: &&Sample| {
             labels.iter().all(|(label, value)| sample.labels.get(*label).is_some_and(|found| found == value))

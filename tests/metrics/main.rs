@@ -1,4 +1,4 @@
-//! What nodes tell of themselves, over real processes.
+//! Tests the metrics of real node processes.
 
 mod exposition;
 mod reference;

@@ -1,4 +1,4 @@
-//! After a sale, nodes tell what `docs/metrics.md` says, and the truth.
+//! Checks that the metrics after a sale match `docs/metrics.md` and have the correct values.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use cluster::{
 
 const PRODUCT: &str = "shoe";
 const STOCK: u64 = 20;
-/// How many pay, and how many only reserve.
+/// Numbers of buyers that pay and that only reserve.
 const PAYING: usize = 6;
 const IDLE: usize = 3;
-/// Where nobody takes events.
+/// A webhook URL with no listener.
 const NOBODY: &str = "http://127.0.0.1:9/";
 const SOON: Duration = Duration::from_secs(30);
 
@@ -26,12 +26,13 @@ async fn metrics(cluster: &Cluster) -> Metrics {
     let mut texts = Vec::new();
     for node in cluster.up() {
         let errand = Errand::new(Method::GET, "/metrics").token(ADMIN);
-        texts.push(cluster.api.door.text(node, &errand).await.expect("the node answers"));
+        texts.push(cluster.api.door.text(node, &errand).await.expect("node responds"));
     }
     exposition::read(&texts)
 }
 
-/// Sells to those who pay, one of them with a second card, to those who do not, and gives one order's money back.
+/// Runs a sale in which some buyers pay (one after a declined card) and some only reserve, then partially
+/// refunds one order.
 async fn sell(cluster: &Cluster) {
     cluster.api.put(&Product::new(PRODUCT, STOCK).paid_at_the_bank()).await;
     let cards: &[Card] = &[Card::EMPTY, Card::GOOD];
@@ -41,10 +42,10 @@ async fn sell(cluster: &Cluster) {
     assert_eq!(deals.len(), PAYING);
     for number in 0..IDLE {
         let buyer = Customer::new(PRODUCT, PAYING + number, &[]);
-        let held = cluster.api.settle(1, &buyer.attempt()).await.answer.expect("a definite answer");
+        let held = cluster.api.settle(1, &buyer.attempt()).await.answer.expect("definite response");
         assert_eq!(held.status, 201, "{held:?}");
     }
-    let captured = until_some("an order's money is taken", SOON, async || {
+    let captured = until_some("an order is captured", SOON, async || {
         let orders = Errand::new(Method::GET, format!("/v1/products/{PRODUCT}/orders")).token(ADMIN);
         let orders = cluster.api.door.send(1, &orders).await.ok()?.body["data"].clone();
         let mut orders = orders.as_array()?.iter();
@@ -54,7 +55,7 @@ async fn sell(cluster: &Cluster) {
     let refund =
         Errand::new(Method::POST, format!("/v1/orders/{captured}/refunds")).token(ADMIN).key("refund");
     let refund = refund.body(json!({ "amount": 1, "restock": false }));
-    let refunded = cluster.api.settle(2, &refund).await.answer.expect("a definite answer");
+    let refunded = cluster.api.settle(2, &refund).await.answer.expect("definite response");
     assert_eq!(refunded.status, 202, "{refunded:?}");
 }
 
@@ -66,14 +67,14 @@ async fn every_metric_stands_in_the_reference_and_tells_the_truth() {
     cluster.begin().await;
     sell(&cluster).await;
     let refunds = async || metrics(&cluster).await["flashsale_refunds_minor_units"].sum(&[]);
-    until("the refund arrived", SOON, async || refunds().await == 1.0).await;
+    until("the refund is counted", SOON, async || refunds().await == 1.0).await;
 
     let metrics = metrics(&cluster).await;
     is_as_the_reference_says(&metrics);
     is_true(&metrics);
 }
 
-/// Both ways: whatever is told stands in the tables, and whatever stands there is told.
+/// Asserts that every exported metric is documented and every documented metric is exported.
 fn is_as_the_reference_says(metrics: &Metrics) {
     let rows = reference::rows();
     let names = |names: Vec<&String>| names.into_iter().cloned().collect::<Vec<_>>();
@@ -94,7 +95,7 @@ fn is_as_the_reference_says(metrics: &Metrics) {
     }
 }
 
-/// Figures that are known for certain.
+/// Checks the metrics whose values the sale determines.
 fn is_true(metrics: &Metrics) {
     let told = |name: &str, labels: &[(&str, &str)]| metrics[name].sum(labels);
     let (paid, held) = (PAYING as f64, IDLE as f64);

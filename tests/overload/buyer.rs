@@ -1,5 +1,4 @@
-//! A buyer who asks, and asks again, as fast as it is answered, by a connection that stays open. Who is turned away waits for as long
-//! as the answer says.
+//! A closed-loop buyer that sends attempts back to back on a persistent connection and honors `Retry-After`.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -10,19 +9,18 @@ use tokio::net::TcpStream;
 
 use crate::load::Load;
 
-/// What all buyers ask for.
+/// The product that all buyers reserve.
 pub(crate) const PRODUCT: &str = "shoe";
-/// Attempts are numbered over all loads of a test: each is in another name.
+/// Process-wide attempt counter, which gives each attempt a distinct buyer id and idempotency key.
 static NEXT: AtomicU64 = AtomicU64::new(0);
-/// How long a buyer waits before connecting again.
 const RECONNECT_AFTER: Duration = Duration::from_millis(100);
 
-/// A buyer, whose time stands still between two calls of [`Buyer::ask`].
+/// A buyer. Its backoff does not elapse between calls to [`Buyer::run_until`].
 pub(crate) struct Buyer {
     door: SocketAddr,
     stream: Option<TcpStream>,
     buffer: Vec<u8>,
-    /// How long it is yet to wait.
+    /// The remaining wait before the next attempt.
     pause: Duration,
 }
 
@@ -31,7 +29,7 @@ impl Buyer {
         Buyer { door, stream: None, buffer: Vec::new(), pause: Duration::ZERO }
     }
 
-    /// Asks `until` then, and waits for the last answer.
+    /// Sends attempts until `deadline`, then waits for the last response.
     pub(crate) async fn ask(&mut self, until: Instant) -> Load {
         let mut load = Load::default();
         loop {
@@ -51,7 +49,7 @@ impl Buyer {
         }
     }
 
-    /// Gives how long to wait before the next one.
+    /// Sends one attempt and returns how long to wait before the next.
     async fn attempt(&mut self, load: &mut Load) -> std::io::Result<Duration> {
         let stream = match &mut self.stream {
             Some(stream) => stream,
@@ -74,7 +72,7 @@ impl Buyer {
         match answer.status {
             200..300 => load.grant(asked.elapsed()),
             _ if answer.code == "overloaded" => load.turned_away += 1,
-            // Among others `unavailable`, of a node that was not run for moments while a leader was elected.
+            // For example `unavailable`, if a node was descheduled briefly during an election.
             status => *load.other.entry(format!("{status} {}", answer.code)).or_default() += 1,
         }
         Ok(answer.retry_after.unwrap_or_default())
@@ -84,11 +82,11 @@ impl Buyer {
 struct Answer {
     status: u16,
     retry_after: Option<Duration>,
-    /// The code of the problem, if it is one.
+    /// The problem code, or empty if the response is not a problem.
     code: String,
 }
 
-/// Reads an answer to its end.
+/// Reads one complete response.
 async fn read(stream: &mut TcpStream, buffer: &mut Vec<u8>) -> std::io::Result<Answer> {
     buffer.clear();
     loop {

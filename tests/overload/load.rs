@@ -1,19 +1,19 @@
-//! What came of a load.
+//! Throughput and latency statistics of a load phase.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::AddAssign;
 use std::time::Duration;
 
-/// What buyers were answered in some time.
+/// The responses that buyers received over a period.
 #[derive(Default)]
 pub(crate) struct Load {
     pub(crate) took: Duration,
-    /// Refused at once as `overloaded`.
+    /// Attempts refused as `overloaded`.
     pub(crate) turned_away: u64,
-    /// Neither that nor granted: how many were answered what else, and how many connections were lost.
+    /// Counts of all other responses and connection errors.
     pub(crate) other: BTreeMap<String, u64>,
-    /// How long each waited who was granted something.
+    /// The latency of each granted attempt.
     waits: Vec<Duration>,
 }
 
@@ -26,13 +26,13 @@ impl Load {
         self.waits.len() as u64
     }
 
-    /// How many attempts were granted a second.
-    #[expect(clippy::cast_precision_loss, reason = "counts of a minute")]
+    /// Returns the granted attempts per second.
+    #[expect(clippy::cast_precision_loss, reason = "the counts are far below 2^52")]
     pub(crate) fn goodput(&self) -> f64 {
         self.granted() as f64 / self.took.as_secs_f64()
     }
 
-    /// How long all but so many of a thousand waited at the most, of those who were granted something.
+    /// Returns the highest latency of granted attempts, ignoring the slowest `tail_permille` per thousand.
     pub(crate) fn waited(&self, beyond_permille: usize) -> Duration {
         let mut waits = self.waits.clone();
         waits.sort_unstable();
@@ -55,7 +55,7 @@ impl AddAssign for Load {
 impl fmt::Display for Load {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (median, p99) = (self.waited(500), self.waited(10));
-        write!(f, "{:.0} granted a second, median {median:.0?}, p99 {p99:.0?}; ", self.goodput())?;
-        write!(f, "{} granted, {} turned away, {:?} other", self.granted(), self.turned_away, self.other)
+        write!(f, "{:.0} granted per second, median {median:.0?}, p99 {p99:.0?}; ", self.goodput())?;
+        write!(f, "{} granted, {} shed, {:?} other", self.granted(), self.turned_away, self.other)
     }
 }

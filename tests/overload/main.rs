@@ -1,8 +1,12 @@
-//! Ten times as many buyers as before, and three times as many as a node lets in at once: nobody is elected, those who are
-//! let in are served in time, operators get their answers, and memory stays where it was.
+//! Overloads a cluster with ten times the baseline number of buyers, which is about three times the in-flight
+//! limit of each node. There must be no elections, admitted requests must be served in time, operator
+//! requests must succeed, and memory must stay bounded.
 //!
-//! `cargo test --release -p flashsale --test overload -- --ignored --nocapture` runs the long one, two minutes, and prints the
-//! figures; `FLASHSALE_BIN` runs another binary than the one that was built with the test.
+//! The long test takes two minutes and prints its measurements. Set `FLASHSALE_BIN` to test another binary.
+//!
+//! ```text
+//! cargo test --release -p flashsale --test overload -- --ignored --nocapture
+//! ```
 
 mod buyer;
 mod crowd;
@@ -15,7 +19,8 @@ use std::time::Duration;
 
 use run::{Plan, Run};
 
-/// As many buyers as sell the most on two cores: fewer fill smaller batches, and with more only waits get longer.
+/// The number of buyers that maximizes throughput on two cores. Fewer produce smaller batches, and more only
+/// add latency.
 const MOST: usize = 1_024;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -26,11 +31,11 @@ async fn too_many_buyers_unseat_nobody() {
     run.nobody_was_elected();
     run.operators_were_answered();
     run.memory_stayed();
-    assert!(run.overload.granted() > 0, "some were served: {}", run.overload);
+    assert!(run.overload.granted() > 0, "no attempt was granted: {}", run.overload);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes over two minutes, and figures mean something for a release build alone"]
+#[ignore = "takes over two minutes and is meaningful only in a release build"]
 async fn a_minute_of_ten_times_too_many_buyers() {
     let (before, overload) = (Duration::from_secs(10), Duration::from_secs(60));
     let run =

@@ -1,4 +1,4 @@
-//! An operator, who looks at the cluster every now and then while it is under load.
+//! Polls the cluster status during the load, as an operator would.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -8,16 +8,15 @@ use tokio::task::JoinHandle;
 
 use cluster::{Api, NODES};
 
-/// How often an operator looks.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// An operator at work.
+/// A handle to the polling task.
 pub(crate) struct Operator {
     closing: Arc<AtomicBool>,
     looking: JoinHandle<Looks>,
 }
 
-/// What an operator met with.
+/// The results of the status requests.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Looks {
     pub(crate) answered: u64,
@@ -26,17 +25,17 @@ pub(crate) struct Looks {
 }
 
 impl Operator {
-    /// Begins to look, at each node in turn.
+    /// Starts polling the nodes in turn.
     pub(crate) fn begin(api: Api) -> Operator {
         let closing = Arc::new(AtomicBool::new(false));
         let looking = tokio::spawn(look(api, Arc::clone(&closing)));
         Operator { closing, looking }
     }
 
-    /// Stops looking.
+    /// Stops polling and returns the results.
     pub(crate) async fn end(self) -> Looks {
         self.closing.store(true, Relaxed);
-        self.looking.await.expect("looking on cannot fail")
+        self.looking.await.expect("polling task does not panic")
     }
 }
 
@@ -49,7 +48,7 @@ async fn look(api: Api, closing: Arc<AtomicBool>) -> Looks {
         let asked = Instant::now();
         let shards = api.shards(node).await;
         looks.longest = looks.longest.max(asked.elapsed());
-        // An answer that knows no leader is as bad as none.
+        // A response in which a shard has no leader counts as a failure.
         let is_good = shards.is_some_and(|shards| shards.iter().all(|shard| shard.leader.is_some()));
         looks.answered += u64::from(is_good);
         looks.unanswered += u64::from(!is_good);

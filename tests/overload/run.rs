@@ -1,7 +1,8 @@
-//! A run: ten times as many buyers as before, without a break, and what was seen meanwhile; then the few and the many in turns.
+//! One overload run: a baseline, sustained tenfold load, and then short rounds that alternate between the two
+//! loads.
 //!
-//! A virtual machine does not always do as much, so that spans which lie a minute apart differ by a tenth and more under the same
-//! load. Short turns have the same machine, the same state and the same snapshots (ADR 33).
+//! The speed of a virtual machine drifts, so measurements taken a minute apart can differ by over 10% under
+//! the same load. Short alternating rounds see the same machine, state and snapshots (ADR 33).
 
 use std::time::Duration;
 
@@ -11,46 +12,45 @@ use crate::load::Load;
 use crate::operator::{Looks, Operator};
 use cluster::{Cluster, NODES, Product, Settings};
 
-/// How many times as many come.
+/// The ratio of overload buyers to baseline buyers.
 const TIMES: usize = 10;
-/// What a granted attempt may take of a node's memory: a hold, its buyer and key, the events, and their place in the lists.
+/// Memory allowed per granted attempt, for the hold, buyer, idempotency key, events and list entries.
 const BYTES_PER_GRANT: u64 = 1 << 10;
-/// What else a node's memory may grow by: buffers of connections, and queues up to their bounds.
+/// Additional memory growth allowed for connection buffers and bounded queues.
 const BYTES_MORE: u64 = 256 << 20;
-/// How long an operator may wait.
 const OPERATOR_WAITS: Duration = Duration::from_secs(4);
-/// What part of the peak is still sold, in turns.
+/// The fraction of peak goodput that must remain under overload in the alternating rounds.
 const KEPT: f64 = 0.8;
-/// The same of spans that lie apart, where only a collapse can be told from the machine's changes.
+/// The same fraction for phases that are far apart in time, where only a collapse stands out from drift.
 const KEPT_APART: f64 = 0.6;
-/// A turn of the few: too short for a node to forget how long it told the many to wait.
+/// Length of a baseline round: too short for a node's adaptive `Retry-After` to decay.
 const TURN_OF_FEW: Duration = Duration::from_millis(500);
-/// A turn of the many: they are served a dozen times over.
+/// Length of an overload round: long enough to serve all buyers about a dozen times.
 const TURN_OF_MANY: Duration = Duration::from_millis(1_500);
-/// How long the slowest of a hundred waits, of those who are let in.
+/// Maximum p99 latency of granted attempts.
 const SERVED_WITHIN: Duration = Duration::from_secs(4);
 
-/// What a run is to be like.
+/// The parameters of a run.
 pub(crate) struct Plan {
-    /// How many the few are.
+    /// The number of buyers at baseline.
     pub(crate) buyers: usize,
-    /// That part of the configuration: as many may be under way at one node as the few are at all three.
+    /// The `[limits]` section. Each node's in-flight limit should equal `buyers`.
     pub(crate) limits: &'static str,
-    /// For how long the few buy at first.
+    /// Length of the baseline phase.
     pub(crate) before: Duration,
-    /// For how long the many do then.
+    /// Length of the sustained overload phase.
     pub(crate) overload: Duration,
-    /// How many turns each have after that.
+    /// The number of alternating rounds for each load.
     pub(crate) turns: usize,
 }
 
-/// What a run was like.
+/// The measurements of a run.
 pub(crate) struct Run {
     _cluster: Cluster,
     buyers: usize,
     before: Load,
     pub(crate) overload: Load,
-    /// All turns of the few, and all of the many.
+    /// Totals of the baseline rounds and of the overload rounds.
     turns: [Load; 2],
     looks: Looks,
     terms: [Vec<u64>; 2],
@@ -81,12 +81,12 @@ impl Run {
 
     fn tell(&self) {
         let (few, many) = (self.buyers, TIMES * self.buyers);
-        eprintln!("{few} buyers before: {}", self.before);
-        eprintln!("{many} without a break: {}", self.overload);
-        eprintln!("{few} in turns: {}", self.turns[0]);
-        eprintln!("{many} in turns: {}", self.turns[1]);
+        eprintln!("{few} buyers, baseline: {}", self.before);
+        eprintln!("{many} buyers, sustained: {}", self.overload);
+        eprintln!("{few} buyers, alternating: {}", self.turns[0]);
+        eprintln!("{many} buyers, alternating: {}", self.turns[1]);
         let (kept, unbroken) = (100.0 * self.kept(), 100.0 * self.kept_unbroken());
-        eprintln!("kept of the peak: {kept:.1} % in turns, {unbroken:.1} % without a break");
+        eprintln!("share of peak goodput: {kept:.1} % alternating, {unbroken:.1} % sustained");
         let memory =
             self.memory.iter().map(|(before, after)| format!("{} to {} MiB", before >> 20, after >> 20));
         eprintln!("terms {:?}; {:?}; memory {:?}", self.terms, self.looks, memory.collect::<Vec<_>>());
@@ -103,14 +103,14 @@ impl Run {
 
     pub(crate) fn only_of_the_many_some_were_turned_away(&self) {
         let of_few = self.before.turned_away + self.turns[0].turned_away;
-        assert_eq!(of_few, 0, "of the few nobody is turned away");
+        assert_eq!(of_few, 0, "no request may be shed at baseline load");
         let half = (TIMES * self.buyers / 2) as u64;
         assert!(self.overload.turned_away > half, "{}", self.overload);
     }
 
     pub(crate) fn nobody_was_elected(&self) {
         let [before, after] = &self.terms;
-        assert_eq!(before, after, "the terms of the shards");
+        assert_eq!(before, after, "shard terms must not change");
     }
 
     pub(crate) fn operators_were_answered(&self) {
@@ -124,7 +124,7 @@ impl Run {
             let allowed = before + granted * BYTES_PER_GRANT + BYTES_MORE;
             assert!(
                 after <= allowed,
-                "{before} bytes became {after}, and {allowed} were expected at the most"
+                "memory grew from {before} to {after} bytes, above the limit of {allowed}"
             );
         }
     }
@@ -132,22 +132,25 @@ impl Run {
     pub(crate) fn most_was_sold_all_the_same(&self) {
         let (kept, unbroken) = (self.kept(), self.kept_unbroken());
         let many = &self.turns[1];
-        assert!(many.turned_away > (TIMES * self.buyers) as u64, "in turns they are too many still: {many}");
-        assert!(kept >= KEPT, "{kept:.2} of the peak in turns");
-        assert!(unbroken >= KEPT_APART, "{unbroken:.2} of the peak without a break");
+        assert!(
+            many.turned_away > (TIMES * self.buyers) as u64,
+            "the alternating rounds should still overload the nodes: {many}"
+        );
+        assert!(kept >= KEPT, "goodput is {kept:.2} of the peak in alternating rounds");
+        assert!(unbroken >= KEPT_APART, "goodput is {unbroken:.2} of the peak under sustained overload");
         let after = self.turns[0].goodput() / self.before.goodput();
-        assert!(after >= KEPT_APART, "the few buy {after:.2} of what they did before");
+        assert!(after >= KEPT_APART, "baseline goodput fell to {after:.2} of its initial value");
     }
 
     pub(crate) fn who_was_let_in_was_served_in_time(&self) {
         let waited = self.overload.waited(10);
-        assert!(waited <= SERVED_WITHIN, "the slowest of a hundred waited {waited:?}");
+        assert!(waited <= SERVED_WITHIN, "p99 latency is {waited:?}");
     }
 }
 
-/// What the `few` and the `many` buy in so many `turns` each.
+/// Alternates between the two pools for `rounds` rounds, and returns the totals of each.
 async fn in_turns(mut few: Crowd, mut many: Crowd, turns: usize) -> [Load; 2] {
-    // Connecting is not to lower the peak.
+    // Warm up, so that connection setup does not lower the measured peak.
     few.press(TURN_OF_FEW).await;
     let (mut of_few, mut of_many) = (Load::default(), Load::default());
     for _ in 0..turns {
@@ -157,8 +160,8 @@ async fn in_turns(mut few: Crowd, mut many: Crowd, turns: usize) -> [Load; 2] {
     [of_few, of_many]
 }
 
-/// The term of each shard.
+/// Returns the Raft term of each shard.
 async fn terms(cluster: &Cluster) -> Vec<u64> {
-    let shards = cluster.api.shards(1).await.expect("node 1 answers");
+    let shards = cluster.api.shards(1).await.expect("node 1 responds");
     shards.iter().map(|shard| shard.term).collect()
 }

@@ -1,5 +1,6 @@
-//! Money that is taken although its payment was to be cancelled: somebody at the shop confirms and captures by hand what
-//! our cancel is on its way to. It goes back, however often the bank returns it, and it is an alarm as long as it is not.
+//! Tests a payment that shop staff confirm and capture by hand while the cluster's cancel request is in
+//! flight. The cluster must refund it, retry if the bank returns the refund, and keep an alarm open until the
+//! refund succeeds.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use cluster::{until, until_some};
 const STOCK: u64 = 5;
 const OVER_WITHIN: Duration = Duration::from_secs(60);
 
-/// The first cancel takes its time, so that it finds the money taken. No event tells of anything.
+/// Delays the first cancel so that the manual capture happens first, and drops all webhook events.
 const SCRIPT: &str = r#"
     [[fault]]
     kind = "delay_before"
@@ -28,15 +29,19 @@ async fn money_that_was_taken_by_hand_goes_back() {
     let Sale { cluster, bank, till, watcher } = Sale::open(STOCK, SCRIPT).await;
     let customer = Customer::new(PRODUCT, 0, &[Card::EMPTY]).at_once();
     let deals = till.serve_all(vec![customer], 1).await;
-    assert_eq!(deals[0].fate, Fate::Kept, "the card was declined, and the hold lasts");
+    assert_eq!(deals[0].fate, Fate::Kept, "the hold should survive the declined card");
     let taken = take_by_hand(&cluster, &bank, "pm_card_visa").await;
-    let back = until_some("the money is back", OVER_WITHIN, || async {
+    let back = until_some("the capture is refunded", OVER_WITHIN, || async {
         bank.ledger().into_iter().find(|intent| intent.refunded == taken.captured)
     })
     .await;
-    assert_eq!((back.captured, back.refunds), (i64::try_from(PRICE).expect("small"), 1), "once: {back:?}");
+    assert_eq!(
+        (back.captured, back.refunds),
+        (i64::try_from(PRICE).expect("value is in range"), 1),
+        "expected exactly one refund: {back:?}"
+    );
     alarms_become(&cluster.api, 0).await;
-    until("nothing is left to do", OVER_WITHIN, || async {
+    until("no payment tasks are pending", OVER_WITHIN, || async {
         cluster.api.payment_tasks(&NODES).await == Some(0)
     })
     .await;
@@ -44,14 +49,14 @@ async fn money_that_was_taken_by_hand_goes_back() {
     let mut verdict = Verdict::default();
     verdict.add(charged_once::violations(&ledger)).add(paid_for::violations(&ledger, &[]));
     for node in NODES {
-        let audit = cluster.api.audit(node).await.expect("it answers");
+        let audit = cluster.api.audit(node).await.expect("node responds");
         verdict.add(audited::violations(node, &audit));
     }
     verdict.add(bank.violations()).add(conserved::violations(&watcher.end().await, STOCK)).holds();
 }
 
-/// The bank returns each refund five seconds after it arrived: it is found without a word, and another is made, one at a
-/// time and never more than was taken.
+/// The bank returns each refund five seconds after it succeeds. The cluster must detect that without a
+/// webhook event and refund again, one refund at a time and never more than was captured.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn money_that_the_bank_returns_goes_back_again() {
     let settings = Settings { refund_recheck: Some("1s"), ..Settings::banked() };
@@ -59,26 +64,26 @@ async fn money_that_the_bank_returns_goes_back_again() {
     let Sale { cluster, bank, till, watcher } = Sale::open_with(settings, STOCK, script).await;
     let customer = Customer::new(PRODUCT, 0, &[Card::EMPTY]).at_once();
     let deals = till.serve_all(vec![customer], 1).await;
-    assert_eq!(deals[0].fate, Fate::Kept, "the card was declined, and the hold lasts");
+    assert_eq!(deals[0].fate, Fate::Kept, "the hold should survive the declined card");
     take_by_hand(&cluster, &bank, "pm_card_refundFail").await;
-    until("two refunds are returned, and a third is made", OVER_WITHIN, || {
+    until("a third refund follows two returned ones", OVER_WITHIN, || {
         std::future::ready(bank.ledger().iter().any(|intent| intent.refunds >= 3))
     })
     .await;
     Verdict::default().add(bank.violations()).add(conserved::violations(&watcher.end().await, STOCK)).holds();
 }
 
-/// Takes the money of the one intent there is by hand. Gives it.
+/// Manually captures the only intent and returns its new state.
 async fn take_by_hand(cluster: &Cluster, bank: &Bank, card: &str) -> Intent {
-    let intent = bank.ledger().pop().expect("one try, one intent");
+    let intent = bank.ledger().pop().expect("the payment attempt created an intent");
     Dashboard::of(cluster).take(&intent, card).await;
-    bank.ledger().pop().expect("it is still there")
+    bank.ledger().pop().expect("intent exists")
 }
 
-/// Waits until every node counts so many payments whose money is not back.
+/// Waits until every node reports `expected` open `compensating` alarms.
 async fn alarms_become(api: &Api, expected: u64) {
     for node in NODES {
-        until("the alarms are what they should be", OVER_WITHIN, || async {
+        until("the alarm count is as expected", OVER_WITHIN, || async {
             let alarms = api.metric(node, "flashsale_payment_alarms", "kind=\"compensating\"").await;
             alarms == Some(expected)
         })

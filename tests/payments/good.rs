@@ -1,4 +1,4 @@
-//! Good cards and no faults: everybody who comes has paid, and the money is taken.
+//! With valid cards and no faults, every granted reservation is paid and captured.
 
 use crate::sale::{PRODUCT, Sale};
 use cluster::invariants::{Verdict, check_payments, conserved};
@@ -19,5 +19,9 @@ async fn whoever_comes_in_time_has_paid() {
     check_payments(&cluster, &bank, PRODUCT, &deals).await;
     let paid = deals.iter().filter(|deal| matches!(deal.fate, Fate::Paid { .. })).count();
     assert_eq!(paid as u64, STOCK, "every unit is paid");
-    assert_eq!(bank.ledger().len() as u64, STOCK, "one intent an order, and none for who came too late");
+    assert_eq!(
+        bank.ledger().len() as u64,
+        STOCK,
+        "expected one intent per order and none for refused buyers"
+    );
 }

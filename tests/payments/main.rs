@@ -1,4 +1,4 @@
-//! Payments at the provider, over clusters of real processes and the provider's simulator.
+//! Tests provider payments with clusters of real processes and the provider simulator.
 
 mod cards;
 mod compensation;

@@ -1,4 +1,4 @@
-//! Refunds: all of an order with its unit back on sale, in parts, on their way for a while, and failing afterwards.
+//! Tests full refunds with restocking, and partial, pending and failed refunds.
 
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ async fn a_refund_is_what_the_provider_says() {
     Verdict::default().add(conserved::violations(&watcher.end().await, STOCK)).add(bank.violations()).holds();
 }
 
-/// All events about it are lost.
+/// All webhook events about the refund are dropped, so only polling can detect the failure.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_refund_that_the_bank_returns_is_found_without_a_word_of_it() {
     let silent = ["refund.*", "charge.*"];
@@ -65,19 +65,19 @@ async fn a_refund_that_the_bank_returns_is_found_without_a_word_of_it() {
     let refund = refunds.made("silent", &order, json!({})).await;
     refunds.becomes(&refund, "failed").await;
     refunds.order_becomes(&order, "confirmed", 0).await;
-    assert!(bank.faults_struck().iter().any(|struck| *struck > 0), "no event was lost");
+    assert!(bank.faults_struck().iter().any(|struck| *struck > 0), "no webhook event was dropped");
     Verdict::default().add(conserved::violations(&watcher.end().await, STOCK)).add(bank.violations()).holds();
 }
 
 fn order_of(deal: &Deal) -> String {
     match &deal.fate {
         Fate::Paid { order } => order.clone(),
-        _ => panic!("a good card pays: {deal:?}"),
+        _ => panic!("a valid card should be charged: {deal:?}"),
     }
 }
 
-/// The ledger, the orders and the stock agree, at every node: three units went back on sale, and the money for two. That
-/// the bank returned the third's is an open alarm.
+/// Checks that the ledger, orders and stock agree on every node. Three units were restocked, and two of them
+/// refunded. The bank returned the third refund, which must be an open alarm.
 async fn check_books(cluster: &Cluster, ledger: &[cluster::Intent], returned: &str) {
     let mut verdict = Verdict::default();
     verdict.add(charged_once::violations(ledger));
@@ -91,18 +91,18 @@ async fn check_books(cluster: &Cluster, ledger: &[cluster::Intent], returned: &s
                     == (&json!(STOCK - 2), &json!(0), &json!(2))
         })
         .await;
-        let audit = cluster.api.audit(node).await.expect("it answers");
-        let open = audit["payments"]["open_alarms"].as_array().expect("a list");
-        let of = orders(&cluster.api, node, PRODUCT).await.expect("it lists them");
-        let of = of.iter().find(|order| order.id == returned).expect("it is listed");
-        let [alarm] = &open[..] else { panic!("one alarm is open at node {node}: {open:?}") };
+        let audit = cluster.api.audit(node).await.expect("node responds");
+        let open = audit["payments"]["open_alarms"].as_array().expect("JSON array");
+        let of = orders(&cluster.api, node, PRODUCT).await.expect("list orders");
+        let of = of.iter().find(|order| order.id == returned).expect("order is listed");
+        let [alarm] = &open[..] else { panic!("expected one open alarm on node {node}: {open:?}") };
         assert_eq!((&alarm["alarm"], &alarm["payment_id"]), (&json!("refund_returned"), &json!(of.payment)));
         verdict.add(audited::violations(node, &audit));
     }
     verdict.holds();
 }
 
-/// The admin, who gives refunds.
+/// A client that issues refunds with the admin token.
 struct Refunds<'c> {
     cluster: &'c Cluster,
 }
@@ -111,10 +111,10 @@ impl Refunds<'_> {
     async fn ask(&self, key: &str, order: &str, form: Value) -> Answer {
         let path = format!("/v1/orders/{order}/refunds");
         let errand = Errand::new(Method::POST, path).token(ADMIN).key(key).body(form);
-        self.cluster.api.settle(1, &errand).await.answer.expect("a definite answer")
+        self.cluster.api.settle(1, &errand).await.answer.expect("definite response")
     }
 
-    /// Gives a refund, and asks for it once more under the same key. Gives its id.
+    /// Creates a refund, checks that the same idempotency key replays it, and returns its id.
     async fn made(&self, key: &str, order: &str, form: Value) -> String {
         let first = self.ask(key, order, form.clone()).await;
         assert_eq!((first.status, first.text("status")), (202, "pending"), "{first:?}");
@@ -122,22 +122,28 @@ impl Refunds<'_> {
         assert_eq!(
             (again.text("id"), again.replayed),
             (first.text("id"), true),
-            "one key, one refund: {again:?}"
+            "the same key should replay the refund: {again:?}"
         );
         first.text("id").to_owned()
     }
 
-    /// Gives an order's money back in two parts, and no more than there is.
+    /// Refunds an order in two parts and checks that it cannot be over-refunded.
     async fn in_parts(&self, order: &str) {
         let part = self.made("part", order, json!({ "amount": 300 })).await;
         self.becomes(&part, "succeeded").await;
         self.order_becomes(order, "partially_refunded", 300).await;
         let too_much = self.ask("too-much", order, json!({ "amount": PRICE })).await;
-        assert!((400..500).contains(&too_much.status), "more than there is left: {too_much:?}");
+        assert!(
+            (400..500).contains(&too_much.status),
+            "a refund above the remaining amount should be refused: {too_much:?}"
+        );
         let rest = self.made("rest", order, json!({ "amount": null })).await;
         self.becomes(&rest, "succeeded").await;
         let none_left = self.ask("none-left", order, json!({})).await;
-        assert!((400..500).contains(&none_left.status), "nothing is left: {none_left:?}");
+        assert!(
+            (400..500).contains(&none_left.status),
+            "a fully refunded order should refuse another refund: {none_left:?}"
+        );
     }
 
     async fn becomes(&self, refund: &str, status: &str) {

@@ -1,4 +1,5 @@
-//! Events about nothing that is here, and events of nobody: answered as whoever sent them has to be, and nothing has changed.
+//! Tests provider events that are forged, oversized or about unknown payments. Each gets the right status and
+//! changes nothing.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use crate::sale::{PRODUCT, Sale};
 use crate::shop::Shop;
 use cluster::{ADMIN, Bank, Card, Cluster, Errand, WEBHOOKS, event, signature};
 
-/// A reservation's id as this cluster would give it, of a reservation that there never was.
+/// A well-formed id of a reservation that does not exist.
 const NOWHERE: &str = "0193a0c0-7000-7a3b-8000-3f0c5a1d2e4f";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -24,7 +25,7 @@ async fn an_event_about_an_unknown_payment_is_taken_and_counted_and_changes_noth
         intent(json!({})),
         intent(json!({ "reservation": "of another shop" })),
         intent(json!({ "reservation": NOWHERE })),
-        // It is there, and nobody pays for it.
+        // This reservation exists, but has no payment.
         intent(json!({ "reservation": held })),
     ]
     .into_iter()
@@ -49,25 +50,26 @@ async fn an_event_about_an_unknown_payment_is_taken_and_counted_and_changes_noth
     assert_eq!(
         shop.pays("alice", &held, "card", Card::GOOD.method).await.status,
         202,
-        "it is as good as before"
+        "the hold should still be payable"
     );
     shop.becomes("alice", &held, |seen| seen["status"] == "paid").await;
     bank.settles().await;
 }
 
-/// What the events of the first account are signed with; it tells its events to the first node.
+/// Returns the webhook signing secret of the first account, whose events go to node 1.
 fn secret(bank: &Bank) -> &str {
     bank.secret(&simulator::Account::numbered(1).id)
 }
 
 async fn send(cluster: &Cluster, signature: &str, event: String) -> (u16, String) {
-    let http = reqwest::Client::builder().no_proxy().build().expect("a client");
+    let http = reqwest::Client::builder().no_proxy().build().expect("build HTTP client");
     let request = http.post(format!("http://{}{WEBHOOKS}", cluster.ports.http(1)));
-    let answer = request.header("Stripe-Signature", signature).body(event).send().await.expect("an answer");
-    (answer.status().as_u16(), answer.text().await.expect("a whole answer"))
+    let answer =
+        request.header("Stripe-Signature", signature).body(event).send().await.expect("request succeeds");
+    (answer.status().as_u16(), answer.text().await.expect("read response body"))
 }
 
 async fn counted(cluster: &Cluster, outcome: &str) -> u64 {
     let label = format!("outcome=\"{outcome}\"");
-    cluster.api.metric(1, "flashsale_webhooks_total", &label).await.expect("it answers")
+    cluster.api.metric(1, "flashsale_webhooks_total", &label).await.expect("node responds")
 }

@@ -1,4 +1,5 @@
-//! Payments that cannot be: an error with its code, by us or by the provider, and nothing has changed but what is told.
+//! Tests payments that the cluster or the provider refuses. Each returns its error code and has no other
+//! effect.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -7,8 +8,8 @@ use crate::sale::{PRODUCT, Sale};
 use crate::shop::{SOON, Shop, assert_refused, payment};
 use cluster::{Bank, Card, Errand, NODES, Product, until};
 
-/// The first payment is of an amount that the account does not take once it is converted, the second in a currency that it
-/// does not take at all.
+/// The provider refuses the first payment as too small after currency conversion, and the second for an
+/// unsupported currency.
 const REFUSALS: &str = r#"
     [[fault]]
     kind = "refuse"
@@ -45,7 +46,7 @@ async fn what_the_provider_does_not_take_is_declined_and_the_hold_stays() {
     }
     assert_refused(&shop.pays("alice", &held, "card-4", Card::GOOD.method).await, 409, "conflict");
     assert_eq!(bank.faults_struck(), [1, 1]);
-    assert_eq!(bank.ledger(), [], "nothing was ever made of it");
+    assert_eq!(bank.ledger(), [], "no intent should exist");
     let stock = shop.ask(&Errand::new(Method::GET, format!("/v1/products/{PRODUCT}"))).await.body;
     assert_eq!((&stock["current_stock"]["held"], &stock["current_stock"]["sold"]), (&json!(1), &json!(0)));
 }
@@ -79,13 +80,13 @@ async fn what_is_not_theirs_or_over_is_not_paid() {
         let before = shop.state(holder, reservation).await;
         for node in NODES {
             let errand = payment(payer, reservation, &format!("late-{node}"), Card::GOOD.method);
-            let answer = cluster.api.settle(node, &errand).await.answer.expect("a definite answer");
+            let answer = cluster.api.settle(node, &errand).await.answer.expect("definite response");
             assert_refused(&answer, status, code);
             assert_eq!(answer.body["current_status"], stands, "{answer:?}");
         }
         assert_eq!(shop.state(holder, reservation).await, before, "{payer} pays {reservation} of {holder}");
     }
-    assert_eq!(charges(&bank), [1], "one payment was made, and one charge of it");
+    assert_eq!(charges(&bank), [1], "expected one intent with one charge");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -96,7 +97,7 @@ async fn of_two_payments_at_once_one_is_made() {
     let held = shop.holds("alice", PRODUCT).await;
     let [first, second] = ["left", "right"].map(|key| payment("alice", &held, key, Card::GOOD.method));
     let (first, second) = tokio::join!(cluster.api.settle(1, &first), cluster.api.settle(2, &second));
-    let mut answers = [first, second].map(|sent| sent.answer.expect("a definite answer"));
+    let mut answers = [first, second].map(|sent| sent.answer.expect("definite response"));
     answers.sort_by_key(|answer| answer.status);
     assert_eq!((answers[0].status, answers[0].text("status")), (202, "paying"), "{answers:?}");
     assert_refused(&answers[1], 409, "conflict");
@@ -107,17 +108,18 @@ async fn of_two_payments_at_once_one_is_made() {
     assert_eq!(charges(&bank), [1]);
 }
 
-/// Waits until we know that the money of a reservation's order was taken: until then the state goes on by itself.
+/// Waits until a reservation's order is captured. Until then, its state still changes in the background.
 async fn captured(shop: &Shop<'_>, buyer: &str, reservation: &str) {
-    let order = shop.seen(buyer, reservation).await["order_id"].as_str().expect("an order").to_owned();
+    let order = shop.seen(buyer, reservation).await["order_id"]
+        .as_str()
+        .expect("reservation has an order")
+        .to_owned();
     let errand = Errand::new(Method::GET, format!("/v1/orders/{order}")).by(buyer);
-    until("it is known to be captured", SOON, || async {
-        shop.ask(&errand).await.text("capture") == "captured"
-    })
-    .await;
+    until("the order is captured", SOON, || async { shop.ask(&errand).await.text("capture") == "captured" })
+        .await;
 }
 
-/// How often a card was asked, for each intent.
+/// Returns the number of charge attempts for each intent.
 fn charges(bank: &Bank) -> Vec<usize> {
     bank.ledger().iter().map(|intent| intent.charges).collect()
 }

@@ -1,11 +1,11 @@
-//! A sale whose product is paid at the provider.
+//! Fixture for a sale whose product is paid through the provider.
 
 use cluster::{Bank, Cluster, Product, Settings, Shelf, Till, Watcher};
 
 /// The product of every sale.
 pub(crate) const PRODUCT: &str = "shoe";
 
-/// A cluster, its bank, a product on sale, a till to pay it at, and somebody who watches the stock.
+/// A cluster with one product on sale, its provider simulator, a checkout client and a stock sampler.
 pub(crate) struct Sale {
     pub(crate) cluster: Cluster,
     pub(crate) bank: Bank,
@@ -14,12 +14,12 @@ pub(crate) struct Sale {
 }
 
 impl Sale {
-    /// Opens a sale of `stock` units, at a bank with the faults of a script.
+    /// Starts a sale of `stock` units, with `faults` as the simulator's fault script.
     pub(crate) async fn open(stock: u64, faults: &str) -> Sale {
         Sale::open_with(Settings::banked(), stock, |_| faults.to_owned()).await
     }
 
-    /// The same, with these settings and a script that follows from the seed.
+    /// Starts a sale with custom settings and a fault script derived from the test's seed.
     pub(crate) async fn open_with(
         settings: Settings,
         stock: u64,

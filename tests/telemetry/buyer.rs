@@ -1,4 +1,4 @@
-//! A buyer who says how their requests are called.
+//! A buyer client that can send request id and trace headers.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use cluster::{Cluster, until_some};
 
 const SOON: Duration = Duration::from_secs(30);
 
-/// A buyer, at one node.
+/// A buyer that sends all requests to one node.
 pub(crate) struct Buyer {
     http: reqwest::Client,
     url: String,
@@ -19,17 +19,18 @@ pub(crate) struct Buyer {
 
 impl Buyer {
     pub(crate) fn at(cluster: &mut Cluster, node: u64, name: &'static str) -> Buyer {
-        let http = reqwest::Client::builder().no_proxy().timeout(SOON).build().expect("a client");
+        let http = reqwest::Client::builder().no_proxy().timeout(SOON).build().expect("build HTTP client");
         Buyer { http, url: format!("http://{}", cluster.node(node).http), name, headers: Vec::new() }
     }
 
-    /// Sends this with every request from now on.
+    /// Adds a header to every later request.
     pub(crate) fn saying(mut self, header: &'static str, value: &str) -> Buyer {
         self.headers.push((header, value.to_owned()));
         self
     }
 
-    /// Asks, and again after a 503, which says that nothing happened; gives the body and what the answer is called.
+    /// Sends a request and returns the response body and request id. Retries on 503, which guarantees that
+    /// the request had no effect.
     pub(crate) async fn ask(&self, method: Method, path: &str, body: Option<Value>) -> (Value, String) {
         let mut request =
             self.http.request(method, format!("{}{path}", self.url)).header("Buyer-Id", self.name);
@@ -40,29 +41,29 @@ impl Buyer {
             request = request.header("Idempotency-Key", path).json(&body);
         }
         let answer = until_some(path, SOON, || async {
-            let request = request.try_clone().expect("its body is in memory");
-            let answer = request.send().await.expect("the node answers");
+            let request = request.try_clone().expect("request body is cloneable");
+            let answer = request.send().await.expect("node responds");
             (answer.status() != StatusCode::SERVICE_UNAVAILABLE).then_some(answer)
         });
         let answer = answer.await;
-        let name = answer.headers()["x-request-id"].to_str().expect("text").to_owned();
+        let name = answer.headers()["x-request-id"].to_str().expect("valid UTF-8").to_owned();
         let status = answer.status();
-        let body = answer.json().await.expect("JSON");
+        let body = answer.json().await.expect("valid JSON");
         assert!(status.is_success(), "{status}: {body}");
         (body, name)
     }
 
-    /// Reserves a unit and pays it with a card; gives the path of the reservation.
+    /// Reserves one unit, starts a card payment and returns the reservation's path.
     pub(crate) async fn buys(&self, product: &str, card: &str) -> String {
         let attempt = json!({ "quantity": 1 });
         let (held, _) =
             self.ask(Method::POST, &format!("/v1/products/{product}/reservations"), Some(attempt)).await;
-        let path = format!("/v1/reservations/{}", held["id"].as_str().expect("an id"));
+        let path = format!("/v1/reservations/{}", held["id"].as_str().expect("valid id"));
         self.ask(Method::POST, &format!("{path}/payment"), Some(json!({ "payment_method": card }))).await;
         path
     }
 
-    /// Waits until a reservation is so.
+    /// Waits until a reservation satisfies `condition`, and returns it.
     pub(crate) async fn sees(&self, path: &str, is_so: impl Fn(&Value) -> bool) -> Value {
         until_some(path, SOON, || async {
             let (seen, _) = self.ask(Method::GET, path, None).await;

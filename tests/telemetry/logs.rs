@@ -1,4 +1,4 @@
-//! Every line that is logged for a request names it, and none has a secret in it, however much is logged.
+//! Tests that request log lines carry the request id, and that no secret is logged at any level.
 
 use reqwest::Method;
 use simulator::Account;
@@ -6,7 +6,7 @@ use simulator::Account;
 use crate::buyer::Buyer;
 use cluster::{ADMIN, Bank, Card, Cluster, NODES, Product, Settings};
 
-/// All that there is, of all who have to do with a payment.
+/// The most verbose log filter for every crate that handles a payment.
 const EVERYTHING: &str = "flashsale=trace,gateway=trace,payment=trace,cashier=trace,raft=debug,hyper=trace,\
     hyper_util=trace,hyper_rustls=trace,reqwest=trace,rustls=trace";
 
@@ -27,7 +27,7 @@ async fn logs_name_requests_and_no_secrets() {
     let (_, made) = bob.ask(Method::GET, "/v1/payment-config", None).await;
 
     let logs: Vec<String> =
-        NODES.map(|node| std::fs::read_to_string(&cluster.node(node).log).expect("a log")).into();
+        NODES.map(|node| std::fs::read_to_string(&cluster.node(node).log).expect("read log file")).into();
     let all = logs.concat();
     assert!(logs[0].lines().any(|line| line.contains("path=\"/v1/products/shoe/reservations\"")
         && line.contains(&format!("made=\"{paid}\""))
@@ -35,12 +35,12 @@ async fn logs_name_requests_and_no_secrets() {
     assert!(
         logs[2]
             .lines()
-            .any(|line| line.contains("answered") && line.ends_with(&format!(" request_id={made}")))
+            .any(|line| line.contains("request answered") && line.ends_with(&format!(" request_id={made}")))
     );
 
     let client_secret = &asked["payment"]["next_action"]["use_stripe_sdk"]["client_secret"];
     let client_secret = client_secret.as_str().or(asked["payment"]["next_action"]["client_secret"].as_str());
-    let mut secrets = vec![ADMIN.to_owned(), client_secret.expect("what Stripe.js takes").to_owned()];
+    let mut secrets = vec![ADMIN.to_owned(), client_secret.expect("action has a client secret").to_owned()];
     for number in 1..=4 {
         let account = Account::numbered(number);
         secrets.extend([bank.secret(&account.id).to_owned(), account.secret_key]);

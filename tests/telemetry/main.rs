@@ -1,4 +1,4 @@
-//! What nodes tell of requests while they answer them: lines in their logs, and spans for a collector.
+//! Tests the log lines and trace spans that nodes emit for requests.
 
 mod buyer;
 mod collector;

@@ -1,5 +1,8 @@
-//! What TLS costs: CPU time of the nodes for the same attempts at the same pace, with TLS and without. Not part of the suite;
-//! `cargo test --release --test tls what_tls_costs -- --ignored --nocapture` prints the figures.
+//! Measures the nodes' CPU time for the same load with and without TLS. The test is ignored by default:
+//!
+//! ```text
+//! cargo test --release --test tls what_tls_costs -- --ignored --nocapture
+//! ```
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -11,18 +14,19 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use cluster::{Cluster, NODES, Product, Settings, connector};
 
-/// Connections, how often each asks, and for how long: 4,000 attempts a second.
+/// Number of connections. Each sends `ATTEMPTS` attempts, one per `INTERVAL`, for a total of 4,000 per
+/// second.
 const CLIENTS: u32 = 32;
 const EVERY: Duration = Duration::from_millis(8);
 const ATTEMPTS: u32 = 1_250;
-/// How many connections are made to ask one thing each.
+/// Number of single-request connections used to measure connection setup.
 const VISITS: u32 = 2_000;
 const ROUNDS: usize = 3;
 
 trait Wire: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Wire for T {}
 
-/// How clients get to a node.
+/// A node's address, and the CA file if it uses TLS.
 #[derive(Clone)]
 struct Way {
     node: SocketAddr,
@@ -31,24 +35,24 @@ struct Way {
 
 impl Way {
     async fn connect(&self) -> Box<dyn Wire> {
-        let stream = TcpStream::connect(self.node).await.expect("it listens");
-        stream.set_nodelay(true).expect("it is open");
+        let stream = TcpStream::connect(self.node).await.expect("node is listening");
+        stream.set_nodelay(true).expect("set TCP_NODELAY");
         let Some(ca) = &self.ca else { return Box::new(stream) };
         let connecting = connector(ca, None, &[b"http/1.1"]).connect(self.node.ip().into(), stream);
-        Box::new(connecting.await.expect("a connection"))
+        Box::new(connecting.await.expect("TLS handshake succeeds"))
     }
 }
 
-/// Asks, and gives the status of the answer, which fits what is read at once.
+/// Sends a request and returns the response status. Assumes that one read returns the whole response.
 async fn ask(wire: &mut dyn Wire, request: &str) -> u16 {
-    wire.write_all(request.as_bytes()).await.expect("it listens");
+    wire.write_all(request.as_bytes()).await.expect("write request");
     let mut answer = [0; 4_096];
-    let read = wire.read(&mut answer).await.expect("an answer");
+    let read = wire.read(&mut answer).await.expect("read response");
     let status = answer[..read].get(9..12).and_then(|status| std::str::from_utf8(status).ok());
-    status.and_then(|status| status.parse().ok()).expect("an answer of HTTP")
+    status.and_then(|status| status.parse().ok()).expect("valid HTTP status line")
 }
 
-/// One after the other, in step, each by another buyer.
+/// Sends attempts at a fixed rate on one connection, each as a different buyer.
 async fn buys(way: Way, product: &'static str, client: u32, expected: u16) {
     let mut wire = way.connect().await;
     let mut ticks = interval(EVERY);
@@ -70,7 +74,8 @@ async fn visits(way: Way) {
     }
 }
 
-/// How much of the processors the nodes take for each of `count` things that clients do, in microseconds.
+/// Runs `CLIENTS` clients that perform `count` operations in total, and returns the nodes' CPU time per
+/// operation in microseconds.
 async fn cost<F: Future<Output = ()> + Send + 'static>(
     cluster: &Cluster,
     count: u32,
@@ -80,13 +85,13 @@ async fn cost<F: Future<Output = ()> + Send + 'static>(
     let before = used();
     let clients: Vec<_> = (0..CLIENTS).map(|number| tokio::spawn(client(number))).collect();
     for client in clients {
-        client.await.expect("no client is disappointed");
+        client.await.expect("client task does not panic");
     }
     (used() - before).as_secs_f64() * 1e6 / f64::from(count)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "a measurement"]
+#[ignore = "benchmark"]
 async fn what_tls_costs() {
     eprintln!("CPU time of all nodes, in µs\n          granted   refused   connection");
     for round in 0..2 * ROUNDS {

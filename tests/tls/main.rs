@@ -1,4 +1,4 @@
-//! A cluster whose nodes speak TLS to each other and HTTPS to clients.
+//! Tests clusters that use TLS between nodes and HTTPS for clients.
 
 mod cost;
 mod sale;
