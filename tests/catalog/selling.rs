@@ -23,11 +23,11 @@ async fn a_drop_sells_out_on_three_nodes_while_the_leader_is_killed() {
     sell_out(3).await;
 }
 
-/// Reserves one unit and confirms its payment. Returns the last answer.
+/// Reserves one unit and confirms its payment. Returns the last response.
 async fn buy(api: &Api, node: u64, buyer: &str, (size, _, price): (u32, usize, u64)) -> Answer {
     let post = async |path: String, body| {
         let request = Errand::new(Method::POST, &path).by(buyer).key(path).token(ADMIN).body(body);
-        api.settle(node, &request).await.answer.expect("a definite answer")
+        api.settle(node, &request).await.answer.expect("a definite response")
     };
     let body =
         json!({"quantity": 1, "reference": buyer, "metadata": {"email": format!("{buyer}@shop.example")}});
