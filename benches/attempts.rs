@@ -16,23 +16,23 @@
     reason = "benchmarks print results and panic on errors"
 )]
 
-mod rivals;
+mod baselines;
 
 use clap::Parser;
 
-use harness::{Against, Contestant, Detail, Server, answer_bytes, measured};
-use rivals::{Disguise, Rival};
+use baselines::{Baseline, ServeOptions};
+use harness::{BenchTarget, CompareOptions, ProfileOptions, Server, binary_under_test, response_len};
 
 #[derive(Parser)]
 struct Options {
     #[command(flatten)]
-    common: harness::Options,
+    common: harness::HttpOptions,
     #[command(flatten)]
-    disguise: Disguise,
+    disguise: ServeOptions,
     #[command(flatten)]
-    against: Against,
+    against: CompareOptions,
     #[command(flatten)]
-    detail: Detail,
+    detail: ProfileOptions,
     /// Also measure a cluster with all rate and connection limits enabled.
     #[arg(long)]
     limited: bool,
@@ -50,19 +50,19 @@ const REFUSED: u16 = 409;
 
 fn main() {
     let options = Options::parse();
-    if options.disguise.wear() {
+    if options.disguise.serve_if_requested() {
         return;
     }
-    let own = measured(env!("CARGO_BIN_EXE_flashsale"));
-    let mut contestants = vec![Contestant::new("flashsale", Server::cluster(&own, &[]), REFUSED)];
+    let binary = binary_under_test(env!("CARGO_BIN_EXE_flashsale"));
+    let mut targets = vec![BenchTarget::new("flashsale", Server::cluster(&binary, &[]), REFUSED)];
     if options.limited {
-        contestants.push(Contestant::new("with limits", Server::cluster(&own, &LIMITS), REFUSED));
+        targets.push(BenchTarget::new("with limits", Server::cluster(&binary, &LIMITS), REFUSED));
     }
-    contestants.extend(options.against.start(REFUSED));
+    targets.extend(options.against.start(REFUSED));
     // The warm-up sells out the sample product.
-    contestants.iter().for_each(|contestant| contestant.warm_up(&options.common));
-    let bare = Rival::Bare.start(answer_bytes(contestants[0].server.doors[0]));
-    contestants.extend(bare.map(|bare| Contestant::new("bare axum", bare, REFUSED)));
-    contestants.iter().rev().take(1).for_each(|bare| bare.warm_up(&options.common));
-    harness::run("attempts", contestants, &["bare axum", "against"], &[], &options.common, &options.detail);
+    targets.iter().for_each(|target| target.warm_up(&options.common));
+    let bare = Baseline::Bare.start(response_len(targets[0].server.addresses[0]));
+    targets.extend(bare.map(|bare| BenchTarget::new("bare axum", bare, REFUSED)));
+    targets.iter().rev().take(1).for_each(|bare| bare.warm_up(&options.common));
+    harness::run("attempts", targets, &["bare axum", "against"], &[], &options.common, &options.detail);
 }

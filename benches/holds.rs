@@ -17,23 +17,23 @@
     reason = "benchmarks print results and panic on errors"
 )]
 
-mod rivals;
+mod baselines;
 
 use clap::Parser;
 
-use harness::{Against, Contestant, Detail, Server, answer_bytes, measured};
-use rivals::{Disguise, Rival};
+use baselines::{Baseline, ServeOptions};
+use harness::{BenchTarget, CompareOptions, ProfileOptions, Server, binary_under_test, response_len};
 
 #[derive(Parser)]
 struct Options {
     #[command(flatten)]
-    common: harness::Options,
+    common: harness::HttpOptions,
     #[command(flatten)]
-    disguise: Disguise,
+    disguise: ServeOptions,
     #[command(flatten)]
-    against: Against,
+    against: CompareOptions,
     #[command(flatten)]
-    detail: Detail,
+    detail: ProfileOptions,
 }
 
 /// More stock than a run can hold, but within the per-product maximum.
@@ -42,25 +42,25 @@ const GRANTED: u16 = 201;
 
 fn main() {
     let options = Options::parse();
-    if options.disguise.wear() {
+    if options.disguise.serve_if_requested() {
         return;
     }
-    let own = measured(env!("CARGO_BIN_EXE_flashsale"));
-    let mut contestants = vec![Contestant::new("flashsale", Server::cluster(&own, &[]), GRANTED)];
-    contestants.extend(options.against.start(GRANTED));
-    contestants.iter().for_each(|contestant| contestant.server.stock(&own, UNITS));
-    let bytes = answer_bytes(contestants[0].server.doors[0]);
+    let binary = binary_under_test(env!("CARGO_BIN_EXE_flashsale"));
+    let mut targets = vec![BenchTarget::new("flashsale", Server::cluster(&binary, &[]), GRANTED)];
+    targets.extend(options.against.start(GRANTED));
+    targets.iter().for_each(|target| target.server.add_stock(&binary, UNITS));
+    let response_bytes = response_len(targets[0].server.addresses[0]);
     let mut missing = Vec::new();
-    for (name, rival) in [("Redis", Rival::Redis), ("PostgreSQL", Rival::Postgres)] {
-        match rival.start(bytes) {
-            Some(server) => contestants.push(Contestant::new(name, server, GRANTED)),
+    for (name, baseline) in [("Redis", Baseline::Redis), ("PostgreSQL", Baseline::Postgres)] {
+        match baseline.start(response_bytes) {
+            Some(server) => targets.push(BenchTarget::new(name, server, GRANTED)),
             None => missing.push(name),
         }
     }
-    contestants.iter().for_each(|contestant| contestant.warm_up(&options.common));
+    targets.iter().for_each(|target| target.warm_up(&options.common));
     harness::run(
         "holds",
-        contestants,
+        targets,
         &["Redis", "PostgreSQL", "against"],
         &missing,
         &options.common,

@@ -8,35 +8,35 @@
 #![allow(clippy::print_stdout, missing_docs, reason = "benchmarks print results")]
 
 use clap::Parser;
-use harness::{Pace, Server, measured, spent, spread};
+use harness::{RunOptions, Server, binary_under_test, cpu_time, min_median_max};
 use serde_json::json;
 
 /// Benchmark options.
 #[derive(Parser)]
 struct Options {
     #[command(flatten)]
-    pace: Pace,
+    pace: RunOptions,
 }
 
 fn main() {
     let Options { pace } = Options::parse();
-    let cluster = Server::cluster(&measured(env!("CARGO_BIN_EXE_flashsale")), &[]);
+    let cluster = Server::cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
     // Wait for startup work to finish.
-    std::thread::sleep(pace.round());
-    let used = || cluster.processes.iter().map(|&process| spent::total(process)).collect::<Vec<_>>();
+    std::thread::sleep(pace.round_duration());
+    let cpu_nanos = || cluster.pids.iter().map(|&process| cpu_time::total(process)).collect::<Vec<_>>();
     let mut rounds = Vec::new();
     for _ in 0..pace.rounds() {
-        let before = used();
-        std::thread::sleep(pace.round());
-        let percent = 100.0 / pace.round().as_nanos() as f64;
-        let took = used().into_iter().zip(before).map(|(after, before)| after.saturating_sub(before));
-        rounds.push(took.map(|nanos| nanos as f64 * percent).collect::<Vec<_>>());
+        let before = cpu_nanos();
+        std::thread::sleep(pace.round_duration());
+        let percent = 100.0 / pace.round_duration().as_nanos() as f64;
+        let deltas = cpu_nanos().into_iter().zip(before).map(|(after, before)| after.saturating_sub(before));
+        rounds.push(deltas.map(|nanos| nanos as f64 * percent).collect::<Vec<_>>());
     }
-    let nodes = (0..cluster.processes.len()).map(|node| spread(&rounds, |round: &Vec<f64>| round[node]));
+    let nodes = (0..cluster.pids.len()).map(|node| min_median_max(&rounds, |round: &Vec<f64>| round[node]));
     if pace.json {
         return println!("{}", json!({ "idle": nodes.collect::<Vec<_>>() }));
     }
-    for (node, [least, median, most]) in (1..).zip(nodes) {
-        println!("node {node} {median:>5.1} % of a core   ({least:.1} to {most:.1})");
+    for (node, [min, median, max]) in (1..).zip(nodes) {
+        println!("node {node} {median:>5.1} % of a core   ({min:.1} to {max:.1})");
     }
 }

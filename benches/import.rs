@@ -12,7 +12,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use clap::Parser;
-use harness::{Pace, Server, measured, spread};
+use harness::{RunOptions, Server, binary_under_test, min_median_max};
 use serde_json::json;
 
 /// Each phase's name in the import's summary, and its price.
@@ -21,7 +21,7 @@ const PHASES: [(&str, &str); 2] = [("created", "19.99"), ("updated", "17.99")];
 #[derive(Parser)]
 struct Options {
     #[command(flatten)]
-    pace: Pace,
+    pace: RunOptions,
 }
 
 fn main() {
@@ -30,8 +30,8 @@ fn main() {
     let rounds: Vec<_> = (0..pace.rounds()).map(|_| sizes.map(measure)).collect();
     let mut result = json!({"rows": sizes});
     for (phase, (name, _)) in PHASES.into_iter().enumerate() {
-        let [small, large] = [0, 1].map(|size| spread(&rounds, |round| round[size][phase])[1]);
-        let [min, median, max] = spread(&rounds, |[small, large]| large[phase] / small[phase]);
+        let [small, large] = [0, 1].map(|size| min_median_max(&rounds, |round| round[size][phase])[1]);
+        let [min, median, max] = min_median_max(&rounds, |[small, large]| large[phase] / small[phase]);
         result[name] = json!({"seconds": [small, large], "ratio": [min, median, max]});
         if !pace.json {
             println!(
@@ -46,18 +46,18 @@ fn main() {
 
 /// Returns the duration of each phase in seconds.
 fn measure(rows: usize) -> [f64; 2] {
-    let binary = measured(env!("CARGO_BIN_EXE_flashsale"));
+    let binary = binary_under_test(env!("CARGO_BIN_EXE_flashsale"));
     let cluster = Server::cluster(&binary, &[]);
     let file = tempfile::NamedTempFile::new().expect("failed to create a temporary file");
     PHASES.map(|(name, price)| {
-        let mut text =
+        let mut csv =
             "Handle,Title,Body (HTML),Option1 Value,Variant SKU,Variant Price,Variant Inventory Qty\n"
                 .to_owned();
         for row in 0..rows {
             let article = if row % 4 == 0 { "Shirt,<p>Soft &amp; warm.</p>" } else { "," };
-            text += &format!("shirt-{},{article},Size {},SKU {row},{price},10\n", row / 4, row % 4);
+            csv += &format!("shirt-{},{article},Size {},SKU {row},{price},10\n", row / 4, row % 4);
         }
-        std::fs::write(&file, text).expect("failed to write the CSV file");
+        std::fs::write(&file, csv).expect("failed to write the CSV file");
         let start = Instant::now();
         let output = Command::new(&binary)
             .args([
@@ -66,10 +66,10 @@ fn measure(rows: usize) -> [f64; 2] {
                 "--currency",
                 "eur",
                 "--url",
-                &format!("http://{}", cluster.doors[0]),
+                &format!("http://{}", cluster.addresses[0]),
             ])
             .arg(file.path())
-            .env("FLASHSALE_TOKEN", cluster.token())
+            .env("FLASHSALE_TOKEN", cluster.admin_token())
             .output()
             .expect("failed to run flashsale");
         assert!(String::from_utf8_lossy(&output.stdout).contains(&format!("{rows} {name}")), "{output:?}");

@@ -7,7 +7,7 @@ use clap::error::ErrorKind;
 use clap::{Parser, Subcommand};
 
 use crate::config::{self, Config};
-use crate::failure::{Failure, MISUSED};
+use crate::error::{CliError, EXIT_USAGE};
 use crate::{backup, certs, client, demo, file_size_limit, logging, output, rehearse, serve, simulate, up};
 
 /// Sells limited stock under heavy load, without overselling or duplicate orders, even when nodes fail.
@@ -89,30 +89,30 @@ pub(crate) fn parse() -> Result<CommandLine, ExitCode> {
             ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
                 output::note(error.render().to_string().trim_end())
             }
-            _ => output::complain(&in_one_line(&error)),
+            _ => output::print_error(&one_line_message(&error)),
         }
-        ExitCode::from(MISUSED)
+        ExitCode::from(EXIT_USAGE)
     })
 }
 
 /// Joins the cause and tips of a clap error into one line, dropping the usage section.
-fn in_one_line(error: &clap::Error) -> String {
+fn one_line_message(error: &clap::Error) -> String {
     let rendered = error.render().to_string();
-    let is_about_help = |paragraph: &&str| {
-        ["Usage:", "For more information"].iter().any(|head| paragraph.trim_start().starts_with(head))
+    let is_usage = |paragraph: &&str| {
+        ["Usage:", "For more information"].iter().any(|prefix| paragraph.trim_start().starts_with(prefix))
     };
-    let said = rendered.split("\n\n").take_while(|paragraph| !is_about_help(paragraph));
-    let said = said.map(|paragraph| paragraph.split_whitespace().collect::<Vec<_>>().join(" "));
-    let said = said.collect::<Vec<_>>().join("; ");
-    let said = said.strip_prefix("error: ").unwrap_or(&said);
-    format!("{}; see --help", said.trim_end_matches('.'))
+    let message = rendered.split("\n\n").take_while(|paragraph| !is_usage(paragraph));
+    let message = message.map(|paragraph| paragraph.split_whitespace().collect::<Vec<_>>().join(" "));
+    let message = message.collect::<Vec<_>>().join("; ");
+    let message = message.strip_prefix("error: ").unwrap_or(&message);
+    format!("{}; see --help", message.trim_end_matches('.'))
 }
 
 impl CommandLine {
     /// Runs the selected command.
-    pub(crate) fn run(self) -> Result<(), Failure> {
-        logging::start(self.log_format);
-        file_size_limit::outlive().map_err(Failure::Signals)?;
+    pub(crate) fn run(self) -> Result<(), CliError> {
+        logging::init(self.log_format);
+        file_size_limit::ignore_sigxfsz().map_err(CliError::Signals)?;
         match self.command {
             Command::Demo(args) => Ok(demo::run(&args)?),
             Command::Up(args) => Ok(up::run(&args)?),
@@ -135,7 +135,7 @@ impl CommandLine {
     }
 }
 
-fn run_node(args: &ServeArgs) -> Result<(), Failure> {
+fn run_node(args: &ServeArgs) -> Result<(), CliError> {
     serve::prefault::prepare(&args.config);
     let config = Config::load(&args.config)?;
     config.node(args.node)?;
@@ -143,7 +143,7 @@ fn run_node(args: &ServeArgs) -> Result<(), Failure> {
         tracing::warn!("{warning}");
     }
     if args.leashed {
-        up::leash::hold();
+        up::parent_watch::spawn();
     }
     Ok(serve::run(config, args.node)?)
 }

@@ -10,7 +10,7 @@ use tokio::signal::unix::{SignalKind, signal};
 /// killing the process.
 ///
 /// Must not be called from within a runtime.
-pub(crate) fn outlive() -> io::Result<()> {
+pub(crate) fn ignore_sigxfsz() -> io::Result<()> {
     // tokio replaces the default signal action for the rest of the process, even after the stream is dropped.
     let runtime = Builder::new_current_thread().enable_io().build()?;
     let _context = runtime.enter();

@@ -27,23 +27,27 @@ pub(crate) enum Format {
 const DEFAULT_FILTER: &str = "info,openraft=error,simulator=warn";
 
 /// Installs the global subscriber.
-pub(crate) fn start(format: Format) {
+pub(crate) fn init(format: Format) {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
     let is_terminal = std::io::IsTerminal::is_terminal(&std::io::stderr());
     // Fails only if a subscriber is already installed.
-    let _ = set_global_default(writing(std::io::stderr, filter, format, is_terminal));
+    let _ = set_global_default(subscriber(std::io::stderr, filter, format, is_terminal));
 }
 
-fn writing<W>(to: W, filter: EnvFilter, format: Format, in_colour: bool) -> Dispatch
+fn subscriber<W>(writer: W, filter: EnvFilter, format: Format, use_ansi: bool) -> Dispatch
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
-    let (log, lines) = (tracing_subscriber::fmt().with_env_filter(filter).with_writer(to), format::format());
+    let (builder, inner) =
+        (tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer), format::format());
     match format {
-        Format::Text => log.event_format(Named { lines: lines.with_ansi(in_colour), format }).into(),
-        Format::Json => {
-            log.fmt_fields(JsonFields::new()).event_format(Named { lines: lines.json(), format }).into()
+        Format::Text => {
+            builder.event_format(WithRequestIds { inner: inner.with_ansi(use_ansi), format }).into()
         }
+        Format::Json => builder
+            .fmt_fields(JsonFields::new())
+            .event_format(WithRequestIds { inner: inner.json(), format })
+            .into(),
     }
 }
 
@@ -51,12 +55,12 @@ where
 ///
 /// A span per request would do the same, but would slow down every refused attempt, even one that logs
 /// nothing.
-struct Named<L> {
-    lines: L,
+struct WithRequestIds<L> {
+    inner: L,
     format: Format,
 }
 
-impl<S, N, L> FormatEvent<S, N> for Named<L>
+impl<S, N, L> FormatEvent<S, N> for WithRequestIds<L>
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -69,12 +73,12 @@ where
         event: &Event<'_>,
     ) -> fmt::Result {
         let request = RequestId::current().map(|request| ("request_id", request.to_string()));
-        let trace = traces::Carried::current().map(|trace| ("trace_id", trace.trace()));
+        let trace = traces::TraceParent::current().map(|trace| ("trace_id", trace.trace_id()));
         if request.is_none() && trace.is_none() {
-            return self.lines.format_event(context, writer, event);
+            return self.inner.format_event(context, writer, event);
         }
         let mut line = String::new();
-        self.lines.format_event(context, Writer::new(&mut line), event)?;
+        self.inner.format_event(context, Writer::new(&mut line), event)?;
         let (line, end) = match self.format {
             Format::Text => (line.trim_end(), ""),
             Format::Json => (line.trim_end().strip_suffix('}').unwrap_or_default(), "}"),
@@ -101,9 +105,9 @@ mod tests {
     use super::*;
 
     #[derive(Clone, Default)]
-    struct Paper(Arc<Mutex<Vec<u8>>>);
+    struct LogBuffer(Arc<Mutex<Vec<u8>>>);
 
-    impl Write for Paper {
+    impl Write for LogBuffer {
         fn write(&mut self, text: &[u8]) -> io::Result<usize> {
             self.0.lock().expect("lock is not poisoned").write(text)
         }
@@ -114,24 +118,24 @@ mod tests {
     }
 
     /// Logs one line inside request `cart-7` and one outside it, and returns both.
-    async fn logged(format: Format) -> Vec<String> {
-        let (paper, mut headers) = (Paper::default(), HeaderMap::new());
+    async fn capture_logs(format: Format) -> Vec<String> {
+        let (buffer, mut headers) = (LogBuffer::default(), HeaderMap::new());
         headers.insert("x-request-id", "cart-7".parse().expect("a header"));
-        let to = paper.clone();
-        let log = writing(move || to.clone(), EnvFilter::new("info"), format, false);
-        let _logging = tracing::dispatcher::set_default(&log);
-        RequestId::of(&headers).during(async { tracing::info!(unit = "{}", "sold") }).await;
+        let writer = buffer.clone();
+        let dispatch = subscriber(move || writer.clone(), EnvFilter::new("info"), format, false);
+        let _guard = tracing::dispatcher::set_default(&dispatch);
+        RequestId::from_headers(&headers).scope(async { tracing::info!(unit = "{}", "sold") }).await;
         tracing::info!("closed");
-        let text = String::from_utf8(paper.0.lock().expect("lock is not poisoned").clone()).expect("text");
+        let text = String::from_utf8(buffer.0.lock().expect("lock is not poisoned").clone()).expect("text");
         text.lines().map(str::to_owned).collect()
     }
 
     #[tokio::test]
-    async fn lines_name_the_request_that_they_are_about() {
-        let text = logged(Format::Text).await;
+    async fn log_lines_include_request_id() {
+        let text = capture_logs(Format::Text).await;
         assert!(text[0].contains("sold") && text[0].ends_with(" request_id=cart-7"), "{text:?}");
         assert!(text[1].ends_with("closed"), "{text:?}");
-        let json: Vec<serde_json::Value> = logged(Format::Json)
+        let json: Vec<serde_json::Value> = capture_logs(Format::Json)
             .await
             .iter()
             .map(|line| serde_json::from_str(line).expect("an object"))

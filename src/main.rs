@@ -7,11 +7,11 @@ mod certs;
 mod client;
 mod command;
 mod config;
-mod crowd;
 mod demo;
-mod failure;
+mod error;
 mod file_size_limit;
 mod https;
+mod loadgen;
 mod logging;
 mod output;
 mod rehearse;
@@ -33,9 +33,9 @@ fn main() -> ExitCode {
     };
     match command.run() {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            output::complain(&failure);
-            failure.exit_code()
+        Err(error) => {
+            output::print_error(&error);
+            error.exit_code()
         }
     }
 }

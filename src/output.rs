@@ -30,7 +30,7 @@ pub(crate) fn note(text: impl Display) {
 }
 
 /// Prints an error to stderr on one line.
-pub(crate) fn complain(error: &dyn Display) {
+pub(crate) fn print_error(error: &dyn Display) {
     note(format_args!("flashsale: {}", error.to_string().replace('\n', " ")));
 }
 

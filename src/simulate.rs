@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::json;
-use simulator::{Options, Script, ScriptError, Simulator, Time};
+use simulator::{ClockMode, FaultScript, Options, ScriptError, Simulator};
 use tempfile::NamedTempFile;
 
 use crate::output;
@@ -19,7 +19,7 @@ use crate::up::Signals;
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// The port to listen on, on 127.0.0.1.
-    #[arg(long, value_name = "PORT", default_value_t = simulator::PORT)]
+    #[arg(long, value_name = "PORT", default_value_t = simulator::DEFAULT_PORT)]
     port: u16,
     /// The directory that stores the ledger.
     #[arg(long, value_name = "DIR", default_value = "flashsale-simulator")]
@@ -49,7 +49,7 @@ pub(crate) struct Args {
         value_name = "TIME",
         num_args = 0..=1,
         require_equals = true,
-        value_parser = time,
+        value_parser = parse_time,
         verbatim_doc_comment
     )]
     virtual_clock: Option<Option<SystemTime>>,
@@ -85,29 +85,30 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
 }
 
 async fn serve(args: &Args) -> Result<(), Error> {
-    let mut signals = Signals::catch()?;
+    let mut signals = Signals::install()?;
     let options = Options::new(&args.data);
     let mut listen = options.listen;
     listen.set_port(args.port);
-    let faults = args.faults.as_deref().map(script).transpose()?.unwrap_or_default();
-    let clock = args.virtual_clock.map_or(Time::Real, |begin| Time::Virtual(begin.map(milliseconds)));
+    let faults = args.faults.as_deref().map(read_script).transpose()?.unwrap_or_default();
+    let clock =
+        args.virtual_clock.map_or(ClockMode::Real, |start| ClockMode::Virtual(start.map(unix_millis)));
     let ca_file = args.ca.as_deref().map(normalized_ca).transpose()?;
     let ca = ca_file.as_ref().map(|file| file.path().to_owned());
     let running = Simulator::start(Options { listen, faults, seed: args.seed, clock, ca, ..options }).await?;
-    tell(args, &running);
-    signals.caught().await;
+    print_ready(args, &running);
+    signals.recv().await;
     running.shutdown().await;
     Ok(())
 }
 
-fn time(text: &str) -> Result<SystemTime, String> {
+fn parse_time(text: &str) -> Result<SystemTime, String> {
     let time = catalog::time::parse(text, None).map_err(|error| error.to_string())?;
     let millis = u64::try_from(time.as_millisecond()).map_err(|_| "must be in 1970 or later")?;
     Ok(UNIX_EPOCH + Duration::from_millis(millis))
 }
 
-fn script(path: &Path) -> Result<Script, ScriptError> {
-    Script::parse(
+fn read_script(path: &Path) -> Result<FaultScript, ScriptError> {
+    FaultScript::parse(
         &catalog::text::read(path).map_err(|source| ScriptError::Read { path: path.to_owned(), source })?,
     )
 }
@@ -116,19 +117,19 @@ fn script(path: &Path) -> Result<Script, ScriptError> {
 /// reads.
 fn normalized_ca(path: &Path) -> Result<NamedTempFile, simulator::Error> {
     let failed = |reason| simulator::Error::Ca { path: path.to_owned(), reason };
-    let text = pem::text(&pem::certificates(path).map_err(|error| failed(error.to_string()))?);
+    let text = pem::encode(&pem::certificates(path).map_err(|error| failed(error.to_string()))?);
     let file = NamedTempFile::new().and_then(|file| std::fs::write(&file, text).map(|()| file));
     file.map_err(|error| failed(error.to_string()))
 }
 
 /// Returns milliseconds since the Unix epoch. `parse_time` rejects earlier times.
-fn milliseconds(at: SystemTime) -> i64 {
-    let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+fn unix_millis(at: SystemTime) -> i64 {
+    let since_epoch = at.duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// Prints the accounts and URL, followed by the `ready` line.
-fn tell(args: &Args, running: &simulator::Running) {
+fn print_ready(args: &Args, running: &simulator::RunningSimulator) {
     if args.json {
         let accounts = running.accounts().iter();
         let accounts = accounts.map(|account| {

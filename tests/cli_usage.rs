@@ -4,7 +4,7 @@ mod cli_runner;
 
 use std::net::TcpListener;
 
-use cli_runner::{Run, assert_misuse, flashsale, text};
+use cli_runner::{CliOutput, assert_usage_error, flashsale, path_str};
 
 const COMMANDS: &[&[&str]] = &[
     &[],
@@ -35,30 +35,34 @@ fn every_command_has_help() {
         let run = flashsale(&[*command, &["--help"]].concat(), &[]);
         assert_eq!((run.status, run.stderr.as_str()), (0, ""), "{command:?}");
         assert!(run.stdout.contains("Usage: flashsale"), "{}", run.stdout);
-        let short = run.stdout.lines().filter(|line| line.trim_start().starts_with("--")).count();
-        assert!(run.stdout.lines().count() > 2 * short, "every option needs a description: {}", run.stdout);
+        let option_count = run.stdout.lines().filter(|line| line.trim_start().starts_with("--")).count();
+        assert!(
+            run.stdout.lines().count() > 2 * option_count,
+            "every option needs a description: {}",
+            run.stdout
+        );
     }
 }
 
 #[test]
-fn the_simulator_s_help_says_what_it_is_and_how_its_clock_is_moved() {
+fn simulator_help_documents_virtual_clock() {
     let run = flashsale(&["simulator", "--help"], &[]);
-    for words in ["docs/simulator.md", "--virtual-clock[=<TIME>]", "/_simulator/clock/advance"] {
-        assert!(run.stdout.contains(words), "`{words}` is not in: {}", run.stdout);
+    for expected in ["docs/simulator.md", "--virtual-clock[=<TIME>]", "/_simulator/clock/advance"] {
+        assert!(run.stdout.contains(expected), "`{expected}` is not in: {}", run.stdout);
     }
 }
 
 #[test]
-fn whatever_prints_results_prints_them_for_machines_too() {
-    let others: &[&[&str]] = &[&[], &["serve"]];
-    for command in COMMANDS.iter().filter(|command| !others.contains(command)) {
+fn commands_with_output_support_json() {
+    let exempt: &[&[&str]] = &[&[], &["serve"]];
+    for command in COMMANDS.iter().filter(|command| !exempt.contains(command)) {
         let run = flashsale(&[*command, &["--help"]].concat(), &[]);
         assert!(run.stdout.contains("--json"), "{command:?}");
     }
 }
 
 #[test]
-fn a_mistake_is_told_in_one_line_with_status_2() {
+fn usage_error_is_one_line_with_status_2() {
     let cases: &[(&[&str], &[&str])] = &[
         (&["dmeo"], &["'dmeo'", "'demo'"]),
         (&["serve", "--config", "x"], &["--node <ID>"]),
@@ -89,13 +93,13 @@ fn a_mistake_is_told_in_one_line_with_status_2() {
         (&["simulator", "--virtual-clock=soon"], &["'soon'", "--virtual-clock"]),
         (&["--log-format", "xml", "audit"], &["xml", "text, json"]),
     ];
-    for (args, words) in cases {
-        assert_misuse(&flashsale(args, &[]), words);
+    for (args, expected) in cases {
+        assert_usage_error(&flashsale(args, &[]), expected);
     }
 }
 
 #[test]
-fn what_the_command_line_gets_wrong_ends_alike() {
+fn parse_errors_point_to_help() {
     let cases: &[&[&str]] = &[
         &["dmeo"],
         &["serve"],
@@ -107,13 +111,13 @@ fn what_the_command_line_gets_wrong_ends_alike() {
     for args in cases {
         let run = flashsale(args, &[]);
         assert_eq!(run.status, 2, "{args:?}");
-        let helps = run.stderr.lines().count() > 1 && run.stderr.contains("Usage:");
-        assert!(helps || run.stderr.ends_with("; see --help\n"), "{}", run.stderr);
+        let shows_help = run.stderr.lines().count() > 1 && run.stderr.contains("Usage:");
+        assert!(shows_help || run.stderr.ends_with("; see --help\n"), "{}", run.stderr);
     }
 }
 
 #[test]
-fn several_nodes_can_be_named_by_the_environment() {
+fn url_variable_accepts_several_nodes() {
     let env = [("FLASHSALE_URL", "http://127.0.0.1:9, http://127.0.0.1:7 http://127.0.0.1:11")];
     let run = flashsale(&["audit"], &env);
     assert_eq!(run.status, 1, "{}", run.stderr);
@@ -123,34 +127,35 @@ fn several_nodes_can_be_named_by_the_environment() {
 }
 
 #[test]
-fn a_token_that_cannot_be_one_is_refused() {
-    assert_misuse(&flashsale(&["audit"], &[("FLASHSALE_TOKEN", "two words")]), &["FLASHSALE_TOKEN"]);
+fn malformed_token_is_rejected() {
+    assert_usage_error(&flashsale(&["audit"], &[("FLASHSALE_TOKEN", "two words")]), &["FLASHSALE_TOKEN"]);
 }
 
 #[test]
-fn a_cluster_that_is_not_there_is_a_failure_and_no_mistake() {
-    let Run { status, stdout, stderr } = flashsale(&["product", "list", "--url", "http://127.0.0.1:9"], &[]);
+fn unreachable_cluster_exits_with_status_1() {
+    let CliOutput { status, stdout, stderr } =
+        flashsale(&["product", "list", "--url", "http://127.0.0.1:9"], &[]);
     assert_eq!((status, stdout.as_str()), (1, ""), "{stderr}");
     assert_eq!(stderr.lines().count(), 1, "{stderr}");
     assert!(stderr.contains("http://127.0.0.1:9") && stderr.contains("refused"), "{stderr}");
 }
 
 #[test]
-fn up_takes_no_directory_of_somebody_else() {
+fn up_rejects_directory_with_unrelated_files() {
     let dir = tempfile::tempdir().expect("create temp dir");
     std::fs::write(dir.path().join("thesis.txt"), "years of work").expect("write file");
-    let run = flashsale(&["up", "--fresh", "--data", text(dir.path())], &[]);
-    assert_misuse(&run, &["thesis.txt", "an empty directory"]);
+    let run = flashsale(&["up", "--fresh", "--data", path_str(dir.path())], &[]);
+    assert_usage_error(&run, &["thesis.txt", "an empty directory"]);
     assert!(dir.path().join("thesis.txt").exists());
 }
 
 #[test]
-fn up_names_a_port_in_use() {
+fn up_reports_port_in_use() {
     let dir = tempfile::tempdir().expect("create temp dir");
-    let taken = TcpListener::bind("127.0.0.1:0").expect("bind a free port");
-    let port = taken.local_addr().expect("local address").port();
+    let listener = TcpListener::bind("127.0.0.1:0").expect("bind a free port");
+    let port = listener.local_addr().expect("local address").port();
     let run =
-        flashsale(&["up", "--data", text(dir.path()), "--http-port", &port.min(64_000).to_string()], &[]);
+        flashsale(&["up", "--data", path_str(dir.path()), "--http-port", &port.min(64_000).to_string()], &[]);
     assert_eq!(run.status, 1, "{}", run.stderr);
     assert!(run.stderr.contains(&format!("port {port}")), "{}", run.stderr);
 }

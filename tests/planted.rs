@@ -7,29 +7,30 @@ use std::panic::AssertUnwindSafe;
 
 use futures_util::FutureExt;
 
-use cluster::invariants::check_books;
-use cluster::{Cluster, Crowd, Manners, NODES, Product, Settings};
+use cluster::invariants::check_state;
+use cluster::{BuyerLoad, Cluster, LoadProfile, NODES, Product, Settings};
 
 #[tokio::test]
-async fn units_that_are_given_back_twice_are_found() {
+async fn double_release_of_units_is_detected() {
     let mut cluster = Cluster::prepare(Settings::default());
     for node in NODES {
-        cluster.node(node).told(vec![("FLASHSALE_PLANTED".to_owned(), "units-twice".to_owned())]);
+        cluster.node(node).add_env(vec![("FLASHSALE_PLANTED".to_owned(), "units-twice".to_owned())]);
     }
-    cluster.begin().await;
-    let found = AssertUnwindSafe(sell(&cluster))
+    cluster.start_all().await;
+    let payload = AssertUnwindSafe(sell(&cluster))
         .catch_unwind()
         .await
         .expect_err("the injected bug was not detected; was the whole workspace built?");
-    let found = found.downcast::<String>().expect("panic payload is a string");
+    let message = payload.downcast::<String>().expect("panic payload is a string");
     // Nodes freeze a product whose stock is inconsistent, so a buyer may get `sale_paused` before the audit
     // runs. Nothing else pauses the sale in this test.
-    assert!(found.contains("sale_paused") || found.contains("the audit of node"), "{found}");
+    assert!(message.contains("sale_paused") || message.contains("the audit of node"), "{message}");
 }
 
 async fn sell(cluster: &Cluster) {
-    let manners = Manners { cancel_percent: 100, pay_percent: 0, restocked: false, ..Manners::default() };
-    let crowd = Crowd::enter(cluster, Product::new("shoe", 1_000), manners).await;
-    crowd.buys(1).await;
-    check_books(cluster, &crowd.leave().await).await;
+    let profile =
+        LoadProfile { cancel_percent: 100, pay_percent: 0, restock: false, ..LoadProfile::default() };
+    let load = BuyerLoad::start(cluster, Product::new("shoe", 1_000), profile).await;
+    load.wait_for_grants(1).await;
+    check_state(cluster, &load.stop().await).await;
 }

@@ -4,8 +4,8 @@ mod cli_runner;
 
 use std::process::Stdio;
 
-use cli_runner::{Run, assert_misuse, flashsale};
-use cluster::{ADMIN, Bank, Cluster, Errand, NODES, Product, Settings};
+use cli_runner::{CliOutput, assert_usage_error, flashsale};
+use cluster::{ADMIN_TOKEN, ApiRequest, Cluster, NODES, Product, ProviderSimulator, Settings};
 use reqwest::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -18,23 +18,23 @@ fn urls(cluster: &Cluster) -> String {
 }
 
 /// Runs `flashsale rehearse` against all nodes.
-async fn rehearse(cluster: &Cluster, args: &[&str]) -> Run {
+async fn rehearse(cluster: &Cluster, args: &[&str]) -> CliOutput {
     let urls = urls(cluster);
     let args: Vec<String> = ["rehearse"].iter().chain(args).map(|arg| (*arg).to_owned()).collect();
     let rehearsal = tokio::task::spawn_blocking(move || {
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
-        flashsale(&args, &[("FLASHSALE_URL", &urls), ("FLASHSALE_TOKEN", ADMIN)])
+        flashsale(&args, &[("FLASHSALE_URL", &urls), ("FLASHSALE_TOKEN", ADMIN_TOKEN)])
     });
     rehearsal.await.expect("task does not panic")
 }
 
-fn result(run: &Run) -> Value {
+fn parse_report(run: &CliOutput) -> Value {
     assert_eq!(run.status, 0, "{}\n{}", run.stdout, run.stderr);
     serde_json::from_str(&run.stdout).expect("one JSON object")
 }
 
 /// The documented fields of the JSON report.
-const MEMBERS: [&str; 18] = [
+const REPORT_FIELDS: [&str; 18] = [
     "stock",
     "attempts",
     "granted",
@@ -56,18 +56,18 @@ const MEMBERS: [&str; 18] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_crowd_buys_all_there_is_and_the_books_add_up() {
-    let mut cluster = Cluster::prepare(Settings::banked());
-    let bank = Bank::open(&cluster, "").await;
-    cluster.begin().await;
-    cluster.api.put(&Product::new("shoe", STOCK).paid_at_the_bank()).await;
+async fn paid_run_sells_out_and_passes_audit() {
+    let mut cluster = Cluster::prepare(Settings::with_provider());
+    let provider = ProviderSimulator::start(&cluster, "").await;
+    cluster.start_all().await;
+    cluster.api.put_product(&Product::new("shoe", STOCK).with_provider_payment()).await;
     let run =
         rehearse(&cluster, &["--product", "shoe", "--rate", "100", "--duration", "2", "--pay", "--json"]);
-    let report = result(&run.await);
-    for member in MEMBERS {
-        assert!(report.get(member).is_some(), "no {member}: {report}");
+    let report = parse_report(&run.await);
+    for field in REPORT_FIELDS {
+        assert!(report.get(field).is_some(), "no {field}: {report}");
     }
-    let number = |member: &str| report[member].as_u64().unwrap_or_else(|| panic!("{member}: {report}"));
+    let number = |field: &str| report[field].as_u64().unwrap_or_else(|| panic!("{field}: {report}"));
     assert_eq!((number("attempts"), number("unknown"), number("oversold")), (200, 0, 0));
     assert_eq!((number("stock"), number("sold"), number("captured")), (STOCK, STOCK, STOCK));
     let refused: u64 = report["refused"]
@@ -81,22 +81,22 @@ async fn a_crowd_buys_all_there_is_and_the_books_add_up() {
     for percentile in ["p50", "p90", "p99", "p999", "max"] {
         assert!(report["latency_ms"][percentile].as_f64() > Some(0.0), "{percentile}: {report}");
     }
-    let taken = bank.ledger().iter().filter(|intent| intent.captured > 0).count();
-    assert_eq!(taken as u64, STOCK);
+    let captured = provider.ledger().iter().filter(|intent| intent.captured > 0).count();
+    assert_eq!(captured as u64, STOCK);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_may_answer_operators_on_a_listener_of_their_own() {
+async fn supports_separate_admin_listener() {
     let mut cluster = Cluster::prepare(Settings::default());
     // The harness's usual ports become the admin listeners, and buyers use separate ports.
     let urls = NODES.map(|node| format!("http://{}", cluster.ports.http(node + 3))).join(" ");
     for node in NODES {
         let (admin, http) = (cluster.ports.http(node).to_string(), cluster.ports.http(node + 3).to_string());
-        let listen = |which: &str| format!("FLASHSALE__NODE__{node}__{which}__LISTEN");
-        cluster.node(node).told(vec![(listen("ADMIN"), admin), (listen("HTTP"), http)]);
+        let listen = |listener: &str| format!("FLASHSALE__NODE__{node}__{listener}__LISTEN");
+        cluster.node(node).add_env(vec![(listen("ADMIN"), admin), (listen("HTTP"), http)]);
     }
-    cluster.begin().await;
-    cluster.api.put(&Product::new("shoe", STOCK)).await;
+    cluster.start_all().await;
+    cluster.api.put_product(&Product::new("shoe", STOCK)).await;
     let run = ["--product", "shoe", "--rate", "100", "--duration", "1", "--buyers-url", &urls];
     let run = rehearse(&cluster, &run).await;
     assert_eq!(run.status, 0, "{}\n{}", run.stdout, run.stderr);
@@ -104,9 +104,9 @@ async fn nodes_may_answer_operators_on_a_listener_of_their_own() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_only_tries_gives_everything_back() {
+async fn unpaid_run_cancels_all_holds() {
     let cluster = Cluster::start(Settings::default()).await;
-    cluster.api.put(&Product::new("shoe", STOCK)).await;
+    cluster.api.put_product(&Product::new("shoe", STOCK)).await;
     let run = ["--product", "shoe", "--buyers", "10", "--rate", "100", "--duration", "1"];
     let run = rehearse(&cluster, &run).await;
     assert_eq!(run.status, 0, "{}\n{}", run.stdout, run.stderr);
@@ -119,50 +119,60 @@ async fn who_only_tries_gives_everything_back() {
     let stock = cluster.api.stock(1, "shoe").await.expect("node responds");
     assert_eq!((&stock["available"], &stock["held"], &stock["sold"]), (&STOCK.into(), &0.into(), &0.into()));
 
-    let pays = rehearse(&cluster, &["--product", "shoe", "--pay"]).await;
-    assert_misuse(&pays, &["--pay", "shoe", "external"]);
+    let with_pay = rehearse(&cluster, &["--product", "shoe", "--pay"]).await;
+    assert_usage_error(&with_pay, &["--pay", "shoe", "external"]);
     let unknown = rehearse(&cluster, &["--product", "boot"]).await;
     assert_eq!(unknown.status, 1);
     assert!(unknown.stderr.contains("boot"), "{}", unknown.stderr);
 }
 
 #[tokio::test]
-async fn a_terminal_shows_how_it_goes_while_it_goes() {
+async fn terminal_shows_live_progress() {
     let cluster = Cluster::start(Settings::default()).await;
-    cluster.api.put(&Product::new("shoe", STOCK)).await;
+    cluster.api.put_product(&Product::new("shoe", STOCK)).await;
     let flashsale = env!("CARGO_BIN_EXE_flashsale");
     // `script` provides a pseudo-terminal and captures its output.
     let rehearsal = format!("stty cols 200; {flashsale} rehearse --product shoe --rate 100 --duration 2");
     let mut terminal = tokio::process::Command::new("script");
     terminal.args(["--quiet", "--return", "--command", &rehearsal, "/dev/null"]);
-    terminal.env("FLASHSALE_URL", urls(&cluster)).env("FLASHSALE_TOKEN", ADMIN).env("TERM", "xterm");
+    terminal.env("FLASHSALE_URL", urls(&cluster)).env("FLASHSALE_TOKEN", ADMIN_TOKEN).env("TERM", "xterm");
     let output = terminal.output().await.expect("`script` from util-linux is installed");
-    let shown = String::from_utf8(output.stdout).expect("valid UTF-8");
-    assert!(output.status.success(), "{shown}");
+    let screen = String::from_utf8(output.stdout).expect("valid UTF-8");
+    assert!(output.status.success(), "{screen}");
     // Each redraw of the progress line starts with a carriage return.
-    let on_the_way =
+    let is_progress_line =
         |line: &&str| line.contains("/200 buyers") && line.contains("held 40 (paying 0)  sold 0");
-    assert!(shown.split('\r').filter(on_the_way).count() > 1, "{shown}");
+    assert!(screen.split('\r').filter(is_progress_line).count() > 1, "{screen}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_scheduled_product_is_rehearsed_on_a_copy_that_is_archived_even_after_ctrl_c() {
+async fn copy_of_scheduled_product_is_archived_even_after_ctrl_c() {
     let cluster = Cluster::start(Settings { nodes: 1, ..Settings::default() }).await;
-    let send = async |errand: Errand| {
-        cluster.api.settle(1, &errand.token(ADMIN)).await.answer.expect("definite response").body
+    let send = async |request: ApiRequest| {
+        cluster
+            .api
+            .send_with_retry(1, &request.token(ADMIN_TOKEN))
+            .await
+            .response
+            .expect("definite response")
+            .body
     };
     let product = json!({
         "name": "Shoe", "price": {"amount": 900, "currency": "eur"}, "stock": STOCK, "payment": "none",
         "max_per_buyer": 3, "max_per_buyer_in_group": 2, "opens_at": "2099-01-01T00:00:00Z", "sku": "SHOE-42",
     });
-    let before = send(Errand::new(Method::PUT, "/v1/products/shoe.42").body(product)).await;
+    let before = send(ApiRequest::new(Method::PUT, "/v1/products/shoe.42").body(product)).await;
     let args = ["--product", "shoe.42", "--copy", "--buyers", "10", "--rate", "50", "--json", "--duration"];
-    let report = result(&rehearse(&cluster, &[&args[..], &["1s"]].concat()).await);
+    let report = parse_report(&rehearse(&cluster, &[&args[..], &["1s"]].concat()).await);
     assert_eq!(report["granted"], 20, "the group limit applies to the copy: {report}");
-    assert_misuse(&rehearse(&cluster, &[&args[..], &["2h"]].concat()).await, &["1s to 1h"]);
+    assert_usage_error(&rehearse(&cluster, &[&args[..], &["2h"]].concat()).await, &["1s to 1h"]);
 
     let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_flashsale"));
-    command.arg("rehearse").args(args).args(["10m", "--url", &urls(&cluster)]).env("FLASHSALE_TOKEN", ADMIN);
+    command
+        .arg("rehearse")
+        .args(args)
+        .args(["10m", "--url", &urls(&cluster)])
+        .env("FLASHSALE_TOKEN", ADMIN_TOKEN);
     let mut child = command
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
@@ -176,7 +186,7 @@ async fn a_scheduled_product_is_rehearsed_on_a_copy_that_is_archived_even_after_
     kill_process(pid, Signal::INT).expect("send SIGINT");
     child.wait().await.expect("wait for child process");
 
-    let list = send(Errand::new(Method::GET, "/v1/products")).await;
+    let list = send(ApiRequest::new(Method::GET, "/v1/products")).await;
     let products = list["data"].as_array().expect("JSON array");
     let (original, copies): (Vec<_>, Vec<_>) =
         products.iter().partition(|product| product["id"] == "shoe.42");

@@ -6,25 +6,25 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use cli_runner::{text, windows_encodings};
+use cli_runner::{path_str, windows_encodings};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 /// 2026-11-27T18:00:00Z, in milliseconds.
-const BEGIN_MS: i64 = 1_795_802_400_000;
+const START_MS: i64 = 1_795_802_400_000;
 /// 2026-01-01T00:00:00Z, which is earlier than any run of these tests.
-const WRITTEN_MS: i64 = 1_767_225_600_000;
+const PAST_MS: i64 = 1_767_225_600_000;
 const WEEK_MS: i64 = 7 * 24 * 60 * 60 * 1_000;
 
 /// A running simulator that has printed its ready line.
-struct Process {
+struct SimulatorProcess {
     child: Child,
     /// The parsed ready line.
-    told: Value,
+    ready: Value,
 }
 
-impl Process {
-    fn start(data: &Path, options: &[&str]) -> Process {
+impl SimulatorProcess {
+    fn start(data: &Path, options: &[&str]) -> SimulatorProcess {
         let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
         command.args(["simulator", "--port", "0", "--json", "--data"]).arg(data).args(options);
         let mut child = command.env_clear().stdout(Stdio::piped()).spawn().expect("run flashsale");
@@ -32,8 +32,8 @@ impl Process {
         BufReader::new(child.stdout.take().expect("stdout is piped"))
             .read_line(&mut line)
             .expect("valid UTF-8");
-        let told = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line:?}"));
-        Process { child, told }
+        let ready = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line:?}"));
+        SimulatorProcess { child, ready }
     }
 
     /// Stops the simulator gracefully.
@@ -44,8 +44,8 @@ impl Process {
     }
 
     /// Sends a GET to `path`, or a POST if `form` is given. Returns the status and the JSON body.
-    async fn ask(&self, path: &str, form: Option<&'static str>) -> (u16, Value) {
-        let url = format!("{}{path}", self.told["url"].as_str().expect("ready line has a URL"));
+    async fn send(&self, path: &str, form: Option<&'static str>) -> (u16, Value) {
+        let url = format!("{}{path}", self.ready["url"].as_str().expect("ready line has a URL"));
         let http = reqwest::Client::builder().no_proxy().build().expect("build HTTP client");
         let request = match form {
             Some(form) => {
@@ -53,87 +53,92 @@ impl Process {
             }
             None => http.get(url),
         };
-        let key = self.told["accounts"][0]["secret_key"].as_str().expect("ready line has a secret key");
-        let answer = request.bearer_auth(key).send().await.expect("request succeeds");
-        let status = answer.status().as_u16();
-        (status, serde_json::from_str(&answer.text().await.expect("valid UTF-8")).expect("valid JSON"))
+        let key = self.ready["accounts"][0]["secret_key"].as_str().expect("ready line has a secret key");
+        let response = request.bearer_auth(key).send().await.expect("request succeeds");
+        let status = response.status().as_u16();
+        (status, serde_json::from_str(&response.text().await.expect("valid UTF-8")).expect("valid JSON"))
     }
 
     async fn clock(&self) -> Value {
-        self.ask("/_simulator/clock", None).await.1
+        self.send("/_simulator/clock", None).await.1
     }
 }
 
-impl Drop for Process {
+impl Drop for SimulatorProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-fn standing_at(now_ms: i64) -> Value {
+fn frozen_at(now_ms: i64) -> Value {
     serde_json::json!({ "now_ms": now_ms, "virtual": true })
 }
 
 #[tokio::test]
-async fn a_virtual_clock_begins_where_it_is_told_and_moves_when_it_is_told() {
+async fn virtual_clock_moves_only_when_advanced() {
     let data = tempfile::tempdir().expect("create temp dir");
-    let simulator = Process::start(data.path(), &["--virtual-clock=2026-11-27T18:00:00Z"]);
-    assert_eq!(simulator.told["clock"], standing_at(BEGIN_MS));
+    let simulator = SimulatorProcess::start(data.path(), &["--virtual-clock=2026-11-27T18:00:00Z"]);
+    assert_eq!(simulator.ready["clock"], frozen_at(START_MS));
     let hold = "amount=2000&currency=usd&capture_method=manual&payment_method_types[]=card\
                 &payment_method=pm_card_visa&confirm=true";
-    let (status, intent) = simulator.ask("/v1/payment_intents", Some(hold)).await;
+    let (status, intent) = simulator.send("/v1/payment_intents", Some(hold)).await;
     assert_eq!((status, &intent["status"]), (200, &Value::from("requires_capture")), "{intent}");
-    assert_eq!(intent["created"], BEGIN_MS / 1_000);
-    assert_eq!(simulator.clock().await, standing_at(BEGIN_MS), "the clock should be frozen");
+    assert_eq!(intent["created"], START_MS / 1_000);
+    assert_eq!(simulator.clock().await, frozen_at(START_MS), "the clock should be frozen");
 
-    let (status, moved) = simulator.ask("/_simulator/clock/advance", Some("seconds=604800")).await;
-    assert_eq!((status, moved), (200, standing_at(BEGIN_MS + WEEK_MS)));
+    let (status, advanced) = simulator.send("/_simulator/clock/advance", Some("seconds=604800")).await;
+    assert_eq!((status, advanced), (200, frozen_at(START_MS + WEEK_MS)));
     let path = format!("/v1/payment_intents/{}", intent["id"].as_str().expect("valid id"));
-    let (_, ended) = simulator.ask(&path, None).await;
-    assert_eq!(ended["cancellation_reason"], "expired", "{ended}");
+    let (_, expired) = simulator.send(&path, None).await;
+    assert_eq!(expired["cancellation_reason"], "expired", "{expired}");
     simulator.stop();
 
     // The hold's expiry was recorded a week later, and the clock never restarts before the last recorded
     // time.
-    let again = Process::start(data.path(), &["--virtual-clock=2026-11-27T18:00:00Z"]);
-    assert_eq!(again.told["clock"], standing_at(BEGIN_MS + WEEK_MS));
-    again.stop();
+    let restarted = SimulatorProcess::start(data.path(), &["--virtual-clock=2026-11-27T18:00:00Z"]);
+    assert_eq!(restarted.ready["clock"], frozen_at(START_MS + WEEK_MS));
+    restarted.stop();
 }
 
 #[tokio::test]
-async fn nobody_moves_the_machine_s_clock() {
+async fn system_clock_cannot_be_advanced() {
     let data = tempfile::tempdir().expect("create temp dir");
-    let simulator = Process::start(data.path(), &[]);
-    assert_eq!(simulator.told["clock"]["virtual"], false);
-    let (status, refused) = simulator.ask("/_simulator/clock/advance", Some("seconds=1")).await;
+    let simulator = SimulatorProcess::start(data.path(), &[]);
+    assert_eq!(simulator.ready["clock"]["virtual"], false);
+    let (status, error) = simulator.send("/_simulator/clock/advance", Some("seconds=1")).await;
     assert_eq!(status, 400);
     assert!(
-        refused["error"]["message"].as_str().is_some_and(|said| said.contains("--virtual-clock")),
-        "{refused}"
+        error["error"]["message"].as_str().is_some_and(|message| message.contains("--virtual-clock")),
+        "{error}"
     );
     simulator.stop();
 
     // Without a start time, the virtual clock is frozen at the current system time.
-    let standing = Process::start(data.path(), &["--virtual-clock"]);
-    assert_eq!(standing.clock().await, standing.told["clock"]);
-    assert!(standing.told["clock"]["now_ms"].as_i64() > Some(WRITTEN_MS), "{}", standing.told);
-    standing.stop();
+    let frozen = SimulatorProcess::start(data.path(), &["--virtual-clock"]);
+    assert_eq!(frozen.clock().await, frozen.ready["clock"]);
+    assert!(frozen.ready["clock"]["now_ms"].as_i64() > Some(PAST_MS), "{}", frozen.ready);
+    frozen.stop();
 }
 
 #[test]
 fn windows_files_and_times_with_an_offset_are_accepted() {
-    let authority =
+    let ca_pem =
         rcgen::generate_simple_self_signed(["ca".to_owned()]).expect("generate certificate").cert.pem();
-    for (script, pem) in windows_encodings("seed = 1\n").into_iter().zip(windows_encodings(&authority)) {
+    for (script, pem) in windows_encodings("seed = 1\n").into_iter().zip(windows_encodings(&ca_pem)) {
         let dir = tempfile::tempdir().expect("create temp dir");
         let [faults, ca, data] = ["faults.toml", "ca.crt", "data"].map(|name| dir.path().join(name));
         std::fs::write(&faults, script).expect("write file");
         std::fs::write(&ca, pem).expect("write file");
-        let options =
-            ["--faults", text(&faults), "--ca", text(&ca), "--virtual-clock=2026-11-27T19:00:00+01:00"];
-        let simulator = Process::start(&data, &options);
-        assert_eq!(simulator.told["clock"]["now_ms"], BEGIN_MS);
+        let options = [
+            "--faults",
+            path_str(&faults),
+            "--ca",
+            path_str(&ca),
+            "--virtual-clock=2026-11-27T19:00:00+01:00",
+        ];
+        let simulator = SimulatorProcess::start(&data, &options);
+        assert_eq!(simulator.ready["clock"]["now_ms"], START_MS);
         simulator.stop();
     }
 }

@@ -8,7 +8,7 @@
 
 #![allow(clippy::print_stdout, missing_docs, reason = "benchmarks print results and panic on errors")]
 
-mod buyer;
+mod probe;
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use clap::Parser;
 use cluster::{Cluster, Product, Settings};
 use serde_json::{Value, json};
 
-use buyer::Buyer;
+use probe::OutageProbe;
 
 /// Benchmark options.
 #[derive(Parser)]
@@ -34,64 +34,64 @@ struct Options {
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     let options = Options::parse();
-    let mut cluster = Cluster::start(Settings::alone()).await;
+    let mut cluster = Cluster::start(Settings::exclusive()).await;
     let product = Product::new("shoe", 1_000_000_000);
-    cluster.api.put(&product).await;
+    cluster.api.put_product(&product).await;
     let (mut killed, mut stopped) = (Vec::new(), Vec::new());
     for _ in 0..options.times {
-        killed.push(outage(&mut cluster, &product, Cluster::ends_at_once).await);
-        stopped.push(outage(&mut cluster, &product, Cluster::ends_in_order).await);
+        killed.push(measure_outage(&mut cluster, &product, Cluster::kill_node).await);
+        stopped.push(measure_outage(&mut cluster, &product, Cluster::shut_down_node).await);
     }
-    tell(&[("killed", killed), ("told to stop", stopped)], options.json);
+    print_results(&[("killed", killed), ("told to stop", stopped)], options.json);
 }
 
 /// Ways to stop a node.
-trait Ends {
-    async fn ends_at_once(&mut self, node: u64);
-    async fn ends_in_order(&mut self, node: u64);
+trait StopNode {
+    async fn kill_node(&mut self, node: u64);
+    async fn shut_down_node(&mut self, node: u64);
 }
 
-impl Ends for Cluster {
-    async fn ends_at_once(&mut self, node: u64) {
+impl StopNode for Cluster {
+    async fn kill_node(&mut self, node: u64) {
         self.kill(&[node]);
     }
 
-    async fn ends_in_order(&mut self, node: u64) {
+    async fn shut_down_node(&mut self, node: u64) {
         let status = self.stop(node).await;
         assert!(status.success(), "graceful shutdown failed: {status}");
     }
 }
 
 /// Stops the product's leader, measures the outage and restarts the node.
-async fn outage(
+async fn measure_outage(
     cluster: &mut Cluster,
     product: &Product,
-    ends: impl AsyncFnOnce(&mut Cluster, u64),
+    stop_leader: impl AsyncFnOnce(&mut Cluster, u64),
 ) -> Duration {
     let leader = cluster.leader_of(&product.id).await;
-    let buyer = Buyer::enter(cluster.api.clone(), cluster.others(leader), &product.id).await;
-    ends(cluster, leader).await;
-    let longest = buyer.leave().await;
+    let probe = OutageProbe::start(cluster.api.clone(), cluster.others(leader), &product.id).await;
+    stop_leader(cluster, leader).await;
+    let longest_gap = probe.stop().await;
     cluster.start_node(leader);
-    cluster.ready().await;
-    longest
+    cluster.wait_until_ready().await;
+    longest_gap
 }
 
-fn tell(all: &[(&str, Vec<Duration>)], as_json: bool) {
+fn print_results(scenarios: &[(&str, Vec<Duration>)], as_json: bool) {
     let millis = |outage: &Duration| outage.as_secs_f64() * 1e3;
     if as_json {
-        let all: Vec<Value> = all
+        let scenarios: Vec<Value> = scenarios
             .iter()
             .map(|(leader, outages)| {
-                let each: Vec<f64> = outages.iter().map(millis).collect();
-                json!({ "leader": leader, "outage_ms": harness::spread(outages, millis), "outages_ms": each })
+                let outages_ms: Vec<f64> = outages.iter().map(millis).collect();
+                json!({ "leader": leader, "outage_ms": harness::min_median_max(outages, millis), "outages_ms": outages_ms })
             })
             .collect();
-        return println!("{}", json!({ "failover": all }));
+        return println!("{}", json!({ "failover": scenarios }));
     }
     println!("{:<13} {:>5} {:>9} {:>9} {:>9}", "leader", "times", "min ms", "median ms", "max ms");
-    for (leader, outages) in all {
-        let [least, median, most] = harness::spread(outages, millis);
-        println!("{leader:<13} {:>5} {least:>9.0} {median:>9.0} {most:>9.0}", outages.len());
+    for (leader, outages) in scenarios {
+        let [min, median, max] = harness::min_median_max(outages, millis);
+        println!("{leader:<13} {:>5} {min:>9.0} {median:>9.0} {max:>9.0}", outages.len());
     }
 }

@@ -23,7 +23,10 @@ use std::time::Duration;
 
 use clap::Parser;
 
-use harness::{Against, Detail, Insider, Pace, Profile, Server, Then, counters, measured, spent};
+use harness::{
+    AfterHold, CompareOptions, PeerClient, Profile, ProfileOptions, RunOptions, Server, binary_under_test,
+    cpu_time, read_counters,
+};
 use table::{Round, Row};
 
 /// The allocator that nodes use, since the client stands in for a node.
@@ -33,11 +36,11 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[derive(Parser)]
 struct Options {
     #[command(flatten)]
-    pace: Pace,
+    pace: RunOptions,
     #[command(flatten)]
-    against: Against,
+    against: CompareOptions,
     #[command(flatten)]
-    detail: Detail,
+    detail: ProfileOptions,
     /// Numbers of concurrent callers to measure.
     #[arg(long, value_delimiter = ',', default_value = "1,8,256")]
     callers: Vec<usize>,
@@ -51,7 +54,7 @@ const UNITS: u32 = 999_000_000;
 /// Duration of the unmeasured load on a new cluster.
 const WARM_UP: Duration = Duration::from_millis(500);
 /// Metrics for the log's bytes written, syncs and entries.
-const COUNTED: [&str; 3] = [
+const COUNTERS: [&str; 3] = [
     "flashsale_log_written_bytes_total",
     "flashsale_log_sync_duration_seconds_count",
     "flashsale_batch_commands_count",
@@ -59,7 +62,7 @@ const COUNTED: [&str; 3] = [
 
 /// A running cluster of one flashsale build, and its client.
 struct Build {
-    client: Insider,
+    client: PeerClient,
     cluster: Server,
 }
 
@@ -70,54 +73,54 @@ fn main() {
         .callers
         .iter()
         .flat_map(|&callers| options.chunks.iter().map(move |&chunk| Row::new(callers, chunk)));
-    let rows: Vec<Row> = rows.map(|row| filled(row, &options)).collect();
+    let rows: Vec<Row> = rows.map(|row| measure_row(row, &options)).collect();
     table::print(&rows, sync_micros, options.pace.json);
 }
 
 /// Measures a row on new clusters, so that holds from earlier rows do not affect it.
-fn filled(mut row: Row, options: &Options) -> Row {
-    let own = start(&measured(env!("CARGO_BIN_EXE_flashsale")));
-    let other = options.against.against.as_deref().map(start);
-    let time = options.pace.round();
+fn measure_row(mut row: Row, options: &Options) -> Row {
+    let build = start(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")));
+    let baseline = options.against.against.as_deref().map(start);
+    let duration = options.pace.round_duration();
     for _ in 0..options.pace.rounds() {
-        row.rounds.push(measure(&own, &row, time));
-        row.others.extend(other.as_ref().map(|other| measure(other, &row, time)));
+        row.rounds.push(measure(&build, &row, duration));
+        row.baseline_rounds.extend(baseline.as_ref().map(|baseline| measure(baseline, &row, duration)));
     }
-    row.profile = options.detail.sampling().map(|time| sample(&own, &row, time));
+    row.profile = options.detail.sample_duration().map(|duration| record_profile(&build, &row, duration));
     row
 }
 
 fn start(binary: &Path) -> Build {
     let cluster = Server::cluster(binary, &[]);
-    cluster.stock(binary, UNITS);
-    let client = Insider::of(&cluster, &["sample"], 3);
-    client.press(8, 100, WARM_UP, Then::Keep);
+    cluster.add_stock(binary, UNITS);
+    let client = PeerClient::connect(&cluster, &["sample"], 3);
+    client.run_closed_loop(8, 100, WARM_UP, AfterHold::Keep);
     Build { client, cluster }
 }
 
-fn sample(Build { client, cluster }: &Build, row: &Row, time: Duration) -> Profile {
-    let load = || drop(client.press(row.callers, row.chunk, time, Then::Keep));
-    Profile::of(&cluster.processes, row.median(|round| round.cpu - round.client), time, load)
+fn record_profile(Build { client, cluster }: &Build, row: &Row, duration: Duration) -> Profile {
+    let run_load = || drop(client.run_closed_loop(row.callers, row.chunk, duration, AfterHold::Keep));
+    Profile::record(&cluster.pids, row.median(|round| round.cpu - round.client_cpu), duration, run_load)
 }
 
-fn measure(Build { client, cluster }: &Build, row: &Row, time: Duration) -> Round {
-    let spent = || [cluster.cpu(), spent::total(std::process::id().try_into().unwrap())];
-    let (counted, before) = (counters(cluster, COUNTED), spent());
-    let load = client.press(row.callers, row.chunk, time, Then::Keep);
-    let after = spent();
-    let [nodes, client] = [0, 1].map(|at| (after[at] as f64 - before[at] as f64) / 1e3);
-    let counts = counters(cluster, COUNTED);
-    let [bytes, syncs, entries] = std::array::from_fn(|at| counts[at] - counted[at]);
-    assert!(load.held > 0, "no hold was granted and {} were rejected", load.turned_away);
-    let (held, seconds) = (load.held as f64, load.took.as_secs_f64());
-    let waited = |quantile| load.waited.value_at_quantile(quantile) as f64 / 1e3;
+fn measure(Build { client, cluster }: &Build, row: &Row, duration: Duration) -> Round {
+    let cpu_nanos = || [cluster.cpu_nanos(), cpu_time::total(std::process::id().try_into().unwrap())];
+    let (counters_before, before) = (read_counters(cluster, COUNTERS), cpu_nanos());
+    let result = client.run_closed_loop(row.callers, row.chunk, duration, AfterHold::Keep);
+    let after = cpu_nanos();
+    let [nodes_cpu, client_cpu] = [0, 1].map(|index| (after[index] as f64 - before[index] as f64) / 1e3);
+    let counters_after = read_counters(cluster, COUNTERS);
+    let [bytes, syncs, entries] = std::array::from_fn(|index| counters_after[index] - counters_before[index]);
+    assert!(result.held > 0, "no hold was granted and {} were rejected", result.rejected);
+    let (held, seconds) = (result.held as f64, result.elapsed.as_secs_f64());
+    let latency_ms = |quantile| result.latency.value_at_quantile(quantile) as f64 / 1e3;
     Round {
         rate: held / seconds,
-        turned_away: load.turned_away as f64 / (held + load.turned_away as f64),
-        p50: waited(0.5),
-        p99: waited(0.99),
-        cpu: (nodes + client) / held,
-        client: client / held,
+        rejected_fraction: result.rejected as f64 / (held + result.rejected as f64),
+        p50: latency_ms(0.5),
+        p99: latency_ms(0.99),
+        cpu: (nodes_cpu + client_cpu) / held,
+        client_cpu: client_cpu / held,
         bytes: bytes / held,
         entries: entries / seconds,
         syncs: syncs / seconds,

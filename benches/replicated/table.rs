@@ -9,7 +9,7 @@ pub(crate) struct Row {
     pub(crate) chunk: usize,
     pub(crate) rounds: Vec<Round>,
     /// Rounds of the `--against` build, interleaved with `rounds`. Empty without that option.
-    pub(crate) others: Vec<Round>,
+    pub(crate) baseline_rounds: Vec<Round>,
     pub(crate) profile: Option<Profile>,
 }
 
@@ -19,12 +19,12 @@ pub(crate) struct Row {
 /// microseconds, for the nodes and the client) and `bytes` (written by all nodes) are per hold.
 pub(crate) struct Round {
     pub(crate) rate: f64,
-    pub(crate) turned_away: f64,
+    pub(crate) rejected_fraction: f64,
     pub(crate) p50: f64,
     pub(crate) p99: f64,
     pub(crate) cpu: f64,
     /// The client's share of `cpu`.
-    pub(crate) client: f64,
+    pub(crate) client_cpu: f64,
     pub(crate) bytes: f64,
     pub(crate) entries: f64,
     pub(crate) syncs: f64,
@@ -32,46 +32,46 @@ pub(crate) struct Round {
 
 impl Row {
     pub(crate) fn new(callers: usize, chunk: usize) -> Row {
-        Row { callers, chunk, rounds: Vec::new(), others: Vec::new(), profile: None }
+        Row { callers, chunk, rounds: Vec::new(), baseline_rounds: Vec::new(), profile: None }
     }
 
     /// Returns the minimum, median and maximum of `metric`.
-    fn spread(&self, figure: impl Fn(&Round) -> f64) -> [f64; 3] {
-        harness::spread(&self.rounds, figure)
+    fn min_median_max(&self, metric: impl Fn(&Round) -> f64) -> [f64; 3] {
+        harness::min_median_max(&self.rounds, metric)
     }
 
-    pub(crate) fn median(&self, figure: impl Fn(&Round) -> f64) -> f64 {
-        self.spread(figure)[1]
+    pub(crate) fn median(&self, metric: impl Fn(&Round) -> f64) -> f64 {
+        self.min_median_max(metric)[1]
     }
 
     /// Returns the median ratios of throughput, CPU time and p99 latency to those of the `--against` build.
-    fn against(&self) -> Option<[f64; 3]> {
-        let figures: [fn(&Round) -> f64; 3] = [|round| round.rate, |round| round.cpu, |round| round.p99];
-        (!self.others.is_empty())
-            .then(|| figures.map(|figure| harness::ratio(&self.rounds, &self.others, figure)[1]))
+    fn baseline_ratios(&self) -> Option<[f64; 3]> {
+        let metrics: [fn(&Round) -> f64; 3] = [|round| round.rate, |round| round.cpu, |round| round.p99];
+        (!self.baseline_rounds.is_empty())
+            .then(|| metrics.map(|metric| harness::ratio(&self.rounds, &self.baseline_rounds, metric)[1]))
     }
 
     fn print_details(&self) {
         let Row { callers, chunk, .. } = self;
-        println!("{callers} × {chunk}: client {:.2} µs", self.median(|round| round.client));
-        if let Some([holds, cpu, p99]) = self.against() {
+        println!("{callers} × {chunk}: client {:.2} µs", self.median(|round| round.client_cpu));
+        if let Some([holds, cpu, p99]) = self.baseline_ratios() {
             println!("{callers} × {chunk}: ÷ against: holds/s {holds:.2}, CPU {cpu:.2}, p99 {p99:.2}");
         }
         self.profile.iter().for_each(|profile| println!("{callers} × {chunk}: nodes {profile}"));
     }
 
-    fn json(&self) -> Value {
+    fn to_json(&self) -> Value {
         json!({
             "callers": self.callers,
             "chunk": self.chunk,
-            "holds_per_second": self.spread(|round| round.rate),
-            "turned_away": self.median(|round| round.turned_away),
-            "p50_ms": self.spread(|round| round.p50),
-            "p99_ms": self.spread(|round| round.p99),
-            "cpu_us": self.spread(|round| round.cpu),
-            "client_cpu_us": self.median(|round| round.client),
-            "against": self.against().map(|[holds, cpu, p99]| json!({"holds": holds, "cpu": cpu, "p99": p99})),
-            "profile": self.profile.as_ref().map(Profile::json),
+            "holds_per_second": self.min_median_max(|round| round.rate),
+            "turned_away": self.median(|round| round.rejected_fraction),
+            "p50_ms": self.min_median_max(|round| round.p50),
+            "p99_ms": self.min_median_max(|round| round.p99),
+            "cpu_us": self.min_median_max(|round| round.cpu),
+            "client_cpu_us": self.median(|round| round.client_cpu),
+            "against": self.baseline_ratios().map(|[holds, cpu, p99]| json!({"holds": holds, "cpu": cpu, "p99": p99})),
+            "profile": self.profile.as_ref().map(Profile::to_json),
             "bytes": self.median(|round| round.bytes),
             "entries_per_second": self.median(|round| round.entries),
             "syncs_per_second": self.median(|round| round.syncs),
@@ -82,7 +82,7 @@ impl Row {
 /// Prints all rows and the disk's sync latency.
 pub(crate) fn print(rows: &[Row], sync_micros: f64, as_json: bool) {
     if as_json {
-        let rows: Vec<Value> = rows.iter().map(Row::json).collect();
+        let rows: Vec<Value> = rows.iter().map(Row::to_json).collect();
         return println!("{}", json!({ "replicated": rows, "fdatasync_us": sync_micros }));
     }
     println!(
@@ -101,12 +101,13 @@ pub(crate) fn print(rows: &[Row], sync_micros: f64, as_json: bool) {
         "rejected"
     );
     for row in rows {
-        let ([least, rate, most], cpu) = (row.spread(|round| round.rate), row.spread(|round| round.cpu));
+        let ([min, rate, max], cpu) =
+            (row.min_median_max(|round| round.rate), row.min_median_max(|round| round.cpu));
         println!(
             "{:>7} {:>6} {rate:>10.0} {:>20} {:>8.2} {:>8.2} {:>7.2} {:>15} {:>7.0} {:>9.0} {:>8.0} {:>7.1}%",
             row.callers,
             row.chunk,
-            format!("{least:.0} to {most:.0}"),
+            format!("{min:.0} to {max:.0}"),
             row.median(|round| round.p50),
             row.median(|round| round.p99),
             cpu[1],
@@ -114,7 +115,7 @@ pub(crate) fn print(rows: &[Row], sync_micros: f64, as_json: bool) {
             row.median(|round| round.bytes),
             row.median(|round| round.entries),
             row.median(|round| round.syncs),
-            row.median(|round| round.turned_away) * 100.0,
+            row.median(|round| round.rejected_fraction) * 100.0,
         );
     }
     rows.iter().for_each(Row::print_details);

@@ -1,7 +1,10 @@
 //! The scaling dimensions and how each is measured.
 
 use clap::ValueEnum;
-use harness::{Clients, Insider, Pace, Server, Then, id_on, measured, put_on_sale};
+use harness::{
+    AfterHold, HttpClients, PeerClient, RunOptions, Server, binary_under_test, create_products,
+    product_id_on_shard,
+};
 
 use crate::row::Round;
 
@@ -22,7 +25,7 @@ pub(crate) enum Dimension {
 const CALLERS: usize = 16;
 const CHUNK: usize = 100;
 /// Holds per call when creating the initial live holds.
-const LARGE: usize = 8_189;
+const PRELOAD_CHUNK: usize = 8_189;
 /// Shard count when another dimension is scaled.
 const SHARDS: u16 = 3;
 /// More stock per product than a run can hold.
@@ -41,55 +44,55 @@ impl Dimension {
     }
 
     /// Starts a cluster and measures it at `size`.
-    pub(crate) fn measure(self, size: usize, pace: &Pace) -> Vec<Round> {
-        let own = measured(env!("CARGO_BIN_EXE_flashsale"));
+    pub(crate) fn measure(self, size: usize, options: &RunOptions) -> Vec<Round> {
+        let binary = binary_under_test(env!("CARGO_BIN_EXE_flashsale"));
         let shards = if self == Dimension::Shards { u16::try_from(size).unwrap() } else { SHARDS };
-        let cluster = Server::cluster(&own, &[("FLASHSALE__CLUSTER__SHARDS", &shards.to_string())]);
+        let cluster = Server::cluster(&binary, &[("FLASHSALE__CLUSTER__SHARDS", &shards.to_string())]);
         if self == Dimension::Connections {
-            return refused(&cluster, size, pace);
+            return measure_refusals(&cluster, size, options);
         }
         let products: Vec<String> = match self {
-            Dimension::Products => (0..size).map(|number| id_on(0, shards, number)).collect(),
-            Dimension::Shards => (0..shards).map(|shard| id_on(shard, shards, 0)).collect(),
-            _ => vec![id_on(0, shards, 0)],
+            Dimension::Products => (0..size).map(|number| product_id_on_shard(0, shards, number)).collect(),
+            Dimension::Shards => (0..shards).map(|shard| product_id_on_shard(shard, shards, 0)).collect(),
+            _ => vec![product_id_on_shard(0, shards, 0)],
         };
-        put_on_sale(&cluster, &products, UNITS);
+        create_products(&cluster, &products, UNITS);
         let products: Vec<&str> = products.iter().map(String::as_str).collect();
-        let insider = Insider::of(&cluster, &products, shards);
+        let client = PeerClient::connect(&cluster, &products, shards);
         let live = if self == Dimension::Holds { size } else { CHUNK };
-        insider.hold_all(live, CHUNK.max(LARGE.min(live)));
-        (0..pace.rounds()).map(|_| held(&cluster, &insider, pace)).collect()
+        client.hold_all(live, CHUNK.max(PRELOAD_CHUNK.min(live)));
+        (0..options.rounds()).map(|_| measure_holds(&cluster, &client, options)).collect()
     }
 }
 
-fn held(cluster: &Server, insider: &Insider, pace: &Pace) -> Round {
-    let before = cluster.cpu();
-    let held = insider.press(CALLERS, CHUNK, pace.round(), Then::GiveBack);
-    let count = held.held as f64;
-    assert_eq!(held.turned_away, 0, "{count} holds were granted, but others were rejected");
+fn measure_holds(cluster: &Server, client: &PeerClient, options: &RunOptions) -> Round {
+    let before = cluster.cpu_nanos();
+    let result = client.run_closed_loop(CALLERS, CHUNK, options.round_duration(), AfterHold::Cancel);
+    let count = result.held as f64;
+    assert_eq!(result.rejected, 0, "{count} holds were granted, but others were rejected");
     Round {
-        rate: count / held.took.as_secs_f64(),
-        p50: held.waited.value_at_quantile(0.5) as f64 / 1e3,
-        p99: held.waited.value_at_quantile(0.99) as f64 / 1e3,
-        cpu: (cluster.cpu() - before) as f64 / 1e3 / count,
+        rate: count / result.elapsed.as_secs_f64(),
+        p50: result.latency.value_at_quantile(0.5) as f64 / 1e3,
+        p99: result.latency.value_at_quantile(0.99) as f64 / 1e3,
+        cpu: (cluster.cpu_nanos() - before) as f64 / 1e3 / count,
     }
 }
 
-fn refused(cluster: &Server, connections: usize, pace: &Pace) -> Vec<Round> {
-    let mut clients = Clients::connect(&cluster.doors, connections);
+fn measure_refusals(cluster: &Server, connections: usize, options: &RunOptions) -> Vec<Round> {
+    let mut clients = HttpClients::connect(&cluster.addresses, connections);
     // Sell out the sample product.
-    clients.press(pace.round(), REFUSED);
+    clients.run_closed_loop(options.round_duration(), REFUSED);
     let round = |_| {
-        let before = cluster.cpu();
-        let load = clients.press(pace.round(), REFUSED);
-        let count = load.answered as f64;
-        assert_eq!(load.others, 0, "{count} responses had status {REFUSED}, but others did not");
+        let before = cluster.cpu_nanos();
+        let result = clients.run_closed_loop(options.round_duration(), REFUSED);
+        let count = result.expected as f64;
+        assert_eq!(result.unexpected, 0, "{count} responses had status {REFUSED}, but others did not");
         Round {
-            rate: count / load.took.as_secs_f64(),
-            p50: load.waited.value_at_quantile(0.5) as f64 / 1e3,
-            p99: load.waited.value_at_quantile(0.99) as f64 / 1e3,
-            cpu: (cluster.cpu() - before) as f64 / 1e3 / count,
+            rate: count / result.elapsed.as_secs_f64(),
+            p50: result.latency.value_at_quantile(0.5) as f64 / 1e3,
+            p99: result.latency.value_at_quantile(0.99) as f64 / 1e3,
+            cpu: (cluster.cpu_nanos() - before) as f64 / 1e3 / count,
         }
     };
-    (0..pace.rounds()).map(round).collect()
+    (0..options.rounds()).map(round).collect()
 }

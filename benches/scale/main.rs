@@ -23,13 +23,13 @@ mod row;
 use clap::{Parser, ValueEnum};
 
 use dimension::Dimension;
-use harness::Pace;
+use harness::RunOptions;
 use row::Row;
 
 #[derive(Parser)]
 struct Options {
     #[command(flatten)]
-    pace: Pace,
+    pace: RunOptions,
     /// Measure only this dimension.
     #[arg(long, value_enum)]
     only: Option<Dimension>,

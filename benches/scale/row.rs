@@ -27,25 +27,25 @@ impl Row {
     }
 
     /// Returns the minimum, median and maximum of `metric`.
-    fn spread(&self, figure: impl Fn(&Round) -> f64) -> [f64; 3] {
-        harness::spread(&self.rounds, figure)
+    fn min_median_max(&self, metric: impl Fn(&Round) -> f64) -> [f64; 3] {
+        harness::min_median_max(&self.rounds, metric)
     }
 
-    fn json(&self) -> Value {
+    fn to_json(&self) -> Value {
         json!({
             "grows": self.name(),
             "size": self.size,
-            "answers_per_second": self.spread(|round| round.rate),
-            "p50_ms": self.spread(|round| round.p50),
-            "p99_ms": self.spread(|round| round.p99),
-            "cpu_us": self.spread(|round| round.cpu),
+            "answers_per_second": self.min_median_max(|round| round.rate),
+            "p50_ms": self.min_median_max(|round| round.p50),
+            "p99_ms": self.min_median_max(|round| round.p99),
+            "cpu_us": self.min_median_max(|round| round.cpu),
         })
     }
 }
 
 pub(crate) fn print(rows: &[Row], as_json: bool) {
     if as_json {
-        let rows: Vec<Value> = rows.iter().map(Row::json).collect();
+        let rows: Vec<Value> = rows.iter().map(Row::to_json).collect();
         return println!("{}", json!({ "scale": rows }));
     }
     println!(
@@ -53,15 +53,15 @@ pub(crate) fn print(rows: &[Row], as_json: bool) {
         "dimension", "size", "ops/s", "(min to max)", "p50 ms", "p99 ms", "CPU µs"
     );
     for row in rows {
-        let [least, rate, most] = row.spread(|round| round.rate);
+        let [min, rate, max] = row.min_median_max(|round| round.rate);
         println!(
             "{:<12} {:>10} {rate:>10.0} {:>20} {:>8.1} {:>8.1} {:>8.2}",
             row.name(),
             row.size,
-            format!("{least:.0} to {most:.0}"),
-            row.spread(|round| round.p50)[1],
-            row.spread(|round| round.p99)[1],
-            row.spread(|round| round.cpu)[1],
+            format!("{min:.0} to {max:.0}"),
+            row.min_median_max(|round| round.p50)[1],
+            row.min_median_max(|round| round.p99)[1],
+            row.min_median_max(|round| round.cpu)[1],
         );
     }
 }

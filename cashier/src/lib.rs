@@ -3,10 +3,10 @@
 //!
 //! This crate exists so that `raft` and `payment` do not depend on each other.
 
-mod cashier;
-mod gate;
+mod admission;
 mod journal;
-mod till;
+mod provider_handle;
+mod worker;
 
-pub use cashier::Cashier;
-pub use till::Till;
+pub use provider_handle::ProviderHandle;
+pub use worker::PaymentWorker;

@@ -253,7 +253,7 @@ fn image_url(text: &str) -> Result<String, String> {
     if is_plain_host && matches!(uri.scheme_str(), Some("http" | "https")) {
         checked::<engine::ImageUrl>(text)
     } else {
-        Err(format!("must be {}", engine::ImageUrl::TAKES))
+        Err(format!("must be {}", engine::ImageUrl::EXPECTED))
     }
 }
 

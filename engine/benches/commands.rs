@@ -6,98 +6,105 @@
 
 mod harness;
 
-use engine::command::{AdjustStock, Cancel, Checkout, Confirm, Notice, Pay, Refund, Release};
-use engine::saga::{Finding, Means, Report as Reported};
-use engine::{AdjustmentId, Command, Outcome, PaymentMode, Proposal, RefundId, Span};
+use engine::command::{AdjustStock, Cancel, Checkout, Confirm, Pay, ProviderEvent, Refund, Release};
+use engine::saga::{PaymentParams, ProviderResult, TaskReport};
+use engine::{AdjustmentId, Command, LogDuration, Outcome, PaymentMode, Proposal, RefundId};
 use harness::shop::{key, order, price, reservation, scatter, text};
-use harness::{BATCH, Options, ROUNDS, Report, SHARD, Shop, Spent};
+use harness::{BATCH, Options, ROUNDS, Report, SHARD, Shop, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const DAY: Span = Span::from_secs(86_400);
+const DAY: LogDuration = LogDuration::from_secs(86_400);
 
 /// A kind of command, built from a reservation number.
-struct Kind {
+struct CommandKind {
     name: &'static str,
     command: fn(&Shop, u64) -> Command,
     /// Whether the command is expected to be executed, rather than refused or replayed.
-    done: bool,
+    succeeds: bool,
 }
 
-const fn done(name: &'static str, command: fn(&Shop, u64) -> Command) -> Kind {
-    Kind { name, command, done: true }
+const fn succeeding(name: &'static str, command: fn(&Shop, u64) -> Command) -> CommandKind {
+    CommandKind { name, command, succeeds: true }
 }
 
-const EXTERNAL: [Kind; 9] = [
-    done("reserve", |shop, number| shop.attempt(number, number)),
-    done("checkout", |_, number| {
+const EXTERNAL: [CommandKind; 9] = [
+    succeeding("reserve", |shop, number| shop.attempt(number, number)),
+    succeeding("checkout", |_, number| {
         Command::Checkout(Checkout { reservation: reservation(number), buyer: None })
     }),
-    done("release", |_, number| Command::Release(Release { reservation: reservation(number), buyer: None })),
-    done("confirm", |_, number| confirm(number)),
-    done("refund", |_, number| refund(number)),
-    Kind { name: "cancel, refused", command: |_, number| cancel(number), done: false },
-    done("reserve to cancel", |shop, number| shop.attempt(BATCH + number, number)),
-    done("cancel", |_, number| cancel(BATCH + number)),
-    done("adjust stock", adjust),
+    succeeding("release", |_, number| {
+        Command::Release(Release { reservation: reservation(number), buyer: None })
+    }),
+    succeeding("confirm", |_, number| confirm(number)),
+    succeeding("refund", |_, number| refund(number)),
+    CommandKind { name: "cancel, refused", command: |_, number| cancel(number), succeeds: false },
+    succeeding("reserve to cancel", |shop, number| shop.attempt(BATCH + number, number)),
+    succeeding("cancel", |_, number| cancel(BATCH + number)),
+    succeeding("adjust stock", adjust),
 ];
 
 /// The commands of a successful provider payment, in order.
-const PROVIDER: [Kind; 7] = [
-    done("reserve, provider mode", |shop, number| shop.attempt(number, number)),
-    done("pay", |_, number| pay(number)),
-    done("report started", |_, number| report(number, Finding::Begun)),
-    done("report created", |_, number| report(number, Finding::Created(text(&format!("pi_{number:024}"))))),
-    done("report authorized", |_, number| report(number, Finding::Authorized { capture_before: None })),
-    done("provider event", |_, number| notice(number)),
-    done("report captured", |_, number| report(number, Finding::Captured)),
+const PROVIDER: [CommandKind; 7] = [
+    succeeding("reserve, provider mode", |shop, number| shop.attempt(number, number)),
+    succeeding("pay", |_, number| pay(number)),
+    succeeding("report started", |_, number| report(number, ProviderResult::Started)),
+    succeeding("report created", |_, number| {
+        report(number, ProviderResult::Created(text(&format!("pi_{number:024}"))))
+    }),
+    succeeding("report authorized", |_, number| {
+        report(number, ProviderResult::Authorized { capture_before: None })
+    }),
+    succeeding("provider event", |_, number| provider_event(number)),
+    succeeding("report captured", |_, number| report(number, ProviderResult::Captured)),
 ];
 
-const AT_ONCE: [Kind; 1] = [done("reserve, immediate order", |shop, number| shop.attempt(number, number))];
+const IMMEDIATE: [CommandKind; 1] =
+    [succeeding("reserve, immediate order", |shop, number| shop.attempt(number, number))];
 
 fn main() {
     let options = Options::from_args();
     let report = Report::new("commands", options);
     for keyed in [false, true] {
         measure(&report, options, PaymentMode::External, &EXTERNAL, keyed);
-        measure(&report, options, PaymentMode::None, &AT_ONCE, keyed);
+        measure(&report, options, PaymentMode::None, &IMMEDIATE, keyed);
     }
     measure(&report, options, PaymentMode::Provider, &PROVIDER, false);
 }
 
-fn measure(report: &Report, options: Options, payment: PaymentMode, kinds: &[Kind], keyed: bool) {
+fn measure(report: &Report, options: Options, payment: PaymentMode, kinds: &[CommandKind], keyed: bool) {
     let live = options.scaled(100_000);
     let mut shop = Shop::with(engine::limits::STOCK_MAX / 2, DAY, payment);
     shop.fill(live, false);
-    let mut spent = kinds.iter().map(|_| Vec::new()).collect::<Vec<_>>();
+    let mut timings = kinds.iter().map(|_| Vec::new()).collect::<Vec<_>>();
     for round in 0..ROUNDS as u64 {
-        for (place, (kind, spent)) in (0_u64..).zip(kinds.iter().zip(&mut spent)) {
-            let salt = keyed.then_some(place << 32);
-            spent.push(run(&mut shop, kind, live + round * 2 * BATCH, salt));
+        for (index, (kind, samples)) in (0_u64..).zip(kinds.iter().zip(&mut timings)) {
+            let salt = keyed.then_some(index << 32);
+            samples.push(run(&mut shop, kind, live + round * 2 * BATCH, salt));
         }
     }
-    let with = if keyed { "with keys" } else { "without keys" };
-    for (kind, spent) in kinds.iter().zip(&spent) {
-        report.each(&format!("{}, {with}", kind.name), Spent::median(spent), BATCH);
+    let key_label = if keyed { "with keys" } else { "without keys" };
+    for (kind, samples) in kinds.iter().zip(&timings) {
+        report.per_item(&format!("{}, {key_label}", kind.name), Timing::median(samples), BATCH);
     }
 }
 
 /// Applies one batch of `kind`, starting at reservation `first`. `salt` keeps the keys of different kinds
 /// distinct.
-fn run(shop: &mut Shop, kind: &Kind, first: u64, salt: Option<u64>) -> Spent {
+fn run(shop: &mut Shop, kind: &CommandKind, first: u64, salt: Option<u64>) -> Timing {
     shop.now.0 += 1;
     let proposals = (first..first + BATCH).map(|number| Proposal {
         key: salt.map(|salt| key(salt | number)),
-        ..Proposal::of((kind.command)(shop, number))
+        ..Proposal::new((kind.command)(shop, number))
     });
     let batch = shop.batch(proposals.collect());
-    let spent = shop.apply(&batch);
+    let timing = shop.apply(&batch);
     let is_done = |outcome: &Outcome| matches!(outcome, Outcome::Done(_));
-    let wrong = shop.outcomes.iter().find(|outcome| is_done(outcome) != kind.done);
-    assert!(wrong.is_none(), "{}: {wrong:?}", kind.name);
-    spent
+    let unexpected = shop.outcomes.iter().find(|outcome| is_done(outcome) != kind.succeeds);
+    assert!(unexpected.is_none(), "{}: {unexpected:?}", kind.name);
+    timing
 }
 
 fn cancel(number: u64) -> Command {
@@ -115,17 +122,27 @@ fn confirm(number: u64) -> Command {
 }
 
 fn pay(number: u64) -> Command {
-    let means = Means { account: text("main"), method: text("pm_card_visa"), return_url: None };
-    Command::Pay(Box::new(Pay { reservation: reservation(number), buyer: None, order: order(number), means }))
+    let params = PaymentParams { account: text("main"), method: text("pm_card_visa"), return_url: None };
+    Command::Pay(Box::new(Pay {
+        reservation: reservation(number),
+        buyer: None,
+        order: order(number),
+        params,
+    }))
 }
 
-fn report(number: u64, finding: Finding) -> Command {
-    Command::Report(Reported { reservation: reservation(number), attempt: 1, noticed: 0, finding })
+fn report(number: u64, result: ProviderResult) -> Command {
+    Command::Report(TaskReport { reservation: reservation(number), attempt: 1, last_seen_event: 0, result })
 }
 
-fn notice(number: u64) -> Command {
+fn provider_event(number: u64) -> Command {
     let event = text(&format!("evt_{number:024}"));
-    Command::Notice(Notice { event, reservation: reservation(number), intent: None, refund: None })
+    Command::ProviderEvent(ProviderEvent {
+        event,
+        reservation: reservation(number),
+        intent: None,
+        refund: None,
+    })
 }
 
 fn refund(number: u64) -> Command {

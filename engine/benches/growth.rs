@@ -5,31 +5,31 @@
 
 mod harness;
 
-use engine::Span;
-use harness::{BATCH, Buyers, Options, Report, Shop, Spent};
+use engine::LogDuration;
+use harness::{BATCH, Buyers, Options, Report, Shop, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const DAY: Span = Span::from_secs(86_400);
+const DAY: LogDuration = LogDuration::from_secs(86_400);
 
 fn main() {
     let options = Options::from_args();
     let report = Report::new("growth", options);
     for keyed in [false, true] {
-        let with = if keyed { "with keys" } else { "without keys" };
+        let key_label = if keyed { "with keys" } else { "without keys" };
         let mut shop = Shop::new(DAY);
-        let mut all = Vec::new();
+        let mut timings = Vec::new();
         for _ in 0..options.scaled(10_000_000) / BATCH {
             shop.now.0 += 1;
             let batch = shop.attempts(BATCH, Buyers::New, keyed);
-            all.push(shop.apply_all(&batch));
+            timings.push(shop.apply_all(&batch));
         }
-        report.once(&format!("median, {with}"), Spent::median(&all));
-        all.sort_by_key(|spent| std::cmp::Reverse(spent.cpu));
-        report.once(&format!("tenth slowest, {with}"), all[all.len().min(10) - 1]);
-        report.once(&format!("slowest, {with}"), all[0]);
+        report.duration(&format!("median, {key_label}"), Timing::median(&timings));
+        timings.sort_by_key(|timing| std::cmp::Reverse(timing.cpu));
+        report.duration(&format!("tenth slowest, {key_label}"), timings[timings.len().min(10) - 1]);
+        report.duration(&format!("slowest, {key_label}"), timings[0]);
         // Freeing gigabytes of memory would disturb the measurement of the next case.
         std::mem::forget(shop);
     }

@@ -6,14 +6,14 @@ mod harness;
 
 use engine::lists::{self, Filter, ShardLists};
 use engine::view::ReservationStatus;
-use engine::{ProductId, Span};
-use harness::{BATCH, Buyers, Options, ROUNDS, Report, Shop, Spent};
+use engine::{LogDuration, ProductId};
+use harness::{BATCH, Buyers, Options, ROUNDS, Report, Shop, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const DAY: Span = Span::from_secs(86_400);
+const DAY: LogDuration = LogDuration::from_secs(86_400);
 /// The number of batches between index updates.
 const BATCHES: u64 = 20;
 const PAGES: u64 = 100;
@@ -24,40 +24,48 @@ fn main() {
     for live in [100_000, 1_000_000, 10_000_000].map(|live| options.scaled(live)) {
         let mut shop = Shop::new(DAY);
         shop.fill(live, true);
-        let (building, mut shown) = Spent::on(|| ShardLists::of(shop.shard.capture()));
-        report.each(&format!("index {live}, each"), building, live);
-        let (mut renewing, mut under) = (Vec::new(), Vec::new());
+        let (build_time, mut index) = Timing::measure(|| ShardLists::new(shop.shard.snapshot()));
+        report.per_item(&format!("index {live}, each"), build_time, live);
+        let (mut update_times, mut reserve_times) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
-            under.push(reserve(&mut shop));
-            renewing.push(Spent::on(|| shown.renew(shop.shard.capture())).0);
+            reserve_times.push(reserve(&mut shop));
+            update_times.push(Timing::measure(|| index.update(shop.shard.snapshot())).0);
         }
-        report.each(&format!("reserve beside lists of {live}"), Spent::median(&under), BATCHES * BATCH);
-        report.each(&format!("update lists of {live}, each new"), Spent::median(&renewing), BATCHES * BATCH);
+        report.per_item(
+            &format!("reserve beside lists of {live}"),
+            Timing::median(&reserve_times),
+            BATCHES * BATCH,
+        );
+        report.per_item(
+            &format!("update lists of {live}, each new"),
+            Timing::median(&update_times),
+            BATCHES * BATCH,
+        );
         let held = Some(ReservationStatus::Held);
-        let of_product = Filter { product: Some(shop.product(3).clone()), status: held, ..Filter::default() };
+        let by_product = Filter { product: Some(shop.product(3).clone()), status: held, ..Filter::default() };
         let buyer = Some("buyer-00000077".parse().expect("well formed"));
-        pages(&report, &format!("page of 100 by product, {live}"), &shown, &of_product);
-        pages(
+        report_pages(&report, &format!("page of 100 by product, {live}"), &index, &by_product);
+        report_pages(
             &report,
             &format!("page by buyer, {live}"),
-            &shown,
+            &index,
             &Filter { product: None::<ProductId>, buyer, ..Filter::default() },
         );
     }
 }
 
-fn reserve(shop: &mut Shop) -> Spent {
-    (0..BATCHES).fold(Spent::default(), |sum, _| {
+fn reserve(shop: &mut Shop) -> Timing {
+    (0..BATCHES).fold(Timing::default(), |sum, _| {
         shop.now.0 += 1;
         let batch = shop.attempts(BATCH, Buyers::New, false);
         sum + shop.apply_all(&batch)
     })
 }
 
-fn pages(report: &Report, case: &str, shown: &ShardLists, filter: &Filter<ReservationStatus>) {
+fn report_pages(report: &Report, case: &str, index: &ShardLists, filter: &Filter<ReservationStatus>) {
     let read =
-        || (0..PAGES).map(|_| lists::reservations([shown], filter, None, 100).items.len()).sum::<usize>();
-    let (reading, items) = Spent::on(read);
+        || (0..PAGES).map(|_| lists::reservations([index], filter, None, 100).items.len()).sum::<usize>();
+    let (read_time, items) = Timing::measure(read);
     assert!(items > 0, "the page should not be empty");
-    report.each(case, reading, PAGES);
+    report.per_item(case, read_time, PAGES);
 }

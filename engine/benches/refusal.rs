@@ -6,14 +6,14 @@
 
 mod harness;
 
-use engine::{AHEAD, Command, PaymentMode, Refusal, Span};
-use harness::{BATCH, Buyers, Options, ROUNDS, Report, Shop, Spent};
+use engine::{Command, LogDuration, PREFETCH_WINDOW, PaymentMode, Refusal};
+use harness::{BATCH, Buyers, Options, ROUNDS, Report, Shop, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const DAY: Span = Span::from_secs(86_400);
+const DAY: LogDuration = LogDuration::from_secs(86_400);
 
 fn main() {
     let options = Options::from_args();
@@ -23,18 +23,18 @@ fn main() {
         let batches = options.scaled(1_000);
         for (name, buyers) in [("new", Buyers::New), ("known", Buyers::Known(live))] {
             let rounds = (0..ROUNDS).map(|_| {
-                let batches = (0..batches).map(|_| one(&mut shop, buyers));
-                batches.fold(Spent::default(), |sum, spent| sum + spent)
+                let batches = (0..batches).map(|_| time_batch(&mut shop, buyers));
+                batches.fold(Timing::default(), |sum, timing| sum + timing)
             });
-            let spent = Spent::median(&rounds.collect::<Vec<_>>());
-            report.each(&format!("checked, {name} buyers, {live} live"), spent, batches * BATCH);
+            let timing = Timing::median(&rounds.collect::<Vec<_>>());
+            report.per_item(&format!("checked, {name} buyers, {live} live"), timing, batches * BATCH);
         }
         let rounds = (0..ROUNDS).map(|_| {
             let batch = shop.attempts(BATCH, Buyers::New, true);
             shop.apply(&batch)
         });
-        let spent = Spent::median(&rounds.collect::<Vec<_>>());
-        report.each(&format!("applied, new buyers, {live} live"), spent, BATCH);
+        let timing = Timing::median(&rounds.collect::<Vec<_>>());
+        report.per_item(&format!("applied, new buyers, {live} live"), timing, BATCH);
     }
 }
 
@@ -47,17 +47,17 @@ fn sold_out(live: u64) -> Shop {
 
 /// Times the check of one batch. The batch is built just before, so it is as warm in the cache as a decoded
 /// one.
-fn one(shop: &mut Shop, buyers: Buyers) -> Spent {
-    let asked = shop.attempts(BATCH, buyers, false).proposals.into_iter().map(|proposal| proposal.command);
-    let asked: Vec<Command> = asked.collect();
-    Spent::on(|| asked.chunks(AHEAD).for_each(|attempts| check(shop, attempts))).0
+fn time_batch(shop: &mut Shop, buyers: Buyers) -> Timing {
+    let commands = shop.attempts(BATCH, buyers, false).proposals.into_iter().map(|proposal| proposal.command);
+    let commands: Vec<Command> = commands.collect();
+    Timing::measure(|| commands.chunks(PREFETCH_WINDOW).for_each(|attempts| check(shop, attempts))).0
 }
 
 /// Prefetches and checks the attempts, as the leader does with its queue.
 fn check(shop: &Shop, attempts: &[Command]) {
-    shop.shard.read_ahead(attempts.iter().map(|command| (command, None)));
+    shop.shard.prefetch(attempts.iter().map(|command| (command, None)));
     for attempt in attempts.iter().filter_map(Command::attempt) {
-        let refused = matches!(shop.shard.consider(attempt, false), Err(Refusal::SoldOut { .. }));
+        let refused = matches!(shop.shard.check_attempt(attempt, false), Err(Refusal::SoldOut { .. }));
         assert!(refused, "the product should be sold out");
     }
 }

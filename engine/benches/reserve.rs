@@ -6,22 +6,22 @@
 
 mod harness;
 
-use engine::Span;
-use harness::{BATCH, Buyers, Options, ROUNDS, Report, Shop, Spent};
+use engine::LogDuration;
+use harness::{BATCH, Buyers, Options, ROUNDS, Report, Shop, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const DAY: Span = Span::from_secs(86_400);
+const DAY: LogDuration = LogDuration::from_secs(86_400);
 /// The largest shard that is rebuilt for every round. Larger ones take too long to fill.
 const REFILLED_MAX: u64 = 100_000;
 
 fn main() {
     let options = Options::from_args();
     let report = Report::new("reserve", options);
-    let most = if options.quick { 200_000 } else { 10_000_000 };
-    for live in [1_000, 100_000, most] {
+    let largest = if options.quick { 200_000 } else { 10_000_000 };
+    for live in [1_000, 100_000, largest] {
         let mut shop = None;
         for (buyers, keyed) in [
             (Buyers::New, false),
@@ -29,30 +29,30 @@ fn main() {
             (Buyers::Known(live), false),
             (Buyers::Known(live), true),
         ] {
-            let case = format!("{live} live, {}, {}", of(buyers), with(keyed));
+            let case = format!("{live} live, {}, {}", buyers_label(buyers), key_label(keyed));
             let batches = (live / (20 * BATCH)).clamp(1, 100);
             let rounds = (0..ROUNDS).map(|_| {
                 let shop = refilled(&mut shop, live);
                 (0..batches)
-                    .map(|_| one(shop, buyers, keyed))
-                    .fold(Spent::default(), |sum, spent| sum + spent)
+                    .map(|_| time_batch(shop, buyers, keyed))
+                    .fold(Timing::default(), |sum, timing| sum + timing)
             });
-            report.each(&case, Spent::median(&rounds.collect::<Vec<_>>()), batches * BATCH);
+            report.per_item(&case, Timing::median(&rounds.collect::<Vec<_>>()), batches * BATCH);
         }
     }
-    for is_kept in [false, true] {
+    for has_consumer in [false, true] {
         let rounds = (0..ROUNDS).map(|_| {
             let mut shop = Shop::new(DAY);
             shop.fill(REFILLED_MAX, false);
-            if is_kept {
-                shop.tell_outside();
+            if has_consumer {
+                shop.subscribe();
             }
             (0..20)
-                .map(|_| one(&mut shop, Buyers::New, false))
-                .fold(Spent::default(), |sum, spent| sum + spent)
+                .map(|_| time_batch(&mut shop, Buyers::New, false))
+                .fold(Timing::default(), |sum, timing| sum + timing)
         });
-        let case = format!("{REFILLED_MAX} live, events {}", if is_kept { "kept" } else { "not kept" });
-        report.each(&case, Spent::median(&rounds.collect::<Vec<_>>()), 20 * BATCH);
+        let case = format!("{REFILLED_MAX} live, events {}", if has_consumer { "kept" } else { "not kept" });
+        report.per_item(&case, Timing::median(&rounds.collect::<Vec<_>>()), 20 * BATCH);
     }
 }
 
@@ -69,19 +69,19 @@ fn refilled(shop: &mut Option<Shop>, live: u64) -> &mut Shop {
 }
 
 /// Times one batch. The batch is built just before, so it is as warm in the cache as a decoded one.
-fn one(shop: &mut Shop, buyers: Buyers, keyed: bool) -> Spent {
+fn time_batch(shop: &mut Shop, buyers: Buyers, keyed: bool) -> Timing {
     shop.now.0 += 1;
     let batch = shop.attempts(BATCH, buyers, keyed);
     shop.apply_all(&batch)
 }
 
-fn of(buyers: Buyers) -> &'static str {
+fn buyers_label(buyers: Buyers) -> &'static str {
     match buyers {
         Buyers::New => "new buyers",
         Buyers::Known(_) => "known buyers",
     }
 }
 
-fn with(keyed: bool) -> &'static str {
+fn key_label(keyed: bool) -> &'static str {
     if keyed { "with keys" } else { "without keys" }
 }

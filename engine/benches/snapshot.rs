@@ -7,14 +7,14 @@
 
 mod harness;
 
-use engine::{Loader, Span};
-use harness::{BATCH, Buyers, Options, ROUNDS, Report, SHARD, Shop, Spent};
+use engine::{Loader, LogDuration};
+use harness::{BATCH, Buyers, Options, ROUNDS, Report, SHARD, Shop, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const DAY: Span = Span::from_secs(86_400);
+const DAY: LogDuration = LogDuration::from_secs(86_400);
 const WRITES: u64 = 50;
 
 fn main() {
@@ -23,53 +23,61 @@ fn main() {
     for live in [1_000_000, 10_000_000].map(|live| options.scaled(live)) {
         let mut shop = Shop::new(DAY);
         shop.fill(live, true);
-        let (mut pauses, mut under, mut alone) = (Vec::new(), Vec::new(), Vec::new());
-        let mut slowest = Spent::default();
+        let (mut pauses, mut with_snapshot, mut baseline) = (Vec::new(), Vec::new(), Vec::new());
+        let mut slowest = Timing::default();
         for _ in 0..ROUNDS {
-            alone.push(writes(&mut shop, live).0);
-            let (pause, capture) = Spent::on(|| shop.shard.capture());
+            baseline.push(writes(&mut shop, live).0);
+            let (pause, snapshot) = Timing::measure(|| shop.shard.snapshot());
             pauses.push(pause);
-            let (all, most) = writes(&mut shop, live);
-            under.push(all);
-            slowest = slowest.max(most);
-            drop(capture);
+            let (total, max) = writes(&mut shop, live);
+            with_snapshot.push(total);
+            slowest = slowest.max(max);
+            drop(snapshot);
         }
-        report.once(&format!("snapshot of {live}"), Spent::median(&pauses));
-        report.each(&format!("reserve without a snapshot, {live}"), Spent::median(&alone), WRITES * BATCH);
-        report.each(&format!("reserve during a snapshot, {live}"), Spent::median(&under), WRITES * BATCH);
-        report.once(&format!("slowest batch during a snapshot, {live}"), slowest);
+        report.duration(&format!("snapshot of {live}"), Timing::median(&pauses));
+        report.per_item(
+            &format!("reserve without a snapshot, {live}"),
+            Timing::median(&baseline),
+            WRITES * BATCH,
+        );
+        report.per_item(
+            &format!("reserve during a snapshot, {live}"),
+            Timing::median(&with_snapshot),
+            WRITES * BATCH,
+        );
+        report.duration(&format!("slowest batch during a snapshot, {live}"), slowest);
         encode_and_load(&report, shop, live);
     }
 }
 
 /// Applies batches from random known buyers. Returns the total time and the time of the slowest batch.
-fn writes(shop: &mut Shop, live: u64) -> (Spent, Spent) {
-    let one = |_| {
+fn writes(shop: &mut Shop, live: u64) -> (Timing, Timing) {
+    let time_batch = |_| {
         shop.now.0 += 1;
         let batch = shop.attempts(BATCH, Buyers::Known(live), false);
         shop.apply_all(&batch)
     };
-    let add = |(sum, most): (Spent, Spent), spent: Spent| (sum + spent, most.max(spent));
-    (0..WRITES).map(one).fold((Spent::default(), Spent::default()), add)
+    let add = |(sum, max): (Timing, Timing), timing: Timing| (sum + timing, max.max(timing));
+    (0..WRITES).map(time_batch).fold((Timing::default(), Timing::default()), add)
 }
 
 fn encode_and_load(report: &Report, shop: Shop, live: u64) {
-    let (hash, capture) = (shop.shard.hash(), shop.shard.capture());
+    let (hash, snapshot) = (shop.shard.hash(), shop.shard.snapshot());
     drop(shop);
-    let (encoding, chunks) = Spent::on(|| capture.chunks().collect::<Vec<_>>());
+    let (encoding, chunks) = Timing::measure(|| snapshot.chunks().collect::<Vec<_>>());
     let bytes = chunks.iter().map(|chunk| chunk.len() as u64).sum::<u64>();
-    rate(report, &format!("encode {live}"), encoding, bytes);
+    report_throughput(report, &format!("encode {live}"), encoding, bytes);
     let mut loader = Loader::new(SHARD);
-    let (feeding, ()) = Spent::on(|| {
+    let (feeding, ()) = Timing::measure(|| {
         chunks.iter().for_each(|chunk| loader.feed(chunk).expect("a fresh snapshot should load"));
     });
-    let (finishing, loaded) = Spent::on(|| loader.finish().expect("a fresh snapshot should load"));
+    let (finishing, loaded) = Timing::measure(|| loader.finish().expect("a fresh snapshot should load"));
     assert_eq!(loaded.hash(), hash);
-    rate(report, &format!("load {live}"), feeding + finishing, bytes);
-    report.once(&format!("of which after the last chunk {live}"), finishing);
+    report_throughput(report, &format!("load {live}"), feeding + finishing, bytes);
+    report.duration(&format!("of which after the last chunk {live}"), finishing);
 }
 
-fn rate(report: &Report, case: &str, spent: Spent, bytes: u64) {
-    let (millis, mib) = (spent.cpu as f64 / 1e6, bytes as f64 / f64::from(1 << 20));
+fn report_throughput(report: &Report, case: &str, timing: Timing, bytes: u64) {
+    let (millis, mib) = (timing.cpu as f64 / 1e6, bytes as f64 / f64::from(1 << 20));
     report.figures(case, &[("ms_cpu", millis), ("mib", mib), ("mib_per_s", mib / millis * 1e3)]);
 }

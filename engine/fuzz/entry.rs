@@ -2,7 +2,7 @@
 
 #![allow(dead_code, reason = "each target uses only some entry points")]
 
-use engine::command::{ActivateRules, Found};
+use engine::command::{ActivateRules, InitShard};
 use engine::{Batch, Command, INITIAL_RULES, Loader, LogTime, Proposal, RULES, Shard, ShardId, codec};
 
 /// The shard id that snapshots are loaded for.
@@ -25,9 +25,9 @@ pub(crate) fn batch(bytes: &[u8]) -> Option<Batch> {
 /// Applies an arbitrary batch to a new shard and checks the resulting state.
 pub(crate) fn apply(batch: &Batch) {
     let mut shard = Shard::new(SHARD);
-    let found = Proposal::of(Command::Found(Found { secret: [5; 16] }));
-    let activate = Proposal::of(Command::ActivateRules(ActivateRules { version: RULES }));
-    let first = Batch { now: LogTime(1), rules: INITIAL_RULES, proposals: vec![found, activate] };
+    let init = Proposal::new(Command::InitShard(InitShard { secret: [5; 16] }));
+    let activate = Proposal::new(Command::ActivateRules(ActivateRules { version: RULES }));
+    let first = Batch { now: LogTime(1), rules: INITIAL_RULES, proposals: vec![init, activate] };
     let (mut outcomes, mut events) = (Vec::new(), Vec::new());
     shard.apply(&first, &mut outcomes, &mut events);
     shard.apply(batch, &mut outcomes, &mut events);
@@ -38,9 +38,9 @@ pub(crate) fn apply(batch: &Batch) {
 /// Loads a shard from snapshot chunks, each prefixed with a two-byte length.
 pub(crate) fn snapshot(bytes: &[u8]) -> Option<Shard> {
     let (mut loader, mut rest) = (Loader::new(SHARD), bytes);
-    while let Some((len, behind)) = rest.split_first_chunk::<2>() {
-        let len = usize::from(u16::from_le_bytes(*len)).min(behind.len());
-        let (chunk, next) = behind.split_at(len);
+    while let Some((len, body)) = rest.split_first_chunk::<2>() {
+        let len = usize::from(u16::from_le_bytes(*len)).min(body.len());
+        let (chunk, next) = body.split_at(len);
         // The loader must not panic even if the caller ignores an error and keeps feeding it.
         let _ = loader.feed(chunk);
         rest = next;
@@ -52,7 +52,7 @@ pub(crate) fn snapshot(bytes: &[u8]) -> Option<Shard> {
 pub(crate) fn check(shard: &Shard) {
     assert_eq!(shard.hash(), shard.recomputed_hash());
     let mut loader = Loader::new(SHARD);
-    shard.capture().chunks().for_each(|chunk| loader.feed(&chunk).expect("a fresh snapshot should load"));
+    shard.snapshot().chunks().for_each(|chunk| loader.feed(&chunk).expect("a fresh snapshot should load"));
     assert_eq!(loader.finish().expect("a fresh snapshot should load").hash(), shard.hash());
 }
 

@@ -91,16 +91,16 @@ impl<'de, C, T: Decode<C> + Default> BorrowDecode<'de, C> for Extension<T> {
 }
 
 /// Large enough for most messages, which avoids repeated reallocation.
-const FIRST_BYTES: usize = 256;
+const INITIAL_CAPACITY: usize = 256;
 
 /// Encodes `value` after the format byte. Allocates once for results of up to 256 bytes.
 pub fn encode<T: Encode>(value: &T) -> Vec<u8> {
-    encode_with_room(value, FIRST_BYTES)
+    encode_with_capacity(value, INITIAL_CAPACITY)
 }
 
 /// Like [`encode`], with a buffer preallocated to `capacity` bytes.
-pub fn encode_with_room<T: Encode>(value: &T, room: usize) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(room);
+pub fn encode_with_capacity<T: Encode>(value: &T, capacity: usize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(capacity);
     bytes.push(FORMAT);
     encode_into(value, &mut bytes);
     bytes
@@ -108,7 +108,7 @@ pub fn encode_with_room<T: Encode>(value: &T, room: usize) -> Vec<u8> {
 
 /// Appends the bare encoding of `value`, without a format byte, for callers that frame values themselves.
 pub fn encode_into<T: Encode>(value: &T, bytes: &mut Vec<u8>) {
-    bincode::encode_into_writer(value, Appended(bytes), config::standard())
+    bincode::encode_into_writer(value, VecWriter(bytes), config::standard())
         .expect("encoding to memory cannot fail for these types");
 }
 
@@ -120,9 +120,9 @@ pub fn encoded_len<T: Encode>(value: &T) -> usize {
 }
 
 /// Appends to a `Vec` without the `io::Write` error checks of bincode's own writer.
-struct Appended<'a>(&'a mut Vec<u8>);
+struct VecWriter<'a>(&'a mut Vec<u8>);
 
-impl Writer for Appended<'_> {
+impl Writer for VecWriter<'_> {
     #[inline]
     fn write(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
         self.0.extend_from_slice(bytes);
@@ -184,13 +184,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_encoded_decodes() {
+    fn round_trips() {
         let value = (7_u64, "sneaker.42".to_owned(), vec![1_u32, 2, 3]);
         assert_eq!(decode(&encode(&value)), Ok(value));
     }
 
     #[test]
-    fn an_unused_extension_keeps_the_released_bytes() {
+    fn unused_extension_keeps_released_bytes() {
         for next in [0, 250, 255, 65_535, u64::MAX] {
             assert_eq!(encode(&(Extension(0_u8), next)), encode(&next));
             for value in [(Extension(0_u8), next), (Extension(255), next)] {
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn every_wrong_input_says_what_is_wrong() {
+    fn invalid_input_returns_specific_error() {
         assert_eq!(decode::<u64>(&[]), Err(Error::Empty));
         assert_eq!(decode::<u64>(&[9, 1]), Err(Error::UnknownFormat { found: 9 }));
         assert_eq!(decode::<u8>(&[FORMAT, 1, 2, 3]), Err(Error::Trailing { bytes: 3, left: 2 }));
@@ -208,19 +208,19 @@ mod tests {
     }
 
     #[test]
-    fn a_huge_length_in_a_short_input_is_refused_before_it_allocates() {
+    fn huge_length_fails_before_allocating() {
         let mut bytes = vec![FORMAT];
         encode_into(&u64::MAX, &mut bytes);
         assert!(matches!(decode::<Vec<u8>>(&bytes), Err(Error::Malformed { .. })));
     }
 
     #[test]
-    fn what_an_input_of_any_length_announces_is_believed_up_to_128_times_its_length() {
+    fn claimed_length_is_limited_to_128_times_input() {
         for length in [0x400, 0x1000, 0x4000, 0x1_0000, 0x4_0000, 0x10_0000, 0x40_0000] {
             let mut bytes = vec![0; length];
-            let mut announced = Vec::new();
-            encode_into(&(128 * length as u64), &mut announced);
-            bytes[..announced.len()].copy_from_slice(&announced);
+            let mut claimed = Vec::new();
+            encode_into(&(128 * length as u64), &mut claimed);
+            bytes[..claimed.len()].copy_from_slice(&claimed);
             let error = decode_bare::<Vec<u8>>(&bytes).expect_err("the claimed length exceeds the input");
             assert!(error.to_string().contains("LimitExceeded"), "{length}: {error}");
         }

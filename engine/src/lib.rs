@@ -5,36 +5,36 @@
 //! so the same batches produce the same state on every replica. `engine/clippy.toml` enforces this.
 
 pub mod codec;
+#[cfg(feature = "planted")]
+pub mod injected_bugs;
 pub mod lanes;
 pub mod lists;
-#[cfg(feature = "planted")]
-pub mod planted;
 mod shard;
 pub mod snapshot;
 mod state;
-pub mod vocabulary;
+pub mod types;
 
 pub use codec::Extension;
-pub use shard::{AHEAD, Claim, NotTold, Room, Shard};
-pub use snapshot::{Capture, Loader, PaymentAudit, ProductAudit, Takings};
+pub use shard::{Availability, Claim, OutboxReadError, PREFETCH_WINDOW, Shard};
+pub use snapshot::{Loader, PaymentAudit, PaymentTotals, ProductAudit, StateSnapshot};
 
-pub use vocabulary::batch::{Batch, INITIAL_RULES, Proposal, RULES};
-pub use vocabulary::command::Command;
-pub use vocabulary::event::{Event, Fact};
-pub use vocabulary::id::{AdjustmentId, EventId, OrderId, RefundId, ReservationId, ShardId};
-pub use vocabulary::idempotency::{Fingerprint, Scope};
-pub use vocabulary::metadata::{InvalidMetadata, Metadata};
-pub use vocabulary::money::{Currency, Money};
-pub use vocabulary::outcome::{Done, Outcome};
-pub use vocabulary::product::{Description, Details, PaymentMode, ProductFilter, ProductStatus, Stock};
-pub use vocabulary::query::{Answer, Query};
-pub use vocabulary::refusal::{Field, Refusal, Status};
-pub use vocabulary::settled::{Settled, Unsettled};
-pub use vocabulary::tally::{Revenue, Tally};
-pub use vocabulary::text::{
+pub use types::batch::{Batch, INITIAL_RULES, Proposal, RULES};
+pub use types::command::Command;
+pub use types::event::{Event, EventPayload};
+pub use types::id::{AdjustmentId, EventId, OrderId, RefundId, ReservationId, ShardId};
+pub use types::idempotency::{Fingerprint, IdempotencyScope};
+pub use types::metadata::{InvalidMetadata, Metadata};
+pub use types::money::{Currency, Money};
+pub use types::outcome::{Done, Outcome};
+pub use types::product::{Description, Details, PaymentMode, ProductFilter, ProductStatus, Stock};
+pub use types::query::{Query, ShardResponse};
+pub use types::refusal::{ConflictState, Field, Refusal};
+pub use types::stats::{Revenue, SalesStats};
+pub use types::submit::{CommandResult, SubmitError};
+pub use types::text::{
     AccountName, BuyerId, ConsumerName, DeclineCode, GroupId, ImageUrl, IntentId, LongText, Name, NextAction,
     PaymentMethod, PaymentReference, ProductId, ProviderEventId, ProviderRefundId, Reason, Reference,
     ReturnUrl, Sku,
 };
-pub use vocabulary::time::{LogTime, Span};
-pub use vocabulary::{command, lane, limits, saga, view};
+pub use types::time::{LogDuration, LogTime};
+pub use types::{command, lane, limits, saga, view};

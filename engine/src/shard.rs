@@ -2,43 +2,43 @@
 
 mod admission;
 mod advance;
-mod answers;
 mod apply;
+mod availability;
 mod commands;
-mod ends;
+mod context;
+mod holds;
 mod lanes;
 mod objects;
 mod outbox;
-mod room;
+mod prefetch;
+mod responses;
 mod saga;
-mod step;
 #[cfg(test)]
 mod tests;
 mod views;
-mod warm;
 
-pub use outbox::NotTold;
-pub use room::{Claim, Room};
-pub use warm::AHEAD;
+pub use availability::{Availability, Claim};
+pub use outbox::OutboxReadError;
+pub use prefetch::PREFETCH_WINDOW;
 
-use crate::state::agenda::Agenda;
 use crate::state::buyer::Buyers;
-use crate::state::digest::{Digest, Kind, Mix};
-use crate::state::memory::Memory;
+use crate::state::digest::{Digest, Kind, Mixer};
+use crate::state::idempotency::IdempotencyStore;
 use crate::state::order::Orders;
 use crate::state::outbox::Outbox;
+use crate::state::pending_tasks::PendingTaskIndex;
 use crate::state::product::Products;
 use crate::state::refund::Refunds;
 use crate::state::reservation::Reservations;
 use crate::state::sagas::Sagas;
-use crate::state::tallies::Tallies;
+use crate::state::stats::StatsByProduct;
 use crate::state::timers::Timers;
-use crate::vocabulary::batch::{INITIAL_RULES, RULES};
-use crate::vocabulary::id::ShardId;
-use crate::vocabulary::tally::Tally;
-use crate::vocabulary::text::ProductId;
-use crate::vocabulary::time::LogTime;
-use crate::vocabulary::view::ProductView;
+use crate::types::batch::{INITIAL_RULES, RULES};
+use crate::types::id::ShardId;
+use crate::types::stats::SalesStats;
+use crate::types::text::ProductId;
+use crate::types::time::LogTime;
+use crate::types::view::ProductView;
 
 /// The state of one shard: products and their stock, holds, payment sagas, orders, refunds, limits and
 /// idempotency records.
@@ -50,7 +50,7 @@ pub struct Shard {
     pub(crate) now: LogTime,
     pub(crate) rules: u16,
     /// The newest rules version that this replica supports. Not replicated.
-    pub(crate) known_rules: u16,
+    pub(crate) max_rules: u16,
     pub(crate) secret: Option<[u8; 16]>,
     pub(crate) sequence: u64,
     pub(crate) products: Products,
@@ -59,11 +59,11 @@ pub struct Shard {
     pub(crate) sagas: Sagas,
     pub(crate) orders: Orders,
     pub(crate) refunds: Refunds,
-    pub(crate) memory: Memory,
+    pub(crate) idempotency: IdempotencyStore,
     pub(crate) timers: Timers,
-    pub(crate) agenda: Agenda,
+    pub(crate) pending_tasks: PendingTaskIndex,
     pub(crate) outbox: Outbox,
-    pub(crate) tallies: Tallies,
+    pub(crate) stats: StatsByProduct,
     /// The sum of all object digests. Changed products are included once their digests are flushed.
     pub(crate) digest: Digest,
 }
@@ -75,7 +75,7 @@ impl Shard {
             id,
             now: LogTime::default(),
             rules: INITIAL_RULES,
-            known_rules: RULES,
+            max_rules: RULES,
             secret: None,
             sequence: 0,
             products: Products::default(),
@@ -84,19 +84,19 @@ impl Shard {
             sagas: Sagas::default(),
             orders: Orders::default(),
             refunds: Refunds::default(),
-            memory: Memory::default(),
+            idempotency: IdempotencyStore::default(),
             timers: Timers::default(),
-            agenda: Agenda::default(),
+            pending_tasks: PendingTaskIndex::default(),
             outbox: Outbox::default(),
-            tallies: Tallies::default(),
+            stats: StatsByProduct::default(),
             digest: Digest::default(),
         }
     }
 
     /// Overrides [`RULES`] as the newest supported rules version, so that tests can simulate upgrades.
     #[must_use]
-    pub fn knowing(self, known: u16) -> Shard {
-        Shard { known_rules: known, ..self }
+    pub fn with_max_rules(self, version: u16) -> Shard {
+        Shard { max_rules: version, ..self }
     }
 
     /// Returns the shard's id.
@@ -126,12 +126,12 @@ impl Shard {
 
     /// Returns the state hash in O(1). It depends only on the content and is maintained incrementally.
     pub fn hash(&self) -> u64 {
-        scalars(self.now, self.rules, self.secret, self.sequence).wrapping_add(self.digest.sum())
+        scalars_digest(self.now, self.rules, self.secret, self.sequence).wrapping_add(self.digest.sum())
     }
 
     /// Recomputes the state hash from every object, for tests and audits. Cost: O(state size).
     pub fn recomputed_hash(&self) -> u64 {
-        self.capture().recomputed_hash()
+        self.snapshot().recomputed_hash()
     }
 
     /// Iterates over all products in id order.
@@ -147,21 +147,21 @@ impl Shard {
 
     /// Returns each product that changed since the last call, or all products after a snapshot load. The
     /// change set is not replicated. Call this after each apply, or the set grows to one word per product.
-    pub fn touched(&mut self) -> Vec<ProductView> {
-        let slots = self.products.take_touched();
+    pub fn take_changed_products(&mut self) -> Vec<ProductView> {
+        let slots = self.products.take_changed();
         slots.into_iter().map(|slot| self.products.at(slot).view(self.now)).collect()
     }
 
     /// Returns the sales statistics of products whose reservations or orders changed since the last call.
     /// After a snapshot load, returns those of every product that has any. The change set is not replicated.
-    pub fn take_changed_tallies(&mut self) -> Vec<(ProductId, Tally)> {
-        let changed = self.tallies.take_changed();
-        changed.into_iter().map(|(slot, tally)| (self.products.at(slot).id.clone(), tally)).collect()
+    pub fn take_changed_stats(&mut self) -> Vec<(ProductId, SalesStats)> {
+        let changed = self.stats.take_changed();
+        changed.into_iter().map(|(slot, stats)| (self.products.at(slot).id.clone(), stats)).collect()
     }
 }
 
 /// Returns the contribution of the shard's scalar fields to the state hash.
-pub(crate) fn scalars(now: LogTime, rules: u16, secret: Option<[u8; 16]>, sequence: u64) -> u64 {
-    let mix = Mix::new(Kind::Scalars).word(now.0).word(u64::from(rules)).word(sequence);
-    secret.map_or(mix, |secret| mix.id(secret)).end()
+pub(crate) fn scalars_digest(now: LogTime, rules: u16, secret: Option<[u8; 16]>, sequence: u64) -> u64 {
+    let mix = Mixer::new(Kind::Scalars).word(now.0).word(u64::from(rules)).word(sequence);
+    secret.map_or(mix, |secret| mix.id(secret)).finish()
 }

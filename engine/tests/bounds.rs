@@ -1,10 +1,11 @@
 //! Limits that take many commands to reach: idempotency keys per buyer and for operators, and products per
 //! shard.
 
-use engine::command::{AdjustStock, Cancel, Confirm, Found, PutProduct, Reserve};
+use engine::command::{AdjustStock, Cancel, Confirm, InitShard, PutProduct, Reserve};
 use engine::{
-    AdjustmentId, Batch, Command, Description, Done, Field, Fingerprint, INITIAL_RULES, LogTime, Money,
-    OrderId, Outcome, PaymentMode, Proposal, Refusal, ReservationId, Scope, Shard, ShardId, Span, limits,
+    AdjustmentId, Batch, Command, Description, Done, Field, Fingerprint, INITIAL_RULES, IdempotencyScope,
+    LogDuration, LogTime, Money, OrderId, Outcome, PaymentMode, Proposal, Refusal, ReservationId, Shard,
+    ShardId, limits,
 };
 
 const START: LogTime = LogTime(1_795_737_600_000);
@@ -18,7 +19,7 @@ struct Shop {
 impl Shop {
     fn new() -> Shop {
         let mut shop = Shop { shard: Shard::new(ShardId(0)), now: START };
-        shop.send(None, Command::Found(Found { secret: SECRET }));
+        shop.send(None, Command::InitShard(InitShard { secret: SECRET }));
         shop.send(None, put("thing"));
         shop
     }
@@ -40,8 +41,9 @@ impl Shop {
 
 fn proposal(key: Option<u32>, command: Command) -> Proposal {
     let key = key.map(|key| {
-        let scope = Scope { principal: "anybody".into(), route: "POST /".into(), key: key.to_string() };
-        Fingerprint::of(&SECRET, &scope, &command)
+        let scope =
+            IdempotencyScope { principal: "anybody".into(), route: "POST /".into(), key: key.to_string() };
+        Fingerprint::new(&SECRET, &scope, &command)
     });
     Proposal { command, key, not_after: LogTime::NEVER }
 }
@@ -53,7 +55,7 @@ fn put(product: &str) -> Command {
         stock: 1_000,
         max_per_buyer: 1,
         max_per_buyer_in_group: None,
-        hold: Span::from_secs(600),
+        hold: LogDuration::from_secs(600),
         opens_at: START,
         closes_at: None,
         payment: PaymentMode::External,
@@ -96,7 +98,7 @@ fn adjust(delta: i64) -> Command {
 }
 
 #[test]
-fn a_buyers_answers_are_remembered_up_to_the_bound_and_none_is_forgotten_early() {
+fn buyer_key_limit_refuses_instead_of_evicting() {
     let mut shop = Shop::new();
     for key in 0..limits::KEYS_PER_BUYER / 2 {
         let number = u64::from(key);
@@ -113,9 +115,10 @@ fn a_buyers_answers_are_remembered_up_to_the_bound_and_none_is_forgotten_early()
     );
     assert_eq!(shop.send(Some(0), reserve("alice", 9_000, 2)), full, "takes precedence over a reused key");
     let Command::Reserve(another) = reserve("alice", 9_000, 1) else { panic!("expected a Reserve command") };
-    let considered = |has_key| shop.shard.consider(&another, has_key).map(|room| room.available);
+    let check =
+        |has_key| shop.shard.check_attempt(&another, has_key).map(|availability| availability.available);
     assert_eq!(
-        (considered(true), considered(false)),
+        (check(true), check(false)),
         (Err(Refusal::TooManyKeys), Ok(1_000)),
         "the leader's check should agree with apply"
     );
@@ -144,9 +147,9 @@ fn a_buyers_answers_are_remembered_up_to_the_bound_and_none_is_forgotten_early()
 }
 
 #[test]
-fn operators_have_a_bound_together() {
+fn operators_share_one_key_limit() {
     let mut shop = Shop::new();
-    for key in 0..limits::KEYS_PER_SHARD_OF_OPERATORS {
+    for key in 0..limits::OPERATOR_KEYS_PER_SHARD {
         let delta = if key % 2 == 0 { 1 } else { -1 };
         assert!(matches!(shop.send(Some(key), adjust(delta)), Outcome::Done(_)));
     }
@@ -156,58 +159,61 @@ fn operators_have_a_bound_together() {
 }
 
 #[test]
-fn a_shard_has_so_many_products_and_no_more() {
+fn products_per_shard_are_limited() {
     let mut shop = Shop::new();
     for number in 1..limits::PRODUCTS_PER_SHARD {
         assert!(matches!(shop.send(None, put(&format!("p-{number}"))), Outcome::Done(_)));
     }
     assert_eq!(shop.send(None, put("one-more")), Outcome::Refused(Refusal::Invalid(Field::Products)));
     assert!(matches!(shop.send(None, put("p-1")), Outcome::Done(_)));
-    assert_eq!(shop.shard.touched().len(), limits::PRODUCTS_PER_SHARD);
+    assert_eq!(shop.shard.take_changed_products().len(), limits::PRODUCTS_PER_SHARD);
 }
 
 #[test]
-fn no_time_is_too_late_for_deadlines() {
+fn deadlines_work_at_maximum_log_time() {
     let mut shop = Shop::new();
     shop.now = LogTime::NEVER;
     assert!(matches!(shop.send(Some(1), reserve("alice", 1, 1)), Outcome::Done(_)));
-    let end = shop.shard.next_deadline().expect("the hold has a deadline");
-    assert!(end > shop.shard.now() && end < LogTime::NEVER);
+    let deadline = shop.shard.next_deadline().expect("the hold has a deadline");
+    assert!(deadline > shop.shard.now() && deadline < LogTime::NEVER);
     assert!(matches!(shop.send(Some(2), cancel(1)), Outcome::Done(_)));
     assert_eq!(shop.shard.next_deadline(), None);
 }
 
 /// With many buyers, a batch prefetches state for its commands. That must not change any outcome.
 #[test]
-fn a_crowd_is_served_alike_in_one_batch_and_one_by_one() {
-    const CROWD: u32 = 20_000;
-    let (mut whole, mut single) = (Shop::new(), Shop::new());
-    for shop in [&mut whole, &mut single] {
-        shop.send(None, adjust(i64::from(CROWD)));
-        let come = |number: u32| proposal(Some(number), reserve(&buyer(number), u64::from(number), 1));
+fn prefetching_does_not_change_outcomes() {
+    const BUYERS: u32 = 20_000;
+    let (mut batched, mut single) = (Shop::new(), Shop::new());
+    for shop in [&mut batched, &mut single] {
+        shop.send(None, adjust(i64::from(BUYERS)));
+        let attempt = |number: u32| proposal(Some(number), reserve(&buyer(number), u64::from(number), 1));
         assert!(
-            shop.apply((0..CROWD).map(come).collect()).iter().all(|came| matches!(came, Outcome::Done(_)))
+            shop.apply((0..BUYERS).map(attempt).collect())
+                .iter()
+                .all(|outcome| matches!(outcome, Outcome::Done(_)))
         );
     }
-    let number = |command: u32| u64::from(command).wrapping_mul(7_919) % u64::from(CROWD);
-    let any = |command: u32| match command % 8 {
+    let number = |command: u32| u64::from(command).wrapping_mul(7_919) % u64::from(BUYERS);
+    let mixed_command = |command: u32| match command % 8 {
         0 => proposal(Some(command), cancel(number(command))),
         1 => proposal(None, confirm(number(command))),
         2 => proposal(Some(command / 2), reserve(&buyer(command / 2), u64::from(command / 2), 1)),
-        3 => proposal(None, reserve(&buyer(command), u64::from(CROWD + command), 1)),
-        4 => proposal(None, reserve(&buyer(CROWD + command), u64::from(CROWD + command), 1)),
+        3 => proposal(None, reserve(&buyer(command), u64::from(BUYERS + command), 1)),
+        4 => proposal(None, reserve(&buyer(BUYERS + command), u64::from(BUYERS + command), 1)),
         5 => proposal(None, reserve("somebody", number(command), 1)),
-        6 => proposal(Some(command), cancel(u64::from(3 * CROWD + command))),
-        _ => proposal(Some(CROWD + command), adjust(1)),
+        6 => proposal(Some(command), cancel(u64::from(3 * BUYERS + command))),
+        _ => proposal(Some(BUYERS + command), adjust(1)),
     };
-    let commands = || (0..CROWD).map(any);
-    let came = whole.apply(commands().collect());
-    assert_eq!(came, commands().flat_map(|command| single.apply(vec![command])).collect::<Vec<_>>());
-    assert_eq!(whole.shard.hash(), single.shard.hash());
-    let count = |is: fn(&Outcome) -> bool| came.iter().filter(|came| is(came)).count();
-    assert!(count(|came| matches!(came, Outcome::Done(_))) > 5_000);
-    assert!(count(|came| matches!(came, Outcome::Replayed(_))) > 1_000);
-    assert!(count(|came| matches!(came, Outcome::Refused(_))) > 5_000);
+    let commands = || (0..BUYERS).map(mixed_command);
+    let outcomes = batched.apply(commands().collect());
+    assert_eq!(outcomes, commands().flat_map(|command| single.apply(vec![command])).collect::<Vec<_>>());
+    assert_eq!(batched.shard.hash(), single.shard.hash());
+    let count =
+        |predicate: fn(&Outcome) -> bool| outcomes.iter().filter(|outcome| predicate(outcome)).count();
+    assert!(count(|outcome| matches!(outcome, Outcome::Done(_))) > 5_000);
+    assert!(count(|outcome| matches!(outcome, Outcome::Replayed(_))) > 1_000);
+    assert!(count(|outcome| matches!(outcome, Outcome::Refused(_))) > 5_000);
 }
 
 fn buyer(number: u32) -> String {

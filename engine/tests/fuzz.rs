@@ -19,14 +19,14 @@ use engine::{
 };
 
 /// A decoder's peak memory allowance per input byte. See `codec::decode`.
-const BYTES_FOR_EACH: usize = 128;
+const BYTES_PER_INPUT_BYTE: usize = 128;
 /// The fixed allowance for any input.
-const BYTES_FOR_NONE: usize = 32 * 1_024;
+const BASE_BYTES: usize = 32 * 1_024;
 /// The loader's extra allowance, for an empty shard's indexes and the first chunks of its arrays.
-const BYTES_FOR_SHARD: usize = 512 * 1_024;
+const LOADER_BYTES: usize = 512 * 1_024;
 
 #[test]
-fn any_bytes_are_an_error_or_a_command_or_a_batch() {
+fn command_and_batch_decoders_never_panic() {
     run(&batches(), |bytes| {
         let (command, batch) = (bounded(bytes, 0, entry::command), bounded(bytes, 0, entry::batch));
         batch.iter().for_each(entry::apply);
@@ -35,11 +35,11 @@ fn any_bytes_are_an_error_or_a_command_or_a_batch() {
 }
 
 #[test]
-fn any_bytes_are_an_error_or_a_snapshot() {
-    let samples = [sample::shard(), sample::paid_shard(), catalog_shard()]
+fn snapshot_loader_never_panics() {
+    let samples = [sample::shard(), sample::shard_with_payments(), catalog_shard()]
         .map(|shard| entry::framed(&sample::chunks(&shard)));
     run(&samples, |bytes| {
-        let loaded = bounded(bytes, BYTES_FOR_SHARD, entry::snapshot);
+        let loaded = bounded(bytes, LOADER_BYTES, entry::snapshot);
         loaded.iter().for_each(entry::check);
         loaded.is_some()
     });
@@ -48,12 +48,12 @@ fn any_bytes_are_an_error_or_a_snapshot() {
 /// The decoder's allocation limits must accept valid input even in the worst case: the smallest commands, in
 /// batches just below and above each limit's maximum input length.
 #[test]
-fn batches_of_the_smallest_commands_decode_at_any_length() {
-    let smallest = Proposal { not_after: LogTime(0), ..Proposal::of(Command::ResumeProduct(product())) };
+fn smallest_commands_decode_at_any_batch_length() {
+    let smallest = Proposal { not_after: LogTime(0), ..Proposal::new(Command::ResumeProduct(product())) };
     let batch = |count| Batch { now: LogTime(0), rules: RULES, proposals: vec![smallest.clone(); count] };
-    let each = codec::encode(&batch(2)).len() - codec::encode(&batch(1)).len();
+    let command_len = codec::encode(&batch(2)).len() - codec::encode(&batch(1)).len();
     for longest in [0x400, 0x1000, 0x4000, 0x1_0000] {
-        for count in longest / each - 4..=longest / each + 1 {
+        for count in longest / command_len - 4..=longest / command_len + 1 {
             let bytes = codec::encode(&batch(count));
             assert_eq!(codec::decode(&bytes).as_ref(), Ok(&batch(count)), "{} bytes", bytes.len());
         }
@@ -65,14 +65,14 @@ fn product() -> ProductId {
 }
 
 /// Runs `decodes` on mutated samples. Asserts that it never panics and rejects at least one input.
-fn run(samples: &[Vec<u8>], is_value: impl Fn(&[u8]) -> bool) {
-    samples.iter().for_each(|sample| assert!(is_value(sample), "unmodified samples should decode"));
-    let (first, cases) = (number("FUZZ_SEED", 1), number("FUZZ_CASES", 30_000));
+fn run(samples: &[Vec<u8>], decodes: impl Fn(&[u8]) -> bool) {
+    samples.iter().for_each(|sample| assert!(decodes(sample), "unmodified samples should decode"));
+    let (first, cases) = (env_number("FUZZ_SEED", 1), env_number("FUZZ_CASES", 30_000));
     let mut errors = 0;
     for seed in first..first + cases {
         let mut random = Random(seed);
         let bytes = random.input(samples);
-        let value = catch_unwind(AssertUnwindSafe(|| is_value(&bytes)));
+        let value = catch_unwind(AssertUnwindSafe(|| decodes(&bytes)));
         let Ok(value) = value else {
             panic!("reproduce with FUZZ_SEED={seed} FUZZ_CASES=1; input: {bytes:02x?}")
         };
@@ -82,15 +82,15 @@ fn run(samples: &[Vec<u8>], is_value: impl Fn(&[u8]) -> bool) {
 }
 
 /// Runs `decode` and asserts that its peak memory stays within the common allowance plus `extra`.
-fn bounded<T>(bytes: &[u8], besides: usize, decode: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
+fn bounded<T>(bytes: &[u8], extra: usize, decode: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
     let mut value = None;
     let used = measure(|| value = decode(bytes)).bytes_max;
-    let most = (besides + BYTES_FOR_NONE + BYTES_FOR_EACH * bytes.len()) as u64;
-    assert!(used <= most, "decoding {} bytes allocated {used} bytes", bytes.len());
+    let limit = (extra + BASE_BYTES + BYTES_PER_INPUT_BYTE * bytes.len()) as u64;
+    assert!(used <= limit, "decoding {} bytes allocated {used} bytes", bytes.len());
     value
 }
 
-fn number(variable: &str, default: u64) -> u64 {
+fn env_number(variable: &str, default: u64) -> u64 {
     let text = std::env::var_os(variable).and_then(|text| text.into_string().ok());
     text.map_or(default, |text| text.parse().expect("a number"))
 }
@@ -104,10 +104,11 @@ fn batches() -> Vec<Vec<u8>> {
         .into_iter()
         .chain(sample::payments())
         .chain(catalog())
-        .map(Proposal::of)
+        .map(Proposal::new)
         .collect::<Vec<_>>();
-    let each = all.iter().flat_map(|one| [codec::encode(&one.command), batch(vec![one.clone()])]);
-    each.chain([batch(Vec::new()), batch(all.clone())]).collect()
+    let singles =
+        all.iter().flat_map(|proposal| [codec::encode(&proposal.command), batch(vec![proposal.clone()])]);
+    singles.chain([batch(Vec::new()), batch(all.clone())]).collect()
 }
 
 /// Commands that use every field and variant added by rules 2.
@@ -152,9 +153,9 @@ fn catalog_shard() -> Shard {
         let batch = Batch {
             now: LogTime(1_795_737_600_000),
             rules: shard.rules(),
-            proposals: vec![Proposal::of(command)],
+            proposals: vec![Proposal::new(command)],
         };
-        shard.apply_quietly(&batch, &mut outcomes);
+        shard.apply_without_events(&batch, &mut outcomes);
     }
     assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
     shard
@@ -187,11 +188,11 @@ impl Random {
             return (0..self.below(300)).map(|_| self.byte()).collect();
         }
         let mut bytes = samples[self.below(samples.len())].clone();
-        (0..=self.below(4)).for_each(|_| self.damage(&mut bytes, samples));
+        (0..=self.below(4)).for_each(|_| self.mutate(&mut bytes, samples));
         bytes
     }
 
-    fn damage(&mut self, bytes: &mut Vec<u8>, samples: &[Vec<u8>]) {
+    fn mutate(&mut self, bytes: &mut Vec<u8>, samples: &[Vec<u8>]) {
         let at = self.below(bytes.len());
         match self.below(6) {
             _ if bytes.is_empty() => bytes.push(self.byte()),

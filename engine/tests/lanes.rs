@@ -10,58 +10,63 @@ mod explore;
 mod world;
 
 use explore::explore;
-use world::{Plan, Setting};
+use world::{BuyerPlan, Scenario};
 
-fn wants(home: u16, quantity: u32) -> Plan {
-    Plan { home, quantity, cancels: false }
+fn reserves(home: u16, quantity: u32) -> BuyerPlan {
+    BuyerPlan { home, quantity, cancels: false }
 }
 
-fn gives_back(home: u16, quantity: u32) -> Plan {
-    Plan { home, quantity, cancels: true }
+fn reserves_and_cancels(home: u16, quantity: u32) -> BuyerPlan {
+    BuyerPlan { home, quantity, cancels: true }
 }
 
 /// A unit is released on one lane just before one is reserved on another. Two scans of all lanes can then
 /// both see no units, although one was available at all times.
 #[test]
-fn units_that_move_behind_the_back_of_who_looks_are_no_sell_out() {
-    let buyers = vec![gives_back(1, 1), wants(0, 1), wants(1, 1)];
-    let found = explore(&Setting { stock: 2, lanes: 2, buyers, losses: 1, deaths: 0, transfers: 3 });
-    found.shows(3, 1);
+fn units_moving_during_scan_are_not_sold_out() {
+    let buyers = vec![reserves_and_cancels(1, 1), reserves(0, 1), reserves(1, 1)];
+    let stats =
+        explore(&Scenario { stock: 2, lanes: 2, buyers, lost_responses: 1, crashes: 0, max_transfers: 3 });
+    stats.assert_outcomes(3, 1);
 }
 
 #[test]
-fn the_last_unit_is_sold_once_whoever_looks_for_it() {
-    let buyers = vec![wants(0, 1), wants(1, 1), wants(0, 1)];
-    let found = explore(&Setting { stock: 2, lanes: 2, buyers, losses: 1, deaths: 1, transfers: 3 });
-    found.shows(2, 1);
+fn last_unit_is_sold_once() {
+    let buyers = vec![reserves(0, 1), reserves(1, 1), reserves(0, 1)];
+    let stats =
+        explore(&Scenario { stock: 2, lanes: 2, buyers, lost_responses: 1, crashes: 1, max_transfers: 3 });
+    stats.assert_outcomes(2, 1);
 }
 
 #[test]
-fn two_lanes_that_want_the_same_units_do_not_lose_them() {
-    let buyers = vec![wants(0, 2), wants(1, 2)];
-    let found = explore(&Setting { stock: 2, lanes: 2, buyers, losses: 1, deaths: 1, transfers: 3 });
-    found.shows(1, 1);
+fn competing_lanes_do_not_lose_units() {
+    let buyers = vec![reserves(0, 2), reserves(1, 2)];
+    let stats =
+        explore(&Scenario { stock: 2, lanes: 2, buyers, lost_responses: 1, crashes: 1, max_transfers: 3 });
+    stats.assert_outcomes(1, 1);
 }
 
 #[test]
 fn units_are_gathered_from_several_lanes() {
-    let buyers = vec![wants(0, 3), gives_back(1, 1), wants(2, 1)];
-    let found = explore(&Setting { stock: 3, lanes: 3, buyers, losses: 1, deaths: 0, transfers: 3 });
-    found.shows(2, 2);
+    let buyers = vec![reserves(0, 3), reserves_and_cancels(1, 1), reserves(2, 1)];
+    let stats =
+        explore(&Scenario { stock: 3, lanes: 3, buyers, lost_responses: 1, crashes: 0, max_transfers: 3 });
+    stats.assert_outcomes(2, 2);
 }
 
 /// Without contention, a rebalancer finishes in a bounded number of steps.
 #[test]
-fn a_look_alone_takes_few_steps() {
+fn uncontended_rebalance_takes_few_steps() {
     for lanes in [2, 3, 8, 64] {
         for (stock, granted) in [(u64::from(lanes), 1), (u64::from(lanes) - 1, 0)] {
-            let buyers = vec![wants(0, u32::from(lanes))];
-            let found = explore(&Setting { stock, lanes, buyers, losses: 0, deaths: 0, transfers: 64 });
-            assert_eq!((found.ends, found.most_granted), (1, granted), "{found:?}");
+            let buyers = vec![reserves(0, u32::from(lanes))];
+            let stats =
+                explore(&Scenario { stock, lanes, buyers, lost_responses: 0, crashes: 0, max_transfers: 64 });
+            assert_eq!((stats.final_states, stats.max_granted), (1, granted), "{stats:?}");
             // Each transfer reads all lanes and makes three proposals. The remainder covers the first and
             // last scans.
-            let most = (usize::from(lanes) + 3) * usize::from(lanes) + 3 * usize::from(lanes) + 8;
-            assert!(found.moments <= most, "{} states for {lanes} lanes", found.moments);
+            let max_states = (usize::from(lanes) + 3) * usize::from(lanes) + 3 * usize::from(lanes) + 8;
+            assert!(stats.states <= max_states, "{} states for {lanes} lanes", stats.states);
         }
     }
 }

@@ -2,12 +2,12 @@
 
 use std::cmp::Reverse;
 
-use engine::command::{Cancel, Found, PutProduct, Reserve};
-use engine::lists::{self, Filter, Place, ShardLists};
+use engine::command::{Cancel, InitShard, PutProduct, Reserve};
+use engine::lists::{self, Filter, ListCursor, ShardLists};
 use engine::view::{ReservationStatus, ReservationView};
 use engine::{
-    Batch, Command, Description, INITIAL_RULES, LogTime, Money, OrderId, PaymentMode, Proposal,
-    ReservationId, Shard, ShardId, Span,
+    Batch, Command, Description, INITIAL_RULES, LogDuration, LogTime, Money, OrderId, PaymentMode, Proposal,
+    ReservationId, Shard, ShardId,
 };
 
 const START: u64 = 1_795_737_600_000;
@@ -20,7 +20,9 @@ fn shards() -> Vec<Shard> {
         apply(
             shard,
             0,
-            Command::Found(Found { secret: [u8::try_from(shard.id().0).expect("the value is small"); 16] }),
+            Command::InitShard(InitShard {
+                secret: [u8::try_from(shard.id().0).expect("the value is small"); 16],
+            }),
         );
         apply(shard, 0, put(shard.id()));
     }
@@ -37,9 +39,9 @@ fn apply(shard: &mut Shard, seconds: u64, command: Command) {
     let batch = Batch {
         now: LogTime(START + 1_000 * seconds),
         rules: INITIAL_RULES,
-        proposals: vec![Proposal::of(command)],
+        proposals: vec![Proposal::new(command)],
     };
-    shard.apply_quietly(&batch, &mut outcomes);
+    shard.apply_without_events(&batch, &mut outcomes);
     assert!(matches!(outcomes[..], [engine::Outcome::Done(_)]), "{outcomes:?}");
 }
 
@@ -50,7 +52,7 @@ fn put(shard: ShardId) -> Command {
         stock: 1_000,
         max_per_buyer: 100,
         max_per_buyer_in_group: None,
-        hold: Span::from_secs(600),
+        hold: LogDuration::from_secs(600),
         opens_at: LogTime(0),
         closes_at: None,
         payment: PaymentMode::External,
@@ -80,54 +82,55 @@ fn reserve(shard: ShardId, number: u64) -> Command {
     })
 }
 
-fn all(shards: &[Shard], filter: &Filter<ReservationStatus>, limit: usize) -> Vec<ReservationView> {
-    let lists: Vec<ShardLists> = shards.iter().map(|shard| ShardLists::of(shard.capture())).collect();
-    let place = |id: ReservationId| shards[usize::from(id.shard().0)].place_of_reservation(id);
-    let mut all = Vec::<ReservationView>::new();
+fn list_all(shards: &[Shard], filter: &Filter<ReservationStatus>, limit: usize) -> Vec<ReservationView> {
+    let lists: Vec<ShardLists> = shards.iter().map(|shard| ShardLists::new(shard.snapshot())).collect();
+    let cursor = |id: ReservationId| shards[usize::from(id.shard().0)].reservation_cursor(id);
+    let mut items = Vec::<ReservationView>::new();
     loop {
-        let page = lists::reservations(&lists, filter, all.last().map(|last| place(last.id)), limit);
-        all.extend(page.items);
+        let page = lists::reservations(&lists, filter, items.last().map(|last| cursor(last.id)), limit);
+        items.extend(page.items);
         if !page.has_more {
-            return all;
+            return items;
         }
     }
 }
 
 #[test]
-fn shards_are_listed_as_one_whatever_the_length_of_a_page() {
+fn merges_shards_at_any_page_size() {
     let shards = shards();
     for limit in [1, 7, 60, 100] {
-        let listed = all(&shards, &Filter::default(), limit);
+        let listed = list_all(&shards, &Filter::default(), limit);
         assert!(listed.is_sorted_by_key(|view| Reverse(view.created_at)), "pages of {limit}");
         assert_eq!(listed.len(), 60, "pages of {limit}");
     }
     let buyer = Some("buyer-2".parse().expect("well formed"));
-    let of_buyer = all(&shards, &Filter { buyer, ..Filter::default() }, 4);
-    assert_eq!(of_buyer.len(), 15);
+    let by_buyer = list_all(&shards, &Filter { buyer, ..Filter::default() }, 4);
+    assert_eq!(by_buyer.len(), 15);
     assert_eq!(
-        of_buyer.iter().map(|view| view.id.shard().0).collect::<std::collections::BTreeSet<_>>().len(),
+        by_buyer.iter().map(|view| view.id.shard().0).collect::<std::collections::BTreeSet<_>>().len(),
         3
     );
-    let nobody = Some("somebody-else".parse().expect("well formed"));
-    assert_eq!(all(&shards, &Filter { buyer: nobody, ..Filter::default() }, 4), []);
+    let unknown_buyer = Some("somebody-else".parse().expect("well formed"));
+    assert_eq!(list_all(&shards, &Filter { buyer: unknown_buyer, ..Filter::default() }, 4), []);
 }
 
 #[test]
-fn a_list_goes_on_about_where_something_stood_that_is_forgotten() {
+fn cursor_of_purged_record_is_approximated() {
     let shards = shards();
-    let lists: Vec<ShardLists> = shards.iter().map(|shard| ShardLists::of(shard.capture())).collect();
-    let behind = |place: Place| lists::reservations(&lists, &Filter::default(), Some(place), 100).items.len();
-    let known = shards[0].place_of_reservation(id(ShardId(0), 30));
-    assert_eq!(behind(known), 30, "the cursor of an existing record uses log time");
-    let forgotten = ReservationId::new(ShardId(0), START + 30_000, 1);
-    assert!((30..=31).contains(&behind(shards[0].place_of_reservation(forgotten))));
-    assert_eq!(behind(shards[0].place_of_reservation(ReservationId::default())), 0);
+    let lists: Vec<ShardLists> = shards.iter().map(|shard| ShardLists::new(shard.snapshot())).collect();
+    let count_after =
+        |cursor: ListCursor| lists::reservations(&lists, &Filter::default(), Some(cursor), 100).items.len();
+    let known = shards[0].reservation_cursor(id(ShardId(0), 30));
+    assert_eq!(count_after(known), 30, "the cursor of an existing record uses log time");
+    let purged = ReservationId::new(ShardId(0), START + 30_000, 1);
+    assert!((30..=31).contains(&count_after(shards[0].reservation_cursor(purged))));
+    assert_eq!(count_after(shards[0].reservation_cursor(ReservationId::default())), 0);
 }
 
 #[test]
-fn what_changes_its_status_changes_its_list_once_the_lists_are_renewed() {
+fn status_change_is_listed_after_update() {
     let mut shards = shards();
-    let mut lists = ShardLists::of(shards[1].capture());
+    let mut lists = ShardLists::new(shards[1].snapshot());
     let held = |lists: &ShardLists| {
         let filter = Filter { status: Some(ReservationStatus::Held), ..Filter::default() };
         lists::reservations([lists], &filter, None, 100).items.len()
@@ -135,7 +138,7 @@ fn what_changes_its_status_changes_its_list_once_the_lists_are_renewed() {
     let cancel = Cancel { reservation: id(ShardId(1), 1), buyer: None };
     apply(&mut shards[1], 61, Command::Cancel(cancel));
     assert_eq!(held(&lists), 20, "the lists should not change until they are updated");
-    lists.renew(shards[1].capture());
+    lists.update(shards[1].snapshot());
     assert_eq!(held(&lists), 19);
 }
 
@@ -156,10 +159,10 @@ fn lists_filter_by_reference_and_group() {
         (filter("cart-4", "thing-1", ""), 2),
         (filter("cart-4", "", "buyer-0"), 3),
     ] {
-        assert_eq!(all(&shards, &filter, 4).len(), count, "{filter:?}");
+        assert_eq!(list_all(&shards, &filter, 4).len(), count, "{filter:?}");
     }
-    let mut lists = ShardLists::of(shards[1].capture());
+    let mut lists = ShardLists::new(shards[1].snapshot());
     apply(&mut shards[1], 64, reserve(ShardId(1), 64));
-    lists.renew(shards[1].capture());
+    lists.update(shards[1].snapshot());
     assert_eq!(lists::reservations([&lists], &filter("cart-4", "", ""), None, 100).items.len(), 3);
 }

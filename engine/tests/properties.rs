@@ -6,7 +6,7 @@
 mod property;
 
 use engine::{INITIAL_RULES, Outcome};
-use property::{Answers, Books, Lists, Replica, Shop, Turn, deeds, turns};
+use property::{ListOracle, Replica, ResponseOracle, Shop, StockOracle, TestBatch, actions, batches};
 use proptest::prelude::*;
 use proptest::test_runner::FileFailurePersistence;
 
@@ -27,29 +27,29 @@ proptest! {
     /// without collecting events. They must agree on outcomes, events and hashes. The stock must add up, and
     /// the incrementally updated lists must match the state.
     #[test]
-    fn replicas_agree_and_books_add_up(turns in turns(80)) {
-        let (mut whole, mut single, mut loaded) = (Replica::new(), Replica::new(), Replica::new());
-        let mut quiet = Replica::new();
-        let (mut books, mut lists) = (Books::default(), Lists::default());
-        for turn in &turns {
-            let came = whole.apply(turn);
-            prop_assert_eq!(&came, &single.apply_one_by_one(turn));
-            if turn.reload {
+    fn replicas_agree_and_stock_adds_up(batches in batches(80)) {
+        let (mut batched, mut single, mut loaded) = (Replica::new(), Replica::new(), Replica::new());
+        let mut eventless = Replica::new();
+        let (mut stock, mut lists) = (StockOracle::default(), ListOracle::default());
+        for batch in &batches {
+            let applied = batched.apply(batch);
+            prop_assert_eq!(&applied, &single.apply_one_by_one(batch));
+            if batch.reload {
                 loaded.reload();
             }
-            prop_assert_eq!(&came, &loaded.apply(turn));
-            prop_assert_eq!(&came.outcomes, &quiet.apply_quietly(turn));
-            prop_assert_eq!(whole.hash(), single.hash());
-            prop_assert_eq!(whole.hash(), loaded.hash());
-            prop_assert_eq!(whole.hash(), quiet.hash());
-            prop_assert_eq!(whole.hash(), whole.recomputed_hash());
-            books.note(&came.events);
-            books.check(whole.shard())?;
-            lists.note(&came.events);
-            if turn.reload {
-                lists.check(whole.shard())?;
+            prop_assert_eq!(&applied, &loaded.apply(batch));
+            prop_assert_eq!(&applied.outcomes, &eventless.apply_without_events(batch));
+            prop_assert_eq!(batched.hash(), single.hash());
+            prop_assert_eq!(batched.hash(), loaded.hash());
+            prop_assert_eq!(batched.hash(), eventless.hash());
+            prop_assert_eq!(batched.hash(), batched.recomputed_hash());
+            stock.record(&applied.events);
+            stock.check(batched.shard())?;
+            lists.record(&applied.events);
+            if batch.reload {
+                lists.check(batched.shard())?;
             }
-            whole.check()?;
+            batched.check()?;
             loaded.check()?;
         }
         lists.check(loaded.shard())?;
@@ -57,15 +57,15 @@ proptest! {
 
     /// The leader's check before proposing an attempt predicts the outcome of applying it.
     #[test]
-    fn admission_knows_what_apply_will_do(turns in turns(80)) {
+    fn admission_predicts_apply(batches in batches(80)) {
         let mut replica = Replica::new();
-        for turn in &turns {
-            replica.apply(&Turn { commands: Vec::new(), ..turn.clone() });
-            for sent in &turn.commands {
-                let expected = replica.foresee(sent);
-                let came = replica.send(turn.now, INITIAL_RULES, std::slice::from_ref(sent));
+        for batch in &batches {
+            replica.apply(&TestBatch { commands: Vec::new(), ..batch.clone() });
+            for request in &batch.commands {
+                let expected = replica.predict(request);
+                let applied = replica.send(batch.now, INITIAL_RULES, std::slice::from_ref(request));
                 if let Some(expected) = expected {
-                    prop_assert_eq!(expected.err(), match &came.outcomes[0] {
+                    prop_assert_eq!(expected.err(), match &applied.outcomes[0] {
                         Outcome::Refused(refusal) => Some(refusal.clone()),
                         Outcome::Done(_) | Outcome::Replayed(_) => None,
                     });
@@ -76,15 +76,15 @@ proptest! {
 
     /// For a day, a retry with the same key returns the first response, regardless of later changes.
     #[test]
-    fn a_retry_is_told_what_was_told_first(turns in turns(80)) {
+    fn retry_returns_first_response(batches in batches(80)) {
         let mut replica = Replica::new();
-        let mut answers = Answers::default();
-        for turn in &turns {
-            for sent in &turn.commands {
-                let came = replica.send(turn.now, INITIAL_RULES, std::slice::from_ref(sent));
-                answers.check(replica.shard(), sent, &came.outcomes[0])?;
+        let mut responses = ResponseOracle::default();
+        for batch in &batches {
+            for request in &batch.commands {
+                let applied = replica.send(batch.now, INITIAL_RULES, std::slice::from_ref(request));
+                responses.check(replica.shard(), request, &applied.outcomes[0])?;
             }
-            if turn.reload {
+            if batch.reload {
                 replica.reload();
             }
         }
@@ -94,28 +94,29 @@ proptest! {
     /// Units are still never oversold. Once the provider recovers, every saga finishes and no buyer is
     /// charged without an order.
     #[test]
-    fn every_saga_ends_and_the_money_is_where_the_books_say(deeds in deeds(250)) {
+    fn sagas_finish_and_match_provider_balances(actions in actions(250)) {
         let mut shop = Shop::new();
-        for deed in &deeds {
-            shop.does(deed);
+        for action in &actions {
+            shop.perform(action);
             shop.check()?;
         }
-        shop.comes_to_rest()?;
+        shop.run_to_completion()?;
         shop.check()?;
-        shop.balances()?;
+        shop.check_balances()?;
     }
 }
 
 /// Guards against the saga property passing vacuously because no order is ever created.
 #[test]
-fn the_shop_of_the_properties_sells_something() {
+fn saga_strategy_produces_orders() {
     use proptest::strategy::{Strategy, ValueTree};
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     let orders = (0..50).map(|_| {
         let mut shop = Shop::new();
-        let deeds = deeds(250).new_tree(&mut runner).expect("the strategy generates a sequence").current();
-        deeds.iter().for_each(|deed| shop.does(deed));
-        shop.orders()
+        let actions =
+            actions(250).new_tree(&mut runner).expect("the strategy generates a sequence").current();
+        actions.iter().for_each(|action| shop.perform(action));
+        shop.order_count()
     });
     assert!(orders.sum::<usize>() > 50);
 }

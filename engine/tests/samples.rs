@@ -9,35 +9,35 @@ mod sample;
 use std::path::{Path, PathBuf};
 
 use engine::{Batch, INITIAL_RULES, Loader, LogTime, Proposal, Shard, codec};
-use sample::{SHARD, chunks, commands, paid_shard, payments, shard};
+use sample::{SHARD, chunks, commands, payments, shard, shard_with_payments};
 
 #[test]
-fn a_batch_of_format_1_is_readable() {
-    let proposals = commands().into_iter().map(Proposal::of).collect();
+fn reads_format_1_batch() {
+    let proposals = commands().into_iter().map(Proposal::new).collect();
     let batch = Batch { now: LogTime(1_795_737_600_000), rules: INITIAL_RULES, proposals };
-    let kept = kept("batch-1.hex", || vec![codec::encode(&batch)]);
-    assert_eq!(codec::decode(&kept[0]), Ok(batch));
+    let stored = read_sample("batch-1.hex", || vec![codec::encode(&batch)]);
+    assert_eq!(codec::decode(&stored[0]), Ok(batch));
 }
 
 #[test]
-fn a_batch_with_payments_of_format_1_is_readable() {
-    let proposals = payments().into_iter().map(Proposal::of).collect();
+fn reads_format_1_batch_with_payments() {
+    let proposals = payments().into_iter().map(Proposal::new).collect();
     let batch = Batch { now: LogTime(1_795_737_600_000), rules: INITIAL_RULES, proposals };
-    let kept = kept("batch-1-payments.hex", || vec![codec::encode(&batch)]);
-    assert_eq!(codec::decode(&kept[0]), Ok(batch));
+    let stored = read_sample("batch-1-payments.hex", || vec![codec::encode(&batch)]);
+    assert_eq!(codec::decode(&stored[0]), Ok(batch));
 }
 
 #[test]
-fn a_snapshot_of_format_1_is_readable() {
-    let kept = kept("snapshot-1.hex", || chunks(&shard()));
-    assert_eq!(load(&kept).hash(), shard().hash());
-    assert_eq!(kept, chunks(&shard()), "the encoding without provider payments must not change");
+fn reads_format_1_snapshot() {
+    let stored = read_sample("snapshot-1.hex", || chunks(&shard()));
+    assert_eq!(load(&stored).hash(), shard().hash());
+    assert_eq!(stored, chunks(&shard()), "the encoding without provider payments must not change");
 }
 
 #[test]
-fn a_snapshot_with_payments_of_format_1_is_readable() {
-    let kept = kept("snapshot-1-payments.hex", || chunks(&paid_shard()));
-    let (loaded, shard) = (load(&kept), paid_shard());
+fn reads_format_1_snapshot_with_payments() {
+    let stored = read_sample("snapshot-1-payments.hex", || chunks(&shard_with_payments()));
+    let (loaded, shard) = (load(&stored), shard_with_payments());
     assert_eq!(loaded.hash(), shard.hash());
     assert!(loaded.tasks(None).eq(shard.tasks(None)));
 }
@@ -48,7 +48,7 @@ fn load(chunks: &[Vec<u8>]) -> Shard {
     loader.finish().expect("the sample should load")
 }
 
-fn kept(name: &str, make: impl FnOnce() -> Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+fn read_sample(name: &str, make: impl FnOnce() -> Vec<Vec<u8>>) -> Vec<Vec<u8>> {
     let path = path(name);
     if !path.exists() && std::env::var_os("WRITE_SAMPLES").is_some() {
         let lines = make().iter().map(|bytes| hex(bytes)).collect::<String>();

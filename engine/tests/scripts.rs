@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use script::World;
 
 #[test]
-fn every_script_comes_out_as_written() {
+fn scripts_match_expected_output() {
     let update = std::env::var_os("UPDATE_SCRIPTS").is_some();
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for path in paths() {
         let text = std::fs::read_to_string(&path).expect("failed to read the script");
         let result = script::run(&path, &text, World::new());
@@ -22,25 +22,25 @@ fn every_script_comes_out_as_written() {
         if update {
             std::fs::write(&path, result).expect("failed to write the script");
         } else {
-            wrong.push(format!("{}\n{}", path.display(), script::difference(&text, &result)));
+            mismatches.push(format!("{}\n{}", path.display(), script::diff(&text, &result)));
         }
     }
     assert!(
-        wrong.is_empty(),
+        mismatches.is_empty(),
         "{} scripts differ from their expected output:\n{}",
-        wrong.len(),
-        wrong.join("\n")
+        mismatches.len(),
+        mismatches.join("\n")
     );
 }
 
 /// Reloading the shard from its own snapshot before every step must not change the output.
 #[test]
-fn every_script_comes_out_the_same_when_the_shard_is_loaded_before_every_step() {
+fn snapshot_reloads_do_not_change_script_output() {
     for path in paths() {
         let text = std::fs::read_to_string(&path).expect("failed to read the script");
         let plain = script::run(&path, &text, World::new());
-        let reloaded = script::run(&path, &text, World::that_reloads());
-        assert!(plain == reloaded, "{}\n{}", path.display(), script::difference(&plain, &reloaded));
+        let reloaded = script::run(&path, &text, World::with_reloads());
+        assert!(plain == reloaded, "{}\n{}", path.display(), script::diff(&plain, &reloaded));
     }
 }
 
@@ -104,7 +104,7 @@ const REFUSALS: [&str; 54] = [
 ];
 
 #[test]
-fn every_refusal_is_in_a_script() {
+fn scripts_cover_every_refusal() {
     let texts: String = paths()
         .iter()
         .map(|path| std::fs::read_to_string(path).expect("failed to read the script"))

@@ -20,12 +20,12 @@ fn main() {
         let now = clock_gettime(ClockId::ThreadCPUTime);
         now.tv_sec as f64 * 1e9 + now.tv_nsec as f64
     };
-    let (asked, mut told) = (HeaderMap::new(), HeaderMap::with_capacity(8));
-    let begun = now();
+    let (request_headers, mut response_headers) = (HeaderMap::new(), HeaderMap::with_capacity(8));
+    let started_at = now();
     for _ in 0..REQUESTS {
-        let name = RequestId::of(black_box(&asked));
-        name.during(ready(())).now_or_never().unwrap();
-        name.tell(&mut told);
+        let id = RequestId::from_headers(black_box(&request_headers));
+        id.scope(ready(())).now_or_never().unwrap();
+        id.set_header(&mut response_headers);
     }
-    println!("{:.0} ns", (now() - begun) / f64::from(REQUESTS));
+    println!("{:.0} ns", (now() - started_at) / f64::from(REQUESTS));
 }

@@ -9,9 +9,9 @@
 #![allow(clippy::print_stdout, clippy::unwrap_used, missing_docs)]
 
 #[allow(dead_code, unused_imports, reason = "only the tests use all of it")]
-#[path = "../tests/gateway/house/mod.rs"]
-mod house;
-mod viewers;
+#[path = "../tests/gateway/backend/mod.rs"]
+mod backend;
+mod subscribers;
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::{Method, Request};
-use gateway::{App, Buyers, Config, Gateway, Role, Serving, Tokens, serve};
+use gateway::{App, BuyerAuth, Config, ConnectionConfig, Gateway, Role, Tokens, serve};
 use prometheus_client::registry::Registry;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
@@ -32,30 +32,30 @@ use tower::ServiceExt;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// File descriptors reserved for uses other than streams.
-const OTHER_FILES: u64 = 50;
+const RESERVED_FILES: u64 = 50;
 const CHANGES: u64 = 20;
 /// Idle period that covers one heartbeat on every stream.
-const QUIET: Duration = Duration::from_secs(15);
+const IDLE_PERIOD: Duration = Duration::from_secs(15);
 
 fn main() {
     // Nodes do the same: with huge pages, untouched memory counts as resident.
     rustix::thread::disable_transparent_huge_pages(true).unwrap();
-    let files = raise_open_files();
+    let files_max = raise_open_file_limit();
     let arguments: Vec<String> = std::env::args().collect();
-    if let Some(viewers) = arguments.iter().position(|argument| argument == "--viewers") {
-        return viewers::run(&arguments[viewers + 1], arguments[viewers + 2].parse().unwrap());
+    if let Some(flag_index) = arguments.iter().position(|argument| argument == "--viewers") {
+        return subscribers::run(&arguments[flag_index + 1], arguments[flag_index + 2].parse().unwrap());
     }
-    let wanted = arguments.iter().filter_map(|argument| argument.parse().ok()).next().unwrap_or(20_000);
-    let count = wanted.min(files - OTHER_FILES);
+    let requested = arguments.iter().filter_map(|argument| argument.parse().ok()).next().unwrap_or(20_000);
+    let count = requested.min(files_max - RESERVED_FILES);
     tokio::runtime::Runtime::new().unwrap().block_on(run(count));
 }
 
 /// Raises the open-file limit to the hard limit and returns it.
-fn raise_open_files() -> u64 {
+fn raise_open_file_limit() -> u64 {
     let limit = getrlimit(Resource::Nofile);
-    let most = limit.maximum.unwrap_or(1 << 20);
-    setrlimit(Resource::Nofile, Rlimit { current: Some(most), maximum: limit.maximum }).unwrap();
-    most
+    let max = limit.maximum.unwrap_or(1 << 20);
+    setrlimit(Resource::Nofile, Rlimit { current: Some(max), maximum: limit.maximum }).unwrap();
+    max
 }
 
 async fn run(count: u64) {
@@ -65,36 +65,40 @@ async fn run(count: u64) {
     let address = listener.local_addr().unwrap().to_string();
     let (stop, stopped) = oneshot::channel::<()>();
     let server = tokio::spawn(serve(listener, app.clone(), async { stopped.await.unwrap() }));
-    let before = resident_kib();
-    let mut viewers = Command::new(std::env::current_exe().unwrap())
+    let kib_before = resident_kib();
+    let mut subscribers = Command::new(std::env::current_exe().unwrap())
         .args(["--viewers", &address, &count.to_string()])
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    let mut lines = BufReader::new(viewers.stdout.take().unwrap()).lines().map(|line| line.unwrap());
+    let mut lines = BufReader::new(subscribers.stdout.take().unwrap()).lines().map(|line| line.unwrap());
     assert_eq!(lines.next().as_deref(), Some("all subscribed"));
-    let open = resident_kib();
-    println!("{count} streams: {} MiB resident, {} MiB before opening them", open >> 10, before >> 10);
-    println!("per stream: {:.1} KiB", (open - before) as f64 / count as f64);
+    let kib_after = resident_kib();
+    println!(
+        "{count} streams: {} MiB resident, {} MiB before opening them",
+        kib_after >> 10,
+        kib_before >> 10
+    );
+    println!("per stream: {:.1} KiB", (kib_after - kib_before) as f64 / count as f64);
 
-    let (mut took, cpu) = (Vec::new(), cpu_ms());
+    let (mut latencies, cpu) = (Vec::new(), cpu_ms());
     for change in 1..=CHANGES {
-        let began = now_ms();
+        let started_at = now_ms();
         send(&app, Method::POST, "/v1/products/phone/reservations", &format!("b-{change}"), ATTEMPT).await;
-        took.push(lines.next().unwrap().parse::<f64>().unwrap() - began);
+        latencies.push(lines.next().unwrap().parse::<f64>().unwrap() - started_at);
     }
     let cpu = (cpu_ms() - cpu) / CHANGES as f64;
-    took.sort_by(f64::total_cmp);
-    let (median, most) = (took[took.len() / 2], took[took.len() - 1]);
-    println!("fan-out latency: median {median:.0} ms, max {most:.0} ms; {cpu:.0} ms of CPU time per change");
+    latencies.sort_by(f64::total_cmp);
+    let (median, max) = (latencies[latencies.len() / 2], latencies[latencies.len() - 1]);
+    println!("fan-out latency: median {median:.0} ms, max {max:.0} ms; {cpu:.0} ms of CPU time per change");
 
     let cpu = cpu_ms();
-    tokio::time::sleep(QUIET).await;
-    println!("{} s idle: {:.0} ms of CPU time", QUIET.as_secs(), cpu_ms() - cpu);
+    tokio::time::sleep(IDLE_PERIOD).await;
+    println!("{} s idle: {:.0} ms of CPU time", IDLE_PERIOD.as_secs(), cpu_ms() - cpu);
     println!("resident at the end: {} MiB", resident_kib() >> 10);
     stop.send(()).unwrap();
     println!("{:?}", server.await.unwrap());
-    viewers.wait().unwrap();
+    subscribers.wait().unwrap();
 }
 
 const PRODUCT: &str =
@@ -102,18 +106,24 @@ const PRODUCT: &str =
 const ATTEMPT: &str = r#"{"quantity":1}"#;
 
 fn app() -> App {
-    let house = house::House::new();
-    let ports = gateway::House {
-        sale: house.clone(),
-        lists: house.clone(),
-        operations: house.clone(),
-        payments: house,
+    let fake = backend::FakeBackend::new();
+    let backend = gateway::Backend {
+        sale: fake.clone(),
+        lists: fake.clone(),
+        operations: fake.clone(),
+        payments: fake,
     };
     let mut tokens = Tokens::default();
     tokens.add(Role::Admin, "admin").unwrap();
-    let serving = Serving { connections_max: 1 << 20, ..Serving::default() };
-    let config = Config { buyers: Buyers::Open, tokens, serving, streams_max: 1 << 20, ..Config::default() };
-    Gateway::new(config, ports, Arc::new(Mutex::new(Registry::default()))).app()
+    let connection_config = ConnectionConfig { connections_max: 1 << 20, ..ConnectionConfig::default() };
+    let config = Config {
+        buyers: BuyerAuth::Open,
+        tokens,
+        connection_config,
+        streams_max: 1 << 20,
+        ..Config::default()
+    };
+    Gateway::new(config, backend, Arc::new(Mutex::new(Registry::default()))).app()
 }
 
 async fn send(app: &App, method: Method, path: &str, buyer: &str, body: &'static str) {

@@ -9,7 +9,7 @@
 mod provider;
 
 use engine::LogTime;
-use gateway::jwt::{Jwt, Keys, Terms};
+use gateway::jwt::{ClaimsPolicy, JwtVerifier, KeySet};
 use rustix::time::{ClockId, clock_gettime};
 use serde_json::json;
 
@@ -18,17 +18,18 @@ const TOKENS: u32 = 500;
 const NOW: LogTime = LogTime(1_790_000_000_000);
 
 fn main() {
-    let mut keys = Keys::default();
+    let mut keys = KeySet::default();
     keys.add_secret(provider::SECRET).unwrap();
-    let keys = keys.and(&Keys::read(provider::JWKS.as_bytes()).unwrap());
+    let keys = keys.merge(&KeySet::parse(provider::JWKS.as_bytes()).unwrap());
     for algorithm in ["HS256", "RS256", "ES256", "EdDSA"] {
         let claims = |number| json!({ "sub": format!("buyer-{number}"), "exp": 9_999_999_999_u64 });
         let tokens: Vec<String> =
             (0..TOKENS).map(|number| provider::token(algorithm, &claims(number))).collect();
-        let jwt = Jwt::new(Terms::default(), keys.clone());
-        let all = || tokens.iter().for_each(|token| drop(jwt.buyer(token.as_bytes(), NOW).unwrap()));
-        let (first, again) = (cpu_micros(all), cpu_micros(all));
-        println!("{algorithm}: {first:.1} us uncached, {again:.2} us cached");
+        let verifier = JwtVerifier::new(ClaimsPolicy::default(), keys.clone());
+        let verify_all =
+            || tokens.iter().for_each(|token| drop(verifier.verify(token.as_bytes(), NOW).unwrap()));
+        let (uncached, cached) = (cpu_micros(verify_all), cpu_micros(verify_all));
+        println!("{algorithm}: {uncached:.1} us uncached, {cached:.2} us cached");
     }
 }
 
@@ -37,7 +38,7 @@ fn cpu_micros(work: impl Fn()) -> f64 {
         let now = clock_gettime(ClockId::ThreadCPUTime);
         now.tv_sec as f64 * 1e6 + now.tv_nsec as f64 / 1e3
     };
-    let begun = now();
+    let started_at = now();
     work();
-    (now() - begun) / f64::from(TOKENS)
+    (now() - started_at) / f64::from(TOKENS)
 }

@@ -22,17 +22,17 @@ use prometheus_client::metrics::gauge::Gauge;
 use tower::{Service, ServiceExt};
 use traces::Span;
 
-use crate::body::{Coming, Unread};
-use crate::config::Serving;
+use crate::body::{RequestBody, UnreadBody};
+use crate::config::ConnectionConfig;
 use crate::cors::Cors;
 use crate::drain::Drain;
-use crate::limits::{Admitted, Backoff, Client, Guest, Limiter};
-use crate::metrics::{Listener, Metrics};
-use crate::port::Unsettled;
+use crate::limits::{AdaptiveBackoff, Admitted, ClientAddr, ClientPermit, Limiter};
+use crate::metrics::{ListenerLabels, Metrics};
+use crate::port::SubmitError;
 use crate::problem::Problem;
 use crate::request_id::RequestId;
-use crate::routes::{self, Answering, Express};
-use crate::streams::Showing;
+use crate::routes::{self, BoxResponseFuture, FastPath};
+use crate::streams::StreamPublisher;
 
 /// The HTTP service: a router behind admission control that sheds excess requests before doing any work.
 /// Cheap to clone.
@@ -41,28 +41,28 @@ pub struct App(Arc<Inner>);
 
 struct Inner {
     router: Router,
-    express: Option<Express>,
+    fast_path: Option<FastPath>,
     /// `None` on a listener without rate limits.
     limiter: Option<Arc<Limiter>>,
     metrics: Metrics,
     in_flight: Gauge,
     in_flight_max: i64,
-    backoff: Backoff,
+    backoff: AdaptiveBackoff,
     drain: Drain,
     cors: Cors,
-    serving: Serving,
-    streams: Arc<dyn Showing>,
+    connection_config: ConnectionConfig,
+    streams: Arc<dyn StreamPublisher>,
 }
 
 /// Extra in-flight slots reserved for operators, so that a sale can be paused under overload. The margin is
 /// large because requests that are about to be shed also count briefly.
-const FOR_OPERATORS: i64 = 1_000;
+const OPERATOR_HEADROOM: i64 = 1_000;
 
 /// Arguments of [`App::new`].
-pub(crate) struct Parts {
+pub(crate) struct AppParts {
     pub(crate) router: Router,
     /// Handler that serves reservation requests without the router, if this listener accepts them.
-    pub(crate) express: Option<Express>,
+    pub(crate) fast_path: Option<FastPath>,
     /// `None` disables rate limiting.
     pub(crate) limiter: Option<Arc<Limiter>>,
     pub(crate) metrics: Metrics,
@@ -71,43 +71,43 @@ pub(crate) struct Parts {
     pub(crate) in_flight_max: usize,
     pub(crate) drain: Drain,
     pub(crate) cors: Cors,
-    pub(crate) serving: Serving,
-    pub(crate) streams: Arc<dyn Showing>,
+    pub(crate) connection_config: ConnectionConfig,
+    pub(crate) streams: Arc<dyn StreamPublisher>,
 }
 
 impl App {
-    pub(crate) fn new(parts: Parts) -> App {
-        let Parts {
+    pub(crate) fn new(parts: AppParts) -> App {
+        let AppParts {
             router,
-            express,
+            fast_path,
             limiter,
             metrics,
             listener,
             in_flight_max,
             drain,
             cors,
-            serving,
+            connection_config,
             streams,
         } = parts;
-        let in_flight = metrics.in_flight.get_or_create_owned(&Listener { listener });
+        let in_flight = metrics.in_flight.get_or_create_owned(&ListenerLabels { listener });
         let in_flight_max = i64::try_from(in_flight_max).unwrap_or(i64::MAX);
         App(Arc::new(Inner {
             router,
-            express,
+            fast_path,
             limiter,
             metrics,
             in_flight,
             in_flight_max,
-            backoff: Backoff::sparing(),
+            backoff: AdaptiveBackoff::strict(),
             drain,
             cors,
-            serving,
+            connection_config,
             streams,
         }))
     }
 
-    pub(crate) fn serving(&self) -> &Serving {
-        &self.0.serving
+    pub(crate) fn connection_config(&self) -> &ConnectionConfig {
+        &self.0.connection_config
     }
 
     pub(crate) fn drain(&self) -> &Drain {
@@ -118,36 +118,39 @@ impl App {
         &self.0.metrics
     }
 
-    pub(crate) fn streams(&self) -> &dyn Showing {
+    pub(crate) fn streams(&self) -> &dyn StreamPublisher {
         &*self.0.streams
     }
 
     /// Returns whether over three quarters of the connection limit is in use. Connections are then closed
     /// after their response, to make way for other clients.
-    pub(crate) fn is_crowded(&self) -> bool {
-        let most = self.0.serving.connections_max;
+    pub(crate) fn is_near_connection_limit(&self) -> bool {
+        let max = self.0.connection_config.connections_max;
         let open = usize::try_from(self.0.metrics.connections.get()).unwrap_or(0);
-        open > most - most / 4
+        open > max - max / 4
     }
 
     /// Admits a connection, unless `peer` has too many open or recently opened too many without sending a
     /// request.
-    pub(crate) fn connect(&self, peer: IpAddr) -> Result<Guest, Problem> {
-        self.0.limiter.as_ref().map_or_else(|| Ok(Guest::default()), |limiter| limiter.connect(peer))
+    pub(crate) fn admit_connection(&self, peer: IpAddr) -> Result<ClientPermit, Problem> {
+        self.0
+            .limiter
+            .as_ref()
+            .map_or_else(|| Ok(ClientPermit::default()), |limiter| limiter.admit_connection(peer))
     }
 
     /// Records that a connection from `peer` carried no valid request.
-    pub(crate) fn asked_nothing(&self, peer: IpAddr) {
-        self.0.limiter.iter().for_each(|limiter| limiter.asked_nothing(peer));
+    pub(crate) fn record_unused_connection(&self, peer: IpAddr) {
+        self.0.limiter.iter().for_each(|limiter| limiter.record_unused_connection(peer));
     }
 
     /// Handles a request and always produces a response. `peer` is `None` for in-process requests.
-    pub(crate) fn respond<B: Coming>(
+    pub(crate) fn respond<B: RequestBody>(
         self,
         peer: Option<IpAddr>,
         request: http::Request<B>,
     ) -> impl Future<Output = Response> {
-        self.respond_to(Ok(()), peer, request)
+        self.respond_checked(Ok(()), peer, request)
     }
 
     /// Like [`App::respond`], but takes the result of validating the request head and responds with its
@@ -156,64 +159,67 @@ impl App {
     /// Not an `async fn`, whose future would hold two copies of the request. For the same reason it avoids an
     /// `async` block that awaits a future created outside the block. Every attempt touches this memory, so
     /// its size matters.
-    pub(crate) fn respond_to<B: Coming>(
+    pub(crate) fn respond_checked<B: RequestBody>(
         self,
         head: Result<(), Problem>,
         peer: Option<IpAddr>,
         request: http::Request<B>,
     ) -> impl Future<Output = Response> {
-        let (mut request, unread) = Unread::of(request);
+        let (mut request, unread) = UnreadBody::wrap(request);
         trim_trailing_slash(request.uri_mut());
-        let name = RequestId::of(request.headers());
-        let asking = self.0.cors.asking(request.headers());
-        let known = self.0.cors.preflight(&request).or_else(|| head.err().map(Problem::into_response));
-        let answering = match known {
+        let request_id = RequestId::from_headers(request.headers());
+        let origin = self.0.cors.allowed_origin(request.headers());
+        let early_response =
+            self.0.cors.preflight(&request).or_else(|| head.err().map(Problem::into_response));
+        let future = match early_response {
             Some(response) => Either::Left(ready(response)),
-            None => Either::Right(name.during(self.clone().logged(peer, request))),
+            None => Either::Right(request_id.scope(self.clone().with_logging(peer, request))),
         };
-        answering.then(async move |mut response| {
-            unread.take_in().await;
-            self.0.cors.show(asking, response.headers_mut());
-            name.tell(response.headers_mut());
+        future.then(async move |mut response| {
+            unread.drain().await;
+            self.0.cors.add_headers(origin, response.headers_mut());
+            request_id.set_header(response.headers_mut());
             response
         })
     }
 
-    fn logged(self, peer: Option<IpAddr>, request: Request) -> impl Future<Output = Response> {
+    fn with_logging(self, peer: Option<IpAddr>, request: Request) -> impl Future<Output = Response> {
         if !tracing::enabled!(tracing::Level::DEBUG) {
-            return Either::Left(self.limited(peer, request));
+            return Either::Left(self.with_rate_limits(peer, request));
         }
         let (method, path) = (request.method().clone(), request.uri().path().to_owned());
-        let began = Instant::now();
-        Either::Right(Box::pin(self.limited(peer, request)).map(move |response| {
-            let (status, micros) = (response.status().as_u16(), began.elapsed().as_micros());
-            tracing::debug!(%method, path, status, made = made(&response), micros, "request answered");
+        let started_at = Instant::now();
+        Either::Right(Box::pin(self.with_rate_limits(peer, request)).map(move |response| {
+            let (status, micros) = (response.status().as_u16(), started_at.elapsed().as_micros());
+            tracing::debug!(%method, path, status, made = created_location(&response), micros, "request answered");
             response
         }))
     }
 
     #[expect(clippy::manual_async_fn, reason = "an `async fn` would store the request twice")]
-    fn limited(self, peer: Option<IpAddr>, request: Request) -> impl Future<Output = Response> {
+    fn with_rate_limits(self, peer: Option<IpAddr>, request: Request) -> impl Future<Output = Response> {
         async move {
             let path = request.uri().path();
             let admitted = match self.0.limiter.as_ref().filter(|_| !is_probe(path)) {
                 // Probes are never traced and only operators use the admin listener, so both count as
                 // trusted.
-                None => Ok(Admitted { is_known: true, ..Admitted::default() }),
-                Some(limiter) if is_event(path) => Ok(limiter.recognize(peer, request.headers())),
+                None => Ok(Admitted { has_token: true, ..Admitted::default() }),
+                Some(limiter) if is_provider_webhook(path) => {
+                    Ok(limiter.admit_webhook(peer, request.headers()))
+                }
                 Some(limiter) => limiter.admit(peer, request.headers()),
             };
-            let Admitted { client, taken, is_known } = match admitted {
+            let Admitted { client, quota, has_token: is_trusted } = match admitted {
                 Ok(admitted) => admitted,
                 Err(problem) => return problem.into_response(),
             };
-            let mut response = match span(&request, is_known) {
-                None => self.admitted(client, request).await,
+            let mut response = match span(&request, is_trusted) {
+                None => self.with_load_shedding(client, request).await,
                 // Boxed so that it does not enlarge the future of untraced requests.
-                span => Box::pin(traces::during(span, self.admitted(client, request))).await,
+                span => Box::pin(traces::in_span(span, self.with_load_shedding(client, request))).await,
             };
-            if let Some(taken) = taken {
-                taken.tell(response.headers_mut());
+            if let Some(quota) = quota {
+                quota.append_headers(response.headers_mut());
             }
             response
         }
@@ -221,33 +227,33 @@ impl App {
 
     /// Routes the request, or sheds it if too many are in flight. Consumes the request before creating the
     /// future, so that each layer does not store its own copy.
-    fn admitted(&self, client: Option<IpAddr>, request: Request) -> impl Future<Output = Response> {
-        let under_way = self.place(&request).map(|place| (place, self.routed(client, request)));
+    fn with_load_shedding(&self, client: Option<IpAddr>, request: Request) -> impl Future<Output = Response> {
+        let in_flight = self.acquire_slot(&request).map(|slot| (slot, self.route(client, request)));
         async move {
-            let Some((_place, answering)) = under_way else {
+            let Some((_slot, future)) = in_flight else {
                 self.0.metrics.shed.inc();
-                let secs = self.0.backoff.turn_away();
-                return Problem::from(Unsettled::Overloaded).retry_after(secs).into_response();
+                let secs = self.0.backoff.reject();
+                return Problem::from(SubmitError::Overloaded).retry_after(secs).into_response();
             };
-            let response = AssertUnwindSafe(answering).catch_unwind().await.unwrap_or_else(|panic| {
-                self.fault(&*panic);
+            let response = AssertUnwindSafe(future).catch_unwind().await.unwrap_or_else(|panic| {
+                self.report_panic(&*panic);
                 Problem::internal().into_response()
             });
-            self.0.backoff.serve();
+            self.0.backoff.record_served();
             response
         }
     }
 
-    fn routed(&self, client: Option<IpAddr>, mut request: Request) -> Answering {
-        if let Some(express) = &self.0.express
-            && let Some(product) = routes::attempted(&request)
+    fn route(&self, client: Option<IpAddr>, mut request: Request) -> BoxResponseFuture {
+        if let Some(fast_path) = &self.0.fast_path
+            && let Some(product) = routes::match_fast_path(&request)
         {
-            return express(product, client, request);
+            return fast_path(product, client, request);
         }
         if let Some(client) = client {
-            request.extensions_mut().insert(Client(client));
+            request.extensions_mut().insert(ClientAddr(client));
         }
-        Box::pin(self.0.router.clone().oneshot(request).map(|answered| match answered {
+        Box::pin(self.0.router.clone().oneshot(request).map(|result| match result {
             Ok(response) => response,
             Err(never) => match never {},
         }))
@@ -255,25 +261,25 @@ impl App {
 
     /// Acquires an in-flight slot. Probes and metrics always get one, because they are needed to diagnose
     /// overload. Provider webhooks have a separate limit, so slow senders cannot use up buyers' slots.
-    fn place(&self, request: &Request) -> Option<Place> {
+    fn acquire_slot(&self, request: &Request) -> Option<InFlightSlot> {
         let path = request.uri().path();
-        if is_event(path) {
-            return Some(Place(Gauge::default()));
+        if is_provider_webhook(path) {
+            return Some(InFlightSlot(Gauge::default()));
         }
-        let place = Place(self.0.in_flight.clone());
-        let before = place.0.inc();
-        let free = before < self.0.in_flight_max
+        let slot = InFlightSlot(self.0.in_flight.clone());
+        let before = slot.0.inc();
+        let is_admitted = before < self.0.in_flight_max
             || is_probe(path)
-            || (before < self.0.in_flight_max + FOR_OPERATORS && self.is_operator(request));
-        free.then_some(place)
+            || (before < self.0.in_flight_max + OPERATOR_HEADROOM && self.is_operator(request));
+        is_admitted.then_some(slot)
     }
 
     fn is_operator(&self, request: &Request) -> bool {
-        self.0.limiter.as_ref().is_some_and(|limiter| limiter.knows_operator(request.headers()))
+        self.0.limiter.as_ref().is_some_and(|limiter| limiter.is_operator(request.headers()))
     }
 
     /// Counts and logs a handler panic.
-    pub(crate) fn fault(&self, panic: &(dyn Any + Send)) {
+    pub(crate) fn report_panic(&self, panic: &(dyn Any + Send)) {
         self.0.metrics.panics.inc();
         let message = panic.downcast_ref::<&str>().copied();
         let message = message.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
@@ -299,33 +305,36 @@ fn is_probe(path: &str) -> bool {
 
 /// Returns whether `path` receives the provider's webhooks, which are signed and come from only a few
 /// addresses.
-fn is_event(path: &str) -> bool {
-    path == routes::EVENTS
+fn is_provider_webhook(path: &str) -> bool {
+    path == routes::PROVIDER_WEBHOOK_PATH
 }
 
 /// Starts the request's span if it is sampled. Runs after rate limiting, because a trusted caller can ask for
 /// all its requests to be traced.
-fn span(request: &Request, is_known: bool) -> Option<Span> {
+fn span(request: &Request, is_trusted: bool) -> Option<Span> {
     if is_probe(request.uri().path()) {
         return None;
     }
     let parent = || request.headers().get("traceparent").and_then(|parent| parent.to_str().ok());
-    let span = Span::of_request(parent, is_known)?;
-    span.note("http.request.method", request.method().to_string());
-    span.note("request_id", RequestId::current().map_or_else(String::new, |name| name.to_string()));
+    let span = Span::for_request(parent, is_trusted)?;
+    span.set_attribute("http.request.method", request.method().to_string());
+    span.set_attribute(
+        "request_id",
+        RequestId::current().map_or_else(String::new, |request_id| request_id.to_string()),
+    );
     Some(span)
 }
 
 /// Returns the path of the resource that the request created. Later work on that resource, on any node, is
 /// logged and traced under its id.
-fn made(response: &Response) -> Option<&str> {
+fn created_location(response: &Response) -> Option<&str> {
     response.headers().get(LOCATION)?.to_str().ok()
 }
 
 /// An in-flight request slot, released on drop.
-struct Place(Gauge);
+struct InFlightSlot(Gauge);
 
-impl Drop for Place {
+impl Drop for InFlightSlot {
     fn drop(&mut self) {
         self.0.dec();
     }

@@ -8,9 +8,9 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, Uri};
 use bytes::Bytes;
 
-use crate::body::{self, Bounds, Empty, Form};
+use crate::body::{self, BodyLimits, Empty, Form};
 use crate::context::Context;
-use crate::limits::Client;
+use crate::limits::ClientAddr;
 use crate::list::ListQuery;
 use crate::problem::Problem;
 
@@ -27,12 +27,12 @@ pub(crate) struct Call {
 
 impl Call {
     pub(crate) fn new<P>(context: &Context<P>, request: Request) -> Call {
-        let client = request.extensions().get().map(|&Client(client)| client);
-        Call::by(context, client, request)
+        let client = request.extensions().get().map(|&ClientAddr(client)| client);
+        Call::with_client(context, client, request)
     }
 
     /// Like [`Call::new`], but takes the client address instead of reading it from the request's extensions.
-    pub(crate) fn by<P>(context: &Context<P>, client: Option<IpAddr>, request: Request) -> Call {
+    pub(crate) fn with_client<P>(context: &Context<P>, client: Option<IpAddr>, request: Request) -> Call {
         let (head, body) = request.into_parts();
         let deadline = Instant::now() + context.request_deadline;
         Call {
@@ -51,19 +51,19 @@ impl Call {
     }
 
     /// Reads the body and deserializes it from JSON.
-    pub(crate) async fn form<T: Form>(&mut self) -> Result<T, Problem> {
+    pub(crate) async fn parse_body<T: Form>(&mut self) -> Result<T, Problem> {
         body::expect_json(&self.headers)?;
-        body::parse(&body::read(std::mem::take(&mut self.body), self.bounds()).await?)
+        body::parse(&body::read(std::mem::take(&mut self.body), self.body_limits()).await?)
     }
 
     /// Reads up to `bytes_max` bytes of the body without parsing them, for signature verification.
-    pub(crate) async fn raw(&mut self, bytes_max: usize) -> Result<Bytes, Problem> {
-        body::read(std::mem::take(&mut self.body), Bounds { bytes_max, deadline: self.deadline }).await
+    pub(crate) async fn raw_body(&mut self, bytes_max: usize) -> Result<Bytes, Problem> {
+        body::read(std::mem::take(&mut self.body), BodyLimits { bytes_max, deadline: self.deadline }).await
     }
 
     /// Checks that the body is absent or an empty JSON object.
-    pub(crate) async fn nothing(&mut self) -> Result<(), Problem> {
-        let bytes = body::read(std::mem::take(&mut self.body), self.bounds()).await?;
+    pub(crate) async fn expect_empty_body(&mut self) -> Result<(), Problem> {
+        let bytes = body::read(std::mem::take(&mut self.body), self.body_limits()).await?;
         if bytes.is_empty() {
             return Ok(());
         }
@@ -76,7 +76,7 @@ impl Call {
         ListQuery::parse(self.uri.query().unwrap_or_default(), parameters)
     }
 
-    fn bounds(&self) -> Bounds {
-        Bounds { bytes_max: self.bytes_max, deadline: self.deadline }
+    fn body_limits(&self) -> BodyLimits {
+        BodyLimits { bytes_max: self.bytes_max, deadline: self.deadline }
     }
 }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 
-use crate::challenge::Challenges;
+use crate::challenge::ChallengeConfig;
 use crate::cors::Cors;
 use crate::identity::Tokens;
-use crate::identity::jwt::Jwt;
+use crate::identity::jwt::JwtVerifier;
 use crate::limits::Limits;
-use crate::server::Tls;
+use crate::server::HttpsAcceptor;
 
 /// Configuration of a [`Gateway`](crate::Gateway).
 #[derive(Clone, Debug)]
@@ -17,7 +17,7 @@ pub struct Config {
     /// Cluster name, used to recognize event cursors issued by another cluster.
     pub cluster: String,
     /// Authentication mode for buyers.
-    pub buyers: Buyers,
+    pub buyers: BuyerAuth,
     /// API tokens and their roles.
     pub tokens: Tokens,
     /// Maximum time from receiving a request's headers to its response.
@@ -31,59 +31,59 @@ pub struct Config {
     /// Rate and connection limits.
     pub limits: Limits,
     /// Conditions under which an attempt requires a solved challenge.
-    pub challenges: Challenges,
+    pub challenges: ChallengeConfig,
     /// Listener that serves the operator routes and metrics.
-    pub operators: Operators,
+    pub operator_routes: OperatorRoutes,
     /// Origins allowed to call the public listener from a browser.
     pub cors: Cors,
     /// Connection settings.
-    pub serving: Serving,
+    pub connection_config: ConnectionConfig,
 }
 
 impl Default for Config {
     fn default() -> Config {
         Config {
             cluster: String::new(),
-            buyers: Buyers::Service,
+            buyers: BuyerAuth::Service,
             tokens: Tokens::default(),
             request_deadline: Duration::from_secs(5),
             in_flight_max: 20_000,
             streams_max: 10_000,
             body_bytes_max: 16 * 1024,
             limits: Limits::default(),
-            challenges: Challenges::default(),
-            operators: Operators::WithBuyers,
+            challenges: ChallengeConfig::default(),
+            operator_routes: OperatorRoutes::PublicListener,
             cors: Cors::default(),
-            serving: Serving::default(),
+            connection_config: ConnectionConfig::default(),
         }
     }
 }
 
 /// Authentication mode for buyers.
 #[derive(Clone, Debug)]
-pub enum Buyers {
+pub enum BuyerAuth {
     /// The `Buyer-Id` header alone, unverified. Intended for local clusters.
     Open,
     /// The `Buyer-Id` header with a service token. Intended for a shop's backend.
     Service,
     /// A JWT signed by the shop's identity provider. Service tokens also work, as in `Service`.
-    Jwt(Jwt),
+    Jwt(JwtVerifier),
 }
 
 /// Listener that serves the operator routes and metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Operators {
+pub enum OperatorRoutes {
     /// The listener that also serves buyers.
-    WithBuyers,
+    PublicListener,
     /// Only a separate listener, which runs [`Gateway::admin_app`](crate::Gateway::admin_app).
-    Apart,
+    AdminListener,
 }
 
 /// Connection settings of a listener.
 #[derive(Clone, Debug)]
-pub struct Serving {
+pub struct ConnectionConfig {
     /// TLS settings, or `None` for plain HTTP.
-    pub tls: Option<Tls>,
+    pub tls: Option<HttpsAcceptor>,
     /// Runtimes to distribute connections across. If empty, connections run on the accepting runtime.
     pub workers: Vec<Handle>,
     /// Maximum number of open connections. Further connections get a 503 and are closed.
@@ -93,7 +93,7 @@ pub struct Serving {
     /// Timeout for the TLS handshake and for receiving a request's headers. Also the idle timeout.
     pub header_read_timeout: Duration,
     /// Timeout for a client that stops reading a response, counted from when the socket buffers are full.
-    pub answer_read_timeout: Duration,
+    pub response_read_timeout: Duration,
     /// Time to keep accepting connections after the shutdown signal, so that a load balancer sees `/readyz`
     /// fail.
     pub drain_notice: Duration,
@@ -101,15 +101,15 @@ pub struct Serving {
     pub drain_deadline: Duration,
 }
 
-impl Default for Serving {
-    fn default() -> Serving {
-        Serving {
+impl Default for ConnectionConfig {
+    fn default() -> ConnectionConfig {
+        ConnectionConfig {
             tls: None,
             workers: Vec::new(),
             connections_max: 20_000,
             header_bytes_max: 16 * 1024,
             header_read_timeout: Duration::from_secs(30),
-            answer_read_timeout: Duration::from_secs(30),
+            response_read_timeout: Duration::from_secs(30),
             drain_notice: Duration::ZERO,
             drain_deadline: Duration::from_secs(10),
         }

@@ -6,20 +6,20 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use axum::http::HeaderMap;
-use engine::{Answer, Command, ProductId, Query, Scope, ShardId};
+use engine::{Command, IdempotencyScope, ProductId, Query, ShardId, ShardResponse};
 use futures_util::FutureExt;
 use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
-use crate::challenge::{Challenger, Purpose};
+use crate::backend::Ports;
+use crate::challenge::{ChallengeScope, Challenger};
 use crate::drain::Drain;
-use crate::identity::Identity;
+use crate::identity::Authenticator;
 use crate::limits::Limiter;
 use crate::metrics::Metrics;
-use crate::port::{Sale, Settled, Submission, Unsettled};
-use crate::ports::Ports;
+use crate::port::{CommandResult, Sale, Submission, SubmitError};
 use crate::problem::Problem;
-use crate::streams::{Signer, Streams, Tickets};
+use crate::streams::{StreamHub, TicketKeys, UrlSigner};
 use crate::time;
 
 /// Extra time that a backend call gets after its deadline. Backends enforce deadlines themselves; this
@@ -33,24 +33,24 @@ pub(crate) struct Context<P>(Arc<Shared<P>>);
 pub(crate) struct Shared<P> {
     pub(crate) cluster: String,
     pub(crate) ports: P,
-    pub(crate) identity: Identity,
+    pub(crate) identity: Authenticator,
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) challenger: Challenger,
     pub(crate) metrics: Metrics,
     pub(crate) registry: Arc<Mutex<Registry>>,
     pub(crate) drain: Drain,
-    pub(crate) streams: Streams,
-    pub(crate) tickets: Tickets,
+    pub(crate) streams: StreamHub,
+    pub(crate) tickets: TicketKeys,
     pub(crate) request_deadline: Duration,
     pub(crate) body_bytes_max: usize,
     /// Limits concurrent provider webhooks, whose bodies are large and are read before the sender is
     /// authenticated.
-    pub(crate) events_at_once: Semaphore,
+    pub(crate) webhook_permits: Semaphore,
 }
 
 /// The result of a successful command, and whether it was replayed from an idempotency record.
-pub(crate) struct Done {
-    pub(crate) answer: Answer,
+pub(crate) struct CommandOutput {
+    pub(crate) answer: ShardResponse,
     pub(crate) replayed: bool,
 }
 
@@ -81,18 +81,18 @@ impl<P: Ports> Context<P> {
     }
 
     /// Checks that a shard number taken from an id exists. Returns `not_found` otherwise.
-    pub(crate) fn existing(&self, shard: ShardId) -> Result<ShardId, Problem> {
+    pub(crate) fn check_shard(&self, shard: ShardId) -> Result<ShardId, Problem> {
         if shard.0 < self.ports.sale().shards() { Ok(shard) } else { Err(Problem::not_found()) }
     }
 
     /// Verifies the attempt's challenge solution, if one is required.
-    pub(crate) async fn expect_solution(
+    pub(crate) async fn verify_challenge(
         &self,
         headers: &HeaderMap,
-        purpose: Purpose<'_>,
-        too_many: u32,
+        purpose: ChallengeScope<'_>,
+        suspicion: u32,
     ) -> Result<(), Problem> {
-        self.challenger.expect(self.ports.sale(), headers, purpose, too_many).await
+        self.challenger.enforce(self.ports.sale(), headers, purpose, suspicion).await
     }
 
     /// Submits a command and waits for its result.
@@ -102,63 +102,66 @@ impl<P: Ports> Context<P> {
         &self,
         shard: ShardId,
         command: Command,
-        scope: Option<Scope>,
+        scope: Option<IdempotencyScope>,
         deadline: Instant,
-    ) -> impl Future<Output = Result<Done, Problem>> {
+    ) -> impl Future<Output = Result<CommandOutput, Problem>> {
         // The deadline was set to the arrival time plus `request_deadline`.
         let arrived = deadline.checked_sub(self.request_deadline).unwrap_or(deadline);
         let submission = Submission { shard, command, scope, arrived, deadline };
-        within(deadline, self.ports.sale().submit(submission)).then(async move |settled| match settled {
-            None => Err(Unsettled::OutcomeUnknown.into()),
-            Some(Err(unsettled)) => Err(self.limiter.unsettled(shard, unsettled)),
-            Some(Ok(Settled::Refused(refusal))) => Err(refusal.into()),
-            Some(Ok(Settled::Done { answer, replayed })) => {
-                self.can_sign(shard).await;
-                Ok(Done { answer, replayed })
+        with_deadline(deadline, self.ports.sale().submit(submission)).then(async move |result| match result {
+            None => Err(SubmitError::OutcomeUnknown.into()),
+            Some(Err(error)) => Err(self.limiter.submit_error(shard, error)),
+            Some(Ok(CommandResult::Refused(refusal))) => Err(refusal.into()),
+            Some(Ok(CommandResult::Done { response: answer, replayed })) => {
+                self.load_ticket_key(shard).await;
+                Ok(CommandOutput { answer, replayed })
             }
         })
     }
 
     /// Runs a linearizable query. Queries change nothing, so an unknown outcome is reported as `unavailable`.
-    pub(crate) async fn ask(
+    pub(crate) async fn query(
         &self,
         shard: ShardId,
         query: Query,
         deadline: Instant,
-    ) -> Result<Answer, Problem> {
-        match within(deadline, self.ports.sale().ask(shard, query, deadline)).await {
-            None | Some(Err(Unsettled::OutcomeUnknown)) => Err(Unsettled::Unavailable.into()),
-            Some(Err(unsettled)) => Err(self.limiter.unsettled(shard, unsettled)),
+    ) -> Result<ShardResponse, Problem> {
+        match with_deadline(deadline, self.ports.sale().query(shard, query, deadline)).await {
+            None | Some(Err(SubmitError::OutcomeUnknown)) => Err(SubmitError::Unavailable.into()),
+            Some(Err(error)) => Err(self.limiter.submit_error(shard, error)),
             Some(Ok(Err(refusal))) => Err(refusal.into()),
             Some(Ok(Ok(answer))) => {
-                self.can_sign(shard).await;
+                self.load_ticket_key(shard).await;
                 Ok(answer)
             }
         }
     }
 
     /// Returns a signer for stream URLs.
-    pub(crate) fn signer(&self) -> Signer<'_> {
+    pub(crate) fn signer(&self) -> UrlSigner<'_> {
         self.tickets.signer(time::now())
     }
 
     /// Caches the key that signs the shard's stream tickets, and returns whether it is available. Call this
     /// before rendering an object of the shard, so that its `stream_url` can be signed.
-    pub(crate) async fn can_sign(&self, shard: ShardId) -> bool {
-        if self.tickets.knows(shard) {
+    pub(crate) async fn load_ticket_key(&self, shard: ShardId) -> bool {
+        if self.tickets.has_key(shard) {
             return true;
         }
-        match within(Instant::now(), self.ports.sale().ticket_key(shard)).await.flatten() {
-            Some(key) => self.tickets.learn(shard, &key),
+        match with_deadline(Instant::now(), self.ports.sale().ticket_key(shard)).await.flatten() {
+            Some(key) => self.tickets.set_key(shard, &key),
             None => return false,
         }
-        self.tickets.knows(shard)
+        self.tickets.has_key(shard)
     }
 }
 
 /// Awaits a backend call until [`GRACE`] after the deadline. Returns `None` on timeout.
 ///
 /// Not an `async fn`: the generated future would hold two copies of `future`.
-pub(crate) fn within<F: Future>(deadline: Instant, port: F) -> impl Future<Output = Option<F::Output>> {
-    tokio::time::timeout_at((deadline + GRACE).into(), port).map(Result::ok)
+pub(crate) fn with_deadline<F: Future>(
+    deadline: Instant,
+    future: F,
+) -> impl Future<Output = Option<F::Output>> {
+    tokio::time::timeout_at((deadline + GRACE).into(), future).map(Result::ok)
 }

@@ -9,12 +9,12 @@ pub struct Drain(Arc<AtomicBool>);
 
 impl Drain {
     /// Starts draining. Idempotent.
-    pub fn begin(&self) {
+    pub fn start(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
 
     /// Returns whether draining has started.
-    pub fn has_begun(&self) -> bool {
+    pub fn is_draining(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 }

@@ -9,14 +9,14 @@ use crate::problem::Problem;
 pub(crate) fn single<'a>(
     headers: &'a HeaderMap,
     name: &HeaderName,
-    takes: &str,
+    expected: &str,
 ) -> Result<Option<&'a HeaderValue>, Problem> {
     let mut values = headers.get_all(name).iter();
     let first = values.next();
     match values.next() {
         None => Ok(first),
-        Some(_) => {
-            Err(Problem::invalid(format!("the `{name}` header was sent twice; send it once, with {takes}")))
-        }
+        Some(_) => Err(Problem::invalid(format!(
+            "the `{name}` header was sent twice; send it once, with {expected}"
+        ))),
     }
 }

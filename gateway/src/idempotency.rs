@@ -1,36 +1,37 @@
 //! The `Idempotency-Key` header. A bare value and its quoted form (RFC 9651) are the same key.
 
 use axum::http::{HeaderMap, HeaderName};
-use engine::Scope;
+use engine::IdempotencyScope;
 
 use crate::header::single;
 use crate::problem::{Code, Problem};
 
-const NAME: HeaderName = HeaderName::from_static("idempotency-key");
-const TAKES: &str = "1 to 255 visible ASCII characters or spaces, optionally in double quotes";
+const HEADER_NAME: HeaderName = HeaderName::from_static("idempotency-key");
+const EXPECTED: &str = "1 to 255 visible ASCII characters or spaces, optionally in double quotes";
 const LENGTH_MAX: usize = 255;
 
 /// An idempotency key, with quoting removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Key(String);
+pub(crate) struct IdempotencyKey(String);
 
-impl Key {
+impl IdempotencyKey {
     /// Parses the header and fails if it is absent.
-    pub(crate) fn required(headers: &HeaderMap) -> Result<Key, Problem> {
-        Key::optional(headers)?.ok_or_else(|| {
+    pub(crate) fn required(headers: &HeaderMap) -> Result<IdempotencyKey, Problem> {
+        IdempotencyKey::optional(headers)?.ok_or_else(|| {
             Problem::new(
                 Code::IdempotencyKeyMissing,
-                format!("this request requires an `Idempotency-Key` header of {TAKES}"),
+                format!("this request requires an `Idempotency-Key` header of {EXPECTED}"),
             )
         })
     }
 
     /// Parses the header if it is present.
-    pub(crate) fn optional(headers: &HeaderMap) -> Result<Option<Key>, Problem> {
-        let Some(value) = single(headers, &NAME, TAKES)? else { return Ok(None) };
-        let key = value.to_str().ok().and_then(unquoted);
+    pub(crate) fn optional(headers: &HeaderMap) -> Result<Option<IdempotencyKey>, Problem> {
+        let Some(value) = single(headers, &HEADER_NAME, EXPECTED)? else { return Ok(None) };
+        let key = value.to_str().ok().and_then(unquote);
         let key = key.filter(|key| (1..=LENGTH_MAX).contains(&key.len()));
-        key.map(|key| Some(Key(key))).ok_or_else(|| Problem::field("Idempotency-Key", TAKES))
+        key.map(|key| Some(IdempotencyKey(key)))
+            .ok_or_else(|| Problem::invalid_field("Idempotency-Key", EXPECTED))
     }
 
     pub(crate) fn as_str(&self) -> &str {
@@ -38,23 +39,23 @@ impl Key {
     }
 
     /// Scopes the key to a caller and a route. The same key in another scope identifies a different request.
-    pub(crate) fn scope(self, principal: &str, route: String) -> Scope {
-        Scope { principal: principal.to_owned(), route, key: self.0 }
+    pub(crate) fn scope(self, principal: &str, route: String) -> IdempotencyScope {
+        IdempotencyScope { principal: principal.to_owned(), route, key: self.0 }
     }
 }
 
-fn unquoted(text: &str) -> Option<String> {
+fn unquote(text: &str) -> Option<String> {
     if text.bytes().any(|byte| !(0x20..=0x7e).contains(&byte)) {
         return None;
     }
     match text.strip_prefix('"') {
         None => Some(text.to_owned()),
-        Some(quoted) => unescaped(quoted.strip_suffix('"')?),
+        Some(quoted) => unescape(quoted.strip_suffix('"')?),
     }
 }
 
 /// Unescapes the content of a quoted string. A backslash may precede only a quote or a backslash.
-fn unescaped(text: &str) -> Option<String> {
+fn unescape(text: &str) -> Option<String> {
     let mut key = String::with_capacity(text.len());
     let mut characters = text.chars();
     while let Some(character) = characters.next() {
@@ -71,10 +72,10 @@ fn unescaped(text: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn read(value: &str) -> Result<Option<Key>, Code> {
+    fn parse(value: &str) -> Result<Option<IdempotencyKey>, Code> {
         let mut headers = HeaderMap::new();
-        headers.insert(NAME, value.parse().expect("valid header value"));
-        Key::optional(&headers).map_err(|problem| problem.code())
+        headers.insert(HEADER_NAME, value.parse().expect("valid header value"));
+        IdempotencyKey::optional(&headers).map_err(|problem| problem.code())
     }
 
     #[test]
@@ -87,20 +88,20 @@ mod tests {
             (r#""a\"b\\c""#, r#"a"b\c"#),
             (r#"a"b"#, r#"a"b"#),
         ] {
-            assert_eq!(read(value), Ok(Some(Key(key.to_owned()))), "{value}");
+            assert_eq!(parse(value), Ok(Some(IdempotencyKey(key.to_owned()))), "{value}");
         }
     }
 
     #[test]
-    fn what_is_no_key_is_refused() {
+    fn rejects_invalid_keys() {
         let long = "k".repeat(256);
         for value in
             ["", "\"\"", "\"", "\"a", "\"a\"b\"", r#""a\b""#, "\"a\\\"", "\"a\";p=1", "ä", "a\tb", &long]
         {
-            assert_eq!(read(value), Err(Code::InvalidRequest), "{value}");
+            assert_eq!(parse(value), Err(Code::InvalidRequest), "{value}");
         }
-        assert_eq!(Key::optional(&HeaderMap::new()).map_err(|problem| problem.code()), Ok(None));
-        let missing = Key::required(&HeaderMap::new()).map_err(|problem| problem.code());
+        assert_eq!(IdempotencyKey::optional(&HeaderMap::new()).map_err(|problem| problem.code()), Ok(None));
+        let missing = IdempotencyKey::required(&HeaderMap::new()).map_err(|problem| problem.code());
         assert_eq!(missing, Err(Code::IdempotencyKeyMissing));
     }
 }

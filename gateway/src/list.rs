@@ -7,11 +7,11 @@ use engine::{BuyerId, GroupId};
 use serde::Serialize;
 
 use crate::problem::Problem;
-use crate::view::Word;
+use crate::view::ApiEnum;
 
 const LIMIT_DEFAULT: usize = 20;
 const LIMIT_MAX: usize = 100;
-const CURSOR: &str = "the `next_cursor` value from a previous page of this list";
+const CURSOR_EXPECTED: &str = "the `next_cursor` value from a previous page of this list";
 
 /// A parsed query string without repeated or unknown parameters.
 pub(crate) struct ListQuery<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
@@ -19,65 +19,66 @@ pub(crate) struct ListQuery<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
 impl<'a> ListQuery<'a> {
     /// Parses `query`, accepting only the names in `parameters`.
     pub(crate) fn parse(query: &'a str, parameters: &[&str]) -> Result<ListQuery<'a>, Problem> {
-        let mut read = ListQuery(Vec::new());
+        let mut parsed = ListQuery(Vec::new());
         for (name, value) in form_urlencoded::parse(query.as_bytes()) {
             if !parameters.contains(&&*name) {
                 let name: String = name.chars().take(100).collect();
-                let known = parameters.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
+                let supported =
+                    parameters.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
                 return Err(Problem::invalid(format!(
-                    "unknown parameter `{name}`; supported parameters: {known}"
+                    "unknown parameter `{name}`; supported parameters: {supported}"
                 )));
             }
-            if read.get(&name).is_some() {
+            if parsed.get(&name).is_some() {
                 return Err(Problem::invalid(format!("the `{name}` parameter was sent twice; send it once")));
             }
-            read.0.push((name, value));
+            parsed.0.push((name, value));
         }
-        Ok(read)
+        Ok(parsed)
     }
 
     /// Returns a parameter's unparsed value.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
-        self.0.iter().find(|(known, _)| known == name).map(|(_, value)| &**value)
+        self.0.iter().find(|(key, _)| key == name).map(|(_, value)| &**value)
     }
 
     /// Returns the page size.
     pub(crate) fn limit(&self) -> Result<usize, Problem> {
         let Some(text) = self.get("limit") else { return Ok(LIMIT_DEFAULT) };
         let limit = text.parse().ok().filter(|limit| (1..=LIMIT_MAX).contains(limit));
-        limit.ok_or_else(|| Problem::field("limit", "an integer from 1 to 100"))
+        limit.ok_or_else(|| Problem::invalid_field("limit", "an integer from 1 to 100"))
     }
 
     /// Returns the cursor that the page starts after.
     pub(crate) fn after<T: FromStr>(&self) -> Result<Option<T>, Problem> {
-        self.typed("after", CURSOR)
+        self.parse_param("after", CURSOR_EXPECTED)
     }
 
     /// Returns the status to filter by.
-    pub(crate) fn status<T: Word>(&self) -> Result<Option<T>, Problem> {
+    pub(crate) fn status<T: ApiEnum>(&self) -> Result<Option<T>, Problem> {
         let Some(text) = self.get("status") else { return Ok(None) };
-        T::read(text).map(Some).ok_or_else(|| Problem::field("status", &T::takes()))
+        T::from_api_name(text).map(Some).ok_or_else(|| Problem::invalid_field("status", &T::expected()))
     }
 
     /// Returns the buyer to filter by.
     pub(crate) fn buyer(&self) -> Result<Option<BuyerId>, Problem> {
-        self.typed("buyer_id", BuyerId::TAKES)
+        self.parse_param("buyer_id", BuyerId::EXPECTED)
     }
 
     /// Returns the product group to filter by.
     pub(crate) fn group(&self) -> Result<Option<GroupId>, Problem> {
-        self.typed("group", GroupId::TAKES)
+        self.parse_param("group", GroupId::EXPECTED)
     }
 
     /// Returns whether the page must include every change acknowledged before the request.
     pub(crate) fn consistent(&self) -> Result<bool, Problem> {
-        Ok(self.typed("consistent", "true or false")?.unwrap_or(false))
+        Ok(self.parse_param("consistent", "true or false")?.unwrap_or(false))
     }
 
     /// Parses a parameter. `expected` describes a valid value for the error message.
-    pub(crate) fn typed<T: FromStr>(&self, name: &str, takes: &str) -> Result<Option<T>, Problem> {
+    pub(crate) fn parse_param<T: FromStr>(&self, name: &str, expected: &str) -> Result<Option<T>, Problem> {
         let Some(text) = self.get(name) else { return Ok(None) };
-        text.parse().map(Some).map_err(|_| Problem::field(name, takes))
+        text.parse().map(Some).map_err(|_| Problem::invalid_field(name, expected))
     }
 }
 
@@ -92,7 +93,7 @@ pub(crate) struct ListJson<T> {
 impl<T> ListJson<T> {
     /// Creates a page of an append-only list. It always has a cursor, so that the client can poll for new
     /// items.
-    pub(crate) fn endless(data: Vec<T>, has_more: bool, cursor: String) -> ListJson<T> {
+    pub(crate) fn with_cursor(data: Vec<T>, has_more: bool, cursor: String) -> ListJson<T> {
         ListJson { data, has_more, next_cursor: Some(cursor) }
     }
 
@@ -101,9 +102,9 @@ impl<T> ListJson<T> {
         items: &'a [I],
         has_more: bool,
         cursor: impl Fn(&I) -> String,
-        show: impl Fn(&'a I) -> T,
+        to_json: impl Fn(&'a I) -> T,
     ) -> ListJson<T> {
         let last = items.last().filter(|_| has_more);
-        ListJson { data: items.iter().map(show).collect(), has_more, next_cursor: last.map(cursor) }
+        ListJson { data: items.iter().map(to_json).collect(), has_more, next_cursor: last.map(cursor) }
     }
 }

@@ -18,39 +18,39 @@ use traces::Span;
 
 use crate::problem::Code;
 use crate::streams::StreamMetrics;
-use outcomes::{Outcome, Outcomes};
+use outcomes::{OutcomeCounters, OutcomeLabel};
 
 /// The gateway's metrics. All label values come from fixed sets, which bounds cardinality.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
-    attempts: Outcomes,
-    webhooks: Family<Outcome, Counter>,
-    challenges: Family<Outcome, Counter>,
-    requests: Family<Answered, Histogram, fn() -> Histogram>,
-    pub(crate) in_flight: Family<Listener, Gauge>,
+    attempts: OutcomeCounters,
+    webhooks: Family<OutcomeLabel, Counter>,
+    challenges: Family<OutcomeLabel, Counter>,
+    requests: Family<RequestLabels, Histogram, fn() -> Histogram>,
+    pub(crate) in_flight: Family<ListenerLabels, Gauge>,
     pub(crate) shed: Counter,
     pub(crate) panics: Counter,
     pub(crate) connections: Gauge,
     pub(crate) connections_refused: Counter,
-    connections_slow: Family<Slow, Counter>,
-    limited: Family<Limit, Counter>,
+    connections_slow: Family<SlowClientLabels, Counter>,
+    limited: Family<LimitLabels, Counter>,
     pub(crate) streams: StreamMetrics,
-    handshakes_failed: Family<Reason, Counter>,
+    handshakes_failed: Family<ReasonLabels, Counter>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Reason {
+struct ReasonLabels {
     reason: &'static str,
 }
 
 /// The stage in which a slow client timed out.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Slow {
+struct SlowClientLabels {
     with: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Answered {
+struct RequestLabels {
     method: &'static str,
     route: &'static str,
     status: &'static str,
@@ -58,13 +58,13 @@ struct Answered {
 
 /// The limit that refused a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Limit {
+struct LimitLabels {
     limit: &'static str,
 }
 
 /// The listener that received a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub(crate) struct Listener {
+pub(crate) struct ListenerLabels {
     pub(crate) listener: &'static str,
 }
 
@@ -74,10 +74,10 @@ impl Metrics {
         let registry = registry.sub_registry_with_prefix("flashsale");
         let attempts = Family::default();
         let metrics = Metrics {
-            attempts: Outcomes::of(&attempts),
+            attempts: OutcomeCounters::new(&attempts),
             webhooks: Family::default(),
             challenges: Family::default(),
-            requests: Family::new_with_constructor(|| Histogram::new(Scale::TIMES)),
+            requests: Family::new_with_constructor(|| Histogram::new(Scale::LATENCY)),
             in_flight: Family::default(),
             shed: Counter::<u64, AtomicU64>::default(),
             panics: Counter::default(),
@@ -89,16 +89,16 @@ impl Metrics {
             handshakes_failed: Family::default(),
         };
         for outcome in ["taken", "unknown", "ignored", "refused", "unavailable"] {
-            metrics.webhooks.get_or_create_owned(&Outcome { outcome });
+            metrics.webhooks.get_or_create_owned(&OutcomeLabel { outcome });
         }
         for outcome in ["given", "solved", "wrong", "unjudged"] {
-            metrics.challenges.get_or_create_owned(&Outcome { outcome });
+            metrics.challenges.get_or_create_owned(&OutcomeLabel { outcome });
         }
         for with in ["answer", "first_request", "next_request"] {
-            metrics.connections_slow.get_or_create_owned(&Slow { with });
+            metrics.connections_slow.get_or_create_owned(&SlowClientLabels { with });
         }
         for reason in ["closed", "failed", "plain", "slow"] {
-            metrics.handshakes_failed.get_or_create_owned(&Reason { reason });
+            metrics.handshakes_failed.get_or_create_owned(&ReasonLabels { reason });
         }
         let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
         registry.register("build", "Version of this binary", build);
@@ -151,48 +151,48 @@ impl Metrics {
     }
 
     pub(crate) fn handshake_failed(&self, reason: &'static str) {
-        self.handshakes_failed.get_or_create(&Reason { reason }).inc();
+        self.handshakes_failed.get_or_create(&ReasonLabels { reason }).inc();
     }
 
     /// Counts a connection closed because the client was too slow. `with` names the stage that timed out.
-    pub(crate) fn slow(&self, with: &'static str) {
-        self.connections_slow.get_or_create(&Slow { with }).inc();
+    pub(crate) fn slow_client(&self, with: &'static str) {
+        self.connections_slow.get_or_create(&SlowClientLabels { with }).inc();
     }
 
     /// Counts a provider webhook by outcome.
     pub(crate) fn webhook(&self, outcome: &'static str) {
-        self.webhooks.get_or_create(&Outcome { outcome }).inc();
+        self.webhooks.get_or_create(&OutcomeLabel { outcome }).inc();
     }
 
     /// Counts a challenge by outcome.
     pub(crate) fn challenge(&self, outcome: &'static str) {
-        self.challenges.get_or_create(&Outcome { outcome }).inc();
+        self.challenges.get_or_create(&OutcomeLabel { outcome }).inc();
     }
 
     /// Returns the counter of requests refused by `limit`.
     pub(crate) fn refused_by(&self, limit: &'static str) -> Counter {
-        self.limited.get_or_create_owned(&Limit { limit })
+        self.limited.get_or_create_owned(&LimitLabels { limit })
     }
 
     /// Returns the latency histograms of one route.
-    pub(crate) fn route(&self, method: &'static str, route: &'static str) -> Arc<Series> {
-        Arc::new(Series { method, route, requests: self.requests.clone(), classes: Default::default() })
+    pub(crate) fn route(&self, method: &'static str, route: &'static str) -> Arc<RouteMetrics> {
+        Arc::new(RouteMetrics { method, route, requests: self.requests.clone(), classes: Default::default() })
     }
 }
 
 /// The latency histograms of one route, one per status class, cached after the first lookup.
-pub(crate) struct Series {
+pub(crate) struct RouteMetrics {
     method: &'static str,
     route: &'static str,
-    requests: Family<Answered, Histogram, fn() -> Histogram>,
+    requests: Family<RequestLabels, Histogram, fn() -> Histogram>,
     classes: [OnceLock<Histogram>; 5],
 }
 
-impl Series {
+impl RouteMetrics {
     /// Records a response's latency and annotates the current span.
     pub(crate) fn observe(&self, status: StatusCode, elapsed: Duration) {
         if let Some(span) = Span::current() {
-            self.tell(&span, status);
+            self.annotate_span(&span, status);
         }
         let (class, status) = match status.as_u16() {
             ..200 => (0, "1xx"),
@@ -201,17 +201,17 @@ impl Series {
             400..500 => (3, "4xx"),
             500.. => (4, "5xx"),
         };
-        let labels = Answered { method: self.method, route: self.route, status };
+        let labels = RequestLabels { method: self.method, route: self.route, status };
         let histogram = self.classes[class].get_or_init(|| self.requests.get_or_create_owned(&labels));
-        histogram.record_time(elapsed);
+        histogram.record_duration(elapsed);
     }
 
-    fn tell(&self, span: &Span, status: StatusCode) {
+    fn annotate_span(&self, span: &Span, status: StatusCode) {
         span.rename(format!("{} {}", self.method, self.route));
-        span.note("http.route", self.route);
-        span.note("http.response.status_code", i64::from(status.as_u16()));
+        span.set_attribute("http.route", self.route);
+        span.set_attribute("http.response.status_code", i64::from(status.as_u16()));
         if status.is_server_error() {
-            span.fail();
+            span.set_error();
         }
     }
 }

@@ -5,8 +5,8 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use crate::header::single;
 use crate::problem::{Problem, revision_mismatch};
 
-const MATCH_TAKES: &str = "* or a list of ETags in double quotes, like \"3\"";
-const NONE_MATCH_TAKES: &str = "*";
+const MATCH_EXPECTED: &str = "* or a list of ETags in double quotes, like \"3\"";
+const NONE_MATCH_EXPECTED: &str = "*";
 
 /// A condition on the product's revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,10 +37,11 @@ impl Precondition {
     }
 
     /// Parses the conditional request headers.
-    pub(crate) fn read(headers: &HeaderMap) -> Result<Precondition, Problem> {
-        let if_match = single(headers, &header::IF_MATCH, MATCH_TAKES)?.map(parse_match).transpose()?;
-        let absent =
-            single(headers, &header::IF_NONE_MATCH, NONE_MATCH_TAKES)?.map(parse_none_match).transpose()?;
+    pub(crate) fn from_headers(headers: &HeaderMap) -> Result<Precondition, Problem> {
+        let if_match = single(headers, &header::IF_MATCH, MATCH_EXPECTED)?.map(parse_match).transpose()?;
+        let absent = single(headers, &header::IF_NONE_MATCH, NONE_MATCH_EXPECTED)?
+            .map(parse_none_match)
+            .transpose()?;
         Ok(match (if_match, absent) {
             (None, None) => Precondition::None,
             (None, Some(())) => Precondition::Absent,
@@ -53,26 +54,26 @@ impl Precondition {
 fn parse_none_match(value: &HeaderValue) -> Result<(), Problem> {
     match value.as_bytes() {
         b"*" => Ok(()),
-        _ => Err(Problem::field("If-None-Match", NONE_MATCH_TAKES)),
+        _ => Err(Problem::invalid_field("If-None-Match", NONE_MATCH_EXPECTED)),
     }
 }
 
 fn parse_match(value: &HeaderValue) -> Result<Precondition, Problem> {
-    let malformed = || Problem::field("If-Match", MATCH_TAKES);
+    let malformed = || Problem::invalid_field("If-Match", MATCH_EXPECTED);
     let text = value.to_str().map_err(|_| malformed())?;
     if text.trim() == "*" {
         return Ok(Precondition::Present);
     }
     let mut revisions = Vec::new();
     for tag in text.split(',') {
-        revisions.extend(revision(tag.trim()).ok_or_else(malformed)?);
+        revisions.extend(parse_etag(tag.trim()).ok_or_else(malformed)?);
     }
     Ok(if revisions.is_empty() { Precondition::Impossible } else { Precondition::OneOf(revisions) })
 }
 
 /// Parses an ETag as a revision. Returns `None` if it is malformed, and `Some(None)` if it is weak or is not
 /// a revision number.
-fn revision(tag: &str) -> Option<Option<u64>> {
+fn parse_etag(tag: &str) -> Option<Option<u64>> {
     let (weak, strong) = match tag.strip_prefix("W/") {
         Some(rest) => (true, rest),
         None => (false, tag),
@@ -86,28 +87,28 @@ fn revision(tag: &str) -> Option<Option<u64>> {
 mod tests {
     use super::*;
 
-    fn read(name: &'static str, value: &str) -> Option<Precondition> {
+    fn parse(name: &'static str, value: &str) -> Option<Precondition> {
         let mut headers = HeaderMap::new();
         headers.insert(name, value.parse().expect("valid header value"));
-        Precondition::read(&headers).ok()
+        Precondition::from_headers(&headers).ok()
     }
 
     #[test]
-    fn if_match_takes_a_star_or_etags() {
-        assert_eq!(read("if-match", "*"), Some(Precondition::Present));
-        assert_eq!(read("if-match", "\"3\""), Some(Precondition::OneOf(vec![3])));
-        assert_eq!(read("if-match", "\"3\", \"4\""), Some(Precondition::OneOf(vec![3, 4])));
-        for never in ["\"x\"", "W/\"3\"", "\"0\""] {
-            assert_eq!(read("if-match", never), Some(Precondition::Impossible), "{never}");
+    fn if_match_accepts_star_or_etags() {
+        assert_eq!(parse("if-match", "*"), Some(Precondition::Present));
+        assert_eq!(parse("if-match", "\"3\""), Some(Precondition::OneOf(vec![3])));
+        assert_eq!(parse("if-match", "\"3\", \"4\""), Some(Precondition::OneOf(vec![3, 4])));
+        for unmatchable in ["\"x\"", "W/\"3\"", "\"0\""] {
+            assert_eq!(parse("if-match", unmatchable), Some(Precondition::Impossible), "{unmatchable}");
         }
-        for wrong in ["", "3", "\"3", "\"3\",", "\"3\" \"4\""] {
-            assert_eq!(read("if-match", wrong), None, "{wrong}");
+        for invalid in ["", "3", "\"3", "\"3\",", "\"3\" \"4\""] {
+            assert_eq!(parse("if-match", invalid), None, "{invalid}");
         }
     }
 
     #[test]
-    fn if_none_match_takes_a_star() {
-        assert_eq!(read("if-none-match", "*"), Some(Precondition::Absent));
-        assert_eq!(read("if-none-match", "\"3\""), None);
+    fn if_none_match_accepts_only_star() {
+        assert_eq!(parse("if-none-match", "*"), Some(Precondition::Absent));
+        assert_eq!(parse("if-none-match", "\"3\""), None);
     }
 }

@@ -10,13 +10,13 @@ const LENGTH_MAX: usize = 128;
 
 /// A request id, either supplied by the client in `X-Request-Id` or generated. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RequestId(Name);
+pub struct RequestId(Repr);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Name {
-    Given(HeaderValue),
+enum Repr {
+    FromClient(HeaderValue),
     /// Hex digits. Not stored as a `HeaderValue`, because cloning one allocates.
-    Made([u8; 32]),
+    Generated([u8; 32]),
 }
 
 tokio::task_local! {
@@ -30,53 +30,53 @@ impl RequestId {
     }
 
     /// Returns the client's id if there is exactly one and it is safe to log. Otherwise generates one.
-    pub fn of(headers: &HeaderMap) -> RequestId {
-        let mut given = headers.get_all(X_REQUEST_ID).iter();
-        match (given.next(), given.next()) {
-            (Some(name), None) if is_harmless(name.as_bytes()) => RequestId(Name::Given(name.clone())),
-            _ => RequestId::new(),
+    pub fn from_headers(headers: &HeaderMap) -> RequestId {
+        let mut values = headers.get_all(X_REQUEST_ID).iter();
+        match (values.next(), values.next()) {
+            (Some(id), None) if is_safe(id.as_bytes()) => RequestId(Repr::FromClient(id.clone())),
+            _ => RequestId::generate(),
         }
     }
 
     /// Generates an id. It is random, so it does not reveal the request count.
-    fn new() -> RequestId {
-        RequestId(Name::Made(hex(rand::random())))
+    fn generate() -> RequestId {
+        RequestId(Repr::Generated(hex(rand::random())))
     }
 
     /// Runs `future` with this id as the current request id.
     ///
     /// Not an `async fn`: the generated future would hold two copies of `future`.
-    pub fn during<F: Future>(&self, answering: F) -> impl Future<Output = F::Output> + use<F> {
-        CURRENT.scope(self.clone(), answering)
+    pub fn scope<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
+        CURRENT.scope(self.clone(), future)
     }
 
     /// Sets the `X-Request-Id` response header.
-    pub fn tell(self, headers: &mut HeaderMap) {
-        let name = match self.0 {
-            Name::Given(name) => name,
-            Name::Made(digits) => {
+    pub fn set_header(self, headers: &mut HeaderMap) {
+        let id = match self.0 {
+            Repr::FromClient(id) => id,
+            Repr::Generated(digits) => {
                 HeaderValue::from_bytes(&digits).expect("hex digits are a valid header value")
             }
         };
-        headers.insert(X_REQUEST_ID, name);
+        headers.insert(X_REQUEST_ID, id);
     }
 }
 
 impl fmt::Display for RequestId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Both variants contain only visible ASCII.
-        let name = match &self.0 {
-            Name::Given(name) => name.as_bytes(),
-            Name::Made(digits) => digits,
+        let id = match &self.0 {
+            Repr::FromClient(id) => id.as_bytes(),
+            Repr::Generated(digits) => digits,
         };
-        f.write_str(str::from_utf8(name).unwrap_or_default())
+        f.write_str(str::from_utf8(id).unwrap_or_default())
     }
 }
 
 /// Returns whether `id` can appear unescaped in logs, JSON and shell commands.
-fn is_harmless(name: &[u8]) -> bool {
-    let harmless = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.:/+=@".contains(byte);
-    (1..=LENGTH_MAX).contains(&name.len()) && name.iter().all(harmless)
+fn is_safe(id: &[u8]) -> bool {
+    let is_safe_byte = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.:/+=@".contains(byte);
+    (1..=LENGTH_MAX).contains(&id.len()) && id.iter().all(is_safe_byte)
 }
 
 fn hex(number: u128) -> [u8; 32] {
@@ -95,40 +95,39 @@ mod tests {
 
     use super::*;
 
-    fn of(names: &[&str]) -> RequestId {
+    fn request_id(ids: &[&str]) -> RequestId {
         let mut headers = HeaderMap::new();
-        for name in names {
-            headers
-                .append(X_REQUEST_ID, HeaderValue::from_bytes(name.as_bytes()).expect("valid header value"));
+        for id in ids {
+            headers.append(X_REQUEST_ID, HeaderValue::from_bytes(id.as_bytes()).expect("valid header value"));
         }
-        RequestId::of(&headers)
+        RequestId::from_headers(&headers)
     }
 
     #[test]
-    fn a_name_is_taken_if_it_does_no_harm() {
+    fn keeps_only_safe_client_ids() {
         let long = "a".repeat(128);
-        for good in
+        for valid in
             ["a", "0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f", "Root=1-67891233-abcdef012345678912345678", &long]
         {
-            assert_eq!(of(&[good]).to_string(), good);
+            assert_eq!(request_id(&[valid]).to_string(), valid);
         }
-        for wrong in ["", "a b", "a\"b", "a\\b", "\u{e9}", "$(a)", &format!("{long}a")] {
-            assert_eq!(of(&[wrong]).to_string().len(), 32, "{wrong}");
+        for invalid in ["", "a b", "a\"b", "a\\b", "\u{e9}", "$(a)", &format!("{long}a")] {
+            assert_eq!(request_id(&[invalid]).to_string().len(), 32, "{invalid}");
         }
-        assert_eq!(of(&["a", "b"]).to_string().len(), 32);
+        assert_eq!(request_id(&["a", "b"]).to_string().len(), 32);
     }
 
     #[test]
-    fn made_names_differ() {
-        let names: HashSet<String> = (0..10_000).map(|_| of(&[]).to_string()).collect();
-        assert_eq!(names.len(), 10_000);
-        assert!(names.iter().all(|name| name.bytes().all(|byte| byte.is_ascii_hexdigit())));
+    fn generated_ids_are_unique() {
+        let ids: HashSet<String> = (0..10_000).map(|_| request_id(&[]).to_string()).collect();
+        assert_eq!(ids.len(), 10_000);
+        assert!(ids.iter().all(|id| id.bytes().all(|byte| byte.is_ascii_hexdigit())));
     }
 
     #[tokio::test]
-    async fn a_request_has_its_name_while_it_is_answered() {
-        let name = of(&["cart-7"]);
-        assert_eq!(name.during(async { RequestId::current() }).await, Some(name));
+    async fn current_id_is_set_only_within_scope() {
+        let id = request_id(&["cart-7"]);
+        assert_eq!(id.scope(async { RequestId::current() }).await, Some(id));
         assert_eq!(RequestId::current(), None);
     }
 }

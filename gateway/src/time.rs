@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use engine::LogTime;
 
 /// The latest time that RFC 3339 can represent: the end of the year 9999.
-const LAST: LogTime = LogTime(253_402_300_799_999);
+const RFC3339_MAX: LogTime = LogTime(253_402_300_799_999);
 
 /// Returns this node's wall-clock time, for uses such as ids and `Retry-After`. Sales and hold expiry use log
 /// time instead.
@@ -26,7 +26,7 @@ pub(crate) fn parse(text: &str) -> Option<LogTime> {
 
 /// Formats a time with millisecond precision.
 pub(crate) fn format(time: LogTime) -> humantime::Rfc3339Timestamp {
-    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time.min(LAST).0))
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time.min(RFC3339_MAX).0))
 }
 
 #[cfg(test)]
@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn format_and_parse_round_trip() {
         let time = LogTime(1_763_856_000_123);
         assert_eq!(format(time).to_string(), "2025-11-23T00:00:00.123Z");
         assert_eq!(parse("2025-11-23T00:00:00.123Z"), Some(time));
@@ -46,18 +46,19 @@ mod tests {
         for text in ["2025-11-23T01:00:00+01:00", "2025-11-22t18:30:00.000-05:30", "2025-11-23 00:00:00z"] {
             assert_eq!(parse(text), Some(LogTime(1_763_856_000_000)), "{text}");
         }
-        assert_eq!(parse("9999-12-31T23:59:59.999Z"), Some(LAST));
+        assert_eq!(parse("9999-12-31T23:59:59.999Z"), Some(RFC3339_MAX));
     }
 
     #[test]
-    fn other_forms_are_not_read() {
-        for wrong in ["", "now", "2025-11-23", "2025-11-23T00:00:00", "1969-12-31T23:59:59Z", "1763856000"] {
-            assert_eq!(parse(wrong), None, "{wrong}");
+    fn rejects_other_formats() {
+        for invalid in ["", "now", "2025-11-23", "2025-11-23T00:00:00", "1969-12-31T23:59:59Z", "1763856000"]
+        {
+            assert_eq!(parse(invalid), None, "{invalid}");
         }
     }
 
     #[test]
-    fn the_end_of_time_is_the_year_9999() {
+    fn format_clamps_to_year_9999() {
         assert_eq!(format(LogTime::NEVER).to_string(), "9999-12-31T23:59:59.999Z");
     }
 }

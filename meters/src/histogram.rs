@@ -8,8 +8,8 @@ use std::time::Duration;
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::{MetricType, TypedMetric};
 
-use crate::reading::Reading;
 use crate::scale::Scale;
+use crate::snapshot::HistogramSnapshot;
 
 /// A histogram with fixed buckets. Clones share the same counters. Each recording call costs two relaxed
 /// atomic additions.
@@ -25,7 +25,7 @@ struct Inner {
 impl Histogram {
     /// Creates an empty histogram.
     pub fn new(scale: Scale) -> Histogram {
-        let counts = (0..scale.buckets()).map(|_| AtomicU64::new(0)).collect();
+        let counts = (0..scale.bucket_count()).map(|_| AtomicU64::new(0)).collect();
         Histogram(Arc::new(Inner { scale, counts, sum: AtomicU64::new(0) }))
     }
 
@@ -38,23 +38,23 @@ impl Histogram {
     pub fn record_many(&self, value: u64, times: usize) {
         let Inner { scale, counts, sum } = &*self.0;
         let times = times as u64;
-        counts[scale.bucket(value)].fetch_add(times, Ordering::Relaxed);
+        counts[scale.bucket_index(value)].fetch_add(times, Ordering::Relaxed);
         sum.fetch_add(value.saturating_mul(times), Ordering::Relaxed);
     }
 
     /// Records a duration in microseconds.
-    pub fn record_time(&self, time: Duration) {
-        self.record(micros(time));
+    pub fn record_duration(&self, duration: Duration) {
+        self.record(micros(duration));
     }
 
     /// Records `duration` `times` times.
-    pub fn record_times(&self, time: Duration, times: usize) {
-        self.record_many(micros(time), times);
+    pub fn record_durations(&self, duration: Duration, times: usize) {
+        self.record_many(micros(duration), times);
     }
 
     /// Returns the number of recorded values.
     pub fn count(&self) -> u64 {
-        self.read().count()
+        self.snapshot().count()
     }
 
     /// Returns the sum of all values, in microseconds for durations.
@@ -63,26 +63,26 @@ impl Histogram {
     }
 
     /// Returns the current counts. Under concurrent updates, the buckets and the sum may disagree.
-    pub fn read(&self) -> Reading {
+    pub fn snapshot(&self) -> HistogramSnapshot {
         let Inner { scale, counts, sum } = &*self.0;
         let counts = counts.iter().map(|count| count.load(Ordering::Relaxed)).collect();
-        Reading { scale: *scale, counts, sum: sum.load(Ordering::Relaxed) }
+        HistogramSnapshot { scale: *scale, counts, sum: sum.load(Ordering::Relaxed) }
     }
 }
 
-fn micros(time: Duration) -> u64 {
-    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
+fn micros(duration: Duration) -> u64 {
+    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
 impl fmt::Debug for Histogram {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.read().fmt(f)
+        self.snapshot().fmt(f)
     }
 }
 
 impl EncodeMetric for Histogram {
     fn encode(&self, encoder: MetricEncoder<'_>) -> fmt::Result {
-        self.read().encode(encoder)
+        self.snapshot().encode(encoder)
     }
 
     fn metric_type(&self) -> MetricType {
@@ -99,15 +99,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn many_alike_count_as_so_many_at_once() {
+    fn repeated_values_count_individually() {
         let histogram = Histogram::new(Scale::micros(&[5, 10, 1_000]));
         let handle = histogram.clone();
         histogram.record(5);
         histogram.record_many(6, 10);
-        handle.record_time(Duration::from_millis(1));
-        handle.record_times(Duration::from_secs(1), 2);
-        let reading = histogram.read();
-        assert_eq!((reading.count(), reading.sum), (14, 2_001_065));
-        assert_eq!(reading.counts, [1, 10, 1, 2]);
+        handle.record_duration(Duration::from_millis(1));
+        handle.record_durations(Duration::from_secs(1), 2);
+        let snapshot = histogram.snapshot();
+        assert_eq!((snapshot.count(), snapshot.sum), (14, 2_001_065));
+        assert_eq!(snapshot.counts, [1, 10, 1, 2]);
     }
 }

@@ -2,9 +2,9 @@
 //! would contend on.
 
 mod histogram;
-mod reading;
 mod scale;
+mod snapshot;
 
 pub use histogram::Histogram;
-pub use reading::Reading;
 pub use scale::Scale;
+pub use snapshot::HistogramSnapshot;

@@ -16,7 +16,7 @@ const CURRENCIES: &str = "aed afn all amd ang aoa ars aud awg azn bam bbd bdt bg
 
 /// Minimum charge by the account's settlement currency. A charge in another currency must still reach that
 /// minimum after conversion, which only the provider can check.
-const LEAST: &[(&str, u64)] = &[
+const MINIMUMS: &[(&str, u64)] = &[
     ("aed", 200),
     ("aud", 50),
     ("bgn", 100),
@@ -44,39 +44,39 @@ const LEAST: &[(&str, u64)] = &[
 ];
 
 /// Maximum charge: eight digits, or twelve for IDR.
-const MOST: u64 = 99_999_999;
-const MOST_RUPIAH: u64 = 999_999_999_999;
+const MAXIMUM: u64 = 99_999_999;
+const MAXIMUM_IDR: u64 = 999_999_999_999;
 
 /// Three-decimal currencies, whose last digit must be 0, and zero-decimal currencies that the provider still
 /// counts in hundredths.
-const IN_TENS: &[&str] = &["bhd", "jod", "kwd", "omr", "tnd"];
-const IN_HUNDREDS: &[&str] = &["isk", "ugx"];
+const MULTIPLE_OF_10: &[&str] = &["bhd", "jod", "kwd", "omr", "tnd"];
+const MULTIPLE_OF_100: &[&str] = &["isk", "ugx"];
 
 /// Limits on the amount of one payment in a currency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Amounts {
+pub struct AmountLimits {
     /// Minimum amount.
-    pub least: u64,
+    pub min: u64,
     /// Maximum amount.
-    pub most: u64,
+    pub max: u64,
     /// Granularity: the amount must be a multiple of this.
     pub step: u64,
 }
 
-impl Amounts {
+impl AmountLimits {
     /// Returns the limits for `currency`, or `None` if the provider does not support it.
-    pub fn of(currency: Currency) -> Option<Amounts> {
+    pub fn for_currency(currency: Currency) -> Option<AmountLimits> {
         let code = currency.to_string();
-        if !CURRENCIES.split_whitespace().any(|taken| taken == code) {
+        if !CURRENCIES.split_whitespace().any(|supported| supported == code) {
             return None;
         }
         let step = match code.as_str() {
-            code if IN_TENS.contains(&code) => 10,
-            code if IN_HUNDREDS.contains(&code) => 100,
+            code if MULTIPLE_OF_10.contains(&code) => 10,
+            code if MULTIPLE_OF_100.contains(&code) => 100,
             _ => 1,
         };
-        let least = LEAST.iter().find(|(of, _)| *of == code).map_or(step, |(_, least)| *least);
-        Some(Amounts { least, most: if code == "idr" { MOST_RUPIAH } else { MOST }, step })
+        let min = MINIMUMS.iter().find(|(listed, _)| *listed == code).map_or(step, |(_, min)| *min);
+        Some(AmountLimits { min, max: if code == "idr" { MAXIMUM_IDR } else { MAXIMUM }, step })
     }
 }
 
@@ -84,28 +84,28 @@ impl Amounts {
 mod tests {
     use super::*;
 
-    fn of(code: &str) -> Option<(u64, u64, u64)> {
-        let amounts = Amounts::of(code.parse().expect("a code"))?;
-        Some((amounts.least, amounts.most, amounts.step))
+    fn limits(code: &str) -> Option<(u64, u64, u64)> {
+        let amounts = AmountLimits::for_currency(code.parse().expect("a code"))?;
+        Some((amounts.min, amounts.max, amounts.step))
     }
 
     #[test]
-    fn every_currency_has_its_amounts() {
-        assert_eq!(of("usd"), Some((50, 99_999_999, 1)));
-        assert_eq!(of("gbp"), Some((30, 99_999_999, 1)));
-        assert_eq!(of("huf"), Some((17_500, 99_999_999, 1)));
-        assert_eq!(of("krw"), Some((1, 99_999_999, 1)));
-        assert_eq!(of("idr"), Some((1, 999_999_999_999, 1)));
-        assert_eq!(of("kwd"), Some((10, 99_999_999, 10)));
-        assert_eq!(of("isk"), Some((100, 99_999_999, 100)));
-        assert_eq!((of("xxx"), of("aaa")), (None, None));
+    fn limits_depend_on_currency() {
+        assert_eq!(limits("usd"), Some((50, 99_999_999, 1)));
+        assert_eq!(limits("gbp"), Some((30, 99_999_999, 1)));
+        assert_eq!(limits("huf"), Some((17_500, 99_999_999, 1)));
+        assert_eq!(limits("krw"), Some((1, 99_999_999, 1)));
+        assert_eq!(limits("idr"), Some((1, 999_999_999_999, 1)));
+        assert_eq!(limits("kwd"), Some((10, 99_999_999, 10)));
+        assert_eq!(limits("isk"), Some((100, 99_999_999, 100)));
+        assert_eq!((limits("xxx"), limits("aaa")), (None, None));
     }
 
     #[test]
-    fn the_tables_name_currencies_that_are_taken() {
-        let rules = LEAST.iter().map(|(code, _)| code).chain(IN_TENS).chain(IN_HUNDREDS);
-        for code in rules {
-            assert!(of(code).is_some(), "{code}");
+    fn tables_list_only_supported_currencies() {
+        let codes = MINIMUMS.iter().map(|(code, _)| code).chain(MULTIPLE_OF_10).chain(MULTIPLE_OF_100);
+        for code in codes {
+            assert!(limits(code).is_some(), "{code}");
         }
         assert!(
             CURRENCIES.split_whitespace().is_sorted(),

@@ -8,11 +8,11 @@ mod amounts;
 pub mod client;
 pub mod config;
 pub mod metrics;
-pub mod pace;
 mod provider;
+pub mod rate_limit;
 pub mod reconcile;
 pub mod saga;
 pub mod webhook;
 
-pub use amounts::Amounts;
+pub use amounts::AmountLimits;
 pub use provider::Provider;

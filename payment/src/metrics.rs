@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use engine::vocabulary::text::AccountName;
-use meters::{Histogram, Reading, Scale};
+use engine::types::text::AccountName;
+use meters::{Histogram, HistogramSnapshot, Scale};
 
-use crate::client::{Endpoint, IntentStatus, Object, Verdict};
-use crate::saga::Leg;
+use crate::client::{CallOutcome, Endpoint, IntentStatus, Object};
+use crate::saga::PaymentPhase;
 
 /// Latency buckets. A remote provider responds in tenths of a second, and the longest timeout is 80 s.
-const CALLS: Scale = Scale::micros(&[
+const LATENCY_BUCKETS: Scale = Scale::micros(&[
     10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000, 5_000_000, 10_000_000,
     30_000_000, 80_000_000,
 ]);
@@ -20,7 +20,7 @@ const CALLS: Scale = Scale::micros(&[
 /// The most common values of the `result` label.
 const DONE: &str = "done";
 const DECLINED: &str = "declined";
-const ACTION: &str = "requires_action";
+const REQUIRES_ACTION: &str = "requires_action";
 
 /// Counters for this node's provider calls. A mutex is fast enough at a few hundred calls per second.
 #[derive(Debug)]
@@ -28,20 +28,20 @@ pub struct Metrics {
     calls: Mutex<BTreeMap<(Endpoint, &'static str), u64>>,
     latencies: [Histogram; Endpoint::COUNT],
     reports: AtomicU64,
-    unrecorded: AtomicU64,
+    failed_reports: AtomicU64,
     alarms: AtomicU64,
 }
 
 impl Default for Metrics {
     fn default() -> Metrics {
         // Start the common series at zero, or a rate query would miss their first increment.
-        let usual = Endpoint::ALL.map(|endpoint| ((endpoint, DONE), 0));
-        let confirmed = [DECLINED, ACTION].map(|result| ((Endpoint::ConfirmIntent, result), 0));
+        let done_series = Endpoint::ALL.map(|endpoint| ((endpoint, DONE), 0));
+        let confirm_series = [DECLINED, REQUIRES_ACTION].map(|result| ((Endpoint::ConfirmIntent, result), 0));
         Metrics {
-            calls: Mutex::new(usual.into_iter().chain(confirmed).collect()),
-            latencies: std::array::from_fn(|_| Histogram::new(CALLS)),
+            calls: Mutex::new(done_series.into_iter().chain(confirm_series).collect()),
+            latencies: std::array::from_fn(|_| Histogram::new(LATENCY_BUCKETS)),
             reports: AtomicU64::default(),
-            unrecorded: AtomicU64::default(),
+            failed_reports: AtomicU64::default(),
             alarms: AtomicU64::default(),
         }
     }
@@ -49,16 +49,16 @@ impl Default for Metrics {
 
 /// Point-in-time copy of the payment metrics.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Snapshot {
+pub struct MetricsSnapshot {
     /// Call counts by endpoint and result: `done`, `requires_action` (the buyer must act first), `declined`,
     /// `refused`, `spent` (idempotency key exhausted), or the name of a retry reason.
     pub calls: BTreeMap<(Endpoint, &'static str), u64>,
     /// Call latency by endpoint, excluding the wait for a rate limit permit.
-    pub latencies: BTreeMap<Endpoint, Reading>,
+    pub latencies: BTreeMap<Endpoint, HistogramSnapshot>,
     /// Number of reports recorded in the log.
     pub reports: u64,
     /// Number of failed attempts to record a report.
-    pub unrecorded: u64,
+    pub failed_reports: u64,
     /// Number of alarms raised.
     pub alarms: u64,
     /// Number of calls waiting for a permit, by account.
@@ -68,78 +68,85 @@ pub struct Snapshot {
     /// Number of succeeded refunds that are being rechecked.
     pub rechecks: usize,
     /// Age of the oldest task in each phase. Phases without tasks are absent.
-    pub ages: BTreeMap<Leg, Duration>,
+    pub ages: BTreeMap<PaymentPhase, Duration>,
 }
 
-impl Snapshot {
+impl MetricsSnapshot {
     /// Returns the number of calls with the given `result`, summed over all endpoints.
-    pub fn results(&self, result: &str) -> u64 {
+    pub fn calls_with_result(&self, result: &str) -> u64 {
         self.calls.iter().filter(|((_, name), _)| *name == result).map(|(_, count)| count).sum()
     }
 }
 
 impl Metrics {
-    pub(crate) fn called(&self, endpoint: Endpoint, verdict: &Verdict, took: Duration) {
-        *locked(&self.calls).entry((endpoint, result(endpoint, verdict))).or_default() += 1;
-        self.latencies[endpoint.index()].record_time(took);
+    pub(crate) fn record_call(&self, endpoint: Endpoint, outcome: &CallOutcome, elapsed: Duration) {
+        *lock(&self.calls).entry((endpoint, result_label(endpoint, outcome))).or_default() += 1;
+        self.latencies[endpoint.index()].record_duration(elapsed);
     }
 
-    pub(crate) fn recorded(&self, well: bool) {
-        let counter = if well { &self.reports } else { &self.unrecorded };
+    pub(crate) fn record_report(&self, succeeded: bool) {
+        let counter = if succeeded { &self.reports } else { &self.failed_reports };
         counter.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn alarmed(&self) {
+    pub(crate) fn record_alarm(&self) {
         self.alarms.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Returns the current counters. The caller fills in the queue and task fields.
-    pub(crate) fn snapshot(&self) -> Snapshot {
-        Snapshot {
-            calls: locked(&self.calls).clone(),
-            latencies: Endpoint::ALL.into_iter().zip(self.latencies.iter().map(Histogram::read)).collect(),
+    pub(crate) fn snapshot(&self) -> MetricsSnapshot {
+        MetricsSnapshot {
+            calls: lock(&self.calls).clone(),
+            latencies: Endpoint::ALL
+                .into_iter()
+                .zip(self.latencies.iter().map(Histogram::snapshot))
+                .collect(),
             reports: self.reports.load(Ordering::Relaxed),
-            unrecorded: self.unrecorded.load(Ordering::Relaxed),
+            failed_reports: self.failed_reports.load(Ordering::Relaxed),
             alarms: self.alarms.load(Ordering::Relaxed),
-            ..Snapshot::default()
+            ..MetricsSnapshot::default()
         }
     }
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn result(endpoint: Endpoint, verdict: &Verdict) -> &'static str {
-    match verdict {
-        Verdict::Done(Object::Intent(intent))
+fn result_label(endpoint: Endpoint, outcome: &CallOutcome) -> &'static str {
+    match outcome {
+        CallOutcome::Success(Object::Intent(intent))
             if endpoint == Endpoint::ConfirmIntent && intent.status == IntentStatus::RequiresAction =>
         {
-            ACTION
+            REQUIRES_ACTION
         }
-        Verdict::Done(_) => DONE,
-        Verdict::Declined(_) => DECLINED,
-        Verdict::Refused(_) => "refused",
-        Verdict::Spent { .. } => "spent",
-        Verdict::Retry(retry) => retry.reason.name(),
+        CallOutcome::Success(_) => DONE,
+        CallOutcome::Declined(_) => DECLINED,
+        CallOutcome::Refused(_) => "refused",
+        CallOutcome::KeyExhausted { .. } => "spent",
+        CallOutcome::Retry(retry) => retry.reason.name(),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::Reason;
+    use crate::client::RetryReason;
 
     #[test]
     fn calls_are_counted_by_endpoint_and_result() {
         let metrics = Metrics::default();
-        let busy = Verdict::retry(Reason::InUse);
-        metrics.called(Endpoint::ConfirmIntent, &busy, Duration::from_millis(10));
-        metrics.called(Endpoint::ConfirmIntent, &busy, Duration::from_millis(11));
-        metrics.called(Endpoint::CancelIntent, &Verdict::Spent { status: 500 }, Duration::from_secs(81));
+        let busy = CallOutcome::retry(RetryReason::KeyInUse);
+        metrics.record_call(Endpoint::ConfirmIntent, &busy, Duration::from_millis(10));
+        metrics.record_call(Endpoint::ConfirmIntent, &busy, Duration::from_millis(11));
+        metrics.record_call(
+            Endpoint::CancelIntent,
+            &CallOutcome::KeyExhausted { status: 500 },
+            Duration::from_secs(81),
+        );
         let snapshot = metrics.snapshot();
         assert_eq!(snapshot.calls[&(Endpoint::ConfirmIntent, "in_use")], 2);
-        assert_eq!((snapshot.results("in_use"), snapshot.results("spent")), (2, 1));
+        assert_eq!((snapshot.calls_with_result("in_use"), snapshot.calls_with_result("spent")), (2, 1));
         assert_eq!(
             snapshot.calls[&(Endpoint::ConfirmIntent, DECLINED)],
             0,
@@ -150,12 +157,12 @@ mod tests {
     }
 
     #[test]
-    fn a_card_that_waits_for_its_buyer_is_not_taken_yet() {
-        let waits = r#"{"id": "pi_1", "status": "requires_action"}"#;
-        let intent = || Object::Intent(serde_json::from_str(waits).expect("an intent"));
-        assert_eq!(result(Endpoint::ConfirmIntent, &Verdict::Done(intent())), ACTION);
+    fn confirm_requiring_action_is_not_counted_as_done() {
+        let body = r#"{"id": "pi_1", "status": "requires_action"}"#;
+        let intent = || Object::Intent(serde_json::from_str(body).expect("an intent"));
+        assert_eq!(result_label(Endpoint::ConfirmIntent, &CallOutcome::Success(intent())), REQUIRES_ACTION);
         assert_eq!(
-            result(Endpoint::GetIntent, &Verdict::Done(intent())),
+            result_label(Endpoint::GetIntent, &CallOutcome::Success(intent())),
             DONE,
             "a successful read counts as done"
         );

@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
-use engine::vocabulary::text::AccountName;
+use engine::types::text::AccountName;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::client::{Call, Client, NoClient, Reason, Transport, Verdict};
+use crate::client::{Call, CallOutcome, Client, ClientBuildError, RetryReason, Transport};
 use crate::config::{Accounts, Config};
-use crate::metrics::{Metrics, Snapshot};
-use crate::pace::{Admission, NotPaced, Pacer};
+use crate::metrics::{Metrics, MetricsSnapshot};
+use crate::rate_limit::{Admission, CallRateLimiter, PermitError};
 
 /// Rate-limited client for the payment provider. A node has one, so that the limits cover all its calls.
 #[derive(Debug)]
 pub struct Provider {
     client: Client,
-    pacer: Pacer,
+    limiter: CallRateLimiter,
     accounts: Arc<Accounts>,
     pub(crate) metrics: Metrics,
 }
@@ -25,19 +25,19 @@ impl Provider {
     ///
     /// # Errors
     /// Returns [`ClientBuildError`] if the base URL uses HTTPS and the system has no root certificates.
-    pub fn new(config: &Config) -> Result<Provider, NoClient> {
-        Ok(Provider::by(Client::new(config)?, config))
+    pub fn new(config: &Config) -> Result<Provider, ClientBuildError> {
+        Ok(Provider::from_client(Client::new(config)?, config))
     }
 
     /// Creates a provider that sends requests through `transport`. Must be called within a Tokio runtime.
-    pub fn over(transport: Arc<dyn Transport>, config: &Config) -> Provider {
-        Provider::by(Client::over(transport, config), config)
+    pub fn with_transport(transport: Arc<dyn Transport>, config: &Config) -> Provider {
+        Provider::from_client(Client::with_transport(transport, config), config)
     }
 
-    fn by(client: Client, config: &Config) -> Provider {
+    fn from_client(client: Client, config: &Config) -> Provider {
         Provider {
             client,
-            pacer: Pacer::new(&config.accounts),
+            limiter: CallRateLimiter::new(&config.accounts),
             accounts: Arc::new(config.accounts.clone()),
             metrics: Metrics::default(),
         }
@@ -45,14 +45,14 @@ impl Provider {
 
     /// Waits until a payment at `account` may start. Returns `false` if the wait is cancelled or the rate
     /// limiter cannot queue it.
-    pub async fn begin(
+    pub async fn wait_to_start(
         &self,
         account: &AccountName,
-        due: Option<Instant>,
-        broken_off: &CancellationToken,
+        deadline: Option<Instant>,
+        cancel: &CancellationToken,
     ) -> bool {
-        let turn = self.pacer.begin(account, due);
-        matches!(broken_off.run_until_cancelled(turn).await, Some(Ok(())))
+        let permit = self.limiter.acquire_start(account, deadline);
+        matches!(cancel.run_until_cancelled(permit).await, Some(Ok(())))
     }
 
     /// Waits for a rate limit permit, then sends `call` once.
@@ -60,26 +60,31 @@ impl Provider {
     /// Calls with an earlier `deadline` go first, and `None` has the lowest priority. `cancel` only
     /// interrupts the wait for the permit, in which case nothing is sent. A call that has been sent runs to
     /// completion.
-    pub async fn call(&self, call: &Call, due: Option<Instant>, broken_off: &CancellationToken) -> Verdict {
-        let turn = self.pacer.turn(&call.account, call.endpoint, due);
-        match broken_off.run_until_cancelled(turn).await {
+    pub async fn call(
+        &self,
+        call: &Call,
+        deadline: Option<Instant>,
+        cancel: &CancellationToken,
+    ) -> CallOutcome {
+        let permit = self.limiter.acquire(&call.account, call.endpoint, deadline);
+        match cancel.run_until_cancelled(permit).await {
             Some(Ok(())) => self.send(call).await,
-            Some(Err(NotPaced::Full)) => Verdict::retry(Reason::QueueFull),
-            Some(Err(NotPaced::NoAccount)) => Verdict::retry(Reason::NoAccount),
-            Some(Err(NotPaced::Ended)) | None => Verdict::retry(Reason::BrokenOff),
+            Some(Err(PermitError::QueueFull)) => CallOutcome::retry(RetryReason::QueueFull),
+            Some(Err(PermitError::UnknownAccount)) => CallOutcome::retry(RetryReason::UnknownAccount),
+            Some(Err(PermitError::ShutDown)) | None => CallOutcome::retry(RetryReason::Cancelled),
         }
     }
 
-    async fn send(&self, call: &Call) -> Verdict {
-        let sent = Instant::now();
-        let verdict = self.client.send(call).await;
-        self.metrics.called(call.endpoint, &verdict, sent.elapsed());
-        if let Verdict::Retry(retry) = &verdict
-            && let Reason::RateLimited(limited) = retry.reason
+    async fn send(&self, call: &Call) -> CallOutcome {
+        let started_at = Instant::now();
+        let outcome = self.client.send(call).await;
+        self.metrics.record_call(call.endpoint, &outcome, started_at.elapsed());
+        if let CallOutcome::Retry(retry) = &outcome
+            && let RetryReason::RateLimited(scope) = retry.reason
         {
-            self.pacer.complained(&call.account, call.endpoint, limited, retry.after);
+            self.limiter.on_rate_limited(&call.account, call.endpoint, scope, retry.after);
         }
-        verdict
+        outcome
     }
 
     /// Returns the configured provider accounts.
@@ -89,23 +94,23 @@ impl Provider {
 
     /// Returns a handle for payment admission control.
     pub fn admission(&self) -> Admission {
-        self.pacer.admission()
+        self.limiter.admission()
     }
 
     /// Returns the current call metrics.
-    pub fn metrics(&self) -> Snapshot {
+    pub fn metrics(&self) -> MetricsSnapshot {
         let waiting = self.accounts.iter().map(|account| account.name.clone());
-        let waiting = waiting.map(|name| (name.clone(), self.pacer.waiting(&name))).collect();
-        Snapshot { waiting, ..self.metrics.snapshot() }
+        let waiting = waiting.map(|name| (name.clone(), self.limiter.waiting(&name))).collect();
+        MetricsSnapshot { waiting, ..self.metrics.snapshot() }
     }
 
     /// Waits until the rate limiter stops, after [`Provider::shutdown`] or a panic.
-    pub(crate) async fn is_over(&self) {
-        self.pacer.over().await;
+    pub(crate) async fn stopped(&self) {
+        self.limiter.stopped().await;
     }
 
     /// Stops sending calls and cancels those that are waiting for a permit.
     pub async fn shutdown(&self) {
-        self.pacer.shutdown().await;
+        self.limiter.shutdown().await;
     }
 }

@@ -8,14 +8,14 @@
 
 use engine::command::{PutProduct, Reserve};
 use engine::{
-    Batch, Command, Description, LogTime, Money, OrderId, PaymentMode, ReservationId, Scope, Shard, ShardId,
-    Span, codec,
+    Batch, Command, Description, IdempotencyScope, LogDuration, LogTime, Money, OrderId, PaymentMode,
+    ReservationId, Shard, ShardId, codec,
 };
-use raft::shard::clock::{Moment, NodeTime};
+use raft::shard::clock::{ClockReading, NodeTime};
 use raft::shard::core::{Core, Randomness};
-use raft::shard::message::{Action, Committed, Message};
-use raft::shard::request::{Ask, Leadership, Reply, Request};
-use raft::shard::standing::Secret;
+use raft::shard::leader_info::ShardSecret;
+use raft::shard::message::{Action, CommittedEntry, Message};
+use raft::shard::request::{LeaderTerm, Reply, Request, ShardOp};
 use raft::types::{LeaderId, LogId};
 use rustix::time::{ClockId, clock_gettime};
 
@@ -24,9 +24,9 @@ use rustix::time::{ClockId, clock_gettime};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const START: LogTime = LogTime(1_795_737_600_000);
-const SECRET: Secret = Secret([7; 16]);
-const LEADERSHIP: Leadership = Leadership { term: 1, node: 1 };
-const CHUNK: u64 = 1_000;
+const SECRET: ShardSecret = ShardSecret([7; 16]);
+const LEADER_TERM: LeaderTerm = LeaderTerm { term: 1, node: 1 };
+const CHUNK_SIZE: u64 = 1_000;
 const CHUNKS: u64 = 200;
 const STAGES: [&str; 8] = [
     "fingerprint (sender)",
@@ -42,83 +42,85 @@ const STAGES: [&str; 8] = [
 struct Bench {
     core: Core<()>,
     /// A bare engine that applies the same batches.
-    alone: Shard,
-    at: Moment,
+    baseline: Shard,
+    at: ClockReading,
     index: u64,
-    spent: [u64; STAGES.len()],
+    stage_ns: [u64; STAGES.len()],
 }
 
 fn main() {
     let core = Core::new(Shard::new(ShardId(0)), None, Randomness { secret: SECRET, nonce: 100 });
-    let at = Moment { boot: 1_000, wall: START.0, micros: 1_000_000 };
-    let mut bench = Bench { core, alone: Shard::new(ShardId(0)), at, index: 0, spent: [0; STAGES.len()] };
-    bench.lead();
-    let warm = CHUNKS / 10;
-    for chunk in 0..warm + CHUNKS {
-        if chunk == warm {
-            bench.spent = [0; STAGES.len()];
+    let at = ClockReading { boot_ms: 1_000, wall_ms: START.0, boot_us: 1_000_000 };
+    let mut bench =
+        Bench { core, baseline: Shard::new(ShardId(0)), at, index: 0, stage_ns: [0; STAGES.len()] };
+    bench.become_leader();
+    let warmup_chunks = CHUNKS / 10;
+    for chunk in 0..warmup_chunks + CHUNKS {
+        if chunk == warmup_chunks {
+            bench.stage_ns = [0; STAGES.len()];
         }
-        bench.hold(chunk);
+        bench.reserve_chunk(chunk);
     }
-    let holds = (CHUNKS * CHUNK) as f64;
-    for (stage, spent) in STAGES.iter().zip(bench.spent) {
-        println!("{stage:<20} {:>6.0} ns per hold", spent as f64 / holds);
+    let holds = (CHUNKS * CHUNK_SIZE) as f64;
+    for (stage, stage_ns) in STAGES.iter().zip(bench.stage_ns) {
+        println!("{stage:<20} {:>6.0} ns per hold", stage_ns as f64 / holds);
     }
 }
 
 impl Bench {
     /// Makes this node the leader, initializes the shard and puts a product.
-    fn lead(&mut self) {
-        self.tell(Message::Leadership(Some(LEADERSHIP)));
-        let log_id = self.next();
-        self.tell(Message::Committed(vec![Committed { log_id, batch: None }]));
-        let times = vec![NodeTime { led: None, wall: START }];
-        self.tell(Message::Estimates(times));
-        self.go_round(Vec::new());
-        self.tell(Message::Tick);
-        self.go_round(Vec::new());
-        self.go_round(vec![Ask::Command(put(), None)]);
+    fn become_leader(&mut self) {
+        self.handle(Message::LocalLeaderChanged(Some(LEADER_TERM)));
+        let log_id = self.next_log_id();
+        self.handle(Message::Committed(vec![CommittedEntry { log_id, batch: None }]));
+        let times = vec![NodeTime { estimate: None, wall: START }];
+        self.handle(Message::NodeTimes(times));
+        self.execute(Vec::new());
+        self.handle(Message::Tick);
+        self.execute(Vec::new());
+        self.execute(vec![ShardOp::Command(put(), None)]);
     }
 
-    fn tell(&mut self, message: Message<()>) {
+    fn handle(&mut self, message: Message<()>) {
         self.core.on_message(self.at, message, &mut Vec::new());
     }
 
-    fn next(&mut self) -> LogId {
+    fn next_log_id(&mut self) -> LogId {
         self.index += 1;
-        LogId::new(LeaderId::from(LEADERSHIP), self.index)
+        LogId::new(LeaderId::from(LEADER_TERM), self.index)
     }
 
-    fn hold(&mut self, chunk: u64) {
-        let asks = (chunk * CHUNK..(chunk + 1) * CHUNK)
-            .map(|number| Ask::Command(reserve(number), Some(scope(number))))
+    fn reserve_chunk(&mut self, chunk: u64) {
+        let ops = (chunk * CHUNK_SIZE..(chunk + 1) * CHUNK_SIZE)
+            .map(|number| ShardOp::Command(reserve(number), Some(scope(number))))
             .collect::<Vec<_>>();
-        let replies = self.go_round(asks);
+        let replies = self.execute(ops);
         assert!(
-            replies.len() as u64 == CHUNK && replies.iter().all(|reply| matches!(reply, Reply::Done { .. }))
+            replies.len() as u64 == CHUNK_SIZE
+                && replies.iter().all(|reply| matches!(reply, Reply::Done { .. }))
         );
-        self.at.boot += 10;
-        self.at.wall += 10;
-        self.at.micros += 10_000;
+        self.at.boot_ms += 10;
+        self.at.wall_ms += 10;
+        self.at.boot_us += 10_000;
     }
 
     /// Submits `ops`, commits the resulting proposals and returns the replies.
-    fn go_round(&mut self, asks: Vec<Ask>) -> Vec<Reply> {
+    fn execute(&mut self, ops: Vec<ShardOp>) -> Vec<Reply> {
         let (at, mut actions) = (self.at, Vec::new());
         let sent_at = self.core.log_time(at);
-        let not_after = sent_at.after(Span::from_secs(5));
-        let request = |ask: &Ask| {
-            let ask = ask.sealed(SECRET);
-            Request { ask, leadership: LEADERSHIP, sent_at, not_after }
+        let not_after = sent_at.after(LogDuration::from_secs(5));
+        let request = |op: &ShardOp| {
+            let op = op.fingerprinted(SECRET);
+            Request { op, leader_term: LEADER_TERM, sent_at, not_after }
         };
-        let requests: Vec<Request> = self.timed(0, |_| asks.iter().map(request).collect());
+        let requests: Vec<Request> = self.timed(0, |_| ops.iter().map(request).collect());
         let frame = codec::encode(&requests);
         let requests: Vec<Request> = self.timed(1, |_| codec::decode(&frame).expect("round trip succeeds"));
         let requests = requests.into_iter().map(|request| (request, ())).collect();
         self.timed(2, |core| {
             core.on_message(
                 at,
-                Message::Requests { arrived: at.micros, confirmed: false, requests },
+                Message::Requests { arrived_at: at.boot_us, is_confirmed: false, requests },
                 &mut actions,
             );
         });
@@ -126,12 +128,12 @@ impl Bench {
         let entries = actions.extract_if(.., |action| matches!(action, Action::Propose { .. }));
         let entries = entries.collect::<Vec<_>>();
         for entry in entries {
-            let Action::Propose { entry, .. } = entry else { continue };
-            let log_id = self.next();
+            let Action::Propose { payload: entry, .. } = entry else { continue };
+            let log_id = self.next_log_id();
             let batch = self.timed(4, |_| entry.batch().expect("round trip succeeds"));
-            self.apply_alone(&batch.batch);
+            self.apply_baseline(&batch.batch);
             self.timed(5, |core| {
-                let committed = Committed { log_id, batch: Some(batch) };
+                let committed = CommittedEntry { log_id, batch: Some(batch) };
                 core.on_message(at, Message::Committed(vec![committed]), &mut actions);
             });
         }
@@ -144,22 +146,22 @@ impl Bench {
         replies
     }
 
-    fn apply_alone(&mut self, batch: &Batch) {
-        let began = cpu();
-        self.alone.apply_quietly(batch, &mut Vec::new());
-        self.spent[7] += cpu() - began;
+    fn apply_baseline(&mut self, batch: &Batch) {
+        let started_at = cpu_nanos();
+        self.baseline.apply_without_events(batch, &mut Vec::new());
+        self.stage_ns[7] += cpu_nanos() - started_at;
     }
 
     fn timed<T>(&mut self, stage: usize, work: impl FnOnce(&mut Core<()>) -> T) -> T {
-        let began = cpu();
-        let done = work(&mut self.core);
-        self.spent[stage] += cpu() - began;
-        done
+        let started_at = cpu_nanos();
+        let result = work(&mut self.core);
+        self.stage_ns[stage] += cpu_nanos() - started_at;
+        result
     }
 }
 
-fn scope(number: u64) -> Scope {
-    Scope {
+fn scope(number: u64) -> IdempotencyScope {
+    IdempotencyScope {
         principal: format!("buyer-{number:08}"),
         route: "POST /v1/products/sneaker.42/reservations".to_owned(),
         key: format!("{number:08}"),
@@ -173,7 +175,7 @@ fn put() -> Command {
         stock: 100_000_000,
         max_per_buyer: 2,
         max_per_buyer_in_group: None,
-        hold: Span::from_secs(600),
+        hold: LogDuration::from_secs(600),
         opens_at: LogTime(0),
         closes_at: None,
         payment: PaymentMode::External,
@@ -198,7 +200,7 @@ fn reserve(number: u64) -> Command {
 }
 
 /// Returns this thread's CPU time in nanoseconds.
-fn cpu() -> u64 {
+fn cpu_nanos() -> u64 {
     let now = clock_gettime(ClockId::ThreadCPUTime);
     u64::try_from(now.tv_sec * 1_000_000_000 + now.tv_nsec).expect("CPU time is not negative")
 }

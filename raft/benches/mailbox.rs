@@ -12,11 +12,11 @@ use actix::{Actor, Arbiter, Context, Handler, System};
 const REQUESTS: u64 = 2_000_000;
 
 /// A placeholder of about the size of a request.
-struct Told(#[expect(dead_code, reason = "only its size matters")] [u64; 16]);
+struct DummyRequest(#[expect(dead_code, reason = "only its size matters")] [u64; 16]);
 /// Signals that the inbox is not empty.
 struct Wake;
 
-impl actix::Message for Told {
+impl actix::Message for DummyRequest {
     type Result = ();
 }
 impl actix::Message for Wake {
@@ -25,37 +25,37 @@ impl actix::Message for Wake {
 
 #[derive(Clone, Default)]
 struct Inbox {
-    requests: Arc<Mutex<Vec<Told>>>,
+    requests: Arc<Mutex<Vec<DummyRequest>>>,
     woken: Arc<AtomicBool>,
-    seen: Arc<AtomicU64>,
+    handled: Arc<AtomicU64>,
 }
 
-struct Counting(Inbox);
+struct CountingActor(Inbox);
 
-impl Actor for Counting {
-    type Context = Context<Counting>;
+impl Actor for CountingActor {
+    type Context = Context<CountingActor>;
 
-    fn started(&mut self, ctx: &mut Context<Counting>) {
+    fn started(&mut self, ctx: &mut Context<CountingActor>) {
         ctx.set_mailbox_capacity(1 << 16);
     }
 }
 
-impl Handler<Told> for Counting {
+impl Handler<DummyRequest> for CountingActor {
     type Result = ();
 
-    fn handle(&mut self, told: Told, _: &mut Context<Counting>) {
-        std::hint::black_box(told);
-        self.0.seen.fetch_add(1, Ordering::Relaxed);
+    fn handle(&mut self, request: DummyRequest, _: &mut Context<CountingActor>) {
+        std::hint::black_box(request);
+        self.0.handled.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-impl Handler<Wake> for Counting {
+impl Handler<Wake> for CountingActor {
     type Result = ();
 
-    fn handle(&mut self, _: Wake, _: &mut Context<Counting>) {
+    fn handle(&mut self, _: Wake, _: &mut Context<CountingActor>) {
         self.0.woken.store(false, Ordering::Release);
-        let taken = std::mem::take(&mut *self.0.requests.lock().expect("lock is not poisoned"));
-        self.0.seen.fetch_add(taken.len() as u64, Ordering::Relaxed);
+        let requests = std::mem::take(&mut *self.0.requests.lock().expect("lock is not poisoned"));
+        self.0.handled.fetch_add(requests.len() as u64, Ordering::Relaxed);
     }
 }
 
@@ -67,18 +67,18 @@ fn cpu_nanos() -> u128 {
 
 #[expect(clippy::print_stdout, reason = "a benchmark prints its results")]
 fn measure(name: &str, inbox: &Inbox, send: impl Fn() -> bool) {
-    inbox.seen.store(0, Ordering::Relaxed);
-    let (began, cpu) = (Instant::now(), cpu_nanos());
+    inbox.handled.store(0, Ordering::Relaxed);
+    let (started_at, cpu) = (Instant::now(), cpu_nanos());
     for _ in 0..REQUESTS {
         while !send() {
             std::thread::yield_now();
         }
     }
-    while inbox.seen.load(Ordering::Relaxed) < REQUESTS {
+    while inbox.handled.load(Ordering::Relaxed) < REQUESTS {
         std::thread::yield_now();
     }
     let cpu = (cpu_nanos() - cpu) / u128::from(REQUESTS);
-    let wall = began.elapsed().as_nanos() / u128::from(REQUESTS);
+    let wall = started_at.elapsed().as_nanos() / u128::from(REQUESTS);
     println!("{name:<40} {cpu:>6} ns CPU {wall:>6} ns wall per request");
 }
 
@@ -86,11 +86,11 @@ fn main() {
     let system = System::new();
     let arbiter = Arbiter::new();
     let inbox = Inbox::default();
-    let counting = Counting(inbox.clone());
-    let address = Counting::start_in_arbiter(&arbiter.handle(), |_| counting);
-    measure("one message per request", &inbox, || address.try_send(Told([0; 16])).is_ok());
+    let actor = CountingActor(inbox.clone());
+    let address = CountingActor::start_in_arbiter(&arbiter.handle(), |_| actor);
+    measure("one message per request", &inbox, || address.try_send(DummyRequest([0; 16])).is_ok());
     measure("inbox with coalesced wakeups", &inbox, || {
-        inbox.requests.lock().expect("lock is not poisoned").push(Told([0; 16]));
+        inbox.requests.lock().expect("lock is not poisoned").push(DummyRequest([0; 16]));
         inbox.woken.swap(true, Ordering::AcqRel) || address.try_send(Wake).is_ok()
     });
     arbiter.stop();

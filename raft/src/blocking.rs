@@ -3,11 +3,11 @@
 /// Error returned when a blocking task panics or the runtime is shutting down.
 #[derive(Debug, thiserror::Error)]
 #[error("blocking task did not complete: {0}")]
-pub struct NotDone(#[from] tokio::task::JoinError);
+pub struct BlockingError(#[from] tokio::task::JoinError);
 
-impl From<NotDone> for std::io::Error {
-    fn from(not_done: NotDone) -> std::io::Error {
-        std::io::Error::other(not_done)
+impl From<BlockingError> for std::io::Error {
+    fn from(error: BlockingError) -> std::io::Error {
+        std::io::Error::other(error)
     }
 }
 
@@ -15,10 +15,12 @@ impl From<NotDone> for std::io::Error {
 ///
 /// # Errors
 /// Fails if `work` panics or the runtime is shutting down.
-pub(crate) async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, NotDone> {
+pub(crate) async fn run<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, BlockingError> {
     #[cfg(feature = "simulation")]
-    if let Some(labour) = crate::simulation::labour() {
-        tokio::time::sleep(labour).await;
+    if let Some(delay) = crate::simulation::blocking_delay() {
+        tokio::time::sleep(delay).await;
         return Ok(work());
     }
     Ok(tokio::task::spawn_blocking(work).await?)

@@ -2,64 +2,64 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use engine::{Event, Fact, ReservationId};
+use engine::{Event, EventPayload, ReservationId};
 use tokio::sync::Notify;
 
 /// Maximum number of reservation ids to buffer (1 MB). On overflow, the consumer learns only that anything
 /// may have changed.
-const NAMED_MAX: usize = 65_536;
+const RESERVATIONS_MAX: usize = 65_536;
 /// Number of changes in the `Invalidated` state after which the consumer is assumed to be gone. An active
 /// consumer polls ten times a second.
-const UNASKED_MAX: usize = 10_000;
+const UNPOLLED_CHANGES_MAX: usize = 10_000;
 
 /// Accumulator of changes, active from the first call to [`ChangeTracker::next`].
 ///
 /// Supports a single consumer, because each call removes the changes that it returns.
 #[derive(Debug, Default)]
-pub struct Changes {
-    noted: Mutex<Noted>,
-    news: Notify,
+pub struct ChangeTracker {
+    state: Mutex<TrackerState>,
+    notify: Notify,
 }
 
 #[derive(Debug, Default)]
-enum Noted {
+enum TrackerState {
     /// No active consumer, so changes are not recorded.
     #[default]
-    Nothing,
+    Inactive,
     /// Anything may have changed. Holds the number of changes since entering this state.
-    Anything(usize),
-    These(Changed),
+    Invalidated(usize),
+    Recording(LocalChanges),
 }
 
 /// Changes since the previous call to [`ChangeTracker::next`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Changed {
+pub struct LocalChanges {
     /// Whether any cached product changed.
     pub products: bool,
     /// Reservations that changed. May contain duplicates.
     pub reservations: Vec<ReservationId>,
 }
 
-impl Changes {
+impl ChangeTracker {
     /// Waits for changes since the previous call. Returns `None` if they were not recorded, in which case
     /// anything may have changed.
-    pub async fn next(&self) -> Option<Changed> {
+    pub async fn next(&self) -> Option<LocalChanges> {
         loop {
             if let Some(changed) = self.take() {
                 return changed;
             }
-            self.news.notified().await;
+            self.notify.notified().await;
         }
     }
 
     /// Takes the next result of [`ChangeTracker::next`], if one is ready.
-    fn take(&self) -> Option<Option<Changed>> {
-        let mut noted = self.noted();
-        match &mut *noted {
-            Noted::These(changed) if *changed == Changed::default() => None,
-            Noted::These(changed) => Some(Some(std::mem::take(changed))),
-            Noted::Nothing | Noted::Anything(_) => {
-                *noted = Noted::These(Changed::default());
+    fn take(&self) -> Option<Option<LocalChanges>> {
+        let mut state = self.state();
+        match &mut *state {
+            TrackerState::Recording(changed) if *changed == LocalChanges::default() => None,
+            TrackerState::Recording(changed) => Some(Some(std::mem::take(changed))),
+            TrackerState::Inactive | TrackerState::Invalidated(_) => {
+                *state = TrackerState::Recording(LocalChanges::default());
                 Some(None)
             }
         }
@@ -68,52 +68,54 @@ impl Changes {
     /// Returns whether changes are being recorded. A caller that skips collecting events because this is
     /// false must call [`ChangeTracker::invalidate`] afterwards, since a consumer may have started in
     /// between.
-    pub(crate) fn is_asked(&self) -> bool {
-        !matches!(*self.noted(), Noted::Nothing)
+    pub(crate) fn has_consumer(&self) -> bool {
+        !matches!(*self.state(), TrackerState::Inactive)
     }
 
-    pub(crate) fn product(&self) {
-        self.note(|changed| changed.products = true);
+    pub(crate) fn record_product_change(&self) {
+        self.update(|changed| changed.products = true);
     }
 
     /// Records the reservations that `events` refer to.
-    pub(crate) fn facts(&self, events: &[Event]) {
-        let reservations = events.iter().filter_map(|event| match &event.fact {
-            Fact::Reservation(view) => Some(view.id),
+    pub(crate) fn record_events(&self, events: &[Event]) {
+        let reservations = events.iter().filter_map(|event| match &event.payload {
+            EventPayload::Reservation(view) => Some(view.id),
             _ => None,
         });
-        self.note(|changed| changed.reservations.extend(reservations));
+        self.update(|changed| changed.reservations.extend(reservations));
     }
 
     /// Notifies the consumer that anything may have changed.
-    pub(crate) fn anything(&self) {
-        let mut noted = self.noted();
-        if let Noted::These(_) = *noted {
-            *noted = Noted::Anything(0);
-            drop(noted);
-            self.news.notify_one();
+    pub(crate) fn invalidate(&self) {
+        let mut state = self.state();
+        if let TrackerState::Recording(_) = *state {
+            *state = TrackerState::Invalidated(0);
+            drop(state);
+            self.notify.notify_one();
         }
     }
 
-    fn note(&self, note: impl FnOnce(&mut Changed)) {
-        let mut noted = self.noted();
-        match &mut *noted {
-            Noted::Nothing => return,
-            Noted::Anything(since) if *since >= UNASKED_MAX => *noted = Noted::Nothing,
-            Noted::Anything(since) => *since += 1,
-            Noted::These(changed) => {
-                note(changed);
-                if changed.reservations.len() > NAMED_MAX {
-                    *noted = Noted::Anything(0);
+    fn update(&self, update: impl FnOnce(&mut LocalChanges)) {
+        let mut state = self.state();
+        match &mut *state {
+            TrackerState::Inactive => return,
+            TrackerState::Invalidated(count) if *count >= UNPOLLED_CHANGES_MAX => {
+                *state = TrackerState::Inactive
+            }
+            TrackerState::Invalidated(count) => *count += 1,
+            TrackerState::Recording(changed) => {
+                update(changed);
+                if changed.reservations.len() > RESERVATIONS_MAX {
+                    *state = TrackerState::Invalidated(0);
                 }
             }
         }
-        drop(noted);
-        self.news.notify_one();
+        drop(state);
+        self.notify.notify_one();
     }
 
-    fn noted(&self) -> MutexGuard<'_, Noted> {
-        self.noted.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, TrackerState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -146,53 +148,53 @@ mod tests {
                 pay_by: None,
                 payment: None,
             };
-            Event { sequence: number, at: LogTime(1), fact: Fact::Reservation(Box::new(view)) }
+            Event { sequence: number, at: LogTime(1), payload: EventPayload::Reservation(Box::new(view)) }
         };
         numbers.map(event).collect()
     }
 
     #[test]
-    fn what_changes_is_told_once_to_whoever_has_asked_before() {
-        let changes = Changes::default();
-        changes.product();
+    fn changes_are_delivered_once_after_first_poll() {
+        let changes = ChangeTracker::default();
+        changes.record_product_change();
         assert_eq!(changes.next().now_or_never(), Some(None), "nothing is recorded before the first poll");
         assert_eq!(changes.next().now_or_never(), None);
-        changes.facts(&events(1..3));
-        changes.product();
-        let both = Changed { products: true, reservations: vec![reservation(1), reservation(2)] };
+        changes.record_events(&events(1..3));
+        changes.record_product_change();
+        let both = LocalChanges { products: true, reservations: vec![reservation(1), reservation(2)] };
         assert_eq!(changes.next().now_or_never(), Some(Some(both)));
         assert_eq!(changes.next().now_or_never(), None);
-        changes.anything();
+        changes.invalidate();
         assert_eq!(changes.next().now_or_never(), Some(None));
     }
 
     #[tokio::test]
-    async fn whoever_waits_is_woken() {
-        let changes = Changes::default();
+    async fn change_wakes_consumer() {
+        let changes = ChangeTracker::default();
         assert_eq!(changes.next().await, None);
-        let told = tokio::join!(changes.next(), async { changes.product() }).0;
-        assert_eq!(told, Some(Changed { products: true, reservations: Vec::new() }));
+        let received = tokio::join!(changes.next(), async { changes.record_product_change() }).0;
+        assert_eq!(received, Some(LocalChanges { products: true, reservations: Vec::new() }));
     }
 
     #[test]
-    fn more_than_can_be_named_is_anything() {
-        let changes = Changes::default();
+    fn overflow_invalidates() {
+        let changes = ChangeTracker::default();
         assert_eq!(changes.next().now_or_never(), Some(None));
-        changes.facts(&events(0..NAMED_MAX as u64 + 1));
+        changes.record_events(&events(0..RESERVATIONS_MAX as u64 + 1));
         assert_eq!(changes.next().now_or_never(), Some(None));
-        changes.facts(&events(0..1));
+        changes.record_events(&events(0..1));
         assert!(matches!(changes.next().now_or_never(), Some(Some(_))), "recording resumes");
     }
 
     #[test]
-    fn whoever_does_not_ask_any_more_is_forgotten_in_time() {
-        let changes = Changes::default();
-        assert!(!changes.is_asked());
+    fn idle_consumer_is_dropped() {
+        let changes = ChangeTracker::default();
+        assert!(!changes.has_consumer());
         assert_eq!(changes.next().now_or_never(), Some(None));
-        changes.anything();
-        assert!(changes.is_asked(), "the consumer may still poll");
-        (0..=UNASKED_MAX).for_each(|_| changes.product());
-        assert!(!changes.is_asked());
+        changes.invalidate();
+        assert!(changes.has_consumer(), "the consumer may still poll");
+        (0..=UNPOLLED_CHANGES_MAX).for_each(|_| changes.record_product_change());
+        assert!(!changes.has_consumer());
         assert_eq!(changes.next().now_or_never(), Some(None));
     }
 }

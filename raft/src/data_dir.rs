@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bincode::{Decode, Encode};
 use uuid::Uuid;
 
-use crate::disk::sealed::{self, Sealed};
+use crate::disk::atomic_file::{self, AtomicFile};
 use crate::disk::{Disk, Lock};
 use crate::remedy;
 use crate::types::NodeId;
@@ -17,11 +17,11 @@ const IDENTITY: &str = "identity";
 const LOCK: &str = "lock";
 /// Marks that the log was created. A node that has lost its log must not start a new one, because it may have
 /// acknowledged entries.
-const BEGUN: &str = "log-begun";
+const LOG_CREATED: &str = "log-begun";
 /// Marks that this node's state diverged, and holds the reason.
 const DIVERGED: &str = "diverged";
 /// Maximum number of bytes read from the divergence marker.
-const SAID_BYTES_MAX: u64 = 4 << 10;
+const REASON_BYTES_MAX: u64 = 4 << 10;
 const MAGIC: [u8; 8] = *b"FLASHDIR";
 
 /// A node's data directory, locked by this process until dropped.
@@ -69,15 +69,15 @@ pub enum Error {
         path: PathBuf,
     },
     /// The directory belongs to another cluster or node.
-    #[error("{path} belongs to {found}, not {wanted}: give each node its own directory, and never change the \
+    #[error("{path} belongs to {found}, not {expected}: give each node its own directory, and never change the \
          number of shards", path = .path.display())]
-    Foreign {
+    WrongOwner {
         /// The directory.
         path: PathBuf,
         /// The owner recorded in the directory.
         found: Owner,
         /// The owner that tried to open it.
-        wanted: Owner,
+        expected: Owner,
     },
     /// The directory has data but no identity file.
     #[error(
@@ -85,7 +85,7 @@ pub enum Error {
         path = .path.display(),
         remedy = remedy::MISSING
     )]
-    Unidentified {
+    MissingIdentity {
         /// The directory.
         path: PathBuf,
         /// The kind of data found.
@@ -93,7 +93,7 @@ pub enum Error {
     },
     /// An earlier run exited because its state diverged from the other replicas.
     #[error(
-        "{said}; refusing to start: keep {dir} for investigation and replace this node with a new one; if \
+        "{reason}; refusing to start: keep {dir} for investigation and replace this node with a new one; if \
          you are sure that its data is correct, remove {path}",
         dir = .path.parent().unwrap_or(Path::new("")).display(),
         path = .path.display()
@@ -102,7 +102,7 @@ pub enum Error {
         /// The marker file.
         path: PathBuf,
         /// The reason recorded in the marker.
-        said: String,
+        reason: String,
     },
     /// The log was created earlier but its segments are missing.
     #[error(
@@ -111,13 +111,13 @@ pub enum Error {
         path = .path.display(),
         remedy = remedy::MISSING
     )]
-    LogGone {
+    MissingLog {
         /// The log directory.
         path: PathBuf,
     },
     /// The identity file or log marker is corrupt.
     #[error("{path} is corrupt: {what}; {remedy}", path = .path.display(), remedy = remedy::DAMAGED)]
-    Damaged {
+    Corrupt {
         /// The corrupt file.
         path: PathBuf,
         /// Description of the corruption.
@@ -135,11 +135,11 @@ pub enum Error {
     },
 }
 
-impl From<sealed::Error> for Error {
-    fn from(error: sealed::Error) -> Error {
+impl From<atomic_file::Error> for Error {
+    fn from(error: atomic_file::Error) -> Error {
         match error {
-            sealed::Error::Damaged { path, what } => Error::Damaged { path, what },
-            sealed::Error::Io { what, path, source } => Error::Io { what, path, source },
+            atomic_file::Error::Corrupt { path, reason: what } => Error::Corrupt { path, what },
+            atomic_file::Error::Io { action: what, path, source } => Error::Io { what, path, source },
         }
     }
 }
@@ -166,19 +166,19 @@ impl DataDir {
             }
             other => other.map_err(Error::io("lock", &lock_file))?,
         };
-        let identity = match file(path).read::<Identity>(&**disk)? {
+        let identity = match identity_file(path).read::<Identity>(&**disk)? {
             Some(identity) => identity,
             None => create_identity(&**disk, path, owner)?,
         };
         if identity.owner != *owner {
-            let (found, wanted) = (identity.owner, owner.clone());
-            return Err(Error::Foreign { path: path.to_owned(), found, wanted });
+            let (found, expected) = (identity.owner, owner.clone());
+            return Err(Error::WrongOwner { path: path.to_owned(), found, expected });
         }
-        if let Some(said) = diverged(&**disk, path)? {
-            return Err(Error::Diverged { path: path.join(DIVERGED), said });
+        if let Some(reason) = read_divergence_reason(&**disk, path)? {
+            return Err(Error::Diverged { path: path.join(DIVERGED), reason });
         }
-        if begun(path).read::<u128>(&**disk)?.is_some() && !has_segments(&**disk, path)? {
-            return Err(Error::LogGone { path: log_in(path) });
+        if log_created_file(path).read::<u128>(&**disk)?.is_some() && !has_segments(&**disk, path)? {
+            return Err(Error::MissingLog { path: log_path(path) });
         }
         Ok(DataDir { path: path.to_owned(), identity, disk: Arc::clone(disk), _lock: lock })
     }
@@ -187,11 +187,11 @@ impl DataDir {
     ///
     /// # Errors
     /// Fails if the marker is corrupt or cannot be read or written.
-    pub fn log_begun(&self, disk: &dyn Disk) -> Result<(), Error> {
-        let mark = begun(&self.path);
-        match mark.read::<u128>(disk)? {
+    pub fn mark_log_created(&self, disk: &dyn Disk) -> Result<(), Error> {
+        let marker = log_created_file(&self.path);
+        match marker.read::<u128>(disk)? {
             Some(_) => Ok(()),
-            None => Ok(mark.write(disk, &self.identity.instance)?),
+            None => Ok(marker.write(disk, &self.identity.instance)?),
         }
     }
 
@@ -207,29 +207,29 @@ impl DataDir {
     }
 
     /// Returns the path of the write-ahead log directory.
-    pub fn log(&self) -> PathBuf {
-        log_in(&self.path)
+    pub fn log_dir(&self) -> PathBuf {
+        log_path(&self.path)
     }
 
     /// Returns the path of the snapshot directory.
-    pub fn snapshots(&self) -> PathBuf {
-        snapshots_in(&self.path)
+    pub fn snapshot_dir(&self) -> PathBuf {
+        snapshots_path(&self.path)
     }
 
     /// Returns a handle for marking this node's state as diverged.
-    pub fn conviction(&self) -> Conviction {
-        Conviction { disk: Arc::clone(&self.disk), dir: self.path.clone() }
+    pub fn divergence_marker(&self) -> DivergenceMarker {
+        DivergenceMarker { disk: Arc::clone(&self.disk), dir: self.path.clone() }
     }
 }
 
 /// Writer of the marker file that stops a diverged node from restarting.
 #[derive(Clone)]
-pub struct Conviction {
+pub struct DivergenceMarker {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
 }
 
-impl Conviction {
+impl DivergenceMarker {
     /// Returns the data directory's path.
     pub fn dir(&self) -> &Path {
         &self.dir
@@ -237,9 +237,9 @@ impl Conviction {
 
     /// Writes the marker without syncing, because the process must exit immediately. The write survives the
     /// exit, and after a power loss the divergence is detected again.
-    pub fn note(&self, said: &str) {
+    pub fn write(&self, reason: &str) {
         let path = self.dir.join(DIVERGED);
-        let written = self.disk.create(&path).and_then(|file| file.write_at(0, said.as_bytes()));
+        let written = self.disk.create(&path).and_then(|file| file.write_at(0, reason.as_bytes()));
         if let Err(error) = written {
             tracing::error!(
                 "cannot write {}: {error}; this node will not be prevented from restarting",
@@ -250,37 +250,37 @@ impl Conviction {
 }
 
 /// Returns the reason stored in the divergence marker, if there is one.
-fn diverged(disk: &dyn Disk, dir: &Path) -> Result<Option<String>, Error> {
+fn read_divergence_reason(disk: &dyn Disk, dir: &Path) -> Result<Option<String>, Error> {
     let path = dir.join(DIVERGED);
     let file = match disk.open(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.map_err(Error::io("open", &path))?,
     };
-    let bytes = file.len().map_err(Error::io("get the size of", &path))?.min(SAID_BYTES_MAX);
-    let mut said = vec![0; usize::try_from(bytes).expect("length is capped")];
-    file.read_at(0, &mut said).map_err(Error::io("read", &path))?;
-    let said = String::from_utf8_lossy(&said).into_owned();
-    Ok(Some(if said.is_empty() { "this node's state was marked as diverged".to_owned() } else { said }))
+    let bytes = file.len().map_err(Error::io("get the size of", &path))?.min(REASON_BYTES_MAX);
+    let mut reason = vec![0; usize::try_from(bytes).expect("length is capped")];
+    file.read_at(0, &mut reason).map_err(Error::io("read", &path))?;
+    let reason = String::from_utf8_lossy(&reason).into_owned();
+    Ok(Some(if reason.is_empty() { "this node's state was marked as diverged".to_owned() } else { reason }))
 }
 
-fn log_in(path: &Path) -> PathBuf {
+fn log_path(path: &Path) -> PathBuf {
     path.join("log")
 }
 
-fn snapshots_in(path: &Path) -> PathBuf {
+fn snapshots_path(path: &Path) -> PathBuf {
     path.join("snapshots")
 }
 
-fn file(dir: &Path) -> Sealed {
-    Sealed { magic: MAGIC, path: dir.join(IDENTITY) }
+fn identity_file(dir: &Path) -> AtomicFile {
+    AtomicFile { magic: MAGIC, path: dir.join(IDENTITY) }
 }
 
-fn begun(dir: &Path) -> Sealed {
-    Sealed { magic: MAGIC, path: dir.join(BEGUN) }
+fn log_created_file(dir: &Path) -> AtomicFile {
+    AtomicFile { magic: MAGIC, path: dir.join(LOG_CREATED) }
 }
 
 fn has_segments(disk: &dyn Disk, dir: &Path) -> Result<bool, Error> {
-    let log = log_in(dir);
+    let log = log_path(dir);
     match disk.list(&log) {
         Ok(names) => Ok(names.iter().any(|name| name.ends_with(".log"))),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
@@ -291,18 +291,18 @@ fn has_segments(disk: &dyn Disk, dir: &Path) -> Result<bool, Error> {
 fn create_identity(disk: &dyn Disk, dir: &Path, owner: &Owner) -> Result<Identity, Error> {
     check_empty(disk, dir)?;
     let identity = Identity { owner: owner.clone(), instance: Uuid::new_v4().as_u128() };
-    file(dir).write(disk, &identity)?;
+    identity_file(dir).write(disk, &identity)?;
     Ok(identity)
 }
 
 /// Fails if `dir` contains a log or snapshots, which a new node's directory cannot have.
 fn check_empty(disk: &dyn Disk, dir: &Path) -> Result<(), Error> {
-    for (what, inside) in [("a log", log_in(dir)), ("snapshots", snapshots_in(dir))] {
-        match disk.list(&inside) {
+    for (what, subdir) in [("a log", log_path(dir)), ("snapshots", snapshots_path(dir))] {
+        match disk.list(&subdir) {
             Ok(names) if names.is_empty() => {}
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Ok(_) => return Err(Error::Unidentified { path: dir.to_owned(), what }),
-            Err(error) => return Err(Error::io("list", inside)(error)),
+            Ok(_) => return Err(Error::MissingIdentity { path: dir.to_owned(), what }),
+            Err(error) => return Err(Error::io("list", subdir)(error)),
         }
     }
     Ok(())

@@ -22,7 +22,7 @@ pub(crate) fn weight(command: &Command) -> usize {
 
 /// A batch with the nonce that lets its proposer recognize it once committed.
 #[derive(Clone, Debug)]
-pub struct Numbered {
+pub struct NumberedBatch {
     /// Identifier chosen by the proposer, unique across nodes and restarts.
     pub nonce: u64,
     /// The batch.
@@ -35,7 +35,7 @@ pub struct Numbered {
 pub enum Error {
     /// The entry is shorter than the nonce.
     #[error("log entry is too short ({0} bytes)")]
-    Short(usize),
+    TooShort(usize),
     /// The batch cannot be decoded.
     #[error("cannot decode the batch in a log entry: {0}")]
     Batch(#[from] codec::Error),
@@ -54,19 +54,19 @@ pub fn encode(nonce: u64, batch: &Batch) -> Bytes {
 ///
 /// # Errors
 /// Returns an [`Error`] for malformed input. Never panics.
-pub fn decode(bytes: &[u8]) -> Result<Numbered, Error> {
-    let (nonce, batch) = bytes.split_first_chunk::<NONCE_BYTES>().ok_or(Error::Short(bytes.len()))?;
-    Ok(Numbered { nonce: u64::from_le_bytes(*nonce), batch: codec::decode(batch)? })
+pub fn decode(bytes: &[u8]) -> Result<NumberedBatch, Error> {
+    let (nonce, batch) = bytes.split_first_chunk::<NONCE_BYTES>().ok_or(Error::TooShort(bytes.len()))?;
+    Ok(NumberedBatch { nonce: u64::from_le_bytes(*nonce), batch: codec::decode(batch)? })
 }
 
 #[cfg(test)]
 mod tests {
-    use engine::command::{AdjustStock, Confirm, Notice, Pay, Purchase, PutLane, PutProduct, Reserve};
+    use engine::command::{AdjustStock, Confirm, Pay, ProviderEvent, Purchase, PutLane, PutProduct, Reserve};
     use engine::lane::Transfer;
-    use engine::saga::{Finding, Means, Report};
+    use engine::saga::{PaymentParams, ProviderResult, TaskReport};
     use engine::{
-        AdjustmentId, Description, Fingerprint, LogTime, Money, OrderId, PaymentMode, Proposal, RefundId,
-        ReservationId, Span,
+        AdjustmentId, Description, Fingerprint, LogDuration, LogTime, Money, OrderId, PaymentMode, Proposal,
+        RefundId, ReservationId,
     };
 
     use super::*;
@@ -76,13 +76,13 @@ mod tests {
         let text = |length| "x".repeat(length);
         let id = RefundId([255; 16]);
         let [_, Command::Reserve(reserve), ..] = longest() else { panic!("the second command is a reserve") };
-        let means = Means {
+        let means = PaymentParams {
             account: text(64).parse().expect("the longest account"),
             method: text(255).parse().expect("the longest card"),
             return_url: Some(text(2_048).parse().expect("the longest URL")),
         };
         let (reservation, order, buyer) = (reserve.reservation, reserve.order, Some(reserve.buyer.clone()));
-        let notice = Notice {
+        let notice = ProviderEvent {
             event: text(255).parse().expect("the longest event"),
             reservation,
             intent: Some(text(255).parse().expect("the longest intent")),
@@ -91,17 +91,23 @@ mod tests {
         let plain = Reserve { reference: None, ..reserve.clone() };
         let metadata = (0..50).map(|key| (format!("{key:040}"), text(500))).collect();
         let metadata = engine::Metadata::new(metadata).expect("the largest metadata");
-        let report =
-            |finding| Command::Report(Report { reservation, attempt: u8::MAX, noticed: u64::MAX, finding });
+        let report = |finding| {
+            Command::Report(TaskReport {
+                reservation,
+                attempt: u8::MAX,
+                last_seen_event: u64::MAX,
+                result: finding,
+            })
+        };
         [
             Command::Reserve(Reserve { metadata: engine::Extension(metadata), ..plain.clone() }),
             Command::Reserve(plain),
-            Command::Pay(Box::new(Pay { reservation, buyer, order, means: means.clone() })),
-            Command::Purchase(Box::new(Purchase { reserve, means })),
-            Command::Notice(notice),
-            report(Finding::ActionRequired(text(8_192).parse().expect("the longest action"))),
-            report(Finding::Created(text(255).parse().expect("the longest intent"))),
-            report(Finding::RefundMade(id, text(255).parse().expect("the longest refund"))),
+            Command::Pay(Box::new(Pay { reservation, buyer, order, params: means.clone() })),
+            Command::Purchase(Box::new(Purchase { reserve, params: means })),
+            Command::ProviderEvent(notice),
+            report(ProviderResult::ActionRequired(text(8_192).parse().expect("the longest action"))),
+            report(ProviderResult::Created(text(255).parse().expect("the longest intent"))),
+            report(ProviderResult::RefundMade(id, text(255).parse().expect("the longest refund"))),
         ]
     }
 
@@ -116,7 +122,7 @@ mod tests {
             stock: u64::MAX,
             max_per_buyer: u32::MAX,
             max_per_buyer_in_group: Some(u32::MAX),
-            hold: Span(u64::MAX),
+            hold: LogDuration(u64::MAX),
             opens_at: LogTime(u64::MAX),
             closes_at: Some(LogTime(u64::MAX)),
             payment: PaymentMode::External,
@@ -159,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_commands_fit_into_what_is_counted_for_them() {
+    fn weight_bounds_encoded_size() {
         for command in longest().into_iter().chain(longest_with_texts()) {
             let key = Some(Fingerprint { scope: [255; 16], request: [255; 16] });
             let proposal = Proposal { command, key, not_after: LogTime(u64::MAX) };
@@ -171,8 +177,8 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_decodes_and_a_cut_one_does_not() {
-        let batch = Batch { now: LogTime(7), rules: 1, proposals: longest().map(Proposal::of).to_vec() };
+    fn round_trips_and_rejects_truncation() {
+        let batch = Batch { now: LogTime(7), rules: 1, proposals: longest().map(Proposal::new).to_vec() };
         let bytes = encode(42, &batch);
         let numbered = decode(&bytes).expect("valid entry");
         assert_eq!((numbered.nonce, numbered.batch), (42, batch));

@@ -8,11 +8,14 @@ use bytes::Bytes;
 use engine::codec;
 use futures_util::FutureExt;
 
-use crate::node::{About, AboutRequest, PageRequest, ReportRequest, Reported, Stage, SwapRequest};
-use crate::peer::stream::{Dismissal, FrameReader, Hello};
+use crate::node::{
+    MembershipChangeRequest, PageRequest, PeerStatus, ReplaceStage, ReportRequest, ReportResponse,
+    StatusRequest,
+};
+use crate::peer::stream::{FrameReader, Hello, HelloRejection};
 use crate::peer::{Counters, Options, Refusal, wire};
-use crate::route::{Forward, ForwardReply};
-use crate::turnover::Notice;
+use crate::replacement_history::ReplacementUpdate;
+use crate::route::{ForwardRequest, ForwardResponse};
 use crate::{entry, log};
 
 /// Splits `bytes` into peer frames and tries every decoder on each. Returns the number of successful decodes.
@@ -22,40 +25,40 @@ pub fn stream(bytes: &[u8]) -> usize {
     let mut messages = 0;
     // Reading from a slice is always ready.
     while let Some(Ok(Some(frame))) = reader.next().now_or_never() {
-        messages += message(&frame.body);
+        messages += count_decodings(&frame.body);
     }
     messages
 }
 
 /// Returns the number of message types that `body` decodes as.
-fn message(body: &Bytes) -> usize {
-    let called = body.get(1..).unwrap_or_default();
-    let read = [
+fn count_decodings(body: &Bytes) -> usize {
+    let call_body = body.get(1..).unwrap_or_default();
+    let results = [
         wire::decode_append(body.clone(), 1).is_ok(),
         wire::decode_chunk(body.clone()).is_ok(),
-        wire::decode::<wire::AppendAnswer>(body).is_ok(),
+        wire::decode::<wire::AppendResponse>(body).is_ok(),
         wire::decode::<wire::VoteRequest>(body).is_ok(),
-        wire::decode::<wire::VoteAnswer>(body).is_ok(),
+        wire::decode::<wire::VoteResponse>(body).is_ok(),
         wire::decode::<wire::TransferLeader>(body).is_ok(),
-        wire::decode::<wire::TransferAnswer>(body).is_ok(),
-        wire::decode::<wire::SnapshotBegin>(body).is_ok_and(|begin| begin.check(1).is_ok()),
+        wire::decode::<wire::TransferResponse>(body).is_ok(),
+        wire::decode::<wire::SnapshotBegin>(body).is_ok_and(|begin| begin.validate(1).is_ok()),
         wire::decode::<wire::SnapshotInstalled>(body).is_ok(),
         codec::decode::<Refusal>(body).is_ok(),
         codec::decode::<Hello>(body).is_ok(),
-        codec::decode::<Dismissal>(body).is_ok(),
-        codec::decode::<Forward>(called).is_ok(),
-        codec::decode::<ForwardReply>(called).is_ok(),
-        codec::decode::<ReportRequest>(called).is_ok(),
-        codec::decode::<Reported>(called).is_ok(),
-        codec::decode::<PageRequest>(called).is_ok(),
-        codec::decode::<AboutRequest>(called).is_ok(),
-        codec::decode::<About>(body).is_ok(),
-        codec::decode::<SwapRequest>(called).is_ok(),
-        codec::decode::<Stage>(body).is_ok(),
-        codec::decode::<Notice>(called).is_ok(),
+        codec::decode::<HelloRejection>(body).is_ok(),
+        codec::decode::<ForwardRequest>(call_body).is_ok(),
+        codec::decode::<ForwardResponse>(call_body).is_ok(),
+        codec::decode::<ReportRequest>(call_body).is_ok(),
+        codec::decode::<ReportResponse>(call_body).is_ok(),
+        codec::decode::<PageRequest>(call_body).is_ok(),
+        codec::decode::<StatusRequest>(call_body).is_ok(),
+        codec::decode::<PeerStatus>(body).is_ok(),
+        codec::decode::<MembershipChangeRequest>(call_body).is_ok(),
+        codec::decode::<ReplaceStage>(body).is_ok(),
+        codec::decode::<ReplacementUpdate>(call_body).is_ok(),
         codec::decode::<Option<String>>(body).is_ok(),
     ];
-    read.into_iter().filter(|read| *read).count()
+    results.into_iter().filter(|is_ok| *is_ok).count()
 }
 
 /// Returns whether `bytes` decode as a log entry or as the body of a log record.
@@ -72,21 +75,21 @@ mod random;
 #[cfg(test)]
 mod tests {
     use allocation_counter::measure;
-    use engine::command::Found;
+    use engine::command::InitShard;
     use engine::{Batch, Command, LogTime, Proposal, RULES};
 
-    use super::random::Random;
+    use super::random::SeededRng;
     use super::*;
     use crate::samples;
 
     /// Peak memory allowed per input byte; see `codec::decode`.
-    const BYTES_FOR_EACH: usize = 128;
+    const MEMORY_PER_INPUT_BYTE: usize = 128;
     /// Peak memory allowed regardless of input size, mostly for a connection's read buffer.
-    const BYTES_FOR_NONE: usize = 256 << 10;
+    const MEMORY_BASE: usize = 256 << 10;
     const CASES: u64 = 30_000;
 
     /// Returns a random sample with zero to three random mutations.
-    fn damaged(random: &mut Random, samples: &[Vec<u8>]) -> Vec<u8> {
+    fn mutate(random: &mut SeededRng, samples: &[Vec<u8>]) -> Vec<u8> {
         let mut bytes = samples[random.below(samples.len())].clone();
         for _ in 0..random.below(4) {
             let at = random.below(bytes.len());
@@ -104,36 +107,36 @@ mod tests {
     }
 
     /// Decodes mutated samples, checking the memory bound and that some but not all of them are rejected.
-    fn run(samples: &[Vec<u8>], is_something: impl Fn(&[u8]) -> bool) {
-        samples.iter().for_each(|sample| assert!(is_something(sample), "unmodified sample must decode"));
-        let mut nothing = 0;
+    fn run(samples: &[Vec<u8>], decodes: impl Fn(&[u8]) -> bool) {
+        samples.iter().for_each(|sample| assert!(decodes(sample), "unmodified sample must decode"));
+        let mut rejected = 0;
         for seed in 0..CASES {
-            let bytes = damaged(&mut Random(seed), samples);
-            let mut is = false;
-            let used = measure(|| is = is_something(&bytes)).bytes_max;
-            let most = (BYTES_FOR_NONE + BYTES_FOR_EACH * bytes.len()) as u64;
+            let bytes = mutate(&mut SeededRng(seed), samples);
+            let mut is_valid = false;
+            let used = measure(|| is_valid = decodes(&bytes)).bytes_max;
+            let limit = (MEMORY_BASE + MEMORY_PER_INPUT_BYTE * bytes.len()) as u64;
             assert!(
-                used <= most,
+                used <= limit,
                 "seed {seed}: decoding {} bytes allocated {used}: {bytes:02x?}",
                 bytes.len()
             );
-            nothing += u64::from(!is);
+            rejected += u64::from(!is_valid);
         }
-        assert!((CASES / 100..CASES).contains(&nothing), "{nothing} of {CASES} inputs were rejected");
+        assert!((CASES / 100..CASES).contains(&rejected), "{rejected} of {CASES} inputs were rejected");
     }
 
     #[test]
-    fn any_bytes_of_a_peer_are_an_error_or_messages() {
+    fn mutated_frames_decode_safely() {
         let samples: Vec<Vec<u8>> = samples::frames().into_iter().filter(|frame| stream(frame) > 0).collect();
         assert!(samples.len() > 20, "{} samples", samples.len());
         run(&samples, |bytes| stream(bytes) > 0);
     }
 
     #[test]
-    fn any_bytes_of_a_log_are_an_error_or_an_entry() {
+    fn mutated_entries_decode_safely() {
         let batch = |proposals| Batch { now: LogTime(1_795_737_600_000), rules: RULES, proposals };
-        let found = Proposal::of(Command::Found(Found { secret: [5; 16] }));
-        let entries = [batch(Vec::new()), batch(vec![found.clone()]), batch(vec![found; 20])];
+        let init = Proposal::new(Command::InitShard(InitShard { secret: [5; 16] }));
+        let entries = [batch(Vec::new()), batch(vec![init.clone()]), batch(vec![init; 20])];
         let entries: Vec<Vec<u8>> = entries.iter().map(|batch| entry::encode(7, batch).to_vec()).collect();
         run(&entries, logged);
     }

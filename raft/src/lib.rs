@@ -11,26 +11,25 @@
 //! - `simulation`: hooks that replace the clock, threads and process exit (simulation only).
 
 mod blocking;
-pub mod board;
 pub mod call;
 pub mod changes;
 pub mod data_dir;
-pub mod desk;
 pub mod disk;
 pub mod entry;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
-mod lately;
-mod leisure;
+#[cfg(feature = "planted")]
+mod injected_bugs;
+mod io_throttle;
 pub mod log;
 pub mod members;
-mod mirror;
 pub mod node;
+pub mod payment_tasks;
 pub mod peer;
-#[cfg(feature = "planted")]
-mod planted;
 pub mod process;
+pub mod product_cache;
 mod remedy;
+mod replacement_history;
 pub mod restore;
 pub mod route;
 #[cfg(test)]
@@ -40,5 +39,6 @@ pub mod shard;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 pub mod snapshot;
-mod turnover;
 pub mod types;
+mod windowed_min;
+mod wire_types;

@@ -4,23 +4,23 @@ use std::panic::AssertUnwindSafe;
 
 use futures_util::FutureExt;
 
-const FAILED: i32 = 1;
+const EXIT_FAILURE: i32 = 1;
 
 /// Logs `reason` and exits immediately with code 1, without cleanup or further acknowledgements.
-pub fn fail(why: &str) -> ! {
-    tracing::error!("{why}");
+pub fn fail(reason: &str) -> ! {
+    tracing::error!("{reason}");
     #[cfg(feature = "simulation")]
     if crate::simulation::host().is_some() {
-        end();
+        abort();
     }
-    std::process::exit(FAILED)
+    std::process::exit(EXIT_FAILURE)
 }
 
 /// Aborts the process. The caller must already have logged the reason.
-pub(crate) fn end() -> ! {
+pub(crate) fn abort() -> ! {
     #[cfg(feature = "simulation")]
     if let Some(host) = crate::simulation::host() {
-        host.end();
+        host.terminate();
         std::panic::resume_unwind(Box::new("simulated process aborted"));
     }
     std::process::abort();
@@ -28,8 +28,8 @@ pub(crate) fn end() -> ! {
 
 /// Runs `task` and aborts the process if it panics, because peers would still count a partly running node as
 /// healthy. The panic hook has already reported the panic.
-pub(crate) async fn vital(task: impl Future<Output = ()>) {
+pub(crate) async fn abort_on_panic(task: impl Future<Output = ()>) {
     if AssertUnwindSafe(task).catch_unwind().await.is_err() {
-        end();
+        abort();
     }
 }

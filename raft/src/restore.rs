@@ -12,7 +12,7 @@ use openraft::BasicNode;
 
 use crate::data_dir::{DataDir, Owner};
 use crate::disk::{Disk, RealDisk};
-use crate::shard::machine;
+use crate::shard::state_machine;
 use crate::snapshot::{self, SnapshotFile, SnapshotStore};
 use crate::types::{LeaderId, LogId, NodeId, SnapshotMeta, StoredMembership};
 
@@ -56,7 +56,7 @@ pub enum Error {
 
 /// Summary of a snapshot file that passed verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Checked {
+pub struct VerifiedSnapshot {
     /// Last log index that the snapshot covers.
     pub log_index: u64,
     /// File size.
@@ -74,19 +74,24 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
 ///
 /// # Errors
 /// Fails if the file is corrupt or does not contain that shard's state.
-pub fn check(path: &Path, shard: ShardId) -> Result<Checked, Error> {
+pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, Error> {
     let file = SnapshotFile::open(&RealDisk, path, shard)?;
-    machine::load(shard, &file, RULES).map_err(|source| Error::State { path: path.to_owned(), source })?;
+    state_machine::load(shard, &file, RULES)
+        .map_err(|source| Error::State { path: path.to_owned(), source })?;
     let (mut crc32c, mut offset) = (0, 0);
     loop {
-        let piece = file.file_at(offset, COPY_BYTES)?;
-        if piece.is_empty() {
+        let chunk = file.read_raw_at(offset, COPY_BYTES)?;
+        if chunk.is_empty() {
             break;
         }
-        crc32c = crc32c::crc32c_append(crc32c, &piece);
-        offset += piece.len() as u64;
+        crc32c = crc32c::crc32c_append(crc32c, &chunk);
+        offset += chunk.len() as u64;
     }
-    Ok(Checked { log_index: file.meta().last_log_id.map_or(0, |last| last.index), bytes: offset, crc32c })
+    Ok(VerifiedSnapshot {
+        log_index: file.meta().last_log_id.map_or(0, |last| last.index),
+        bytes: offset,
+        crc32c,
+    })
 }
 
 /// Atomically creates the data directory `data` for `owner`, with `members` as voters. `snapshots` must have
@@ -104,43 +109,44 @@ pub fn restore(
         let path = path.to_owned();
         move |source| Error::Io { what, path, source }
     };
-    if std::fs::read_dir(data).is_ok_and(|mut inside| inside.next().is_some()) {
+    if std::fs::read_dir(data).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(Error::NotEmpty { path: data.to_owned() });
     }
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     // The parent of a bare name is the empty path, which cannot be opened.
     let parent = data.parent().filter(|parent| !parent.as_os_str().is_empty());
     let parent = parent.unwrap_or(Path::new(".")).to_owned();
-    let mut aside = data.as_os_str().to_owned();
-    aside.push(".restoring");
-    let aside = PathBuf::from(aside);
-    if aside.exists() {
-        std::fs::remove_dir_all(&aside).map_err(io("remove", &aside))?;
+    let mut staging = data.as_os_str().to_owned();
+    staging.push(".restoring");
+    let staging = PathBuf::from(staging);
+    if staging.exists() {
+        std::fs::remove_dir_all(&staging).map_err(io("remove", &staging))?;
     }
-    let made = DataDir::open(&disk, &aside, owner)?;
-    let store = SnapshotStore::open(Arc::clone(&disk), &made.snapshots())?;
+    let data_dir = DataDir::open(&disk, &staging, owner)?;
+    let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
     for (number, path) in (0..).zip(snapshots) {
-        copy(&store, path, ShardId(number), members)?;
+        copy_snapshot(&store, path, ShardId(number), members)?;
     }
-    drop((store, made));
+    drop((store, data_dir));
     if data.exists() {
         std::fs::remove_dir(data).map_err(io("remove", data))?;
     }
-    disk.sync_dir(&aside).map_err(io("sync", &aside))?;
-    disk.rename(&aside, data).map_err(io("rename", &aside))?;
+    disk.sync_dir(&staging).map_err(io("sync", &staging))?;
+    disk.rename(&staging, data).map_err(io("rename", &staging))?;
     disk.sync_dir(&parent).map_err(io("sync", &parent))
 }
 
-fn copy(
+fn copy_snapshot(
     store: &SnapshotStore,
     path: &Path,
     shard: ShardId,
     members: &BTreeMap<NodeId, String>,
 ) -> Result<(), Error> {
     let file = SnapshotFile::open(&RealDisk, path, shard)?;
-    machine::load(shard, &file, RULES).map_err(|source| Error::State { path: path.to_owned(), source })?;
+    state_machine::load(shard, &file, RULES)
+        .map_err(|source| Error::State { path: path.to_owned(), source })?;
     let index = file.meta().last_log_id.map_or(0, |last| last.index);
-    let mut writer = store.create(shard, meta(index, members))?;
+    let mut writer = store.create(shard, initial_meta(index, members))?;
     let mut offset = 0;
     loop {
         let bytes = file.read_at(offset, COPY_BYTES)?;
@@ -155,7 +161,7 @@ fn copy(
 }
 
 /// Returns the metadata of a new cluster's initial snapshot, which has term 0 and no leader.
-fn meta(index: u64, members: &BTreeMap<NodeId, String>) -> SnapshotMeta {
+fn initial_meta(index: u64, members: &BTreeMap<NodeId, String>) -> SnapshotMeta {
     let last = LogId::new(LeaderId { term: 0, node_id: 0 }, index);
     let nodes: BTreeMap<NodeId, BasicNode> =
         members.iter().map(|(&node, address)| (node, BasicNode::new(address))).collect();

@@ -1,6 +1,6 @@
 //! Hooks for running a whole cluster on one thread under virtual time. Not part of release builds.
 //!
-//! Disk and network are injected through [`crate::node::Ground`]. These hooks replace the ambient
+//! Disk and network are injected through [`crate::node::Env`]. These hooks replace the ambient
 //! dependencies: the clock, blocking threads and process exit. They also report replica activity to the
 //! simulation's checkers.
 
@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use engine::ShardId;
 
-use crate::shard::clock::Moment;
-use crate::shard::hashes::Hashes;
-use crate::shard::message::Committed;
+use crate::shard::clock::ClockReading;
+use crate::shard::hash_history::HashHistory;
+use crate::shard::message::CommittedEntry;
 use crate::shard::reply::ReplyTo;
 use crate::shard::request::Request;
 use crate::types::LogId;
@@ -20,28 +20,28 @@ use crate::types::LogId;
 /// The simulated machine that a node runs on.
 pub trait Host {
     /// Reads the machine's clocks.
-    fn now(&self) -> Moment;
+    fn now(&self) -> ClockReading;
 
     /// Returns the duration of the next blocking task.
-    fn labour(&self) -> Duration;
+    fn blocking_delay(&self) -> Duration;
 
     /// Returns the latency of the next log write, from request to completed sync.
-    fn sync(&self) -> Duration;
+    fn sync_delay(&self) -> Duration;
 
     /// Terminates the node's process. Anything that it does afterwards has no effect.
-    fn end(&self);
+    fn terminate(&self);
 
     /// Called when a replica receives `requests`, in order.
-    fn arrived(&self, shard: ShardId, requests: &[(Request, ReplyTo)]);
+    fn on_requests(&self, shard: ShardId, requests: &[(Request, ReplyTo)]);
 
     /// Called after a replica applies `entry`, with the resulting state hash.
-    fn applied(&self, shard: ShardId, entry: &Committed, hash: u64);
+    fn on_applied(&self, shard: ShardId, entry: &CommittedEntry, hash: u64);
 
     /// Called when a replica starts from its own snapshot, which ends at `applied`.
-    fn restored(&self, shard: ShardId, applied: LogId, hash: u64);
+    fn on_restored(&self, shard: ShardId, applied: LogId, hash: u64);
 
     /// Called after a replica installs a snapshot that ends at `applied`.
-    fn installed(&self, shard: ShardId, applied: LogId, hash: u64);
+    fn on_installed(&self, shard: ShardId, applied: LogId, hash: u64);
 }
 
 thread_local! {
@@ -50,18 +50,18 @@ thread_local! {
 
 /// Makes `host` the current thread's host until the returned guard is dropped.
 #[must_use]
-pub fn enter(host: Rc<dyn Host>) -> Entered {
-    Entered { before: HOST.replace(Some(host)) }
+pub fn enter(host: Rc<dyn Host>) -> HostGuard {
+    HostGuard { previous: HOST.replace(Some(host)) }
 }
 
 /// Guard returned by [`enter`].
-pub struct Entered {
-    before: Option<Rc<dyn Host>>,
+pub struct HostGuard {
+    previous: Option<Rc<dyn Host>>,
 }
 
-impl Drop for Entered {
+impl Drop for HostGuard {
     fn drop(&mut self) {
-        HOST.set(self.before.take());
+        HOST.set(self.previous.take());
     }
 }
 
@@ -70,47 +70,47 @@ pub(crate) fn host() -> Option<Rc<dyn Host>> {
     HOST.with_borrow(Clone::clone)
 }
 
-pub(crate) fn labour() -> Option<Duration> {
-    host().map(|host| host.labour())
+pub(crate) fn blocking_delay() -> Option<Duration> {
+    host().map(|host| host.blocking_delay())
 }
 
-pub(crate) fn sync() -> Option<Duration> {
-    host().map(|host| host.sync())
+pub(crate) fn sync_delay() -> Option<Duration> {
+    host().map(|host| host.sync_delay())
 }
 
-pub(crate) fn arrived(shard: ShardId, requests: &[(Request, ReplyTo)]) {
+pub(crate) fn on_requests(shard: ShardId, requests: &[(Request, ReplyTo)]) {
     if let Some(host) = host() {
-        host.arrived(shard, requests);
+        host.on_requests(shard, requests);
     }
 }
 
-pub(crate) fn restored(shard: ShardId, applied: LogId, hash: u64) {
+pub(crate) fn on_restored(shard: ShardId, applied: LogId, hash: u64) {
     if let Some(host) = host() {
-        host.restored(shard, applied, hash);
+        host.on_restored(shard, applied, hash);
     }
 }
 
-pub(crate) fn installed(shard: ShardId, applied: LogId, hash: u64) {
+pub(crate) fn on_installed(shard: ShardId, applied: LogId, hash: u64) {
     if let Some(host) = host() {
-        host.installed(shard, applied, hash);
+        host.on_installed(shard, applied, hash);
     }
 }
 
 /// Copy of the entries being applied, kept to report them to the host afterwards.
-pub(crate) struct Entries(Vec<Committed>);
+pub(crate) struct ObservedEntries(Vec<CommittedEntry>);
 
-impl Entries {
+impl ObservedEntries {
     /// Copies `entries`, or returns `None` outside a simulation.
-    pub(crate) fn of(entries: &[Committed]) -> Option<Entries> {
-        host().map(|_| Entries(entries.to_vec()))
+    pub(crate) fn capture(entries: &[CommittedEntry]) -> Option<ObservedEntries> {
+        host().map(|_| ObservedEntries(entries.to_vec()))
     }
 
     /// Reports each applied entry to the host with its state hash.
-    pub(crate) fn applied(self, shard: ShardId, hashes: &Hashes) {
+    pub(crate) fn report_applied(self, shard: ShardId, hashes: &HashHistory) {
         let Some(host) = host() else { return };
         for entry in &self.0 {
-            let hash = hashes.at(entry.log_id.index).expect("the newest hashes cover what was just applied");
-            host.applied(shard, entry, hash);
+            let hash = hashes.get(entry.log_id.index).expect("the newest hashes cover what was just applied");
+            host.on_applied(shard, entry, hash);
         }
     }
 }

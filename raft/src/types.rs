@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 
-use crate::entry::{self, Numbered};
+use crate::entry::{self, NumberedBatch};
 
 /// Node id, tied to the node's data: a wiped node must rejoin under a new id.
 pub type NodeId = u64;
@@ -39,12 +39,12 @@ pub struct Payload {
     /// The encoded batch.
     pub bytes: Bytes,
     /// The decoded batch, available on the proposer while the batch is in flight.
-    batch: Weak<Numbered>,
+    batch: Weak<NumberedBatch>,
 }
 
 impl Payload {
     /// Encodes a batch that this node proposes.
-    pub fn of(batch: &Arc<Numbered>) -> Payload {
+    pub fn new(batch: &Arc<NumberedBatch>) -> Payload {
         Payload { bytes: entry::encode(batch.nonce, &batch.batch), batch: Arc::downgrade(batch) }
     }
 
@@ -52,7 +52,7 @@ impl Payload {
     ///
     /// # Errors
     /// Fails if the bytes are not a valid batch.
-    pub fn batch(&self) -> Result<Arc<Numbered>, entry::Error> {
+    pub fn batch(&self) -> Result<Arc<NumberedBatch>, entry::Error> {
         match self.batch.upgrade() {
             Some(batch) => Ok(batch),
             None => entry::decode(&self.bytes).map(Arc::new),
@@ -93,15 +93,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_is_decoded_only_once_nobody_has_it_any_more() {
-        let pause = Command::Subscribe("shop".parse().expect("valid name"));
-        let batch = Batch { now: LogTime(7), rules: 1, proposals: vec![Proposal::of(pause)] };
-        let proposed = Arc::new(Numbered { nonce: 3, batch });
-        let payload = Payload::of(&proposed);
+    fn inflight_batch_is_not_decoded() {
+        let subscribe = Command::Subscribe("shop".parse().expect("valid name"));
+        let batch = Batch { now: LogTime(7), rules: 1, proposals: vec![Proposal::new(subscribe)] };
+        let proposed = Arc::new(NumberedBatch { nonce: 3, batch });
+        let payload = Payload::new(&proposed);
         assert!(Arc::ptr_eq(&payload.batch().expect("batch is in flight"), &proposed));
-        let before = Arc::unwrap_or_clone(proposed);
+        let original = Arc::unwrap_or_clone(proposed);
         let decoded = payload.batch().expect("valid encoding");
-        assert_eq!((decoded.nonce, &decoded.batch), (before.nonce, &before.batch));
+        assert_eq!((decoded.nonce, &decoded.batch), (original.nonce, &original.batch));
         assert_eq!(payload, Payload::from(payload.bytes.clone()));
     }
 }

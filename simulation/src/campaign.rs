@@ -9,15 +9,15 @@ use std::time::Instant;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
-use crate::command::Campaign;
-use crate::world::Report;
+use crate::cli::CampaignArgs;
+use crate::world::RunReport;
 
 /// Number of seeds between progress lines when there is no terminal for a progress bar.
-const TOLD_EVERY: u64 = 500;
+const PROGRESS_EVERY: u64 = 500;
 
 /// The aggregated results of a campaign.
 #[derive(Debug, Default, Serialize)]
-struct Figures {
+struct CampaignSummary {
     seeds: u64,
     /// Total virtual time of all runs.
     simulated_seconds: u64,
@@ -29,102 +29,113 @@ struct Figures {
 }
 
 /// A run that did not produce a report.
-struct Broken {
+struct FailedRun {
     seed: u64,
-    why: String,
+    reason: String,
 }
 
 /// Runs the seeds and prints a summary.
-pub(crate) fn run(what: &Campaign) -> ExitCode {
-    let began = Instant::now();
-    let jobs = what.jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
-    let (next, end) = (AtomicU64::new(what.from), what.from.saturating_add(what.seeds));
-    let bar = ProgressBar::new(what.seeds);
+pub(crate) fn run(args: &CampaignArgs) -> ExitCode {
+    let started_at = Instant::now();
+    let jobs = args.jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
+    let (next_seed, end_seed) = (AtomicU64::new(args.from), args.from.saturating_add(args.seeds));
+    let bar = ProgressBar::new(args.seeds);
     bar.set_style(
         ProgressStyle::with_template("{pos}/{len} seeds, {eta} left {msg}")
             .expect("the progress template is valid"),
     );
-    let mut figures = Figures::default();
+    let mut summary = CampaignSummary::default();
     std::thread::scope(|scope| {
-        let (tell, told) = channel();
+        let (sender, receiver) = channel();
         for _ in 0..jobs {
-            let (tell, next) = (tell.clone(), &next);
-            scope.spawn(move || work(what, next, end, &tell));
+            let (sender, next_seed) = (sender.clone(), &next_seed);
+            scope.spawn(move || run_worker(args, next_seed, end_seed, &sender));
         }
-        drop(tell);
-        for result in told {
+        drop(sender);
+        for result in receiver {
             bar.inc(1);
-            take_in(what, &mut figures, result, &bar);
-            if bar.is_hidden() && figures.seeds.is_multiple_of(TOLD_EVERY) {
-                eprintln!("{} of {} seeds", figures.seeds, what.seeds);
+            record_result(args, &mut summary, result, &bar);
+            if bar.is_hidden() && summary.seeds.is_multiple_of(PROGRESS_EVERY) {
+                eprintln!("{} of {} seeds", summary.seeds, args.seeds);
             }
-            if what.until_found && !figures.violations.is_empty() {
-                next.store(end, Ordering::Relaxed);
+            if args.until_found && !summary.violations.is_empty() {
+                next_seed.store(end_seed, Ordering::Relaxed);
             }
         }
     });
     bar.finish_and_clear();
-    figures.seconds = began.elapsed().as_secs();
-    print(&figures, what.json);
-    ExitCode::from(u8::from(!figures.violations.is_empty()))
+    summary.seconds = started_at.elapsed().as_secs();
+    print_summary(&summary, args.json);
+    ExitCode::from(u8::from(!summary.violations.is_empty()))
 }
 
-fn work(what: &Campaign, next: &AtomicU64, end: u64, tell: &Sender<Result<Report, Broken>>) {
+fn run_worker(
+    args: &CampaignArgs,
+    next_seed: &AtomicU64,
+    end_seed: u64,
+    sender: &Sender<Result<RunReport, FailedRun>>,
+) {
     loop {
-        let seed = next.fetch_add(1, Ordering::Relaxed);
-        if seed >= end || tell.send(one(what, seed)).is_err() {
+        let seed = next_seed.fetch_add(1, Ordering::Relaxed);
+        if seed >= end_seed || sender.send(run_seed(args, seed)).is_err() {
             return;
         }
     }
 }
 
-fn one(what: &Campaign, seed: u64) -> Result<Report, Broken> {
-    let broken = |why: String| Broken { seed, why };
-    let program = std::env::current_exe().map_err(|error| broken(error.to_string()))?;
-    let bug = what.bug.map(|bug| ["--bug", bug.name()]);
-    let mut run = Command::new(program);
-    run.args(["replay", &seed.to_string(), "--nodes", &what.nodes.to_string(), "--json"])
+fn run_seed(args: &CampaignArgs, seed: u64) -> Result<RunReport, FailedRun> {
+    let failed = |reason: String| FailedRun { seed, reason };
+    let program = std::env::current_exe().map_err(|error| failed(error.to_string()))?;
+    let bug = args.bug.map(|bug| ["--bug", bug.name()]);
+    let mut command = Command::new(program);
+    command
+        .args(["replay", &seed.to_string(), "--nodes", &args.nodes.to_string(), "--json"])
         .args(bug.into_iter().flatten());
-    let run = run.output().map_err(|error| broken(error.to_string()))?;
-    serde_json::from_slice(&run.stdout).map_err(|_| {
-        let said = String::from_utf8_lossy(&run.stderr);
-        broken(format!("run ended without a report ({}): {}", run.status, said.trim()))
+    let output = command.output().map_err(|error| failed(error.to_string()))?;
+    serde_json::from_slice(&output.stdout).map_err(|_| {
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        failed(format!("run ended without a report ({}): {}", output.status, stderr.trim()))
     })
 }
 
-fn take_in(what: &Campaign, figures: &mut Figures, result: Result<Report, Broken>, bar: &ProgressBar) {
-    figures.seeds += 1;
+fn record_result(
+    args: &CampaignArgs,
+    summary: &mut CampaignSummary,
+    result: Result<RunReport, FailedRun>,
+    bar: &ProgressBar,
+) {
+    summary.seeds += 1;
     let (seed, violation) = match result {
         Ok(report) => {
-            figures.simulated_seconds += report.lasted / 1_000;
+            summary.simulated_seconds += report.lasted / 1_000;
             for (kind, count) in report.counts {
-                *figures.counts.entry(kind).or_default() += count;
+                *summary.counts.entry(kind).or_default() += count;
             }
             (report.seed, report.violations.into_iter().next())
         }
-        Err(Broken { seed, why }) => (seed, Some(why)),
+        Err(FailedRun { seed, reason }) => (seed, Some(reason)),
     };
     if let Some(violation) = violation {
-        let bug = what.bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
-        let told = format!(
+        let bug = args.bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
+        let message = format!(
             "seed {seed}: {violation}\n    reproduce: cargo run --release -p simulation -- replay {seed} \
              --nodes {}{bug} --story",
-            what.nodes
+            args.nodes
         );
-        bar.suspend(|| eprintln!("{told}"));
-        figures.violations.insert(seed, violation);
+        bar.suspend(|| eprintln!("{message}"));
+        summary.violations.insert(seed, violation);
     }
 }
 
-fn print(figures: &Figures, json: bool) {
+fn print_summary(summary: &CampaignSummary, json: bool) {
     if json {
-        println!("{}", serde_json::to_string(figures).expect("the summary is serializable"));
+        println!("{}", serde_json::to_string(summary).expect("the summary is serializable"));
         return;
     }
-    println!("{} seeds, {} s simulated in {} s", figures.seeds, figures.simulated_seconds, figures.seconds);
-    figures.counts.iter().for_each(|(kind, count)| println!("  {count:>10}  {kind}"));
-    for (seed, violation) in &figures.violations {
+    println!("{} seeds, {} s simulated in {} s", summary.seeds, summary.simulated_seconds, summary.seconds);
+    summary.counts.iter().for_each(|(kind, count)| println!("  {count:>10}  {kind}"));
+    for (seed, violation) in &summary.violations {
         println!("VIOLATION seed {seed}: {violation}");
     }
-    println!("{} of {} seeds had a violation", figures.violations.len(), figures.seeds);
+    println!("{} of {} seeds had a violation", summary.violations.len(), summary.seeds);
 }

@@ -8,9 +8,9 @@ pub(crate) const EPOCH: u64 = 1_767_225_600_000;
 
 /// The virtual clock. Clones share the same time.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Clock(Rc<Cell<u64>>);
+pub(crate) struct SimClock(Rc<Cell<u64>>);
 
-impl Clock {
+impl SimClock {
     pub(crate) fn now(&self) -> u64 {
         self.0.get()
     }

@@ -1,26 +1,26 @@
 //! Deterministic simulation of a whole cluster in one thread, with virtual time and faults derived from one
 //! seed.
 
-mod bank;
 mod campaign;
-mod chance;
 mod check;
+mod cli;
+mod clients;
 mod clock;
-mod clockwork;
-mod command;
-mod crowd;
+mod delay_queue;
 mod entropy;
+mod fault_stats;
 mod machine;
 mod network;
 mod panics;
-mod story;
-mod strike;
-mod transit;
+mod provider;
+mod rng;
+mod stepped_runtime;
+mod timeline;
 mod watchdog;
 mod world;
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    command::run()
+    cli::run()
 }

@@ -7,103 +7,104 @@ use std::process::Command;
 use serde::Deserialize;
 
 #[derive(Debug, Deserialize)]
-struct Figures {
+struct Summary {
     seeds: u64,
     violations: BTreeMap<String, String>,
 }
 
 /// Runs seeds until one has a violation and returns the violations found.
-fn found(nodes: u64, bug: &str, seeds: u64) -> Vec<String> {
-    let run = Command::new(env!("CARGO_BIN_EXE_simulation"))
+fn find_violations(nodes: u64, bug: &str, seeds: u64) -> Vec<String> {
+    let output = Command::new(env!("CARGO_BIN_EXE_simulation"))
         .args(["run", "--bug", bug, "--until-found", "--json", "--seeds", &seeds.to_string()])
         .args(["--nodes", &nodes.to_string()])
         .output();
-    let figures: Figures =
-        serde_json::from_slice(&run.expect("failed to run the simulation").stdout).expect("invalid summary");
-    assert!(!figures.violations.is_empty(), "{bug} was not detected in {} seeds", figures.seeds);
-    figures.violations.into_values().collect()
+    let summary: Summary = serde_json::from_slice(&output.expect("failed to run the simulation").stdout)
+        .expect("invalid summary");
+    assert!(!summary.violations.is_empty(), "{bug} was not detected in {} seeds", summary.seeds);
+    summary.violations.into_values().collect()
 }
 
 /// Asserts that the bug is detected and that every violation starts with one of `prefixes`, ignoring a
 /// leading node id.
-fn is_found(bug: &str, seeds: u64, by: &[&str]) {
-    is_found_with(3, bug, seeds, by);
+fn assert_detected(bug: &str, seeds: u64, prefixes: &[&str]) {
+    assert_detected_with_nodes(3, bug, seeds, prefixes);
 }
 
-fn is_found_with(nodes: u64, bug: &str, seeds: u64, by: &[&str]) {
-    let violations = found(nodes, bug, seeds);
-    let is_known = |violation: &String| by.iter().any(|begin| without_node(violation).starts_with(begin));
-    assert!(violations.iter().all(is_known), "{bug}: {violations:#?}");
+fn assert_detected_with_nodes(nodes: u64, bug: &str, seeds: u64, prefixes: &[&str]) {
+    let violations = find_violations(nodes, bug, seeds);
+    let is_expected =
+        |violation: &String| prefixes.iter().any(|prefix| strip_node_prefix(violation).starts_with(prefix));
+    assert!(violations.iter().all(is_expected), "{bug}: {violations:#?}");
 }
 
 /// Strips a leading "node N" from a violation.
-fn without_node(violation: &str) -> &str {
+fn strip_node_prefix(violation: &str) -> &str {
     violation
         .strip_prefix("node ")
-        .map_or(violation, |of_node| of_node.trim_start_matches(char::is_numeric).trim_start())
+        .map_or(violation, |rest| rest.trim_start_matches(char::is_numeric).trim_start())
 }
 
 #[test]
-fn an_acknowledgement_before_the_sync_is_found() {
-    is_found("ack-before-sync", 40, &["I3/I8: ", "I3: ", "failed to start: "]);
+fn detects_ack_before_sync() {
+    assert_detected("ack-before-sync", 40, &["I3/I8: ", "I3: ", "failed to start: "]);
 }
 
 #[test]
-fn a_vote_that_is_not_written_down_is_found() {
-    is_found("vote-forgotten", 40, &["I3/I8: ", "exited unexpectedly: ", "panic: "]);
+fn detects_unpersisted_vote() {
+    assert_detected("vote-forgotten", 40, &["I3/I8: ", "exited unexpectedly: ", "panic: "]);
 }
 
 #[test]
-fn an_answer_before_the_terms_first_entry_is_found() {
-    is_found("answer-before-blank", 200, &["I9: ", "I7: "]);
+fn detects_response_before_first_entry_of_term() {
+    assert_detected("answer-before-blank", 200, &["I9: ", "I7: "]);
 }
 
 #[test]
-fn a_refusal_without_confirmation_is_found() {
-    is_found("no-confirmation", 100, &["I9: ", "I7: "]);
+fn detects_refusal_without_leadership_check() {
+    assert_detected("no-confirmation", 100, &["I9: ", "I7: "]);
 }
 
 #[test]
-fn proposing_by_the_wall_clock_is_found() {
-    is_found("wall-clock", 40, &["I6: "]);
+fn detects_proposals_timed_by_wall_clock() {
+    assert_detected("wall-clock", 40, &["I6: "]);
 }
 
 #[test]
-fn a_late_twin_is_found() {
-    is_found("late-twin", 400, &["I7: "]);
+fn detects_late_duplicate_after_refusal() {
+    assert_detected("late-twin", 400, &["I7: "]);
 }
 
 #[test]
-fn units_that_are_given_back_twice_are_found() {
-    is_found("units-twice", 20, &["I1/I2: ", "I2: "]);
+fn detects_units_released_twice() {
+    assert_detected("units-twice", 20, &["I1/I2: ", "I2: "]);
 }
 
 #[test]
-fn keys_that_are_missing_in_snapshots_are_found() {
-    is_found("keys-not-in-snapshot", 40, &["failed to start: ", "I7: ", "I8: "]);
+fn detects_keys_missing_from_snapshots() {
+    assert_detected("keys-not-in-snapshot", 40, &["failed to start: ", "I7: ", "I8: "]);
 }
 
 #[test]
-fn serving_the_newest_first_is_found() {
-    is_found("newest-first", 60, &["I11: "]);
+fn detects_newest_first_ordering() {
+    assert_detected("newest-first", 60, &["I11: "]);
 }
 
 #[test]
-fn a_key_for_each_call_to_the_bank_is_found() {
-    is_found("fresh-keys", 200, &["I5: "]);
+fn detects_fresh_key_per_provider_call() {
+    assert_detected("fresh-keys", 200, &["I5: "]);
 }
 
 #[test]
-fn a_charge_that_is_taken_again_since_no_answer_came_is_found() {
-    is_found("charged-at-once", 40, &["I4: "]);
+fn detects_duplicate_charge_after_timeout() {
+    assert_detected("charged-at-once", 40, &["I4: "]);
 }
 
 #[test]
-fn a_missing_sync_is_found_with_one_node() {
-    is_found_with(1, "ack-before-sync", 40, &["I3/I8: ", "I3: ", "failed to start: "]);
+fn detects_ack_before_sync_with_one_node() {
+    assert_detected_with_nodes(1, "ack-before-sync", 40, &["I3/I8: ", "I3: ", "failed to start: "]);
 }
 
 #[test]
-fn a_missing_confirmation_is_found_with_five_nodes() {
-    is_found_with(5, "no-confirmation", 100, &["I9: ", "I7: "]);
+fn detects_missing_leadership_check_with_five_nodes() {
+    assert_detected_with_nodes(5, "no-confirmation", 100, &["I9: ", "I7: "]);
 }

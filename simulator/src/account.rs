@@ -7,7 +7,7 @@ use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use subtle::ConstantTimeEq;
 
-use crate::object::error::{ApiError, Kind};
+use crate::object::error::{ApiError, ErrorType};
 
 /// A provider account.
 #[derive(Clone)]
@@ -46,7 +46,7 @@ impl fmt::Debug for Account {
 
 /// The kind of API key that a request used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Grant {
+pub(crate) enum ApiKeyKind {
     Secret,
     Publishable,
 }
@@ -56,28 +56,28 @@ pub(crate) enum Grant {
 pub(crate) struct Caller {
     /// Index into the list of accounts.
     pub(crate) account: usize,
-    pub(crate) grant: Grant,
+    pub(crate) key_kind: ApiKeyKind,
     /// Whether a platform is acting for this connected account.
-    pub(crate) connected: bool,
+    pub(crate) is_connected: bool,
 }
 
 /// Authenticates a request by its API key and `Stripe-Account` header.
 pub(crate) fn authenticate(accounts: &[Account], headers: &HeaderMap) -> Result<Caller, ApiError> {
-    let key = presented(headers).ok_or_else(no_key)?;
-    let found = accounts.iter().enumerate().find_map(|(place, account)| {
-        let same = |known: &str| bool::from(known.as_bytes().ct_eq(key.as_bytes()));
-        if same(&account.secret_key) {
-            Some((place, Grant::Secret))
+    let key = api_key(headers).ok_or_else(missing_key_error)?;
+    let found = accounts.iter().enumerate().find_map(|(index, account)| {
+        let matches_key = |known: &str| bool::from(known.as_bytes().ct_eq(key.as_bytes()));
+        if matches_key(&account.secret_key) {
+            Some((index, ApiKeyKind::Secret))
         } else {
-            same(&account.publishable_key).then_some((place, Grant::Publishable))
+            matches_key(&account.publishable_key).then_some((index, ApiKeyKind::Publishable))
         }
     });
-    let (place, grant) = found.ok_or_else(|| wrong_key(&key))?;
+    let (index, key_kind) = found.ok_or_else(|| invalid_key_error(&key))?;
     let Some(acting_for) = headers.get("stripe-account") else {
-        return Ok(Caller { account: place, grant, connected: false });
+        return Ok(Caller { account: index, key_kind, is_connected: false });
     };
     let acting_for = acting_for.to_str().unwrap_or_default();
-    let own = accounts.get(place);
+    let own = accounts.get(index);
     let target = accounts.iter().position(|account| {
         account.id == acting_for
             && own.is_some_and(|own| {
@@ -85,14 +85,14 @@ pub(crate) fn authenticate(accounts: &[Account], headers: &HeaderMap) -> Result<
             })
     });
     match target {
-        Some(account) => Ok(Caller { account, grant, connected: account != place }),
+        Some(account) => Ok(Caller { account, key_kind, is_connected: account != index }),
         None => Err(ApiError::new(
             403,
-            Kind::InvalidRequest,
+            ErrorType::InvalidRequest,
             format!(
                 "The provided key '{}' does not have access to account '{acting_for}' (or that account does not \
                  exist). Application access may have been revoked.",
-                masked(&key)
+                mask_key(&key)
             ),
         )
         .code("account_invalid")),
@@ -100,7 +100,7 @@ pub(crate) fn authenticate(accounts: &[Account], headers: &HeaderMap) -> Result<
 }
 
 /// Returns the Bearer token, or the user name of Basic authentication.
-fn presented(headers: &HeaderMap) -> Option<String> {
+fn api_key(headers: &HeaderMap) -> Option<String> {
     let header = headers.get(AUTHORIZATION)?.to_str().ok()?;
     let (scheme, credentials) = header.split_once(' ')?;
     let key = if scheme.eq_ignore_ascii_case("bearer") {
@@ -115,36 +115,36 @@ fn presented(headers: &HeaderMap) -> Option<String> {
     Some(key).filter(|key| !key.is_empty())
 }
 
-fn no_key() -> ApiError {
+fn missing_key_error() -> ApiError {
     ApiError::new(
         401,
-        Kind::InvalidRequest,
+        ErrorType::InvalidRequest,
         "You did not provide an API key. You need to provide your API key in the Authorization header, using Bearer \
          auth (e.g. 'Authorization: Bearer YOUR_SECRET_KEY'). See https://stripe.com/docs/api#authentication for \
          details, or we can help at https://support.stripe.com/.",
     )
 }
 
-fn wrong_key(key: &str) -> ApiError {
-    ApiError::new(401, Kind::InvalidRequest, format!("Invalid API Key provided: {}", masked(key)))
+fn invalid_key_error(key: &str) -> ApiError {
+    ApiError::new(401, ErrorType::InvalidRequest, format!("Invalid API Key provided: {}", mask_key(key)))
 }
 
 /// Masks a key for error messages. Keys of 16 or more characters keep their first eight and last four.
-fn masked(key: &str) -> String {
-    let kind: String = key.chars().take(8).collect();
+fn mask_key(key: &str) -> String {
+    let prefix: String = key.chars().take(8).collect();
     let length = key.chars().count();
     if length < 16 {
         return "*".repeat(length.min(16));
     }
-    let end: String = key.chars().skip(length - 4).collect();
-    format!("{kind}{}{end}", "*".repeat((length - 12).min(32)))
+    let suffix: String = key.chars().skip(length - 4).collect();
+    format!("{prefix}{}{suffix}", "*".repeat((length - 12).min(32)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn with(headers: &[(&'static str, &str)]) -> Result<Caller, u16> {
+    fn authenticate_with(headers: &[(&'static str, &str)]) -> Result<Caller, u16> {
         let mut map = HeaderMap::new();
         for (name, value) in headers {
             map.insert(*name, value.parse().expect("valid header value"));
@@ -155,35 +155,38 @@ mod tests {
     }
 
     #[test]
-    fn bearer_and_basic_are_the_same_key() {
-        let own = Caller { account: 1, grant: Grant::Secret, connected: false };
-        assert_eq!(with(&[("authorization", "Bearer sk_test_flashsale_0002")]), Ok(own));
+    fn accepts_bearer_and_basic_auth() {
+        let own = Caller { account: 1, key_kind: ApiKeyKind::Secret, is_connected: false };
+        assert_eq!(authenticate_with(&[("authorization", "Bearer sk_test_flashsale_0002")]), Ok(own));
         // Base64 of "sk_test_flashsale_0002:".
-        assert_eq!(with(&[("authorization", "Basic c2tfdGVzdF9mbGFzaHNhbGVfMDAwMjo=")]), Ok(own));
-        let publishable = Caller { grant: Grant::Publishable, ..own };
-        assert_eq!(with(&[("authorization", "Bearer pk_test_flashsale_0002")]), Ok(publishable));
+        assert_eq!(
+            authenticate_with(&[("authorization", "Basic c2tfdGVzdF9mbGFzaHNhbGVfMDAwMjo=")]),
+            Ok(own)
+        );
+        let publishable = Caller { key_kind: ApiKeyKind::Publishable, ..own };
+        assert_eq!(authenticate_with(&[("authorization", "Bearer pk_test_flashsale_0002")]), Ok(publishable));
     }
 
     #[test]
-    fn who_is_unknown_is_refused() {
-        assert_eq!(with(&[]), Err(401));
-        assert_eq!(with(&[("authorization", "Bearer sk_test_other")]), Err(401));
-        assert_eq!(with(&[("authorization", "Bearer ")]), Err(401));
-        assert_eq!(with(&[("authorization", "Digest sk_test_flashsale_0002")]), Err(401));
+    fn rejects_missing_or_unknown_key() {
+        assert_eq!(authenticate_with(&[]), Err(401));
+        assert_eq!(authenticate_with(&[("authorization", "Bearer sk_test_other")]), Err(401));
+        assert_eq!(authenticate_with(&[("authorization", "Bearer ")]), Err(401));
+        assert_eq!(authenticate_with(&[("authorization", "Digest sk_test_flashsale_0002")]), Err(401));
     }
 
     #[test]
-    fn only_its_platform_acts_for_a_connected_account() {
+    fn only_platform_can_act_for_connected_account() {
         let platform = ("authorization", "Bearer sk_test_flashsale_0001");
-        let connected = Caller { account: 2, grant: Grant::Secret, connected: true };
-        assert_eq!(with(&[platform, ("stripe-account", "acct_1flashsale0003")]), Ok(connected));
-        assert_eq!(with(&[platform, ("stripe-account", "acct_1flashsale0002")]), Err(403));
-        assert_eq!(with(&[platform, ("stripe-account", "acct_unknown")]), Err(403));
+        let connected = Caller { account: 2, key_kind: ApiKeyKind::Secret, is_connected: true };
+        assert_eq!(authenticate_with(&[platform, ("stripe-account", "acct_1flashsale0003")]), Ok(connected));
+        assert_eq!(authenticate_with(&[platform, ("stripe-account", "acct_1flashsale0002")]), Err(403));
+        assert_eq!(authenticate_with(&[platform, ("stripe-account", "acct_unknown")]), Err(403));
     }
 
     #[test]
-    fn a_key_is_not_shown_whole() {
-        assert_eq!(masked("sk_test_flashsale_0002"), "sk_test_**********0002");
-        assert_eq!(masked("short"), "*****");
+    fn keys_are_masked() {
+        assert_eq!(mask_key("sk_test_flashsale_0002"), "sk_test_**********0002");
+        assert_eq!(mask_key("short"), "*****");
     }
 }

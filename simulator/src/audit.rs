@@ -5,10 +5,10 @@ use std::collections::HashMap;
 
 use serde::Serialize;
 
-use crate::book::AccountBook;
 use crate::object::charge::{Charge, ChargeStatus};
 use crate::object::intent::{Intent, IntentStatus, Metadata};
 use crate::object::refund::{Refund, RefundStatus};
+use crate::store::AccountStore;
 
 /// The audit of all accounts.
 #[derive(Clone, Debug, Serialize)]
@@ -23,7 +23,7 @@ pub struct AccountAudit {
     /// Account id.
     pub account: String,
     /// Aggregate counts and amounts.
-    pub totals: Totals,
+    pub totals: AuditTotals,
     /// All intents, oldest first.
     pub intents: Vec<AuditedIntent>,
     /// All stored idempotency keys, oldest first.
@@ -32,7 +32,7 @@ pub struct AccountAudit {
 
 /// Aggregates for one account. Amounts are in minor units, summed across currencies.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Totals {
+pub struct AuditTotals {
     /// Number of intents.
     pub intents: u64,
     /// Number of intents that are authorized and awaiting capture.
@@ -137,36 +137,36 @@ pub struct AuditedKey {
 }
 
 impl AccountAudit {
-    pub(crate) fn of(book: &AccountBook) -> AccountAudit {
+    pub(crate) fn new(store: &AccountStore) -> AccountAudit {
         AccountAudit {
-            account: book.id.clone(),
-            totals: totals(book),
-            intents: intents(book, 0, usize::MAX),
-            keys: keys(book).collect(),
+            account: store.id.clone(),
+            totals: totals(store),
+            intents: intents(store, 0, usize::MAX),
+            keys: keys(store).collect(),
         }
     }
 }
 
 /// Computes the totals of an account and checks its invariants.
-pub(crate) fn totals(book: &AccountBook) -> Totals {
+pub(crate) fn totals(store: &AccountStore) -> AuditTotals {
     let count = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
-    let mut totals = Totals {
-        intents: count(book.intents.rows().len()),
-        events: count(book.events.rows().len()),
-        deliveries_owed: count(book.deliveries.len()),
-        keys: count(book.keys.records().count()),
-        ..Totals::default()
+    let mut totals = AuditTotals {
+        intents: count(store.intents.rows().len()),
+        events: count(store.events.rows().len()),
+        deliveries_owed: count(store.deliveries.len()),
+        keys: count(store.keys.records().count()),
+        ..AuditTotals::default()
     };
-    let mut captured_of: HashMap<&str, u64> = HashMap::new();
-    for charge in book.charges.rows() {
+    let mut captures_by_intent: HashMap<&str, u64> = HashMap::new();
+    for charge in store.charges.rows() {
         if charge.captured {
             totals.captured_charges += 1;
             totals.captured += charge.amount_captured;
-            *captured_of.entry(&charge.intent).or_default() += 1;
+            *captures_by_intent.entry(&charge.intent).or_default() += 1;
         }
-        totals.violations.extend(wrong_with(book, charge));
+        totals.violations.extend(charge_violation(store, charge));
     }
-    for refund in book.refunds.rows() {
+    for refund in store.refunds.rows() {
         match refund.status {
             RefundStatus::Succeeded => {
                 totals.refunds += 1;
@@ -176,11 +176,11 @@ pub(crate) fn totals(book: &AccountBook) -> Totals {
             RefundStatus::Failed => {}
         }
     }
-    for intent in book.intents.rows() {
+    for intent in store.intents.rows() {
         totals.held += u64::from(intent.status == IntentStatus::RequiresCapture);
-        let captured = captured_of.get(intent.id.as_str()).copied().unwrap_or(0);
+        let captured = captures_by_intent.get(intent.id.as_str()).copied().unwrap_or(0);
         if captured != u64::from(intent.status == IntentStatus::Succeeded) {
-            let status = intent.status.word();
+            let status = intent.status.as_str();
             totals.violations.push(format!("{} is {status} and has {captured} captured charges", intent.id));
         }
     }
@@ -188,42 +188,42 @@ pub(crate) fn totals(book: &AccountBook) -> Totals {
 }
 
 /// Checks that the authorized, captured and refunded amounts of a charge are consistent.
-fn wrong_with(book: &AccountBook, charge: &Charge) -> Option<String> {
-    let refunds = charge.refunds.iter().filter_map(|id| book.refunds.get(id));
-    let given_back: i64 =
+fn charge_violation(store: &AccountStore, charge: &Charge) -> Option<String> {
+    let refunds = charge.refunds.iter().filter_map(|id| store.refunds.get(id));
+    let refunded: i64 =
         refunds.filter(|refund| refund.status != RefundStatus::Failed).map(|refund| refund.amount).sum();
-    if charge.captured && given_back != charge.amount_refunded {
+    if charge.captured && refunded != charge.amount_refunded {
         return Some(format!(
-            "{} has amount_refunded {}, but its refunds total {given_back}",
+            "{} has amount_refunded {}, but its refunds total {refunded}",
             charge.id, charge.amount_refunded
         ));
     }
-    let sound = charge.amount_captured <= charge.amount && given_back <= charge.amount_captured;
-    (!sound).then(|| {
+    let is_consistent = charge.amount_captured <= charge.amount && refunded <= charge.amount_captured;
+    (!is_consistent).then(|| {
         format!(
-            "{} has inconsistent amounts: {given_back} refunded, {} captured",
+            "{} has inconsistent amounts: {refunded} refunded, {} captured",
             charge.id, charge.amount_captured
         )
     })
 }
 
 /// Returns a page of intents, oldest first.
-pub(crate) fn intents(book: &AccountBook, from: usize, limit: usize) -> Vec<AuditedIntent> {
+pub(crate) fn intents(store: &AccountStore, from: usize, limit: usize) -> Vec<AuditedIntent> {
     let mut charges: HashMap<&str, Vec<&Charge>> = HashMap::new();
-    for charge in book.charges.rows() {
+    for charge in store.charges.rows() {
         charges.entry(&charge.intent).or_default().push(charge);
     }
-    let page = book.intents.rows().iter().skip(from).take(limit);
+    let page = store.intents.rows().iter().skip(from).take(limit);
     page.map(|intent| {
         let charges = charges.get(intent.id.as_str()).map(Vec::as_slice).unwrap_or_default();
-        audited(book, intent, charges)
+        audited_intent(store, intent, charges)
     })
     .collect()
 }
 
-fn audited(book: &AccountBook, intent: &Intent, charges: &[&Charge]) -> AuditedIntent {
+fn audited_intent(store: &AccountStore, intent: &Intent, charges: &[&Charge]) -> AuditedIntent {
     let ids = charges.iter().flat_map(|charge| &charge.refunds);
-    let refunds: Vec<&Refund> = ids.filter_map(|id| book.refunds.get(id)).collect();
+    let refunds: Vec<&Refund> = ids.filter_map(|id| store.refunds.get(id)).collect();
     let succeeded = refunds.iter().filter(|refund| refund.status == RefundStatus::Succeeded);
     AuditedIntent {
         id: intent.id.clone(),
@@ -258,14 +258,14 @@ fn audited_refund(refund: &Refund) -> AuditedRefund {
         charge: refund.charge.clone(),
         amount: refund.amount,
         status: refund.status,
-        changes_at: refund.fate.map(|fate| fate.at),
+        changes_at: refund.fate.map(|transition| transition.at),
         metadata: refund.metadata.clone(),
     }
 }
 
 /// Returns the stored idempotency keys, oldest first.
-pub(crate) fn keys(book: &AccountBook) -> impl Iterator<Item = AuditedKey> {
-    book.keys.records().map(|record| AuditedKey {
+pub(crate) fn keys(store: &AccountStore) -> impl Iterator<Item = AuditedKey> {
+    store.keys.records().map(|record| AuditedKey {
         key: record.key.clone(),
         path: record.path.clone(),
         status: record.status,

@@ -10,40 +10,40 @@ pub(crate) struct Decline {
 
 /// How a test card responds to an authorization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Manner {
+pub(crate) enum CardBehavior {
     /// Always succeeds.
-    Pays,
+    Succeeds,
     /// Always declines.
     Declines(Decline),
     /// Succeeds after the cardholder authenticates.
-    Authenticates,
+    RequiresAuthentication,
     /// Declines after the cardholder authenticates.
-    AuthenticatesThenDeclines(Decline),
+    DeclinesAfterAuthentication(Decline),
     /// Succeeds, and requires authentication only if the merchant requests it.
-    AuthenticatesOnRequest,
+    AuthenticationOptional,
     /// Succeeds, but its refunds fail shortly after succeeding.
     RefundsFail,
     /// Succeeds, but its refunds stay pending for a while.
-    RefundsPend,
+    RefundsPending,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Card {
+pub(crate) struct TestCard {
     /// Payment method id, valid in every account.
     pub(crate) name: &'static str,
     pub(crate) number: &'static str,
     pub(crate) brand: &'static str,
-    pub(crate) manner: Manner,
+    pub(crate) behavior: CardBehavior,
 }
 
-impl Card {
+impl TestCard {
     /// Looks up a card by a name such as `pm_card_visa`.
-    pub(crate) fn named(name: &str) -> Option<&'static Card> {
+    pub(crate) fn by_name(name: &str) -> Option<&'static TestCard> {
         CARDS.iter().find(|card| card.name == name)
     }
 
     /// Looks up a card by number, ignoring whitespace and dashes.
-    pub(crate) fn numbered(number: &str) -> Option<&'static Card> {
+    pub(crate) fn by_number(number: &str) -> Option<&'static TestCard> {
         let digits: String = number.chars().filter(|c| !c.is_whitespace() && *c != '-').collect();
         CARDS.iter().find(|card| card.number == digits)
     }
@@ -54,7 +54,7 @@ impl Card {
 }
 
 /// Looks up a decline by the `decline_code` that fault scripts use.
-pub(crate) fn decline_of(decline_code: &str) -> Option<Decline> {
+pub(crate) fn find_decline(decline_code: &str) -> Option<Decline> {
     DECLINES.iter().find(|decline| decline.decline_code == decline_code).copied()
 }
 
@@ -110,45 +110,50 @@ const DECLINES: &[Decline] = &[
     AUTHENTICATION_REQUIRED,
 ];
 
-const fn card(name: &'static str, number: &'static str, brand: &'static str, manner: Manner) -> Card {
-    Card { name, number, brand, manner }
+const fn card(
+    name: &'static str,
+    number: &'static str,
+    brand: &'static str,
+    behavior: CardBehavior,
+) -> TestCard {
+    TestCard { name, number, brand, behavior }
 }
 
 #[rustfmt::skip]
-const CARDS: &[Card] = &[
-    card("pm_card_visa", "4242424242424242", "visa", Manner::Pays),
-    card("pm_card_visa_debit", "4000056655665556", "visa", Manner::Pays),
-    card("pm_card_mastercard", "5555555555554444", "mastercard", Manner::Pays),
-    card("pm_card_mastercard_debit", "5200828282828210", "mastercard", Manner::Pays),
-    card("pm_card_amex", "378282246310005", "amex", Manner::Pays),
-    card("pm_card_discover", "6011111111111117", "discover", Manner::Pays),
-    card("pm_card_diners", "3056930009020004", "diners", Manner::Pays),
-    card("pm_card_jcb", "3566002020360505", "jcb", Manner::Pays),
-    card("pm_card_unionpay", "6200000000000005", "unionpay", Manner::Pays),
-    card("pm_card_visa_chargeDeclined", "4000000000000002", "visa", Manner::Declines(GENERIC)),
-    card("pm_card_chargeDeclined", "4000000000000002", "visa", Manner::Declines(GENERIC)),
-    card("pm_card_visa_chargeDeclinedInsufficientFunds", "4000000000009995", "visa", Manner::Declines(FUNDS)),
-    card("pm_card_chargeDeclinedInsufficientFunds", "4000000000009995", "visa", Manner::Declines(FUNDS)),
-    card("pm_card_visa_chargeDeclinedLostCard", "4000000000009987", "visa", Manner::Declines(LOST)),
-    card("pm_card_chargeDeclinedLostCard", "4000000000009987", "visa", Manner::Declines(LOST)),
-    card("pm_card_visa_chargeDeclinedStolenCard", "4000000000009979", "visa", Manner::Declines(STOLEN)),
-    card("pm_card_chargeDeclinedStolenCard", "4000000000009979", "visa", Manner::Declines(STOLEN)),
-    card("pm_card_chargeDeclinedExpiredCard", "4000000000000069", "visa", Manner::Declines(EXPIRED)),
-    card("pm_card_chargeDeclinedIncorrectCvc", "4000000000000127", "visa", Manner::Declines(CVC)),
-    card("pm_card_chargeDeclinedProcessingError", "4000000000000119", "visa", Manner::Declines(PROCESSING)),
-    card("pm_card_visa_chargeDeclinedVelocityLimitExceeded", "4000000000006975", "visa", Manner::Declines(VELOCITY)),
-    card("pm_card_chargeDeclinedVelocityLimitExceeded", "4000000000006975", "visa", Manner::Declines(VELOCITY)),
-    card("pm_card_chargeCustomerFail", "4000000000000341", "visa", Manner::Declines(GENERIC)),
-    card("pm_card_radarBlock", "4100000000000019", "visa", Manner::Declines(FRAUD)),
-    card("pm_card_authenticationRequired", "4000002760003184", "visa", Manner::Authenticates),
-    card("pm_card_authenticationRequiredOnSetup", "4000002500003155", "visa", Manner::Authenticates),
-    card("pm_card_authenticationRequiredChargeDeclinedInsufficientFunds", "4000008260003178", "visa", Manner::AuthenticatesThenDeclines(FUNDS)),
-    card("pm_card_threeDSecure2Required", "4000000000003220", "visa", Manner::Authenticates),
-    card("pm_card_threeDSecureRequired", "4000000000003063", "visa", Manner::Authenticates),
-    card("pm_card_threeDSecureRequiredChargeDeclined", "4000008400001629", "visa", Manner::AuthenticatesThenDeclines(GENERIC)),
-    card("pm_card_threeDSecureOptional", "4000000000003055", "visa", Manner::AuthenticatesOnRequest),
-    card("pm_card_refundFail", "4000000000005126", "visa", Manner::RefundsFail),
-    card("pm_card_pendingRefund", "4000000000007726", "visa", Manner::RefundsPend),
+const CARDS: &[TestCard] = &[
+    card("pm_card_visa", "4242424242424242", "visa", CardBehavior::Succeeds),
+    card("pm_card_visa_debit", "4000056655665556", "visa", CardBehavior::Succeeds),
+    card("pm_card_mastercard", "5555555555554444", "mastercard", CardBehavior::Succeeds),
+    card("pm_card_mastercard_debit", "5200828282828210", "mastercard", CardBehavior::Succeeds),
+    card("pm_card_amex", "378282246310005", "amex", CardBehavior::Succeeds),
+    card("pm_card_discover", "6011111111111117", "discover", CardBehavior::Succeeds),
+    card("pm_card_diners", "3056930009020004", "diners", CardBehavior::Succeeds),
+    card("pm_card_jcb", "3566002020360505", "jcb", CardBehavior::Succeeds),
+    card("pm_card_unionpay", "6200000000000005", "unionpay", CardBehavior::Succeeds),
+    card("pm_card_visa_chargeDeclined", "4000000000000002", "visa", CardBehavior::Declines(GENERIC)),
+    card("pm_card_chargeDeclined", "4000000000000002", "visa", CardBehavior::Declines(GENERIC)),
+    card("pm_card_visa_chargeDeclinedInsufficientFunds", "4000000000009995", "visa", CardBehavior::Declines(FUNDS)),
+    card("pm_card_chargeDeclinedInsufficientFunds", "4000000000009995", "visa", CardBehavior::Declines(FUNDS)),
+    card("pm_card_visa_chargeDeclinedLostCard", "4000000000009987", "visa", CardBehavior::Declines(LOST)),
+    card("pm_card_chargeDeclinedLostCard", "4000000000009987", "visa", CardBehavior::Declines(LOST)),
+    card("pm_card_visa_chargeDeclinedStolenCard", "4000000000009979", "visa", CardBehavior::Declines(STOLEN)),
+    card("pm_card_chargeDeclinedStolenCard", "4000000000009979", "visa", CardBehavior::Declines(STOLEN)),
+    card("pm_card_chargeDeclinedExpiredCard", "4000000000000069", "visa", CardBehavior::Declines(EXPIRED)),
+    card("pm_card_chargeDeclinedIncorrectCvc", "4000000000000127", "visa", CardBehavior::Declines(CVC)),
+    card("pm_card_chargeDeclinedProcessingError", "4000000000000119", "visa", CardBehavior::Declines(PROCESSING)),
+    card("pm_card_visa_chargeDeclinedVelocityLimitExceeded", "4000000000006975", "visa", CardBehavior::Declines(VELOCITY)),
+    card("pm_card_chargeDeclinedVelocityLimitExceeded", "4000000000006975", "visa", CardBehavior::Declines(VELOCITY)),
+    card("pm_card_chargeCustomerFail", "4000000000000341", "visa", CardBehavior::Declines(GENERIC)),
+    card("pm_card_radarBlock", "4100000000000019", "visa", CardBehavior::Declines(FRAUD)),
+    card("pm_card_authenticationRequired", "4000002760003184", "visa", CardBehavior::RequiresAuthentication),
+    card("pm_card_authenticationRequiredOnSetup", "4000002500003155", "visa", CardBehavior::RequiresAuthentication),
+    card("pm_card_authenticationRequiredChargeDeclinedInsufficientFunds", "4000008260003178", "visa", CardBehavior::DeclinesAfterAuthentication(FUNDS)),
+    card("pm_card_threeDSecure2Required", "4000000000003220", "visa", CardBehavior::RequiresAuthentication),
+    card("pm_card_threeDSecureRequired", "4000000000003063", "visa", CardBehavior::RequiresAuthentication),
+    card("pm_card_threeDSecureRequiredChargeDeclined", "4000008400001629", "visa", CardBehavior::DeclinesAfterAuthentication(GENERIC)),
+    card("pm_card_threeDSecureOptional", "4000000000003055", "visa", CardBehavior::AuthenticationOptional),
+    card("pm_card_refundFail", "4000000000005126", "visa", CardBehavior::RefundsFail),
+    card("pm_card_pendingRefund", "4000000000007726", "visa", CardBehavior::RefundsPending),
 ];
 
 #[cfg(test)]
@@ -156,17 +161,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_card_is_found_by_name_and_by_a_number_that_passes_luhn() {
+    fn cards_resolve_by_name_and_number_and_pass_luhn() {
         for card in CARDS {
-            assert_eq!(Card::named(card.name), Some(card));
+            assert_eq!(TestCard::by_name(card.name), Some(card));
             assert!(
-                Card::numbered(card.number).is_some_and(|found| found.manner == card.manner),
+                TestCard::by_number(card.number).is_some_and(|found| found.behavior == card.behavior),
                 "{}",
                 card.name
             );
             let sum: u32 = (card.number.bytes().rev().enumerate())
-                .map(|(place, digit)| {
-                    let digit = u32::from(digit - b'0') * (1 + u32::try_from(place % 2).expect("0 or 1"));
+                .map(|(position, digit)| {
+                    let digit = u32::from(digit - b'0') * (1 + u32::try_from(position % 2).expect("0 or 1"));
                     digit / 10 + digit % 10
                 })
                 .sum();
@@ -175,10 +180,12 @@ mod tests {
     }
 
     #[test]
-    fn every_decline_of_a_card_can_be_scripted() {
+    fn every_card_decline_is_scriptable() {
         for card in CARDS {
-            if let Manner::Declines(decline) | Manner::AuthenticatesThenDeclines(decline) = card.manner {
-                assert_eq!(decline_of(decline.decline_code), Some(decline), "{}", card.name);
+            if let CardBehavior::Declines(decline) | CardBehavior::DeclinesAfterAuthentication(decline) =
+                card.behavior
+            {
+                assert_eq!(find_decline(decline.decline_code), Some(decline), "{}", card.name);
             }
         }
     }

@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 /// The clock that a simulator uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Time {
+pub enum ClockMode {
     /// The system clock.
     #[default]
     Real,
@@ -22,35 +22,35 @@ pub enum Time {
 /// A monotonic clock.
 #[derive(Debug)]
 pub(crate) struct Clock {
-    time: Time,
+    mode: ClockMode,
     /// The virtual time or, for the system clock, the highest time returned so far.
-    reached: AtomicI64,
+    current_ms: AtomicI64,
     advanced: Notify,
 }
 
 impl Clock {
     /// Creates a clock that never reads less than `floor`, the latest time in the ledger.
-    pub(crate) fn new(time: Time, floor: i64) -> Clock {
-        let begin = match time {
-            Time::Real => floor,
-            Time::Virtual(at) => at.unwrap_or_else(machine_ms).max(floor),
+    pub(crate) fn new(mode: ClockMode, floor: i64) -> Clock {
+        let start_ms = match mode {
+            ClockMode::Real => floor,
+            ClockMode::Virtual(at) => at.unwrap_or_else(system_time_ms).max(floor),
         };
-        Clock { time, reached: AtomicI64::new(begin), advanced: Notify::new() }
+        Clock { mode, current_ms: AtomicI64::new(start_ms), advanced: Notify::new() }
     }
 
     /// Returns milliseconds since the Unix epoch. The value never decreases.
     pub(crate) fn now_ms(&self) -> i64 {
-        match self.time {
-            Time::Real => {
-                let now = machine_ms();
-                self.reached.fetch_max(now, Ordering::Relaxed).max(now)
+        match self.mode {
+            ClockMode::Real => {
+                let now = system_time_ms();
+                self.current_ms.fetch_max(now, Ordering::Relaxed).max(now)
             }
-            Time::Virtual(_) => self.reached.load(Ordering::Relaxed),
+            ClockMode::Virtual(_) => self.current_ms.load(Ordering::Relaxed),
         }
     }
 
     pub(crate) fn is_virtual(&self) -> bool {
-        matches!(self.time, Time::Virtual(_))
+        matches!(self.mode, ClockMode::Virtual(_))
     }
 
     /// Advances a virtual clock, wakes its waiters and returns the new time. Returns `None` for the system
@@ -60,27 +60,27 @@ impl Clock {
             return None;
         }
         let by = i64::try_from(by.as_millis()).unwrap_or(i64::MAX / 4).min(i64::MAX / 4);
-        let before = self.reached.fetch_add(by, Ordering::Relaxed);
+        let before = self.current_ms.fetch_add(by, Ordering::Relaxed);
         self.advanced.notify_waiters();
         Some(before + by)
     }
 
     /// Waits until the clock reaches `at`. With a virtual clock, also returns on any advance.
-    pub(crate) async fn reach(&self, at: Option<i64>) {
+    pub(crate) async fn sleep_until(&self, at: Option<i64>) {
         let advanced = self.advanced.notified();
-        match (self.time, at) {
-            (Time::Real, Some(at)) => {
-                let left = u64::try_from(at - self.now_ms()).unwrap_or(0);
-                tokio::time::sleep(Duration::from_millis(left)).await;
+        match (self.mode, at) {
+            (ClockMode::Real, Some(at)) => {
+                let remaining_ms = u64::try_from(at - self.now_ms()).unwrap_or(0);
+                tokio::time::sleep(Duration::from_millis(remaining_ms)).await;
             }
-            (Time::Virtual(_), Some(at)) if at <= self.now_ms() => {}
+            (ClockMode::Virtual(_), Some(at)) if at <= self.now_ms() => {}
             _ => advanced.await,
         }
     }
 }
 
 /// Returns the system time in milliseconds since the Unix epoch.
-pub(crate) fn machine_ms() -> i64 {
+pub(crate) fn system_time_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }

@@ -13,25 +13,25 @@ const CURRENCIES: &str = "usd aed afn all amd ang aoa ars aud awg azn bam bbd bd
     sgd shp sle sos srd std szl thb tjs tnd top try ttd twd tzs uah ugx uyu uzs vnd vuv wst xaf xcd xcg xof xpf yer zar zmw";
 
 /// Currencies without minor units.
-const WHOLE: &[&str] = &[
+const ZERO_DECIMAL: &[&str] = &[
     "bif", "clp", "djf", "gnf", "jpy", "kmf", "krw", "mga", "pyg", "rwf", "vnd", "vuv", "xaf", "xof", "xpf",
 ];
 
 /// Currencies with three decimals, the last of which must be 0.
-const THOUSANDTHS: &[&str] = &["bhd", "jod", "kwd", "omr", "tnd"];
+const THREE_DECIMAL: &[&str] = &["bhd", "jod", "kwd", "omr", "tnd"];
 
 /// Returns the number that amounts must be a multiple of. ISK and UGX have no minor units, but Stripe still
 /// expresses them in hundredths.
-pub(crate) fn amount_step(currency: &str) -> i64 {
+pub(crate) fn amount_increment(currency: &str) -> i64 {
     match currency {
         "isk" | "ugx" => 100,
-        _ if THOUSANDTHS.contains(&currency) => 10,
+        _ if THREE_DECIMAL.contains(&currency) => 10,
         _ => 1,
     }
 }
 
 /// Returns whether the lowercase currency code is supported.
-pub(crate) fn is_known(currency: &str) -> bool {
+pub(crate) fn is_supported(currency: &str) -> bool {
     currency.len() == 3 && CURRENCIES.split_whitespace().any(|known| known == currency)
 }
 
@@ -53,10 +53,10 @@ pub(crate) fn amount_min(currency: &str) -> i64 {
 }
 
 /// Formats an amount for a message: `$12.34`, `¥500`, `12.34 nok`.
-pub(crate) fn written(amount: i64, currency: &str) -> String {
-    let number = if WHOLE.contains(&currency) {
+pub(crate) fn format_amount(amount: i64, currency: &str) -> String {
+    let number = if ZERO_DECIMAL.contains(&currency) {
         amount.to_string()
-    } else if THOUSANDTHS.contains(&currency) {
+    } else if THREE_DECIMAL.contains(&currency) {
         format!("{}.{:03}", amount / 1_000, (amount % 1_000).abs())
     } else {
         format!("{}.{:02}", amount / 100, (amount % 100).abs())
@@ -75,13 +75,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn amounts_are_written_with_their_currency() {
-        assert_eq!(written(1234, "usd"), "$12.34");
-        assert_eq!(written(500, "jpy"), "¥500");
-        assert_eq!(written(5, "nok"), "0.05 nok");
-        assert_eq!(written(1_230, "kwd"), "1.230 kwd");
+    fn formats_amounts_and_recognizes_currencies() {
+        assert_eq!(format_amount(1234, "usd"), "$12.34");
+        assert_eq!(format_amount(500, "jpy"), "¥500");
+        assert_eq!(format_amount(5, "nok"), "0.05 nok");
+        assert_eq!(format_amount(1_230, "kwd"), "1.230 kwd");
         assert!(
-            is_known("usd") && is_known("zmw") && !is_known("xxx") && !is_known("usd aed") && !is_known("")
+            is_supported("usd")
+                && is_supported("zmw")
+                && !is_supported("xxx")
+                && !is_supported("usd aed")
+                && !is_supported("")
         );
     }
 }

@@ -14,13 +14,13 @@ pub(crate) fn object(prefix: &str, seed: u64, serial: u64) -> String {
     id.push('_');
     let mut rest = serial;
     let mut number = [b'A'; 8];
-    for place in number.iter_mut().rev() {
-        *place = letter(rest % 62);
+    for digit in number.iter_mut().rev() {
+        *digit = base62_digit(rest % 62);
         rest /= 62;
     }
     id.push('3');
     id.extend(number.iter().map(|byte| char::from(*byte)));
-    id.extend(digest.iter().take(LENGTH - 9).map(|byte| char::from(letter(u64::from(*byte) % 62))));
+    id.extend(digest.iter().take(LENGTH - 9).map(|byte| char::from(base62_digit(u64::from(*byte) % 62))));
     id
 }
 
@@ -36,7 +36,7 @@ pub(crate) fn request() -> String {
     format!("req_{id}")
 }
 
-fn letter(index: u64) -> u8 {
+fn base62_digit(index: u64) -> u8 {
     usize::try_from(index).ok().and_then(|index| ALPHABET.get(index)).copied().unwrap_or(b'A')
 }
 
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_are_repeatable_and_never_alike() {
+    fn ids_are_deterministic_and_unique() {
         assert_eq!(object("pi", 7, 1), object("pi", 7, 1));
         let ids: std::collections::BTreeSet<_> = (0..10_000).map(|serial| object("pi", 7, serial)).collect();
         assert_eq!(ids.len(), 10_000);

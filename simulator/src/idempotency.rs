@@ -8,16 +8,16 @@ use std::collections::{HashMap, HashSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use crate::object::error::{ApiError, Kind};
+use crate::object::error::{ApiError, ErrorType};
 
 /// How long a key is retained.
-pub(crate) const WINDOW_MS: i64 = 24 * 60 * 60 * 1_000;
+pub(crate) const RETENTION_MS: i64 = 24 * 60 * 60 * 1_000;
 /// Maximum key length in characters.
-pub(crate) const LENGTH_MAX: usize = 255;
+pub(crate) const KEY_LENGTH_MAX: usize = 255;
 
 /// The response stored under an idempotency key.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Record {
+pub(crate) struct StoredResponse {
     pub(crate) key: String,
     pub(crate) path: String,
     /// Digest of the request parameters.
@@ -32,29 +32,35 @@ pub(crate) struct Record {
 
 /// How to handle a request that has an idempotency key.
 #[derive(Debug)]
-pub(crate) enum Begin {
+pub(crate) enum KeyStatus {
     /// The key is new and is now marked in flight. Execute the request.
-    First,
+    New,
     /// The request was already executed. Return the stored response.
-    Replay(Record),
+    Replay(StoredResponse),
 }
 
 /// The idempotency keys of one account.
 #[derive(Debug, Default)]
-pub(crate) struct Keys {
-    known: HashMap<String, Record>,
+pub(crate) struct IdempotencyKeys {
+    records: HashMap<String, StoredResponse>,
     in_flight: HashSet<String>,
-    oldest_first: VecDeque<(i64, String)>,
+    expiry_queue: VecDeque<(i64, String)>,
 }
 
-impl Keys {
+impl IdempotencyKeys {
     /// Starts a request under `key`. Fails if the key is in flight, or was used with another path or other
     /// parameters.
-    pub(crate) fn begin(&mut self, key: &str, path: &str, digest: &str, now: i64) -> Result<Begin, ApiError> {
-        self.forget(now);
-        if let Some(record) = self.known.get(key) {
+    pub(crate) fn acquire(
+        &mut self,
+        key: &str,
+        path: &str,
+        digest: &str,
+        now: i64,
+    ) -> Result<KeyStatus, ApiError> {
+        self.remove_expired(now);
+        if let Some(record) = self.records.get(key) {
             if record.path != path {
-                return Err(mismatch(format!(
+                return Err(mismatch_error(format!(
                     "Keys for idempotent requests can only be used for the same endpoint they were first used for \
                      ('{path}' vs '{}'). Try using a key other than '{key}' if you meant to execute a different \
                      request.",
@@ -62,53 +68,55 @@ impl Keys {
                 )));
             }
             if record.digest != digest {
-                return Err(mismatch(format!(
+                return Err(mismatch_error(format!(
                     "Keys for idempotent requests can only be used with the same parameters they were first used \
                      with. Try using a key other than '{key}' if you meant to execute a different request."
                 )));
             }
-            return Ok(Begin::Replay(record.clone()));
+            return Ok(KeyStatus::Replay(record.clone()));
         }
         if !self.in_flight.insert(key.to_owned()) {
-            return Err(in_use(key));
+            return Err(key_in_use_error(key));
         }
-        Ok(Begin::First)
+        Ok(KeyStatus::New)
     }
 
     /// Clears the in-flight mark of a key.
-    pub(crate) fn end(&mut self, key: &str) {
+    pub(crate) fn release(&mut self, key: &str) {
         self.in_flight.remove(key);
     }
 
     /// Stores a response, replacing any expired record for the same key.
-    pub(crate) fn remember(&mut self, record: Record) {
-        self.oldest_first.push_back((record.at, record.key.clone()));
-        self.known.insert(record.key.clone(), record);
+    pub(crate) fn insert(&mut self, record: StoredResponse) {
+        self.expiry_queue.push_back((record.at, record.key.clone()));
+        self.records.insert(record.key.clone(), record);
     }
 
     /// Returns all records, oldest first.
-    pub(crate) fn records(&self) -> impl Iterator<Item = &Record> {
-        self.oldest_first.iter().filter_map(|(at, key)| self.known.get(key).filter(|record| record.at == *at))
+    pub(crate) fn records(&self) -> impl Iterator<Item = &StoredResponse> {
+        self.expiry_queue
+            .iter()
+            .filter_map(|(at, key)| self.records.get(key).filter(|record| record.at == *at))
     }
 
-    fn forget(&mut self, now: i64) {
-        while let Some((at, key)) = self.oldest_first.front() {
-            if now - at < WINDOW_MS {
+    fn remove_expired(&mut self, now: i64) {
+        while let Some((at, key)) = self.expiry_queue.front() {
+            if now - at < RETENTION_MS {
                 return;
             }
-            if self.known.get(key).is_some_and(|record| record.at == *at) {
-                self.known.remove(key);
+            if self.records.get(key).is_some_and(|record| record.at == *at) {
+                self.records.remove(key);
             }
-            self.oldest_first.pop_front();
+            self.expiry_queue.pop_front();
         }
     }
 }
 
 /// Returns the error for a key that another request is still using.
-pub(crate) fn in_use(key: &str) -> ApiError {
+pub(crate) fn key_in_use_error(key: &str) -> ApiError {
     ApiError::new(
         409,
-        Kind::InvalidRequest,
+        ErrorType::InvalidRequest,
         format!(
             "There is currently another in-progress request using this Idempotent Key (that probably means you \
              submitted twice, and the other request is still going through): {key}. Please try again later."
@@ -117,16 +125,16 @@ pub(crate) fn in_use(key: &str) -> ApiError {
     .code("idempotency_key_in_use")
 }
 
-fn mismatch(message: String) -> ApiError {
-    ApiError::new(400, Kind::Idempotency, message)
+fn mismatch_error(message: String) -> ApiError {
+    ApiError::new(400, ErrorType::Idempotency, message)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn record(key: &str, at: i64) -> Record {
-        Record {
+    fn record(key: &str, at: i64) -> StoredResponse {
+        StoredResponse {
             key: key.into(),
             path: "/v1/refunds".into(),
             digest: "d".into(),
@@ -139,27 +147,27 @@ mod tests {
     }
 
     #[test]
-    fn twins_are_told_apart() {
-        let mut keys = Keys::default();
-        assert!(matches!(keys.begin("k", "/v1/refunds", "d", 0), Ok(Begin::First)));
-        let twin = keys.begin("k", "/v1/refunds", "d", 0).expect_err("key is in flight");
-        assert_eq!((twin.status, twin.code.as_deref()), (409, Some("idempotency_key_in_use")));
-        keys.remember(record("k", 0));
-        keys.end("k");
-        assert!(matches!(keys.begin("k", "/v1/refunds", "d", 1), Ok(Begin::Replay(_))));
+    fn reused_key_conflicts_replays_or_mismatches() {
+        let mut keys = IdempotencyKeys::default();
+        assert!(matches!(keys.acquire("k", "/v1/refunds", "d", 0), Ok(KeyStatus::New)));
+        let duplicate = keys.acquire("k", "/v1/refunds", "d", 0).expect_err("key is in flight");
+        assert_eq!((duplicate.status, duplicate.code.as_deref()), (409, Some("idempotency_key_in_use")));
+        keys.insert(record("k", 0));
+        keys.release("k");
+        assert!(matches!(keys.acquire("k", "/v1/refunds", "d", 1), Ok(KeyStatus::Replay(_))));
         for (path, digest) in [("/v1/refunds", "other"), ("/v1/other", "d")] {
-            let other = keys.begin("k", path, digest, 1).expect_err("key was used for a different request");
-            assert_eq!((other.status, other.kind), (400, Kind::Idempotency));
+            let other = keys.acquire("k", path, digest, 1).expect_err("key was used for a different request");
+            assert_eq!((other.status, other.kind), (400, ErrorType::Idempotency));
         }
     }
 
     #[test]
-    fn a_key_is_a_new_one_after_the_window() {
-        let mut keys = Keys::default();
-        keys.remember(record("k", 0));
-        assert!(matches!(keys.begin("k", "/v1/refunds", "d", WINDOW_MS - 1), Ok(Begin::Replay(_))));
-        assert!(matches!(keys.begin("k", "/v1/refunds", "other", WINDOW_MS), Ok(Begin::First)));
-        keys.remember(record("k", WINDOW_MS));
+    fn key_expires_after_retention() {
+        let mut keys = IdempotencyKeys::default();
+        keys.insert(record("k", 0));
+        assert!(matches!(keys.acquire("k", "/v1/refunds", "d", RETENTION_MS - 1), Ok(KeyStatus::Replay(_))));
+        assert!(matches!(keys.acquire("k", "/v1/refunds", "other", RETENTION_MS), Ok(KeyStatus::New)));
+        keys.insert(record("k", RETENTION_MS));
         assert_eq!(keys.records().count(), 1);
     }
 }

@@ -8,40 +8,40 @@ use http::{Request, Response};
 
 use crate::audit::Audit;
 use crate::error::Error;
+use crate::initial_state::InitialState;
 use crate::ledger::Ledger;
 use crate::options::Options;
 use crate::provider::Provider;
-use crate::server::{Asked, Reaction, react};
-use crate::start::Start;
+use crate::server::{IncomingRequest, Reply, handle};
 
 /// A simulator that is called directly instead of over a network, for deterministic simulation.
 ///
 /// With a virtual clock and a paused runtime, it does not depend on the system time. It does not deliver
 /// webhooks.
-pub struct InProcess {
+pub struct InProcessSimulator {
     provider: Arc<Provider>,
 }
 
-impl InProcess {
+impl InProcessSimulator {
     /// Creates an empty simulator. The listen address only appears in generated URLs; the data directory and
     /// webhook options are ignored.
     ///
     /// # Errors
     /// Fails if the options are invalid.
-    pub fn new(options: Options) -> Result<InProcess, Error> {
-        options.check()?;
-        let base = format!("http://{}", options.listen);
-        let start = Start::without_history(&options.accounts, Ledger::nowhere());
-        Ok(InProcess { provider: Arc::new(Provider::new(options, base, start)) })
+    pub fn new(options: Options) -> Result<InProcessSimulator, Error> {
+        options.validate()?;
+        let base_url = format!("http://{}", options.listen);
+        let initial = InitialState::empty(&options.accounts, Ledger::discarding());
+        Ok(InProcessSimulator { provider: Arc::new(Provider::new(options, base_url, initial)) })
     }
 
     /// Handles a request. Returns `None` if a fault resets the connection.
     ///
     /// To model a request that completes after its client has timed out, keep polling the future.
-    pub async fn answer(&self, request: Request<Bytes>) -> Option<Response<Bytes>> {
-        match react(Arc::clone(&self.provider), Asked::from(request)).await {
-            Reaction::Answer(answer) => Some(answer.into_response()),
-            Reaction::Cut => None,
+    pub async fn handle(&self, request: Request<Bytes>) -> Option<Response<Bytes>> {
+        match handle(Arc::clone(&self.provider), IncomingRequest::from(request)).await {
+            Reply::Respond(response) => Some(response.into_http()),
+            Reply::Reset => None,
         }
     }
 
@@ -52,7 +52,7 @@ impl InProcess {
 
     /// Returns the last serial number issued, a cheap way to detect changes between audits. It grows with
     /// every new object, event and webhook delivery.
-    pub fn changes(&self) -> u64 {
+    pub fn last_serial(&self) -> u64 {
         self.provider.lock().counters.serial
     }
 

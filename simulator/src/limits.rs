@@ -4,11 +4,11 @@ use std::collections::HashMap;
 
 use tokio::time::Instant;
 
-use crate::object::error::{ApiError, Kind};
+use crate::object::error::{ApiError, ErrorType};
 
 /// Rate limits in requests per second. `None` means unlimited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Rates {
+pub struct ApiRateLimits {
     /// Limit per account.
     pub account: Option<u32>,
     /// Limit per account and endpoint. An endpoint is a method and route pattern, regardless of the id in the
@@ -16,43 +16,43 @@ pub struct Rates {
     pub endpoint: Option<u32>,
 }
 
-impl Default for Rates {
+impl Default for ApiRateLimits {
     /// Returns Stripe's live-mode limits: 100 per second per account and 25 per second per endpoint.
-    fn default() -> Rates {
-        Rates { account: Some(100), endpoint: Some(25) }
+    fn default() -> ApiRateLimits {
+        ApiRateLimits { account: Some(100), endpoint: Some(25) }
     }
 }
 
 /// A token bucket whose capacity is one second's worth of requests.
 #[derive(Debug)]
-struct Bucket {
+struct TokenBucket {
     tokens: f64,
-    filled_at: Instant,
+    refilled_at: Instant,
 }
 
-impl Bucket {
-    fn full(rate: u32, now: Instant) -> Bucket {
-        Bucket { tokens: f64::from(rate), filled_at: now }
+impl TokenBucket {
+    fn full(rate: u32, now: Instant) -> TokenBucket {
+        TokenBucket { tokens: f64::from(rate), refilled_at: now }
     }
 
-    fn fill(&mut self, rate: u32, now: Instant) {
-        let seconds = now.saturating_duration_since(self.filled_at).as_secs_f64();
+    fn refill(&mut self, rate: u32, now: Instant) {
+        let seconds = now.saturating_duration_since(self.refilled_at).as_secs_f64();
         self.tokens = (self.tokens + seconds * f64::from(rate)).min(f64::from(rate));
-        self.filled_at = now;
+        self.refilled_at = now;
     }
 }
 
 /// The token buckets of all accounts. Their number is bounded by the number of accounts and routes.
 #[derive(Debug)]
-pub(crate) struct Limits {
-    rates: Rates,
-    accounts: HashMap<usize, Bucket>,
-    endpoints: HashMap<(usize, &'static str), Bucket>,
+pub(crate) struct RateLimiter {
+    rates: ApiRateLimits,
+    accounts: HashMap<usize, TokenBucket>,
+    endpoints: HashMap<(usize, &'static str), TokenBucket>,
 }
 
-impl Limits {
-    pub(crate) fn new(rates: Rates) -> Limits {
-        Limits { rates, accounts: HashMap::new(), endpoints: HashMap::new() }
+impl RateLimiter {
+    pub(crate) fn new(rates: ApiRateLimits) -> RateLimiter {
+        RateLimiter { rates, accounts: HashMap::new(), endpoints: HashMap::new() }
     }
 
     /// Takes one token from each of the two buckets, or from neither if one is empty.
@@ -62,24 +62,26 @@ impl Limits {
         endpoint: &'static str,
         now: Instant,
     ) -> Result<(), ApiError> {
-        let mut wide = self.rates.account.map(|rate| {
-            let bucket = self.accounts.entry(account).or_insert_with(|| Bucket::full(rate, now));
-            bucket.fill(rate, now);
+        let mut account_bucket = self.rates.account.map(|rate| {
+            let bucket = self.accounts.entry(account).or_insert_with(|| TokenBucket::full(rate, now));
+            bucket.refill(rate, now);
             bucket
         });
-        let mut narrow = self.rates.endpoint.map(|rate| {
-            let bucket = self.endpoints.entry((account, endpoint)).or_insert_with(|| Bucket::full(rate, now));
-            bucket.fill(rate, now);
+        let mut endpoint_bucket = self.rates.endpoint.map(|rate| {
+            let bucket =
+                self.endpoints.entry((account, endpoint)).or_insert_with(|| TokenBucket::full(rate, now));
+            bucket.refill(rate, now);
             bucket
         });
-        let short = |bucket: &Option<&mut Bucket>| bucket.as_ref().is_some_and(|bucket| bucket.tokens < 1.0);
-        if short(&wide) {
-            return Err(limited(Some("global-rate")));
+        let is_empty =
+            |bucket: &Option<&mut TokenBucket>| bucket.as_ref().is_some_and(|bucket| bucket.tokens < 1.0);
+        if is_empty(&account_bucket) {
+            return Err(too_many_requests_error(Some("global-rate")));
         }
-        if short(&narrow) {
-            return Err(limited(Some("endpoint-rate")));
+        if is_empty(&endpoint_bucket) {
+            return Err(too_many_requests_error(Some("endpoint-rate")));
         }
-        for bucket in [&mut wide, &mut narrow].into_iter().flatten() {
+        for bucket in [&mut account_bucket, &mut endpoint_bucket].into_iter().flatten() {
             bucket.tokens -= 1.0;
         }
         Ok(())
@@ -87,24 +89,24 @@ impl Limits {
 }
 
 /// Returns a 429 error: a rate limit error if `reason` is set, otherwise a lock timeout.
-pub(crate) fn limited(reason: Option<&'static str>) -> ApiError {
+pub(crate) fn too_many_requests_error(reason: Option<&'static str>) -> ApiError {
     let mut error = match reason {
         Some(_) => ApiError::new(
             429,
-            Kind::InvalidRequest,
+            ErrorType::InvalidRequest,
             "Request rate limit exceeded. Learn more about rate limits here https://stripe.com/docs/rate-limits.",
         )
         .code("rate_limit"),
         None => ApiError::new(
             429,
-            Kind::InvalidRequest,
+            ErrorType::InvalidRequest,
             "This object cannot be accessed right now because another API request or Stripe process is currently \
              accessing it. If you see this error intermittently, retry the request.",
         )
         .code("lock_timeout")
         .should_retry(true),
     };
-    error.rate_limited = reason;
+    error.rate_limit_reason = reason;
     error
 }
 
@@ -115,23 +117,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_bucket_refuses_by_its_own_name_and_refills() {
-        let mut limits = Limits::new(Rates { account: Some(3), endpoint: Some(2) });
-        let begin = Instant::now();
-        let mut ask = |endpoint, at| limits.admit(0, endpoint, at).map_err(|error| error.rate_limited);
-        assert_eq!(ask("a", begin), Ok(()));
-        assert_eq!(ask("a", begin), Ok(()));
-        assert_eq!(ask("a", begin), Err(Some("endpoint-rate")));
-        assert_eq!(ask("b", begin), Ok(()));
-        assert_eq!(ask("b", begin), Err(Some("global-rate")));
-        let later = begin + Duration::from_millis(500);
-        assert_eq!(ask("b", later), Ok(()));
-        assert_eq!(ask("b", later), Err(Some("global-rate")));
+    fn buckets_report_their_reason_and_refill() {
+        let mut limits = RateLimiter::new(ApiRateLimits { account: Some(3), endpoint: Some(2) });
+        let start = Instant::now();
+        let mut admit = |endpoint, at| limits.admit(0, endpoint, at).map_err(|error| error.rate_limit_reason);
+        assert_eq!(admit("a", start), Ok(()));
+        assert_eq!(admit("a", start), Ok(()));
+        assert_eq!(admit("a", start), Err(Some("endpoint-rate")));
+        assert_eq!(admit("b", start), Ok(()));
+        assert_eq!(admit("b", start), Err(Some("global-rate")));
+        let later = start + Duration::from_millis(500);
+        assert_eq!(admit("b", later), Ok(()));
+        assert_eq!(admit("b", later), Err(Some("global-rate")));
     }
 
     #[test]
-    fn without_rates_everything_passes() {
-        let mut limits = Limits::new(Rates { account: None, endpoint: None });
+    fn unlimited_rates_admit_everything() {
+        let mut limits = RateLimiter::new(ApiRateLimits { account: None, endpoint: None });
         let now = Instant::now();
         assert!((0..10_000).all(|_| limits.admit(0, "a", now).is_ok()));
     }

@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::account::Account;
-use crate::clock::Time;
+use crate::clock::ClockMode;
 use crate::error::Error;
-use crate::faults::Script;
-use crate::limits::Rates;
+use crate::faults::FaultScript;
+use crate::limits::ApiRateLimits;
 
 /// The default listen port.
-pub const PORT: u16 = 12_111;
+pub const DEFAULT_PORT: u16 = 12_111;
 
 /// Simulator options. [`Options::new`] returns the same defaults as the command line.
 #[derive(Clone, Debug)]
@@ -23,22 +23,22 @@ pub struct Options {
     /// Seed for ids and faults. A seed in the fault script overrides it for faults.
     pub seed: u64,
     /// Fault script.
-    pub faults: Script,
+    pub faults: FaultScript,
     /// Real or virtual clock.
-    pub clock: Time,
+    pub clock: ClockMode,
     /// Rate limits.
-    pub rates: Rates,
+    pub rates: ApiRateLimits,
     /// Accounts. There must be at least one, and every account in the ledger must be listed.
     pub accounts: Vec<Account>,
     /// Webhook delivery options.
-    pub webhooks: Webhooks,
+    pub webhooks: WebhookOptions,
     /// PEM file of CA certificates to trust for HTTPS webhook endpoints, in addition to the system roots.
     pub ca: Option<PathBuf>,
 }
 
 /// Webhook retry and timeout options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Webhooks {
+pub struct WebhookOptions {
     /// Delay before the first retry, on the simulator's clock. It doubles after each failure.
     pub first_retry: Duration,
     /// Maximum time from the first attempt to the last, on the simulator's clock.
@@ -47,10 +47,10 @@ pub struct Webhooks {
     pub timeout: Duration,
 }
 
-impl Default for Webhooks {
+impl Default for WebhookOptions {
     /// Retries after ten seconds at first and, like Stripe, for up to three days. The timeout is ten seconds.
-    fn default() -> Webhooks {
-        Webhooks {
+    fn default() -> WebhookOptions {
+        WebhookOptions {
             first_retry: Duration::from_secs(10),
             give_up_after: Duration::from_secs(3 * 24 * 60 * 60),
             timeout: Duration::from_secs(10),
@@ -63,14 +63,14 @@ impl Options {
     /// limits and no faults.
     pub fn new(data: impl Into<PathBuf>) -> Options {
         Options {
-            listen: SocketAddr::from((Ipv4Addr::LOCALHOST, PORT)),
+            listen: SocketAddr::from((Ipv4Addr::LOCALHOST, DEFAULT_PORT)),
             data: data.into(),
             seed: 1,
-            faults: Script::default(),
-            clock: Time::Real,
-            rates: Rates::default(),
+            faults: FaultScript::default(),
+            clock: ClockMode::Real,
+            rates: ApiRateLimits::default(),
             accounts: (1..=4).map(Account::numbered).collect(),
-            webhooks: Webhooks::default(),
+            webhooks: WebhookOptions::default(),
             ca: None,
         }
     }
@@ -79,10 +79,10 @@ impl Options {
     ///
     /// # Errors
     /// Fails if there is no account, or if an account id or key is empty or not unique.
-    pub(crate) fn check(&self) -> Result<(), Error> {
-        let wrong = |what: String| Err(Error::Options(what));
+    pub(crate) fn validate(&self) -> Result<(), Error> {
+        let invalid = |reason: String| Err(Error::Options(reason));
         if self.accounts.is_empty() {
-            return wrong("at least one account is required".into());
+            return invalid("at least one account is required".into());
         }
         let mut names: Vec<&str> = self
             .accounts
@@ -92,7 +92,7 @@ impl Options {
             .collect();
         names.sort_unstable();
         if names.windows(2).any(|pair| pair.first() == pair.last()) || names.contains(&"") {
-            return wrong(
+            return invalid(
                 "account ids, secret keys and publishable keys must be non-empty and unique".into(),
             );
         }

@@ -9,21 +9,21 @@ use tokio_util::task::TaskTracker;
 
 use crate::account::Account;
 use crate::audit::{AccountAudit, Audit};
-use crate::book::{AccountBook, Counters, Due, Step, Writ, settle};
 use crate::clock::Clock;
-use crate::faults::Faults;
+use crate::faults::FaultInjector;
+use crate::initial_state::InitialState;
 use crate::ledger::Ledger;
-use crate::limits::Limits;
-use crate::options::{Options, Webhooks};
-use crate::start::Start;
+use crate::limits::RateLimiter;
+use crate::options::{Options, WebhookOptions};
+use crate::store::{AccountStore, Counters, Timer, Transaction, TransactionContext, fire_timer};
 
 /// The mutable state of the provider.
-pub(crate) struct World {
+pub(crate) struct ProviderState {
     /// One store per account, in the order of [`Provider::accounts`].
-    pub(crate) books: Vec<AccountBook>,
+    pub(crate) stores: Vec<AccountStore>,
     pub(crate) counters: Counters,
-    pub(crate) faults: Faults,
-    pub(crate) limits: Limits,
+    pub(crate) faults: FaultInjector,
+    pub(crate) limits: RateLimiter,
 }
 
 /// The simulated provider, shared by all tasks of a simulator.
@@ -31,66 +31,74 @@ pub(crate) struct Provider {
     pub(crate) accounts: Vec<Account>,
     pub(crate) clock: Clock,
     pub(crate) ledger: Ledger,
-    pub(crate) webhooks: Webhooks,
+    pub(crate) webhooks: WebhookOptions,
     pub(crate) seed: u64,
     /// Prefix of the URLs that the simulator generates.
-    pub(crate) base: String,
-    pub(crate) world: Mutex<World>,
+    pub(crate) base_url: String,
+    pub(crate) state: Mutex<ProviderState>,
     /// Wakes the webhook dispatcher when a timer or delivery may have become due.
-    pub(crate) bell: Notify,
+    pub(crate) wakeup: Notify,
     pub(crate) stop: CancellationToken,
     /// Tasks of in-flight requests. They keep running if the client disconnects.
-    pub(crate) calls: TaskTracker,
+    pub(crate) requests: TaskTracker,
 }
 
 impl Provider {
-    pub(crate) fn new(options: Options, base: String, start: Start) -> Provider {
-        let Start { books, counters, at, ledger } = start;
+    pub(crate) fn new(options: Options, base_url: String, initial: InitialState) -> Provider {
+        let InitialState { stores, counters, latest_ms, ledger } = initial;
         Provider {
             accounts: options.accounts,
-            clock: Clock::new(options.clock, at),
+            clock: Clock::new(options.clock, latest_ms),
             ledger,
             webhooks: options.webhooks,
             seed: options.seed,
-            base,
-            world: Mutex::new(World {
-                books,
+            base_url,
+            state: Mutex::new(ProviderState {
+                stores,
                 counters,
-                faults: Faults::new(options.faults, options.seed),
-                limits: Limits::new(options.rates),
+                faults: FaultInjector::new(options.faults, options.seed),
+                limits: RateLimiter::new(options.rates),
             }),
-            bell: Notify::new(),
+            wakeup: Notify::new(),
             stop: CancellationToken::new(),
-            calls: TaskTracker::new(),
+            requests: TaskTracker::new(),
         }
     }
 
     /// Locks the state. The guard must not be held across an `.await`.
-    pub(crate) fn lock(&self) -> MutexGuard<'_, World> {
-        self.world.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn lock(&self) -> MutexGuard<'_, ProviderState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the context for a transaction that no API request started.
-    pub(crate) fn own_writ(&self, now: i64) -> Writ {
-        let base = self.base.clone();
-        Writ { now, seed: self.seed, request: None, key: None, order: None, twist: None, base }
+    pub(crate) fn internal_context(&self, now: i64) -> TransactionContext {
+        let base_url = self.base_url.clone();
+        TransactionContext {
+            now,
+            seed: self.seed,
+            request_id: None,
+            idempotency_key: None,
+            order: None,
+            outcome_override: None,
+            base_url,
+        }
     }
 
     /// Runs `apply` as one transaction on an account and appends its changes to the ledger.
-    pub(crate) fn step<R>(
+    pub(crate) fn transact<R>(
         &self,
-        world: &mut World,
+        state: &mut ProviderState,
         account: usize,
-        writ: &Writ,
-        act: impl FnOnce(&mut Step<'_>) -> R,
+        context: &TransactionContext,
+        apply: impl FnOnce(&mut Transaction<'_>) -> R,
     ) -> R {
-        let World { books, counters, faults, .. } = world;
-        let book = books.get_mut(account).expect("every account has a store");
-        let mut step = Step::new(book, counters, faults, writ);
-        let result = act(&mut step);
-        if let Some(entry) = step.end() {
+        let ProviderState { stores, counters, faults, .. } = state;
+        let store = stores.get_mut(account).expect("every account has a store");
+        let mut txn = Transaction::new(store, counters, faults, context);
+        let result = apply(&mut txn);
+        if let Some(entry) = txn.commit() {
             self.ledger.append(&entry);
-            self.bell.notify_one();
+            self.wakeup.notify_one();
         }
         result
     }
@@ -98,36 +106,36 @@ impl Provider {
     /// Returns an audit of all accounts.
     pub(crate) fn audit(&self) -> Audit {
         let now = self.clock.now_ms();
-        let mut world = self.lock();
-        self.catch_up(&mut world, now);
-        Audit { accounts: world.books.iter().map(AccountAudit::of).collect() }
+        let mut state = self.lock();
+        self.fire_due_timers(&mut state, now);
+        Audit { accounts: state.stores.iter().map(AccountAudit::new).collect() }
     }
 
     /// Advances a virtual clock and fires due timers before returning the new time.
     pub(crate) fn advance(&self, by: Duration) -> Option<i64> {
         let now = self.clock.advance(by)?;
-        self.catch_up(&mut self.lock(), now);
-        self.bell.notify_one();
+        self.fire_due_timers(&mut self.lock(), now);
+        self.wakeup.notify_one();
         Some(now)
     }
 
     /// Fires all timers that are due at `now`, so that no caller sees an expired authorization as still
     /// valid.
-    pub(crate) fn catch_up(&self, world: &mut World, now: i64) {
-        let writ = self.own_writ(now);
-        for account in 0..world.books.len() {
-            while let Some((at, due)) = next_due(world, account, now) {
-                self.step(world, account, &writ, |step| settle(step, at, &due));
+    pub(crate) fn fire_due_timers(&self, state: &mut ProviderState, now: i64) {
+        let context = self.internal_context(now);
+        for account in 0..state.stores.len() {
+            while let Some((at, timer)) = pop_due_timer(state, account, now) {
+                self.transact(state, account, &context, |txn| fire_timer(txn, at, &timer));
             }
         }
     }
 }
 
 /// Removes and returns the earliest timer of an account, if it is due.
-fn next_due(world: &mut World, account: usize, now: i64) -> Option<(i64, Due)> {
-    let agenda = &mut world.books.get_mut(account)?.agenda;
-    if agenda.first().is_none_or(|(at, _)| *at > now) {
+fn pop_due_timer(state: &mut ProviderState, account: usize, now: i64) -> Option<(i64, Timer)> {
+    let timers = &mut state.stores.get_mut(account)?.timers;
+    if timers.first().is_none_or(|(at, _)| *at > now) {
         return None;
     }
-    agenda.pop_first()
+    timers.pop_first()
 }

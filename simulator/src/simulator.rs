@@ -11,16 +11,16 @@ use crate::account::Account;
 use crate::api;
 use crate::audit::Audit;
 use crate::error::Error;
+use crate::initial_state::InitialState;
 use crate::options::Options;
 use crate::provider::Provider;
-use crate::start::Start;
 use crate::{server, webhooks};
 
 /// The payment provider simulator.
 pub struct Simulator;
 
 /// A handle to a running simulator. Dropping it aborts the simulator's tasks without waiting for them.
-pub struct Running {
+pub struct RunningSimulator {
     /// The bound listen address.
     pub address: SocketAddr,
     provider: Arc<Provider>,
@@ -34,27 +34,27 @@ impl Simulator {
     ///
     /// Fails if the options are invalid, the ledger cannot be opened, the address cannot be bound or the CA
     /// certificates cannot be loaded.
-    pub async fn start(options: Options) -> Result<Running, Error> {
-        options.check()?;
-        let start = Start::replay(&options)?;
-        let listen = |source| Error::Listen { address: options.listen, source };
-        let listener = TcpListener::bind(options.listen).await.map_err(listen)?;
-        let address = listener.local_addr().map_err(listen)?;
-        let client = webhooks::client(options.ca.as_deref())?;
-        let provider = Arc::new(Provider::new(options, format!("http://{address}"), start));
+    pub async fn start(options: Options) -> Result<RunningSimulator, Error> {
+        options.validate()?;
+        let initial = InitialState::replay(&options)?;
+        let listen_error = |source| Error::Listen { address: options.listen, source };
+        let listener = TcpListener::bind(options.listen).await.map_err(listen_error)?;
+        let address = listener.local_addr().map_err(listen_error)?;
+        let client = webhooks::new_client(options.ca.as_deref())?;
+        let provider = Arc::new(Provider::new(options, format!("http://{address}"), initial));
         let tasks = vec![
             tokio::spawn(server::serve(listener, Arc::clone(&provider))),
             tokio::spawn(webhooks::run(Arc::clone(&provider), client)),
         ];
         tracing::info!(%address, "payment provider simulator listening");
-        Ok(Running { address, provider, tasks })
+        Ok(RunningSimulator { address, provider, tasks })
     }
 }
 
-impl Running {
+impl RunningSimulator {
     /// Returns the base URL for clients, `http://<address>`.
     pub fn url(&self) -> &str {
-        &self.provider.base
+        &self.provider.base_url
     }
 
     /// Returns the accounts and their keys.
@@ -68,10 +68,10 @@ impl Running {
     /// Returns the signing secret, or `None` if the account does not exist. This is not an API request, so
     /// faults do not apply to it.
     pub fn subscribe(&self, account: &Account, url: impl Into<String>) -> Option<String> {
-        let number = self.provider.accounts.iter().position(|known| known.id == account.id)?;
-        let writ = self.provider.own_writ(self.provider.clock.now_ms());
-        let mut world = self.provider.lock();
-        Some(self.provider.step(&mut world, number, &writ, |step| api::subscribe(step, url.into())))
+        let index = self.provider.accounts.iter().position(|known| known.id == account.id)?;
+        let context = self.provider.internal_context(self.provider.clock.now_ms());
+        let mut state = self.provider.lock();
+        Some(self.provider.transact(&mut state, index, &context, |txn| api::subscribe(txn, url.into())))
     }
 
     /// Returns an audit of all accounts. Time and memory are proportional to the size of the ledger.
@@ -80,8 +80,8 @@ impl Running {
     }
 
     /// Returns how often each rule of the fault script has fired, in script order.
-    pub fn faults_struck(&self) -> Vec<u64> {
-        self.provider.lock().faults.struck()
+    pub fn fault_counts(&self) -> Vec<u64> {
+        self.provider.lock().faults.fire_counts()
     }
 
     /// Returns the simulator's time in milliseconds since the Unix epoch.
@@ -104,8 +104,8 @@ impl Running {
                 tracing::error!(%error, "simulator task panicked");
             }
         }
-        self.provider.calls.close();
-        self.provider.calls.wait().await;
+        self.provider.requests.close();
+        self.provider.requests.wait().await;
         let provider = Arc::clone(&self.provider);
         if let Err(error) = tokio::task::spawn_blocking(move || provider.ledger.close()).await {
             tracing::error!(%error, "panic while closing the simulator ledger");
@@ -113,7 +113,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningSimulator {
     fn drop(&mut self) {
         self.provider.stop.cancel();
         for task in &self.tasks {

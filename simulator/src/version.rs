@@ -9,13 +9,13 @@ use crate::object::error::ApiError;
 /// The default API version of all accounts. It applies to requests and webhook endpoints that specify none.
 pub const API_VERSION: &str = DEFAULT.0;
 
-const DEFAULT: Version = Version("2025-09-30.clover");
+const DEFAULT: ApiVersion = ApiVersion("2025-09-30.clover");
 /// First version that accepts `allowed_payment_method_types`.
-const ALLOWS: Version = Version("2026-07-29.dahlia");
+const ALLOWED_TYPES_ADDED: ApiVersion = ApiVersion("2026-07-29.dahlia");
 /// First version that rejects `payment_method_types`.
-const NAMES_NO_MORE: Version = Version("2026-09-30.endive");
+const METHOD_TYPES_REMOVED: ApiVersion = ApiVersion("2026-09-30.endive");
 
-const KNOWN: &[&str] = &[
+const SUPPORTED: &[&str] = &[
     "2025-03-31.basil",
     "2025-04-30.basil",
     "2025-05-28.basil",
@@ -40,21 +40,22 @@ const KNOWN: &[&str] = &[
 
 /// A supported API version. Names start with the release date, so they sort chronologically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Version(&'static str);
+pub(crate) struct ApiVersion(&'static str);
 
-impl Default for Version {
-    fn default() -> Version {
+impl Default for ApiVersion {
+    fn default() -> ApiVersion {
         DEFAULT
     }
 }
 
-impl Version {
+impl ApiVersion {
     /// Parses a version name. An unsupported version gets Stripe's error for a nonexistent one, because the
     /// simulator would otherwise respond in the wrong version's format.
-    pub(crate) fn read(name: &str) -> Result<Version, ApiError> {
-        let known = KNOWN.iter().find(|known| **known == name);
-        known.map(|known| Version(known)).ok_or_else(|| {
-            let (first, last) = (KNOWN.first().unwrap_or(&DEFAULT.0), KNOWN.last().unwrap_or(&DEFAULT.0));
+    pub(crate) fn parse(name: &str) -> Result<ApiVersion, ApiError> {
+        let known = SUPPORTED.iter().find(|known| **known == name);
+        known.map(|known| ApiVersion(known)).ok_or_else(|| {
+            let (first, last) =
+                (SUPPORTED.first().unwrap_or(&DEFAULT.0), SUPPORTED.last().unwrap_or(&DEFAULT.0));
             ApiError::invalid(format!(
                 "Invalid Stripe API version: {name}. The simulator supports versions {first} through {last}."
             ))
@@ -66,13 +67,13 @@ impl Version {
     }
 
     /// Returns whether intents accept `allowed_payment_method_types`.
-    pub(crate) fn allows_types(self) -> bool {
-        self >= ALLOWS
+    pub(crate) fn has_allowed_payment_method_types(self) -> bool {
+        self >= ALLOWED_TYPES_ADDED
     }
 
     /// Returns whether intents accept `payment_method_types`.
-    pub(crate) fn names_types(self) -> bool {
-        self < NAMES_NO_MORE
+    pub(crate) fn has_payment_method_types(self) -> bool {
+        self < METHOD_TYPES_REMOVED
     }
 }
 
@@ -81,15 +82,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_are_known_once_and_in_order() {
-        assert!(KNOWN.is_sorted_by(|one, other| one < other), "{KNOWN:?}");
-        for named in [DEFAULT, ALLOWS, NAMES_NO_MORE] {
-            assert_eq!(Version::read(named.name()).ok(), Some(named));
+    fn versions_are_unique_and_sorted() {
+        assert!(SUPPORTED.is_sorted_by(|one, other| one < other), "{SUPPORTED:?}");
+        for version in [DEFAULT, ALLOWED_TYPES_ADDED, METHOD_TYPES_REMOVED] {
+            assert_eq!(ApiVersion::parse(version.name()).ok(), Some(version));
         }
     }
 
     #[test]
-    fn one_that_is_not_served_is_refused_by_name() {
+    fn error_names_the_unsupported_version() {
         for name in [
             "",
             "yesterday",
@@ -98,12 +99,9 @@ mod tests {
             "2024-06-20",
             "2025-09-30.clover, 2025-09-30.clover",
         ] {
-            let refused = Version::read(name).expect_err(name);
-            assert_eq!(refused.status, 400);
-            assert!(
-                refused.message.contains(name) && refused.message.contains("2026-10-28.endive"),
-                "{refused:?}"
-            );
+            let error = ApiVersion::parse(name).expect_err(name);
+            assert_eq!(error.status, 400);
+            assert!(error.message.contains(name) && error.message.contains("2026-10-28.endive"), "{error:?}");
         }
     }
 }

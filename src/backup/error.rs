@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 /// An error while writing or restoring a backup.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
-    #[error("cannot {what} {path}: {source}", path = .path.display())]
-    Io { what: &'static str, path: PathBuf, source: io::Error },
+    #[error("cannot {action} {path}: {source}", path = .path.display())]
+    Io { action: &'static str, path: PathBuf, source: io::Error },
     #[error("{path} is not empty; a backup requires a new or empty directory", path = .path.display())]
     NotEmpty { path: PathBuf },
     #[error(
         "{path} contains an interrupted backup without a manifest; remove it or choose another directory",
         path = .path.display()
     )]
-    BrokenOff { path: PathBuf },
+    Incomplete { path: PathBuf },
     #[error("invalid backup manifest {path}: {reason}; a backup without a valid manifest is incomplete", path = .path.display())]
     Manifest { path: PathBuf, reason: String },
     #[error("{path} does not match the manifest: {reason}", path = .path.display())]
@@ -30,20 +30,20 @@ pub(crate) enum Error {
     )]
     SameName { path: PathBuf, name: String },
     #[error("{path} configures {configured} shards, but the backup has {shards}; the shard count cannot change", path = .path.display())]
-    Shards { path: PathBuf, configured: u16, shards: usize },
+    ShardCountMismatch { path: PathBuf, configured: u16, shards: usize },
     #[error(
         "node {node} of cluster {cluster:?} is still running at {http}, so both clusters would process the \
          same payments; stop the old cluster permanently, or restore without [payment] to inspect the data"
     )]
-    StillRuns { node: u64, cluster: String, http: String },
+    OldClusterRunning { node: u64, cluster: String, http: String },
     #[error("cannot start a runtime: {0}")]
     Runtime(#[source] io::Error),
 }
 
 impl Error {
-    pub(crate) fn io(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
+    pub(crate) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
         let path = path.to_owned();
-        move |source| Error::Io { what, path, source }
+        move |source| Error::Io { action, path, source }
     }
 
     /// Returns whether the error is caused by invalid usage or configuration.
@@ -51,10 +51,10 @@ impl Error {
         matches!(
             self,
             Error::NotEmpty { .. }
-                | Error::BrokenOff { .. }
+                | Error::Incomplete { .. }
                 | Error::Config(_)
                 | Error::SameName { .. }
-                | Error::Shards { .. }
+                | Error::ShardCountMismatch { .. }
         )
     }
 }

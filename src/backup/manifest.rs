@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Error, private};
 
-const NAME: &str = "manifest.json";
+const FILE_NAME: &str = "manifest.json";
 /// The manifest format version.
 const FORMAT: u32 = 1;
 
@@ -50,7 +50,7 @@ pub(crate) struct Shard {
 
 /// The contents of `manifest.json`.
 #[derive(Serialize, Deserialize)]
-struct Sealed {
+struct ManifestFile {
     manifest: Manifest,
     /// CRC-32C of the manifest as compact JSON.
     crc32c: u32,
@@ -58,10 +58,15 @@ struct Sealed {
 
 impl Manifest {
     /// Verifies the shard files in `dir` and builds their manifest. Performs blocking I/O.
-    pub(crate) fn of(dir: &Path, cluster: String, nodes: Vec<Node>, shards: u16) -> Result<Manifest, Error> {
+    pub(crate) fn from_dir(
+        dir: &Path,
+        cluster: String,
+        nodes: Vec<Node>,
+        shards: u16,
+    ) -> Result<Manifest, Error> {
         let shards = (0..shards).map(|number| {
-            let file = file_of(number);
-            let checked = restore::check(&dir.join(&file), ShardId(number))?;
+            let file = shard_file_name(number);
+            let checked = restore::verify_snapshot(&dir.join(&file), ShardId(number))?;
             Ok(Shard { file, bytes: checked.bytes, crc32c: checked.crc32c, log_index: checked.log_index })
         });
         let taken_at = humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string();
@@ -77,50 +82,51 @@ impl Manifest {
             let synced = OpenOptions::new().write(true).open(&path).and_then(|file| file.sync_all());
             synced.map_err(Error::io("sync", &path))?;
         }
-        let (path, aside) = (dir.join(NAME), dir.join(format!("{NAME}.unfinished")));
+        let (path, temp_path) = (dir.join(FILE_NAME), dir.join(format!("{FILE_NAME}.unfinished")));
         let crc32c = self.crc32c();
-        let text = serde_json::to_string_pretty(&Sealed { manifest: self, crc32c });
+        let text = serde_json::to_string_pretty(&ManifestFile { manifest: self, crc32c });
         let text = text.expect("a manifest serializes to JSON");
-        let written = private::create_file(&aside).and_then(|mut file| {
+        let written = private::create_file(&temp_path).and_then(|mut file| {
             file.write_all(text.as_bytes())?;
             file.sync_all()
         });
-        written.map_err(Error::io("write", &aside))?;
-        std::fs::rename(&aside, &path).map_err(Error::io("rename", &aside))?;
+        written.map_err(Error::io("write", &temp_path))?;
+        std::fs::rename(&temp_path, &path).map_err(Error::io("rename", &temp_path))?;
         File::open(dir).and_then(|dir| dir.sync_all()).map_err(Error::io("sync", dir))
     }
 
     /// Returns whether `dir` holds an interrupted backup: shard files without a manifest.
-    pub(crate) fn is_missing(dir: &Path) -> bool {
-        dir.join(file_of(0)).exists() && !dir.join(NAME).exists()
+    pub(crate) fn is_incomplete_backup(dir: &Path) -> bool {
+        dir.join(shard_file_name(0)).exists() && !dir.join(FILE_NAME).exists()
     }
 
     /// Reads the manifest in `dir` and verifies its files. Returns the manifest and the file paths in shard
     /// order. Performs blocking I/O.
     pub(crate) fn read(dir: &Path) -> Result<(Manifest, Vec<PathBuf>), Error> {
-        let path = dir.join(NAME);
-        let wrong = |reason: String| Error::Manifest { path: path.clone(), reason };
+        let path = dir.join(FILE_NAME);
+        let invalid = |reason: String| Error::Manifest { path: path.clone(), reason };
         let text = match catalog::text::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(wrong("file not found".to_owned()));
+                return Err(invalid("file not found".to_owned()));
             }
             text => text.map_err(Error::io("read", &path))?,
         };
-        let sealed: Sealed = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
-        let Sealed { manifest, crc32c } = sealed;
+        let contents: ManifestFile =
+            serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
+        let ManifestFile { manifest, crc32c } = contents;
         if manifest.crc32c() != crc32c {
-            return Err(wrong("checksum mismatch".to_owned()));
+            return Err(invalid("checksum mismatch".to_owned()));
         }
         if manifest.format != FORMAT {
-            return Err(wrong(format!(
+            return Err(invalid(format!(
                 "unsupported format {}; this version supports format {FORMAT}",
                 manifest.format
             )));
         }
         let mut files = Vec::new();
         for (number, shard) in (0..).zip(&manifest.shards) {
-            let file = dir.join(file_of(number));
-            let checked = restore::check(&file, ShardId(number))?;
+            let file = dir.join(shard_file_name(number));
+            let checked = restore::verify_snapshot(&file, ShardId(number))?;
             let found = (checked.bytes, checked.crc32c, checked.log_index);
             if found != (shard.bytes, shard.crc32c, shard.log_index) {
                 let reason = format!("its size, checksum or log index ({}) differs", checked.log_index);
@@ -138,6 +144,6 @@ impl Manifest {
 }
 
 /// Returns the name of a shard's snapshot file.
-pub(crate) fn file_of(shard: u16) -> String {
+pub(crate) fn shard_file_name(shard: u16) -> String {
     format!("shard-{shard:05}.snapshot")
 }

@@ -7,11 +7,11 @@ use raft::data_dir::Owner;
 use serde_json::json;
 
 use super::{Error, Manifest};
-use crate::config::{Config, Node};
+use crate::config::{Config, NodeSection};
 use crate::output;
 
 /// Connect timeout for probing a node of the old cluster.
-const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Creates the data directories of a new cluster from a backup.
 ///
@@ -38,7 +38,7 @@ pub(crate) struct Args {
 /// Runs `flashsale restore`.
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let config = Config::load(&args.config).map_err(Box::new)?;
-    let nodes: Vec<&Node> = match args.node {
+    let nodes: Vec<&NodeSection> = match args.node {
         Some(id) => vec![config.node(id).map_err(Box::new)?],
         None => config.nodes.iter().collect(),
     };
@@ -48,10 +48,10 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     }
     if usize::from(config.cluster.shards) != manifest.shards.len() {
         let (configured, shards) = (config.cluster.shards, manifest.shards.len());
-        return Err(Error::Shards { path: args.config.clone(), configured, shards });
+        return Err(Error::ShardCountMismatch { path: args.config.clone(), configured, shards });
     }
     if config.payment.is_some() {
-        expect_silence(&manifest)?;
+        ensure_old_cluster_stopped(&manifest)?;
     }
     let members = config.members();
     for node in &nodes {
@@ -63,29 +63,29 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         }
     }
     if args.json {
-        let made: Vec<_> = nodes
+        let restored: Vec<_> = nodes
             .iter()
             .map(|node| json!({ "node": node.id, "data": node.data.display().to_string() }))
             .collect();
-        output::json(&json!({ "cluster": config.cluster.name, "of": manifest.cluster, "nodes": made }));
+        output::json(&json!({ "cluster": config.cluster.name, "of": manifest.cluster, "nodes": restored }));
     } else {
-        let (name, old, taken) = (&config.cluster.name, &manifest.cluster, &manifest.taken_at);
-        output::line(format!("restored cluster {name} from the backup of cluster {old} taken at {taken}"));
+        let (name, old, taken_at) = (&config.cluster.name, &manifest.cluster, &manifest.taken_at);
+        output::line(format!("restored cluster {name} from the backup of cluster {old} taken at {taken_at}"));
     }
     Ok(())
 }
 
 /// Fails if a node of the old cluster accepts a connection. Nodes that this machine cannot reach go
 /// undetected.
-fn expect_silence(manifest: &Manifest) -> Result<(), Error> {
+fn ensure_old_cluster_stopped(manifest: &Manifest) -> Result<(), Error> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Error::Runtime)?;
     runtime.block_on(async {
         for node in &manifest.nodes {
             let connecting = tokio::net::TcpStream::connect(&node.http);
-            if let Ok(Ok(_)) = tokio::time::timeout(ANSWER_WITHIN, connecting).await {
+            if let Ok(Ok(_)) = tokio::time::timeout(PROBE_TIMEOUT, connecting).await {
                 let (cluster, http) = (manifest.cluster.clone(), node.http.clone());
-                return Err(Error::StillRuns { node: node.id, cluster, http });
+                return Err(Error::OldClusterRunning { node: node.id, cluster, http });
             }
         }
         Ok(())

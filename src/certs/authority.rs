@@ -12,106 +12,108 @@ use rustls::sign::CertifiedKey;
 use time::OffsetDateTime;
 
 use super::Error;
-use super::files::{self, Readers};
+use super::files::{self, ReadAccess};
 use crate::tls::pem;
 
 /// Validity period of a CA certificate.
 const LIFETIME: Duration = Duration::from_secs(3_650 * 86_400);
 /// Certificates are backdated so that machines with slow clocks accept them.
-const BACKDATED: Duration = Duration::from_secs(2 * 86_400);
+const BACKDATE: Duration = Duration::from_secs(2 * 86_400);
 
 /// The signing CA and the bundle of all trusted CA certificates.
-pub(super) struct Authority {
-    files: Place,
+pub(super) struct CertificateAuthority {
+    files: CaPaths,
     issuer: Issuer<'static, KeyPair>,
-    own: CertificateDer<'static>,
-    believed: Vec<CertificateDer<'static>>,
+    signing_certificate: CertificateDer<'static>,
+    trusted: Vec<CertificateDer<'static>>,
 }
 
 /// Paths of the CA bundle and the CA key.
 #[derive(Clone, Debug)]
-pub(super) struct Place {
+pub(super) struct CaPaths {
     pub(super) certificates: PathBuf,
     pub(super) key: PathBuf,
 }
 
-impl Place {
+impl CaPaths {
     /// Derives the key path from the bundle path.
-    pub(super) fn of(certificates: &Path) -> Place {
-        Place { certificates: certificates.to_owned(), key: certificates.with_extension("key") }
+    pub(super) fn new(certificates: &Path) -> CaPaths {
+        CaPaths { certificates: certificates.to_owned(), key: certificates.with_extension("key") }
     }
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// Loads the CA, or returns `None` if neither file exists. Blocks.
-    pub(super) fn open(files: &Place) -> Result<Option<Authority>, Error> {
-        let Place { certificates, key } = files;
-        let half =
-            |there: &Path, missing: &Path| Error::HalfACa { there: there.into(), missing: missing.into() };
+    pub(super) fn open(files: &CaPaths) -> Result<Option<CertificateAuthority>, Error> {
+        let CaPaths { certificates, key } = files;
+        let incomplete = |existing: &Path, missing: &Path| Error::IncompleteCa {
+            there: existing.into(),
+            missing: missing.into(),
+        };
         match (certificates.exists(), key.exists()) {
             (false, false) => return Ok(None),
-            (true, false) => return Err(half(certificates, key)),
-            (false, true) => return Err(half(key, certificates)),
+            (true, false) => return Err(incomplete(certificates, key)),
+            (false, true) => return Err(incomplete(key, certificates)),
             (true, true) => {}
         }
-        let believed = pem::certificates(certificates)?;
-        let private = pem::key(key)?;
+        let trusted = pem::certificates(certificates)?;
+        let private_key = pem::key(key)?;
         // `CertifiedKey::from_der` fails if the key does not match the certificate.
-        let fits = |certificate: &&CertificateDer<'static>| {
+        let matches_key = |certificate: &&CertificateDer<'static>| {
             let (chain, provider) = (vec![(*certificate).clone()], ring::default_provider());
-            CertifiedKey::from_der(chain, private.clone_key(), &provider).is_ok()
+            CertifiedKey::from_der(chain, private_key.clone_key(), &provider).is_ok()
         };
-        let own = believed.iter().find(fits).cloned();
-        let own =
-            own.ok_or_else(|| Error::OtherKey { key: key.clone(), certificates: certificates.clone() })?;
-        let unfit = |source| Error::Ca { path: key.clone(), source };
-        let pair = KeyPair::try_from(&private).map_err(unfit)?;
-        let issuer = Issuer::from_ca_cert_der(&own, pair).map_err(unfit)?;
-        Ok(Some(Authority { files: files.clone(), issuer, own, believed }))
+        let signing_certificate = trusted.iter().find(matches_key).cloned();
+        let signing_certificate = signing_certificate
+            .ok_or_else(|| Error::KeyMismatch { key: key.clone(), certificates: certificates.clone() })?;
+        let ca_error = |source| Error::Ca { path: key.clone(), source };
+        let pair = KeyPair::try_from(&private_key).map_err(ca_error)?;
+        let issuer = Issuer::from_ca_cert_der(&signing_certificate, pair).map_err(ca_error)?;
+        Ok(Some(CertificateAuthority { files: files.clone(), issuer, signing_certificate, trusted }))
     }
 
     /// Creates and writes a new signing CA for `cluster`. The `trusted` certificates stay in the bundle.
     /// Blocks.
-    pub(super) fn make(
-        files: &Place,
+    pub(super) fn create(
+        files: &CaPaths,
         cluster: &str,
-        believed: Vec<CertificateDer<'static>>,
-    ) -> Result<Authority, Error> {
-        let unfit = |source| Error::Ca { path: files.key.clone(), source };
+        trusted: Vec<CertificateDer<'static>>,
+    ) -> Result<CertificateAuthority, Error> {
+        let ca_error = |source| Error::Ca { path: files.key.clone(), source };
         let mut params = CertificateParams::default();
         let today = humantime::format_rfc3339_seconds(UNIX_EPOCH + wall_clock::now()).to_string();
-        params.distinguished_name = named(&format!("CA of the flashsale cluster {cluster}, {today}"));
-        (params.not_before, params.not_after) = valid_for(LIFETIME);
+        params.distinguished_name = common_name(&format!("CA of the flashsale cluster {cluster}, {today}"));
+        (params.not_before, params.not_after) = validity_period(LIFETIME);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let pair = KeyPair::generate().map_err(unfit)?;
-        let own = params.self_signed(&pair).map_err(unfit)?.der().clone();
+        let pair = KeyPair::generate().map_err(ca_error)?;
+        let signing_certificate = params.self_signed(&pair).map_err(ca_error)?.der().clone();
         let key = pair.serialize_pem();
-        let authority = Authority {
+        let authority = CertificateAuthority {
             files: files.clone(),
             issuer: Issuer::new(params, pair),
-            believed: [vec![own.clone()], believed].concat(),
-            own,
+            trusted: [vec![signing_certificate.clone()], trusted].concat(),
+            signing_certificate,
         };
         // Write the bundle first: after a crash in between, the old key still matches a certificate in it.
         authority.write_certificates()?;
-        files::write(&files.key, &key, Readers::Owner)?;
+        files::write(&files.key, &key, ReadAccess::Owner)?;
         Ok(authority)
     }
 
     /// Returns all trusted CA certificates.
-    pub(super) fn believed(&self) -> &[CertificateDer<'static>] {
-        &self.believed
+    pub(super) fn trusted(&self) -> &[CertificateDer<'static>] {
+        &self.trusted
     }
 
     /// Returns the certificate of the signing CA.
-    pub(super) fn own(&self) -> &CertificateDer<'static> {
-        &self.own
+    pub(super) fn signing_certificate(&self) -> &CertificateDer<'static> {
+        &self.signing_certificate
     }
 
     /// Removes all certificates except the signing CA's from the bundle. Blocks.
-    pub(super) fn drop_others(&mut self) -> Result<(), Error> {
-        self.believed = vec![self.own.clone()];
+    pub(super) fn remove_old_cas(&mut self) -> Result<(), Error> {
+        self.trusted = vec![self.signing_certificate.clone()];
         self.write_certificates()
     }
 
@@ -122,7 +124,7 @@ impl Authority {
         mut params: CertificateParams,
         lifetime: Duration,
     ) -> Result<(String, String), rcgen::Error> {
-        (params.not_before, params.not_after) = valid_for(lifetime);
+        (params.not_before, params.not_after) = validity_period(lifetime);
         params.use_authority_key_identifier_extension = true;
         let pair = KeyPair::generate()?;
         let certificate = params.signed_by(&pair, &self.issuer)?;
@@ -130,18 +132,18 @@ impl Authority {
     }
 
     fn write_certificates(&self) -> Result<(), Error> {
-        files::write(&self.files.certificates, &pem::text(&self.believed), Readers::Anybody)
+        files::write(&self.files.certificates, &pem::encode(&self.trusted), ReadAccess::Everyone)
     }
 }
 
 /// Returns a distinguished name with only a common name.
-pub(super) fn named(name: &str) -> DistinguishedName {
+pub(super) fn common_name(name: &str) -> DistinguishedName {
     let mut names = DistinguishedName::new();
     names.push(DnType::CommonName, name);
     names
 }
 
-fn valid_for(lifetime: Duration) -> (OffsetDateTime, OffsetDateTime) {
+fn validity_period(lifetime: Duration) -> (OffsetDateTime, OffsetDateTime) {
     let now = OffsetDateTime::UNIX_EPOCH + wall_clock::now();
-    (now - BACKDATED, now + lifetime)
+    (now - BACKDATE, now + lifetime)
 }

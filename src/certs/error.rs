@@ -9,7 +9,7 @@ pub(crate) enum Error {
     #[error(transparent)]
     Config(#[from] crate::config::Error),
     #[error("{path}: `tls.directory` is not set; set it to the nodes' certificate directory, or use --out", path = .path.display())]
-    Nowhere { path: PathBuf },
+    NoDirectory { path: PathBuf },
     #[error(transparent)]
     Pem(#[from] crate::tls::Error),
     #[error("cannot {what} {path}: {source}", path = .path.display())]
@@ -19,17 +19,17 @@ pub(crate) enum Error {
          another directory",
         there = .there.display(), missing = .missing.display()
     )]
-    HalfACa { there: PathBuf, missing: PathBuf },
+    IncompleteCa { there: PathBuf, missing: PathBuf },
     #[error(
         "{path} was signed by the old CA and would no longer be trusted; run --renew first and copy the new \
          certificates to the nodes",
         path = .path.display()
     )]
-    StillOld { path: PathBuf },
+    NotRenewed { path: PathBuf },
     #[error("{path} is not valid for {name}; add --renew to issue new certificates", path = .path.display())]
-    Unnamed { path: PathBuf, name: String },
+    MissingName { path: PathBuf, name: String },
     #[error("{key} does not match any certificate in {certificates}", key = .key.display(), certificates = .certificates.display())]
-    OtherKey { key: PathBuf, certificates: PathBuf },
+    KeyMismatch { key: PathBuf, certificates: PathBuf },
     #[error("{path}: the CA cannot sign: {source}", path = .path.display())]
     Ca { path: PathBuf, source: rcgen::Error },
     #[error(
@@ -46,15 +46,15 @@ impl Error {
     }
 
     /// Returns whether this is a usage error.
-    pub(crate) fn is_misuse(&self) -> bool {
+    pub(crate) fn is_usage_error(&self) -> bool {
         match self {
             Error::Config(_)
-            | Error::Nowhere { .. }
-            | Error::HalfACa { .. }
-            | Error::StillOld { .. }
-            | Error::Unnamed { .. }
+            | Error::NoDirectory { .. }
+            | Error::IncompleteCa { .. }
+            | Error::NotRenewed { .. }
+            | Error::MissingName { .. }
             | Error::Node { .. } => true,
-            Error::Pem(_) | Error::Io { .. } | Error::OtherKey { .. } | Error::Ca { .. } => false,
+            Error::Pem(_) | Error::Io { .. } | Error::KeyMismatch { .. } | Error::Ca { .. } => false,
         }
     }
 }

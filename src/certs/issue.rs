@@ -8,34 +8,34 @@ use rcgen::string::Ia5String;
 use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, KeyUsagePurpose, SanType};
 
 use super::Error;
-use super::authority::{Authority, Place, named};
-use super::files::{self, Readers};
-use super::report::{Ca, Made, OfNode};
+use super::authority::{CaPaths, CertificateAuthority, common_name};
+use super::files::{self, ReadAccess};
+use super::report::{CaReport, IssueReport, NodeCertificateReport};
 use crate::backup::private;
-use crate::config::{Node, Tls};
-use crate::tls::{Certificate, pem};
+use crate::config::{NodeSection, TlsConfig};
+use crate::tls::{CertificateInfo, pem};
 
 /// Loopback names included in every node certificate.
-const HERE: [&str; 2] = ["localhost", "127.0.0.1"];
+const LOOPBACK_NAMES: [&str; 2] = ["localhost", "127.0.0.1"];
 
 /// Parameters for [`issue`].
-pub(crate) struct Order<'o> {
+pub(crate) struct IssueRequest<'o> {
     pub(crate) cluster: &'o str,
-    pub(crate) nodes: Vec<&'o Node>,
+    pub(crate) nodes: Vec<&'o NodeSection>,
     /// Output paths.
-    pub(crate) tls: &'o Tls,
+    pub(crate) tls: &'o TlsConfig,
     /// Host names in addition to the nodes' own.
     pub(crate) names: &'o [String],
     /// Validity period of a node certificate.
     pub(crate) lifetime: Duration,
-    pub(crate) change: Change,
+    pub(crate) mode: IssueMode,
 }
 
 /// Treatment of existing certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Change {
+pub(crate) enum IssueMode {
     /// Keep existing files and create the missing ones.
-    Complete,
+    CreateMissing,
     /// Replace the node certificates.
     Renew,
     /// Create a new signing CA and keep trusting the old one.
@@ -45,108 +45,121 @@ pub(crate) enum Change {
 }
 
 /// Issues certificates. Blocks.
-pub(crate) fn issue(order: &Order<'_>) -> Result<Made, Error> {
-    private::create_dir(&order.tls.directory).map_err(Error::io("create", &order.tls.directory))?;
-    let files = Place::of(&order.tls.files(0).ca);
-    let (ca, authority) = authority(order, &files)?;
-    let nodes: Result<Vec<OfNode>, Error> = match order.change {
-        Change::Complete | Change::Renew => {
-            order.nodes.iter().map(|node| of_node(order, node, &authority)).collect()
+pub(crate) fn issue(request: &IssueRequest<'_>) -> Result<IssueReport, Error> {
+    private::create_dir(&request.tls.directory).map_err(Error::io("create", &request.tls.directory))?;
+    let files = CaPaths::new(&request.tls.files(0).ca);
+    let (ca, authority) = prepare_ca(request, &files)?;
+    let nodes: Result<Vec<NodeCertificateReport>, Error> = match request.mode {
+        IssueMode::CreateMissing | IssueMode::Renew => {
+            request.nodes.iter().map(|node| issue_for_node(request, node, &authority)).collect()
         }
         // Node certificates stay unchanged until every node trusts the new CA.
-        Change::NewCa | Change::DropOldCa => Ok(Vec::new()),
+        IssueMode::NewCa | IssueMode::DropOldCa => Ok(Vec::new()),
     };
-    Ok(Made { cluster: order.cluster.to_owned(), change: order.change, ca, nodes: nodes? })
+    Ok(IssueReport { cluster: request.cluster.to_owned(), change: request.mode, ca, nodes: nodes? })
 }
 
-fn authority(order: &Order<'_>, files: &Place) -> Result<(Ca, Authority), Error> {
-    let there = Authority::open(files)?;
-    let (authority, is_new) = match (there, order.change) {
-        (None, _) => (Authority::make(files, order.cluster, Vec::new())?, true),
-        (Some(old), Change::NewCa) => (Authority::make(files, order.cluster, old.believed().to_vec())?, true),
-        (Some(mut there), Change::DropOldCa) => {
-            expect_renewed(order, &there, &files.certificates)?;
-            there.drop_others()?;
-            (there, false)
+fn prepare_ca(
+    request: &IssueRequest<'_>,
+    files: &CaPaths,
+) -> Result<(CaReport, CertificateAuthority), Error> {
+    let existing = CertificateAuthority::open(files)?;
+    let (authority, is_new) = match (existing, request.mode) {
+        (None, _) => (CertificateAuthority::create(files, request.cluster, Vec::new())?, true),
+        (Some(old), IssueMode::NewCa) => {
+            (CertificateAuthority::create(files, request.cluster, old.trusted().to_vec())?, true)
         }
-        (Some(there), Change::Complete | Change::Renew) => (there, false),
+        (Some(mut existing), IssueMode::DropOldCa) => {
+            check_renewed(request, &existing, &files.certificates)?;
+            existing.remove_old_cas()?;
+            (existing, false)
+        }
+        (Some(existing), IssueMode::CreateMissing | IssueMode::Renew) => (existing, false),
     };
-    let certificates = authority.believed().iter();
-    let believed = certificates.map(|certificate| Certificate::read(certificate, &files.certificates));
-    let expires = believed.map(|read| Ok(read?.last_day())).collect::<Result<_, Error>>()?;
+    let certificates = authority.trusted().iter();
+    let trusted = certificates.map(|certificate| CertificateInfo::parse(certificate, &files.certificates));
+    let expires = trusted.map(|parsed| Ok(parsed?.expiry_date())).collect::<Result<_, Error>>()?;
     let (file, key) = (files.certificates.clone(), files.key.clone());
-    Ok((Ca { file, key, is_new, expires }, authority))
+    Ok((CaReport { file, key, is_new, expires }, authority))
 }
 
 /// Fails if a node certificate is still signed by an old CA, because dropping that CA would lock the node
 /// out.
-fn expect_renewed(order: &Order<'_>, authority: &Authority, file: &Path) -> Result<(), Error> {
-    let ca = Certificate::read(authority.own(), file)?;
-    let certificates = order.nodes.iter().map(|node| order.tls.files(node.id).own.certificate);
+fn check_renewed(
+    request: &IssueRequest<'_>,
+    authority: &CertificateAuthority,
+    file: &Path,
+) -> Result<(), Error> {
+    let ca = CertificateInfo::parse(authority.signing_certificate(), file)?;
+    let certificates = request.nodes.iter().map(|node| request.tls.files(node.id).peer.certificate);
     for path in certificates.filter(|path| path.exists()) {
-        if Certificate::read(&pem::certificates(&path)?[0], &path)?.is_of_another(&ca) {
-            return Err(Error::StillOld { path });
+        if CertificateInfo::parse(&pem::certificates(&path)?[0], &path)?.has_other_issuer(&ca) {
+            return Err(Error::NotRenewed { path });
         }
     }
     Ok(())
 }
 
-fn of_node(order: &Order<'_>, node: &Node, authority: &Authority) -> Result<OfNode, Error> {
-    let files = order.tls.files(node.id);
-    let own = files.own;
-    let is_new = order.change == Change::Renew || !(own.certificate.exists() && own.key.exists());
+fn issue_for_node(
+    request: &IssueRequest<'_>,
+    node: &NodeSection,
+    authority: &CertificateAuthority,
+) -> Result<NodeCertificateReport, Error> {
+    let files = request.tls.files(node.id);
+    let pair = files.peer;
+    let is_new = request.mode == IssueMode::Renew || !(pair.certificate.exists() && pair.key.exists());
     if is_new {
         let failed = |source| Error::Node { node: node.id, source };
-        let params = params(order, node).map_err(failed)?;
-        let (certificate, key) = authority.sign(params, order.lifetime).map_err(failed)?;
-        files::write(&own.key, &key, Readers::Owner)?;
-        files::write(&own.certificate, &certificate, Readers::Anybody)?;
+        let params = params(request, node).map_err(failed)?;
+        let (certificate, key) = authority.sign(params, request.lifetime).map_err(failed)?;
+        files::write(&pair.key, &key, ReadAccess::Owner)?;
+        files::write(&pair.certificate, &certificate, ReadAccess::Everyone)?;
     }
-    let (names, expires) = read(&own.certificate)?;
-    if let Some(name) = order.names.iter().find(|name| !is_new && !is_among(name, &names)) {
-        return Err(Error::Unnamed { path: own.certificate, name: name.clone() });
+    let (names, expires) = read_names_and_expiry(&pair.certificate)?;
+    if let Some(name) = request.names.iter().find(|name| !is_new && !contains_name(name, &names)) {
+        return Err(Error::MissingName { path: pair.certificate, name: name.clone() });
     }
-    Ok(OfNode {
+    Ok(NodeCertificateReport {
         node: node.id,
         is_new,
         ca: files.ca,
-        certificate: own.certificate,
-        key: own.key,
+        certificate: pair.certificate,
+        key: pair.key,
         names,
         expires,
     })
 }
 
 /// Returns whether `names` contains `name`. Compares IP addresses by value and host names case-insensitively.
-fn is_among(name: &str, names: &[String]) -> bool {
+fn contains_name(name: &str, names: &[String]) -> bool {
     match name.parse::<IpAddr>() {
-        Ok(address) => names.iter().any(|known| known.parse() == Ok(address)),
-        Err(_) => names.iter().any(|known| known.eq_ignore_ascii_case(name)),
+        Ok(address) => names.iter().any(|candidate| candidate.parse() == Ok(address)),
+        Err(_) => names.iter().any(|candidate| candidate.eq_ignore_ascii_case(name)),
     }
 }
 
-fn read(path: &Path) -> Result<(Vec<String>, String), Error> {
+fn read_names_and_expiry(path: &Path) -> Result<(Vec<String>, String), Error> {
     let chain = pem::certificates(path)?;
-    let certificate = Certificate::read(&chain[0], path)?;
-    let expires = certificate.last_day();
+    let certificate = CertificateInfo::parse(&chain[0], path)?;
+    let expires = certificate.expiry_date();
     Ok((certificate.names, expires))
 }
 
 /// Builds the certificate parameters: a URI that identifies the node to its peers, and host names for
 /// clients.
-fn params(order: &Order<'_>, node: &Node) -> Result<CertificateParams, rcgen::Error> {
+fn params(request: &IssueRequest<'_>, node: &NodeSection) -> Result<CertificateParams, rcgen::Error> {
     let mut hosts: Vec<String> = Vec::new();
-    let own = node.endpoints().filter_map(|(_, endpoint)| endpoint.host());
-    for host in own.chain(order.names.iter().cloned()).chain(HERE.map(str::to_owned)) {
+    let node_hosts = node.endpoints().filter_map(|(_, endpoint)| endpoint.host());
+    for host in node_hosts.chain(request.names.iter().cloned()).chain(LOOPBACK_NAMES.map(str::to_owned)) {
         if !hosts.contains(&host) {
             hosts.push(host);
         }
     }
     let mut params = CertificateParams::new(hosts)?;
-    let name = Ia5String::try_from(raft::peer::tls::name(order.cluster, node.id))?;
+    let name = Ia5String::try_from(raft::peer::tls::node_uri(request.cluster, node.id))?;
     params.subject_alt_names.insert(0, SanType::URI(name));
     params.distinguished_name =
-        named(&format!("node {} of the flashsale cluster {}", node.id, order.cluster));
+        common_name(&format!("node {} of the flashsale cluster {}", node.id, request.cluster));
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];

@@ -10,9 +10,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub(crate) use error::Error;
-pub(crate) use issue::{Change, Order, issue};
+pub(crate) use issue::{IssueMode, IssueRequest, issue};
 
-use crate::config::Outline;
+use crate::config::Topology;
 use crate::output;
 
 /// Create a CA and a certificate for each node in a configuration.
@@ -58,30 +58,30 @@ pub(crate) struct Args {
 
 /// Issues the certificates and prints the next steps.
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
-    let mut outline = Outline::load(&args.config)?;
-    let tls = match (&args.out, outline.tls.take()) {
-        (None, None) => return Err(Error::Nowhere { path: args.config.clone() }),
+    let mut topology = Topology::load(&args.config)?;
+    let tls = match (&args.out, topology.tls.take()) {
+        (None, None) => return Err(Error::NoDirectory { path: args.config.clone() }),
         (None, Some(tls)) => tls,
-        (Some(out), tls) => tls.unwrap_or_default().at(out),
+        (Some(out), tls) => tls.unwrap_or_default().with_directory(out),
     };
-    let change = match args {
-        Args { renew: true, .. } => Change::Renew,
-        Args { new_ca: true, .. } => Change::NewCa,
-        Args { drop_old_ca: true, .. } => Change::DropOldCa,
-        _ => Change::Complete,
+    let mode = match args {
+        Args { renew: true, .. } => IssueMode::Renew,
+        Args { new_ca: true, .. } => IssueMode::NewCa,
+        Args { drop_old_ca: true, .. } => IssueMode::DropOldCa,
+        _ => IssueMode::CreateMissing,
     };
-    let made = issue(&Order {
-        cluster: &outline.cluster,
-        nodes: outline.chosen(&args.nodes)?,
+    let report = issue(&IssueRequest {
+        cluster: &topology.cluster,
+        nodes: topology.select(&args.nodes)?,
         tls: &tls,
         names: &args.names,
         lifetime: Duration::from_secs(u64::from(args.days) * 86_400),
-        change,
+        mode,
     })?;
     if args.json {
-        output::json(&made)
+        output::json(&report)
     } else {
-        output::line(&made)
+        output::line(&report)
     }
     Ok(())
 }

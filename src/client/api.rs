@@ -24,17 +24,17 @@ use crate::backup;
 use crate::config::Secret;
 
 /// How long a call is retried.
-const PATIENCE: Duration = Duration::from_secs(15);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for one request to one node.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a download's whole body.
-const DOWNLOAD_MAX: Duration = Duration::from_secs(3_600);
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// Timeout for a download's response headers. A node allows itself two minutes to write the snapshot.
-const DOWNLOAD_BEGINS_WITHIN: Duration = Duration::from_secs(130);
+const DOWNLOAD_START_TIMEOUT: Duration = Duration::from_secs(130);
 /// How long a download may stall before the next node is tried.
-const DOWNLOAD_PAUSE_MAX: Duration = Duration::from_secs(30);
+const DOWNLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay after every node has failed, roughly the duration of an election.
-const PAUSE: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// A client for the nodes of a cluster.
 #[derive(Debug)]
@@ -77,7 +77,7 @@ impl Call {
     }
 
     /// Describes the requested resource for error messages, such as `product sneaker.42`.
-    fn thing(&self) -> String {
+    fn resource(&self) -> String {
         let product = self.query.iter().find(|(name, _)| *name == "product_id");
         let mut segments = self.path.trim_start_matches("/v1/").split('/');
         match (product, segments.next(), segments.next()) {
@@ -103,17 +103,17 @@ impl Call {
 }
 
 /// A request to one node that ended without a definite response.
-struct Unsettled {
+struct NodeFailure {
     reason: String,
     /// Whether a later retry may succeed.
-    alive: bool,
+    is_retryable: bool,
 }
 
 impl Api {
     /// Creates a client for the nodes at `urls`. HTTPS certificates are verified against the file `ca`, or
     /// else the system's roots.
     pub(crate) fn new(urls: &[String], token: Option<Secret>, ca: Option<&Path>) -> Result<Api, Error> {
-        let nodes = urls.iter().map(|url| parse(url)).collect::<Result<Vec<_>, _>>()?;
+        let nodes = urls.iter().map(|url| parse_url(url)).collect::<Result<Vec<_>, _>>()?;
         if nodes.is_empty() {
             return Err(Error::Url { url: String::new(), reason: "no URL given".to_owned() });
         }
@@ -122,7 +122,7 @@ impl Api {
             bearer.set_sensitive(true);
             bearer
         });
-        let tls = connect::tls(&nodes, ca)?;
+        let tls = connect::tls_config(&nodes, ca)?;
         let http = connect::pool(tls.clone());
         Ok(Api { nodes, preferred: AtomicUsize::new(0), token, tls: Arc::new(tls), http })
     }
@@ -131,8 +131,9 @@ impl Api {
     pub(crate) async fn endpoints(&self) -> Result<Vec<Endpoint>, Error> {
         let mut endpoints = Vec::new();
         for node in &self.nodes {
-            let wrong = |error: std::io::Error| Error::Url { url: shown(node), reason: error.to_string() };
-            endpoints.push(Endpoint::find(node, &self.tls).await.map_err(wrong)?);
+            let invalid =
+                |error: std::io::Error| Error::Url { url: base_url(node), reason: error.to_string() };
+            endpoints.push(Endpoint::resolve(node, &self.tls).await.map_err(invalid)?);
         }
         Ok(endpoints)
     }
@@ -143,24 +144,24 @@ impl Api {
         let start = Instant::now();
         loop {
             let mut tried = Vec::new();
-            let mut alive = false;
+            let mut is_retryable = false;
             let first = self.preferred.load(Ordering::Relaxed);
             for (index, node) in self.nodes.iter().enumerate().cycle().skip(first).take(self.nodes.len()) {
                 match self.call_node(node, &call).await? {
                     Ok(reply) => {
                         self.preferred.store(index, Ordering::Relaxed);
-                        return reply.accepted(&call.thing());
+                        return reply.error_for_status(&call.resource());
                     }
-                    Err(unsettled) => {
-                        alive |= unsettled.alive;
-                        tried.push(format!("{}: {}", shown(node), unsettled.reason));
+                    Err(failure) => {
+                        is_retryable |= failure.is_retryable;
+                        tried.push(format!("{}: {}", base_url(node), failure.reason));
                     }
                 }
             }
-            if !alive || start.elapsed() > PATIENCE {
-                return Err(Error::Unanswered { tried: tried.join("; ") });
+            if !is_retryable || start.elapsed() > RETRY_TIMEOUT {
+                return Err(Error::NoResponse { tried: tried.join("; ") });
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
@@ -172,67 +173,70 @@ impl Api {
             for node in &self.nodes {
                 match self.download_from(node, call, path).await? {
                     Ok(()) => return Ok(()),
-                    Err(reason) => tried.push(format!("{}: {reason}", shown(node))),
+                    Err(reason) => tried.push(format!("{}: {reason}", base_url(node))),
                 }
             }
-            if start.elapsed() > PATIENCE {
-                return Err(Error::Unanswered { tried: tried.join("; ") });
+            if start.elapsed() > RETRY_TIMEOUT {
+                return Err(Error::NoResponse { tried: tried.join("; ") });
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
     async fn download_from(&self, node: &Uri, call: &Call, path: &Path) -> Result<Result<(), String>, Error> {
         let request = self.http.request(self.request(node, call)?);
-        let response = match timeout(DOWNLOAD_BEGINS_WITHIN, request).await {
+        let response = match timeout(DOWNLOAD_START_TIMEOUT, request).await {
             Ok(Ok(response)) => response,
             Ok(Err(error)) => return Ok(Err(root_cause(&error))),
-            Err(_) => return Ok(Err(silent(DOWNLOAD_BEGINS_WITHIN))),
+            Err(_) => return Ok(Err(timeout_message(DOWNLOAD_START_TIMEOUT))),
         };
         if !response.status().is_success() {
-            let reply = match timeout(ANSWER_MAX, Reply::receive(node, response)).await {
+            let reply = match timeout(REQUEST_TIMEOUT, Reply::receive(node, response)).await {
                 Ok(Ok(reply)) => reply,
                 Ok(Err(reason)) => return Ok(Err(reason)),
-                Err(_) => return Ok(Err(silent(ANSWER_MAX))),
+                Err(_) => return Ok(Err(timeout_message(REQUEST_TIMEOUT))),
             };
             if matches!(reply.status, 503 | 504) {
                 return Ok(Err(reply.problem()));
             }
-            return reply.accepted(&call.thing()).map(|_| Ok(()));
+            return reply.error_for_status(&call.resource()).map(|_| Ok(()));
         }
-        match timeout(DOWNLOAD_MAX, save(response, path)).await {
+        match timeout(DOWNLOAD_TIMEOUT, save(response, path)).await {
             Ok(saved) => saved,
-            Err(_) => Ok(Err(format!("took longer than {} s", DOWNLOAD_MAX.as_secs()))),
+            Err(_) => Ok(Err(format!("took longer than {} s", DOWNLOAD_TIMEOUT.as_secs()))),
         }
     }
 
-    async fn call_node(&self, node: &Uri, call: &Call) -> Result<Result<Reply, Unsettled>, Error> {
+    async fn call_node(&self, node: &Uri, call: &Call) -> Result<Result<Reply, NodeFailure>, Error> {
         let request = self.request(node, call)?;
-        let reply = match timeout(ANSWER_MAX, self.ask(node, request)).await {
+        let reply = match timeout(REQUEST_TIMEOUT, self.send(node, request)).await {
             Ok(Ok(reply)) => reply,
-            Ok(Err(unsettled)) => return Ok(Err(unsettled)),
-            Err(_) => return Ok(Err(Unsettled { reason: silent(ANSWER_MAX), alive: true })),
+            Ok(Err(failure)) => return Ok(Err(failure)),
+            Err(_) => {
+                return Ok(Err(NodeFailure { reason: timeout_message(REQUEST_TIMEOUT), is_retryable: true }));
+            }
         };
         // 503 means not executed. 504 means unknown, and the idempotency key makes a retry safe.
         if matches!(reply.status, 503 | 504) {
-            return Ok(Err(Unsettled { reason: reply.problem(), alive: true }));
+            return Ok(Err(NodeFailure { reason: reply.problem(), is_retryable: true }));
         }
         Ok(Ok(reply))
     }
 
-    async fn ask(&self, node: &Uri, request: Request<Full<Bytes>>) -> Result<Reply, Unsettled> {
+    async fn send(&self, node: &Uri, request: Request<Full<Bytes>>) -> Result<Reply, NodeFailure> {
         let response = self.http.request(request).await;
-        let response =
-            response.map_err(|error| Unsettled { reason: root_cause(&error), alive: !error.is_connect() })?;
-        Reply::receive(node, response).await.map_err(|reason| Unsettled { reason, alive: true })
+        let response = response
+            .map_err(|error| NodeFailure { reason: root_cause(&error), is_retryable: !error.is_connect() })?;
+        Reply::receive(node, response).await.map_err(|reason| NodeFailure { reason, is_retryable: true })
     }
 
     fn request(&self, node: &Uri, call: &Call) -> Result<Request<Full<Bytes>>, Error> {
-        let mut url = format!("{}{}", shown(node), call.path);
+        let mut url = format!("{}{}", base_url(node), call.path);
         if !call.query.is_empty() {
             url.push('?');
-            let path_ends = url.len();
-            url = form_urlencoded::Serializer::for_suffix(url, path_ends).extend_pairs(&call.query).finish();
+            let query_start = url.len();
+            url =
+                form_urlencoded::Serializer::for_suffix(url, query_start).extend_pairs(&call.query).finish();
         }
         let mut request = Request::builder().method(&call.method).uri(&url);
         if let Some(token) = &self.token {
@@ -258,43 +262,43 @@ async fn save(response: Response<Incoming>, path: &Path) -> Result<Result<(), St
     let mut file = backup::private::create_file(path).map_err(backup::Error::io("create", path))?;
     let mut body = response.into_body();
     loop {
-        match timeout(DOWNLOAD_PAUSE_MAX, body.frame()).await {
+        match timeout(DOWNLOAD_IDLE_TIMEOUT, body.frame()).await {
             Ok(Some(Ok(frame))) => {
-                if let Some(piece) = frame.data_ref() {
-                    file.write_all(piece).map_err(backup::Error::io("write", path))?;
+                if let Some(chunk) = frame.data_ref() {
+                    file.write_all(chunk).map_err(backup::Error::io("write", path))?;
                 }
             }
             Ok(None) => return Ok(Ok(())),
             Ok(Some(Err(error))) => return Ok(Err(root_cause(&error))),
-            Err(_) => return Ok(Err(silent(DOWNLOAD_PAUSE_MAX))),
+            Err(_) => return Ok(Err(timeout_message(DOWNLOAD_IDLE_TIMEOUT))),
         }
     }
 }
 
 /// Returns a node's URL without the trailing slash.
-fn shown(node: &Uri) -> String {
+fn base_url(node: &Uri) -> String {
     node.to_string().trim_end_matches('/').to_owned()
 }
 
-fn parse(text: &str) -> Result<Uri, Error> {
-    let wrong = |reason: &str| Error::Url { url: text.to_owned(), reason: reason.to_owned() };
-    let url: Uri = text.parse().map_err(|error: InvalidUri| wrong(&error.to_string()))?;
+fn parse_url(text: &str) -> Result<Uri, Error> {
+    let invalid = |reason: &str| Error::Url { url: text.to_owned(), reason: reason.to_owned() };
+    let url: Uri = text.parse().map_err(|error: InvalidUri| invalid(&error.to_string()))?;
     if !matches!(url.scheme_str(), Some("http" | "https")) {
-        return Err(wrong("the scheme must be http:// or https://"));
+        return Err(invalid("the scheme must be http:// or https://"));
     }
     if url.authority().is_some_and(|authority| authority.as_str().contains('@')) {
-        return Err(wrong("credentials in the URL are not supported"));
+        return Err(invalid("credentials in the URL are not supported"));
     }
     // Commands append their own paths. A path here is most likely their prefix, which would then appear
     // twice.
     if url.path() != "/" || url.query().is_some() || text.contains('#') {
-        return Err(wrong("a path, query or fragment after the port is not supported"));
+        return Err(invalid("a path, query or fragment after the port is not supported"));
     }
     Ok(url)
 }
 
-fn silent(within: Duration) -> String {
-    format!("no response for {} s", within.as_secs())
+fn timeout_message(limit: Duration) -> String {
+    format!("no response for {} s", limit.as_secs())
 }
 
 #[cfg(test)]
@@ -302,11 +306,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_call_names_the_thing_that_it_is_about() {
-        let thing = |path: &str| Call::get(path).thing();
-        assert_eq!(thing("/v1/products/sneaker.42/orders"), "product sneaker.42");
-        assert_eq!(thing("/v1/orders/0193"), "order 0193");
-        assert_eq!(thing("/v1/cluster"), "/v1/cluster");
-        assert_eq!(Call::get("/v1/audit").query("product_id", Some("x")).thing(), "product x");
+    fn resource_is_derived_from_path_or_query() {
+        let resource = |path: &str| Call::get(path).resource();
+        assert_eq!(resource("/v1/products/sneaker.42/orders"), "product sneaker.42");
+        assert_eq!(resource("/v1/orders/0193"), "order 0193");
+        assert_eq!(resource("/v1/cluster"), "/v1/cluster");
+        assert_eq!(Call::get("/v1/audit").query("product_id", Some("x")).resource(), "product x");
     }
 }

@@ -2,7 +2,7 @@
 
 mod payments;
 
-use super::shape::AuditReport;
+use super::responses::AuditReport;
 use super::table::Table;
 use super::{Call, Error, Target};
 
@@ -24,7 +24,7 @@ pub(crate) struct Args {
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let reply = args.target.api()?.call(Call::get("/v1/audit").query("product_id", args.product)).await?;
     let json = args.target.json.then(|| reply.text.clone());
-    let report: AuditReport = reply.read()?;
+    let report: AuditReport = reply.json()?;
     match json {
         Some(text) => crate::output::line(&text),
         None => crate::output::line(show(&report)),
@@ -41,35 +41,35 @@ fn show(report: &AuditReport) -> String {
     });
     let headings = ["product", "node", "total", "available", "held", "sold", "orders"];
     let table = Table::new(headings).rows(rows).render();
-    [Some(table), payments::show(report), Some(verdict(report))]
+    [Some(table), payments::show(report), Some(summary(report))]
         .into_iter()
         .flatten()
         .collect::<Vec<_>>()
         .join("\n")
 }
 
-fn verdict(report: &AuditReport) -> String {
-    let mut said = report.violations.clone();
+fn summary(report: &AuditReport) -> String {
+    let mut lines = report.violations.clone();
     let (reached, missing) = (&report.reached, &report.not_reached);
     match (report.ok, missing.is_empty()) {
-        (true, true) => said.push("audit passed".to_owned()),
+        (true, true) => lines.push("audit passed".to_owned()),
         (true, false) => {
             let verb = if reached.len() == 1 { "is" } else { "are" };
-            said.push(format!(
+            lines.push(format!(
                 "{} {verb} consistent; {} could not be reached",
-                nodes(reached),
-                nodes(missing)
+                format_nodes(reached),
+                format_nodes(missing)
             ));
         }
         (false, true) => {}
-        (false, false) => said.push(format!("{} could not be reached", nodes(missing))),
+        (false, false) => lines.push(format!("{} could not be reached", format_nodes(missing))),
     }
-    said.extend(payments::verdict(&report.payments));
-    said.join("\n")
+    lines.extend(payments::alarm_summary(&report.payments));
+    lines.join("\n")
 }
 
 /// Formats node ids as `node 2`, `nodes 1 and 3` or `nodes 1, 2 and 3`.
-fn nodes(ids: &[u64]) -> String {
+fn format_nodes(ids: &[u64]) -> String {
     let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
     match ids.split_last() {
         None => "no node".to_owned(),
@@ -80,7 +80,7 @@ fn nodes(ids: &[u64]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::shape::PaymentAudit;
+    use super::super::responses::PaymentAudit;
     use super::*;
 
     fn report(ok: bool, violations: &[&str], reached: &[u64], not_reached: &[u64]) -> AuditReport {
@@ -95,22 +95,22 @@ mod tests {
     }
 
     #[test]
-    fn the_verdict_is_of_those_who_were_asked() {
-        assert_eq!(verdict(&report(true, &[], &[1, 2, 3], &[])), "audit passed");
+    fn summary_names_unreachable_nodes() {
+        assert_eq!(summary(&report(true, &[], &[1, 2, 3], &[])), "audit passed");
         let two = report(true, &[], &[1, 3], &[2]);
-        assert_eq!(verdict(&two), "nodes 1 and 3 are consistent; node 2 could not be reached");
+        assert_eq!(summary(&two), "nodes 1 and 3 are consistent; node 2 could not be reached");
         let one = report(false, &["shard 0: it does not"], &[1], &[2, 3]);
-        assert_eq!(verdict(&one), "shard 0: it does not\nnodes 2 and 3 could not be reached");
-        assert_eq!(verdict(&report(false, &["it does not"], &[1, 2, 3], &[])), "it does not");
+        assert_eq!(summary(&one), "shard 0: it does not\nnodes 2 and 3 could not be reached");
+        assert_eq!(summary(&report(false, &["it does not"], &[1, 2, 3], &[])), "it does not");
     }
 
     #[test]
-    fn open_alarms_are_told_beside_the_verdict() {
+    fn summary_includes_open_alarms() {
         let mut good = report(true, &[], &[1, 2, 3], &[]);
         good.payments.counts.alarms.unsettled = 1;
         let one = "1 payment alarm is open: not a violation, but it needs attention";
-        assert_eq!(verdict(&good), format!("audit passed\n{one}"));
+        assert_eq!(summary(&good), format!("audit passed\n{one}"));
         good.payments.counts.alarms.capture_failed = 6;
-        assert!(verdict(&good).starts_with("audit passed\n7 payment alarms are open"));
+        assert!(summary(&good).starts_with("audit passed\n7 payment alarms are open"));
     }
 }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use super::shape::ClusterStatus;
+use super::responses::ClusterStatus;
 use super::{Api, Call, Error, Target};
 use crate::backup::{self, Manifest, manifest};
 use crate::output;
@@ -28,15 +28,15 @@ pub(crate) struct Args {
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let Args { out, target } = args;
     let api = target.api()?;
-    let status: ClusterStatus = api.call(Call::get("/v1/cluster")).await?.read()?;
-    begin(&out)?;
+    let status: ClusterStatus = api.call(Call::get("/v1/cluster")).await?.json()?;
+    prepare_dir(&out)?;
     let shards = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
     for shard in 0..shards {
-        fetch(&api, shard, &out).await?;
+        download_shard(&api, shard, &out).await?;
         output::note(format!("downloaded shard {shard} of {shards}"));
     }
     let nodes = status.nodes.iter().map(|node| manifest::Node { id: node.id, http: node.http.clone() });
-    let manifest = Manifest::of(&out, status.name, nodes.collect(), shards)?;
+    let manifest = Manifest::from_dir(&out, status.name, nodes.collect(), shards)?;
     manifest.clone().write(&out)?;
     if target.json {
         output::json(&json!({ "out": out.display().to_string(), "manifest": manifest }));
@@ -51,18 +51,18 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     Ok(())
 }
 
-fn begin(out: &Path) -> Result<(), Error> {
+fn prepare_dir(out: &Path) -> Result<(), Error> {
     backup::private::create_dir(out).map_err(backup::Error::io("create", out))?;
-    let mut inside = std::fs::read_dir(out).map_err(backup::Error::io("list", out))?;
+    let mut entries = std::fs::read_dir(out).map_err(backup::Error::io("list", out))?;
     let path = out.to_owned();
-    match inside.next() {
+    match entries.next() {
         None => Ok(()),
-        Some(_) if Manifest::is_missing(out) => Err(backup::Error::BrokenOff { path }.into()),
+        Some(_) if Manifest::is_incomplete_backup(out) => Err(backup::Error::Incomplete { path }.into()),
         Some(_) => Err(backup::Error::NotEmpty { path }.into()),
     }
 }
 
-async fn fetch(api: &Api, shard: u16, out: &Path) -> Result<(), Error> {
-    let path = out.join(manifest::file_of(shard));
+async fn download_shard(api: &Api, shard: u16, out: &Path) -> Result<(), Error> {
+    let path = out.join(manifest::shard_file_name(shard));
     api.download(&Call::get(format!("/v1/cluster/shards/{shard}/snapshot")), &path).await
 }

@@ -7,7 +7,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::shape::{ClusterStatus, Member, Replica, Shard};
+use super::responses::{ClusterStatus, Member, Replica, Shard};
 use super::table::Table;
 use super::{Api, Call, Error, Target, replace};
 use crate::config::NO_FAILOVER;
@@ -37,7 +37,9 @@ pub(crate) enum Command {
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::Status { check: true, target } => check(&target).await,
-        Command::Status { check: false, target } => target.ask(Call::get("/v1/cluster"), show).await,
+        Command::Status { check: false, target } => {
+            target.call_and_print(Call::get("/v1/cluster"), show).await
+        }
         Command::Replace(args) => replace::run(args).await,
     }
 }
@@ -62,12 +64,12 @@ async fn best_view(target: &Target) -> Result<(String, ClusterStatus), Error> {
         match view {
             Ok(Ok(view)) if leaderless(&view.1).next().is_none() => return Ok(view),
             Ok(Ok(view)) => degraded = Some(view),
-            Ok(Err(Error::Unanswered { tried })) => failures.push(tried),
+            Ok(Err(Error::NoResponse { tried })) => failures.push(tried),
             Ok(Err(error)) => refusal = Some(error),
             Err(_) => failures.push(format!("{url}: no response within {} s", CHECK_TIMEOUT.as_secs())),
         }
     }
-    degraded.ok_or_else(|| refusal.unwrap_or(Error::Unanswered { tried: failures.join("; ") }))
+    degraded.ok_or_else(|| refusal.unwrap_or(Error::NoResponse { tried: failures.join("; ") }))
 }
 
 /// Returns one node's status, raw and parsed, after waiting for any election in progress.
@@ -75,8 +77,8 @@ async fn view(api: &Api) -> Result<(String, ClusterStatus), Error> {
     let deadline = Instant::now() + ELECTION_WAIT;
     loop {
         let reply = api.call(Call::get("/v1/cluster")).await?;
-        let (json, status) = (reply.text.clone(), reply.read()?);
-        if !leaderless(&status).any(has_majority) || Instant::now() >= deadline {
+        let (json, status) = (reply.text.clone(), reply.json()?);
+        if !leaderless(&status).any(has_quorum) || Instant::now() >= deadline {
             return Ok((json, status));
         }
         sleep(POLL_INTERVAL).await;
@@ -89,7 +91,7 @@ fn leaderless(status: &ClusterStatus) -> impl Iterator<Item = &Shard> {
     status.shards.iter().filter(|shard| shard.leader.is_none())
 }
 
-fn has_majority(shard: &Shard) -> bool {
+fn has_quorum(shard: &Shard) -> bool {
     let voters = || shard.members.iter().filter(|member| member.role != "learner");
     let reached = |member: &&Member| shard.replicas.iter().any(|replica| replica.node == member.node);
     voters().filter(reached).count() * 2 > voters().count()
@@ -126,7 +128,7 @@ fn members(shard: &Shard) -> String {
 fn leader(shard: &Shard) -> String {
     match shard.leader {
         Some(leader) => leader.to_string(),
-        None if !has_majority(shard) => "no quorum".to_owned(),
+        None if !has_quorum(shard) => "no quorum".to_owned(),
         None => "none".to_owned(),
     }
 }
@@ -160,21 +162,21 @@ mod tests {
     }
 
     #[test]
-    fn a_shard_without_a_leader_says_why() {
+    fn leaderless_shard_shows_reason() {
         assert_eq!(leader(&shard(Some(2), &[0, 0])), "2");
         assert_eq!(leader(&shard(None, &[0, 0])), "none");
         assert_eq!(leader(&shard(None, &[0])), "no quorum");
     }
 
     #[test]
-    fn who_is_no_plain_voter_is_said_what_it_is() {
+    fn non_voter_shows_role() {
         let mut shard = shard(Some(1), &[0, 0]);
         shard.members.push(member(4, "learner"));
         assert_eq!(members(&shard), "1, 2, 3, 4 (learner)");
     }
 
     #[test]
-    fn only_who_is_behind_is_said_to_be() {
+    fn lag_is_shown_only_when_nonzero() {
         assert_eq!(replicas(&shard(Some(1), &[0, 2])), "1: 40, 2: 38 (2 behind)");
     }
 }

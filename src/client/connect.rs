@@ -30,24 +30,24 @@ pub(super) fn pool(tls: ClientConfig) -> Pool {
 }
 
 /// Builds a TLS configuration that trusts the certificates in `ca`, or else the system's roots.
-pub(super) fn tls(urls: &[Uri], ca: Option<&Path>) -> Result<ClientConfig, Error> {
-    let is_encrypted = urls.iter().any(|url| url.scheme() == Some(&Scheme::HTTPS));
+pub(super) fn tls_config(urls: &[Uri], ca: Option<&Path>) -> Result<ClientConfig, Error> {
+    let uses_tls = urls.iter().any(|url| url.scheme() == Some(&Scheme::HTTPS));
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring supports the default protocol versions");
     let config = match ca {
-        Some(path) => config.with_root_certificates(authorities(path)?),
-        None if is_encrypted => config.with_native_roots().map_err(|source| Error::Roots { source })?,
+        Some(path) => config.with_root_certificates(load_roots(path)?),
+        None if uses_tls => config.with_native_roots().map_err(|source| Error::Roots { source })?,
         None => config.with_root_certificates(RootCertStore::empty()),
     };
     Ok(config.with_no_client_auth())
 }
 
-fn authorities(path: &Path) -> Result<RootCertStore, Error> {
+fn load_roots(path: &Path) -> Result<RootCertStore, Error> {
     let mut roots = RootCertStore::empty();
-    for authority in pem::certificates(path).map_err(|source| Error::Ca { source })? {
-        let unfit = |source| Error::Ca { source: crate::tls::Error::Key { path: path.to_owned(), source } };
-        roots.add(authority).map_err(unfit)?;
+    for certificate in pem::certificates(path).map_err(|source| Error::Ca { source })? {
+        let invalid = |source| Error::Ca { source: crate::tls::Error::Key { path: path.to_owned(), source } };
+        roots.add(certificate).map_err(invalid)?;
     }
     Ok(roots)
 }
@@ -55,10 +55,10 @@ fn authorities(path: &Path) -> Result<RootCertStore, Error> {
 /// Describes the innermost source of `error`, such as "connection refused".
 pub(super) fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     let mut cause = error;
-    while let Some(deeper) = cause.source() {
-        cause = deeper;
+    while let Some(inner) = cause.source() {
+        cause = inner;
     }
-    match of_tls(cause) {
+    match as_tls_error(cause) {
         Some(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer)) => {
             "the server's certificate has an unknown issuer; pass the cluster's CA certificate with --ca"
                 .to_owned()
@@ -69,9 +69,9 @@ pub(super) fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
 }
 
 /// Extracts a rustls error from any number of `io::Error` wrappers.
-fn of_tls<'e>(error: &'e (dyn std::error::Error + 'static)) -> Option<&'e rustls::Error> {
+fn as_tls_error<'e>(error: &'e (dyn std::error::Error + 'static)) -> Option<&'e rustls::Error> {
     match error.downcast_ref::<rustls::Error>() {
         Some(found) => Some(found),
-        None => of_tls(error.downcast_ref::<std::io::Error>()?.get_ref()?),
+        None => as_tls_error(error.downcast_ref::<std::io::Error>()?.get_ref()?),
     }
 }

@@ -83,7 +83,7 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     if args.paused {
         body["paused"] = true.into();
     }
-    let call = Call::put(path::of_product(&args.id, ""), body);
+    let call = Call::put(path::product_path(&args.id, ""), body);
     write(&args.target, &args.id, args.precondition.apply(call)).await
 }
 
@@ -92,7 +92,7 @@ pub(super) async fn update(args: UpdateArgs) -> Result<(), Error> {
     if body == json!({}) {
         return Err(Error::Usage("nothing to update; pass a field, such as --price".to_owned()));
     }
-    let call = Call::patch(path::of_product(&args.id, ""), body);
+    let call = Call::patch(path::product_path(&args.id, ""), body);
     write(&args.target, &args.id, args.precondition.apply(call)).await
 }
 
@@ -116,7 +116,7 @@ fn body(fields: &Fields, file: Option<&Path>) -> Result<Value, Error> {
 /// API response.
 pub(super) async fn write(target: &Target, id: &str, call: Call) -> Result<(), Error> {
     let api = target.api()?;
-    let old = match api.call(Call::get(path::of_product(id, ""))).await {
+    let old = match api.call(Call::get(path::product_path(id, ""))).await {
         Ok(reply) => Some(reply.body),
         // Either the product is new, or the write fails too and reports the cause.
         Err(Error::Refused { .. }) => None,
@@ -158,7 +158,7 @@ pub(super) async fn write(target: &Target, id: &str, call: Call) -> Result<(), E
         output::note(summary);
         output::line(&reply.text);
     } else {
-        output::line(format_args!("{}\n\n{summary}", product::show(reply.read()?)));
+        output::line(format_args!("{}\n\n{summary}", product::show(reply.json()?)));
     }
     Ok(())
 }

@@ -27,15 +27,15 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// Resolves `url`. `config` is used only if the scheme is `https`.
-    pub(super) async fn find(url: &Uri, config: &Arc<ClientConfig>) -> io::Result<Endpoint> {
-        let is_encrypted = url.scheme() == Some(&Scheme::HTTPS);
+    pub(super) async fn resolve(url: &Uri, config: &Arc<ClientConfig>) -> io::Result<Endpoint> {
+        let uses_tls = url.scheme() == Some(&Scheme::HTTPS);
         let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
-        let port = url.port_u16().unwrap_or(if is_encrypted { 443 } else { 80 });
+        let port = url.port_u16().unwrap_or(if uses_tls { 443 } else { 80 });
         let authority = url.authority().map_or_else(String::new, ToString::to_string);
         let address = tokio::net::lookup_host((host, port)).await?.next();
         let address = address.ok_or_else(|| io::Error::other("the host has no address"))?;
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        Ok(Endpoint { address, host: authority, tls: is_encrypted.then(|| (Arc::clone(config), name)) })
+        Ok(Endpoint { address, host: authority, tls: uses_tls.then(|| (Arc::clone(config), name)) })
     }
 
     /// Returns the `Host` header value.

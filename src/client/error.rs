@@ -19,15 +19,15 @@ pub(crate) enum Error {
         "no node gave a definite response ({tried}); pass the HTTP address of a running node with --url, \
          which can be repeated"
     )]
-    Unanswered { tried: String },
+    NoResponse { tried: String },
     #[error("{status} {code}: {detail}")]
     Refused { status: u16, code: String, detail: String },
     #[error("cannot parse the response from {url}: {reason}")]
-    Garbled { url: String, reason: String },
+    InvalidResponse { url: String, reason: String },
     #[error("--file {path}: {reason}; expected a JSON object, as for `PUT /v1/products/ID`", path = .path.display())]
     ProductFile { path: PathBuf, reason: String },
-    #[error("node {new} has not replaced node {old} yet ({why}); run the same command again to resume")]
-    Unfinished { old: u64, new: u64, why: String },
+    #[error("node {new} has not replaced node {old} yet ({status}); run the same command again to resume")]
+    ReplacementIncomplete { old: u64, new: u64, status: String },
     #[error("{0}")]
     Usage(String),
     #[error(
@@ -45,9 +45,9 @@ pub(crate) enum Error {
     #[error("{path} has no [payment] section, so there is no provider to reconcile with", path = .path.display())]
     NoProvider { path: PathBuf },
     #[error("cannot create the payment provider client: {source}")]
-    Provider { source: payment::client::NoClient },
+    Provider { source: payment::client::ClientBuildError },
     #[error("{source}")]
-    Ledger { source: payment::reconcile::Unavailable },
+    Ledger { source: payment::reconcile::LedgerReadError },
     #[error("reconciliation found {count} differences")]
     Differences { count: u64 },
     #[error(transparent)]

@@ -83,11 +83,11 @@ pub(crate) struct Schedule {
 impl Fields {
     /// Builds a request body with only the fields that were given.
     pub(super) fn body(&self) -> Result<Value, Error> {
-        let price = given([
+        let price = sparse_object([
             ("amount", json!(self.price)),
             ("currency", json!(self.currency.as_deref().map(str::to_lowercase))),
         ]);
-        let mut body = given([
+        let mut body = sparse_object([
             ("name", json!(self.name)),
             ("price", price),
             ("sku", json!(self.sku)),
@@ -146,7 +146,7 @@ pub(super) fn now() -> Timestamp {
 }
 
 /// Builds an object from the members that are neither null nor an empty object.
-pub(super) fn given<const N: usize>(members: [(&str, Value); N]) -> Value {
+pub(super) fn sparse_object<const N: usize>(members: [(&str, Value); N]) -> Value {
     members.into_iter().filter(|(_, value)| !value.is_null() && *value != json!({})).collect()
 }
 

@@ -16,7 +16,7 @@ mod product;
 mod reconcile;
 mod replace;
 mod reply;
-mod shape;
+mod responses;
 mod table;
 
 use std::path::PathBuf;
@@ -26,8 +26,8 @@ use clap::Subcommand;
 pub(crate) use api::{Api, Call};
 pub(crate) use endpoint::{Endpoint, Stream};
 pub(crate) use error::Error;
-pub(crate) use path::of_product;
-pub(crate) use shape::{AuditReport, ClusterStatus, List, Order, Product, Refund, Stock};
+pub(crate) use path::product_path;
+pub(crate) use responses::{AuditReport, ClusterStatus, List, Order, Product, Refund, Stock};
 
 use crate::config::Secret;
 
@@ -77,7 +77,7 @@ impl Target {
 
     /// Returns a client for `urls`, with the same token and CA.
     pub(crate) fn api_at(&self, urls: &[String]) -> Result<Api, Error> {
-        Api::new(&apart(urls), Target::token()?, self.ca.as_deref())
+        Api::new(&split_urls(urls), Target::token()?, self.ca.as_deref())
     }
 
     /// Returns each node's URL with a client for that node alone.
@@ -86,7 +86,7 @@ impl Target {
             let api = Api::new(std::slice::from_ref(&url), Target::token()?, self.ca.as_deref())?;
             Ok((url, api))
         };
-        apart(&self.urls).into_iter().map(node).collect()
+        split_urls(&self.urls).into_iter().map(node).collect()
     }
 
     /// Reads the API token from `FLASHSALE_TOKEN`.
@@ -102,7 +102,7 @@ impl Target {
     }
 
     /// Sends a request and prints the response: raw with `--json`, otherwise formatted by `show`.
-    async fn ask<T: serde::de::DeserializeOwned>(
+    async fn call_and_print<T: serde::de::DeserializeOwned>(
         &self,
         call: Call,
         show: impl FnOnce(T) -> String,
@@ -111,23 +111,23 @@ impl Target {
         if self.json {
             crate::output::line(&reply.text);
         } else {
-            crate::output::line(show(reply.read()?));
+            crate::output::line(show(reply.json()?));
         }
         Ok(())
     }
 }
 
 /// Splits each argument at commas and whitespace.
-fn apart(urls: &[String]) -> Vec<String> {
-    let is_between = |character: char| character == ',' || character.is_whitespace();
-    let apart = urls.iter().flat_map(|url| url.split(is_between));
-    apart.filter(|url| !url.is_empty()).map(str::to_owned).collect()
+fn split_urls(urls: &[String]) -> Vec<String> {
+    let is_separator = |character: char| character == ',' || character.is_whitespace();
+    let parts = urls.iter().flat_map(|url| url.split(is_separator));
+    parts.filter(|url| !url.is_empty()).map(str::to_owned).collect()
 }
 
 /// Parses an amount of money in minor units.
 fn minor_units(text: &str) -> Result<u64, String> {
-    let takes = "expected a whole number of minor units, such as 1950 for 19.50 in a currency with cents";
-    text.parse().map_err(|_| takes.to_owned())
+    let message = "expected a whole number of minor units, such as 1950 for 19.50 in a currency with cents";
+    text.parse().map_err(|_| message.to_owned())
 }
 
 /// Runs an admin command.
@@ -153,9 +153,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_are_told_apart() {
+    fn urls_split_at_commas_and_spaces() {
         let urls = ["http://a:1,http://b:1".to_owned(), " http://c:1  http://d:1, ".to_owned()];
-        assert_eq!(apart(&urls), ["http://a:1", "http://b:1", "http://c:1", "http://d:1"]);
-        assert!(apart(&[" ,".to_owned()]).is_empty());
+        assert_eq!(split_urls(&urls), ["http://a:1", "http://b:1", "http://c:1", "http://d:1"]);
+        assert!(split_urls(&[" ,".to_owned()]).is_empty());
     }
 }

@@ -9,7 +9,7 @@ use clap::Subcommand;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::shape::{List, Refund};
+use super::responses::{List, Refund};
 use super::table::{self, Table};
 use super::{Call, Error, Target, path};
 use crate::output;
@@ -61,14 +61,14 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::List { filter, limit, after, target } => {
             let call =
                 filter.call().query("limit", limit.map(|limit| limit.to_string())).query("after", after);
-            target.ask(call, list).await
+            target.call_and_print(call, list).await
         }
         Command::Show { id, target } => show(&id, &target).await,
         Command::Export(args) => export::run(args).await,
         Command::Refund { id, amount, restock, target } => {
             let body = json!({"amount": amount, "restock": restock});
             let call = Call::post(format!("/v1/orders/{}/refunds", path::segment(&id)), Some(body));
-            target.ask(call, refund).await
+            target.call_and_print(call, refund).await
         }
     }
 }
@@ -103,7 +103,7 @@ async fn show(id: &str, target: &Target) -> Result<(), Error> {
     let (api, path) = (target.api()?, format!("/v1/orders/{}", path::segment(id)));
     let reply = api.call(Call::get(&path)).await?;
     let mut json = reply.body.clone();
-    let order = reply.read()?;
+    let order = reply.json()?;
     let (mut pages, mut refunds) = (Pages::new(&api, Call::get(format!("{path}/refunds"))), Vec::new());
     while let Some(page) = pages.next().await? {
         refunds.extend(page);

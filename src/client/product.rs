@@ -5,9 +5,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::edit::{self, Precondition, PutArgs, UpdateArgs};
-use super::fields::{Schedule, given};
-use super::path::{of_product as path, segment};
-use super::shape::{Adjustment, List, Product};
+use super::fields::{Schedule, sparse_object};
+use super::path::{product_path as path, segment};
+use super::responses::{Adjustment, List, Product};
 use super::table::Table;
 use super::{Call, Error, Target, import};
 use crate::output::escape;
@@ -134,12 +134,16 @@ impl Selection {
                         "{group}: {changed} of {products} products changed, {skipped} skipped (archived or frozen)"
                     )
                 };
-                target.ask(Call::post(format!("/v1/groups/{}{action}", segment(&group)), body), show).await
+                target
+                    .call_and_print(Call::post(format!("/v1/groups/{}{action}", segment(&group)), body), show)
+                    .await
             }
             (None, Some(body)) => {
                 edit::write(&target, &id, precondition.apply(Call::patch(path(&id, ""), body))).await
             }
-            (None, None) => target.ask(precondition.apply(Call::post(path(&id, action), None)), show).await,
+            (None, None) => {
+                target.call_and_print(precondition.apply(Call::post(path(&id, action), None)), show).await
+            }
         }
     }
 }
@@ -152,11 +156,13 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Update(args) => edit::update(args).await,
         Command::List { sku, group, limit, after, target } => {
             let call = Call::get("/v1/products").query("limit", limit.map(|limit| limit.to_string()));
-            target.ask(call.query("after", after).query("sku", sku).query("group", group), list).await
+            target
+                .call_and_print(call.query("after", after).query("sku", sku).query("group", group), list)
+                .await
         }
-        Command::Show { id, target } => target.ask(Call::get(path(&id, "")), show).await,
+        Command::Show { id, target } => target.call_and_print(Call::get(path(&id, "")), show).await,
         Command::Adjust { id, delta, total, on_hand, expected_sold, reason, precondition, target } => {
-            let body = given([
+            let body = sparse_object([
                 ("delta", json!(delta)),
                 ("total", json!(total)),
                 ("on_hand", json!(on_hand)),
@@ -164,8 +170,10 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 ("reason", json!(reason)),
             ]);
             let call = Call::post(path(&id, "/stock-adjustments"), Some(body));
-            let show = |made: Adjustment| format!("{id}: {:+} units ({})", made.delta, made.reason);
-            target.ask(precondition.apply(call), show).await
+            let show = |adjustment: Adjustment| {
+                format!("{id}: {:+} units ({})", adjustment.delta, adjustment.reason)
+            };
+            target.call_and_print(precondition.apply(call), show).await
         }
         Command::Pause(selection) => selection.send("/pause", None).await,
         Command::Resume(selection) => selection.send("/resume", None).await,
@@ -175,7 +183,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             selection.send("/schedule", Some(body)).await
         }
         Command::Archive { id, precondition, target } => {
-            target.ask(precondition.apply(Call::post(path(&id, "/archive"), None)), show).await
+            target.call_and_print(precondition.apply(Call::post(path(&id, "/archive"), None)), show).await
         }
     }
 }

@@ -1,6 +1,6 @@
 //! `flashsale reconcile`: compares orders with the payment provider's ledger.
 
-mod books;
+mod records;
 mod report;
 
 use std::collections::HashMap;
@@ -9,17 +9,17 @@ use std::time::SystemTime;
 
 use jiff::tz::TimeZone;
 use payment::Provider;
-use payment::client::{Call, Object, Verdict};
-use payment::reconcile::{Difference, Period, Unreconciled};
+use payment::client::{Call, CallOutcome, Object};
+use payment::reconcile::{Difference, Period, ReconcileError};
 use tokio_util::sync::CancellationToken;
 
-use books::seconds;
+use records::unix_secs;
 
 use super::{Error, Target};
 use crate::config::Config;
 
 /// How much older than its order a payment can be, in seconds: the one-day hold limit plus a margin.
-const BEFORE: u64 = 2 * 86_400;
+const LOOKBACK_SECS: u64 = 2 * 86_400;
 
 /// Compares orders with the payment provider's ledger; exits with status 1 if they differ.
 ///
@@ -53,31 +53,31 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
     let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
     let since = since.map_or(0, |since| u64::try_from(since.as_second()).unwrap_or(0));
-    let from = since.saturating_sub(BEFORE);
+    let from = since.saturating_sub(LOOKBACK_SECS);
     let api = args.target.api()?;
-    let sales = books::sales(&api, from, since).await?;
-    let period = Period { since: from, until: seconds(SystemTime::now()) };
+    let sales = records::list_sales(&api, from, since).await?;
+    let period = Period { since: from, until: unix_secs(SystemTime::now()) };
     let mut currencies =
         sales.iter().map(|sale| (sale.intent.to_string(), sale.price.currency.to_string())).collect();
-    let found = payment::reconcile::reconcile(&provider, sales, &api, period).await;
-    if let Ok(found) = &found
+    let result = payment::reconcile::reconcile(&provider, sales, &api, period).await;
+    if let Ok(result) = &result
         && !args.target.json
     {
-        add_currencies(&provider, &found.differences, &mut currencies).await;
+        add_currencies(&provider, &result.differences, &mut currencies).await;
     }
     provider.shutdown().await;
-    let found = found.map_err(|unreconciled| match unreconciled {
-        Unreconciled::Ledger(source) => Error::Ledger { source },
-        Unreconciled::Books(error) => error,
+    let result = result.map_err(|failure| match failure {
+        ReconcileError::Ledger(source) => Error::Ledger { source },
+        ReconcileError::Orders(error) => error,
     })?;
     if args.target.json {
-        crate::output::json(&report::object(&found));
+        crate::output::json(&report::to_json(&result));
     } else {
-        crate::output::line(report::show(&found, &currencies));
+        crate::output::line(report::show(&result, &currencies));
     }
-    match found.is_clean() {
+    match result.is_clean() {
         true => Ok(()),
-        false => Err(Error::Differences { count: found.differences.len() as u64 + found.unlisted }),
+        false => Err(Error::Differences { count: result.differences.len() as u64 + result.unlisted }),
     }
 }
 
@@ -95,7 +95,7 @@ async fn add_currencies(
         {
             let outcome =
                 provider.call(&Call::get_intent(account, &id), None, &CancellationToken::new()).await;
-            let Verdict::Done(Object::Intent(payment)) = outcome else { return };
+            let CallOutcome::Success(Object::Intent(payment)) = outcome else { return };
             currencies.extend(payment.currency.map(|currency| (intent.clone(), currency)));
         }
     }

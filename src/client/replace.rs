@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::shape::{Replacement, ReplacementShard};
+use super::responses::{Replacement, ReplacementShard};
 use super::{Call, Error, Target};
 use crate::output;
 
-const LOOK_EVERY: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Replaces a lost or retiring node; exits with status 1 if the replacement does not complete.
 ///
@@ -32,13 +32,13 @@ pub(crate) struct Args {
     #[arg(long, value_name = "HOST:PORT")]
     peer: String,
     /// How long to keep trying: seconds, or a duration such as 10m.
-    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_duration)]
     within: Duration,
     #[command(flatten)]
     target: Target,
 }
 
-fn duration(text: &str) -> Result<Duration, humantime::DurationError> {
+fn parse_duration(text: &str) -> Result<Duration, humantime::DurationError> {
     text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text))
 }
 
@@ -47,15 +47,15 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let Args { old, new, peer, within, target } = args;
     let api = target.api()?;
     let call = Call::put(format!("/v1/cluster/nodes/{old}/replacement"), json!({ "new": new, "peer": peer }));
-    let (began, mut told) = (Instant::now(), String::new());
+    let (started_at, mut last_status) = (Instant::now(), String::new());
     loop {
         let reply = api.call(call.clone()).await?;
         let text = reply.text.clone();
-        let progress: Replacement = reply.read()?;
-        let now = show(&progress);
-        if now != told {
-            output::note(format!("{:>6.1} s  {now}", began.elapsed().as_secs_f64()));
-            told = now;
+        let progress: Replacement = reply.json()?;
+        let status = show(&progress);
+        if status != last_status {
+            output::note(format!("{:>6.1} s  {status}", started_at.elapsed().as_secs_f64()));
+            last_status = status;
         }
         if progress.done {
             if target.json {
@@ -65,26 +65,32 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
             }
             return Ok(());
         }
-        if began.elapsed() > within {
-            return Err(Error::Unfinished { old: old.into(), new: new.into(), why: told });
+        if started_at.elapsed() > within {
+            return Err(Error::ReplacementIncomplete {
+                old: old.into(),
+                new: new.into(),
+                status: last_status,
+            });
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Formats progress as one line: the number of finished shards and the stage of the first unfinished one.
 fn show(progress: &Replacement) -> String {
-    let (done, all) = (progress.shards.iter().filter(|shard| is_done(shard)).count(), progress.shards.len());
-    let behind = progress.waiting.clone().or_else(|| progress.shards.iter().find(|s| !is_done(s)).map(at));
-    let shards = format!("{done} of {all} shards done");
-    behind.map_or_else(|| shards.clone(), |behind| format!("{shards}; {behind}"))
+    let (done, total) =
+        (progress.shards.iter().filter(|shard| is_done(shard)).count(), progress.shards.len());
+    let detail =
+        progress.waiting.clone().or_else(|| progress.shards.iter().find(|s| !is_done(s)).map(describe_stage));
+    let shards = format!("{done} of {total} shards done");
+    detail.map_or_else(|| shards.clone(), |detail| format!("{shards}; {detail}"))
 }
 
 fn is_done(shard: &ReplacementShard) -> bool {
     shard.stage == "done"
 }
 
-fn at(shard: &ReplacementShard) -> String {
+fn describe_stage(shard: &ReplacementShard) -> String {
     let id = shard.id;
     match (shard.stage.as_str(), &shard.reason, shard.behind) {
         ("catching_up", _, Some(behind)) => format!("shard {id}: the new node is {behind} entries behind"),
@@ -106,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_shard_that_is_not_done_says_what_it_is_at() {
+    fn progress_shows_first_unfinished_shard() {
         let shards = vec![shard(0, "done"), shard(1, "catching_up"), shard(2, "adding")];
         let mut progress = Replacement { done: false, shards, waiting: None };
         assert_eq!(show(&progress), "1 of 3 shards done; shard 1: the new node is 7 entries behind");
@@ -117,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_duration_is_seconds_or_has_a_unit() {
-        assert_eq!(["600", "10m"].map(|text| duration(text).ok()), [Some(Duration::from_secs(600)); 2]);
+    fn duration_accepts_seconds_or_units() {
+        assert_eq!(["600", "10m"].map(|text| parse_duration(text).ok()), [Some(Duration::from_secs(600)); 2]);
     }
 }

@@ -31,28 +31,29 @@ impl Reply {
     }
 
     /// Converts a non-2xx response into an error. `resource` names the requested item in a 404 message.
-    pub(super) fn accepted(self, thing: &str) -> Result<Reply, Error> {
+    pub(super) fn error_for_status(self, resource: &str) -> Result<Reply, Error> {
         if (200..300).contains(&self.status) {
             return Ok(self);
         }
-        let word = |name: &str| self.body.get(name).and_then(Value::as_str).map(str::to_owned);
-        let detail = word("detail").or_else(|| word("title")).unwrap_or_else(|| self.text.clone());
+        let field = |name: &str| self.body.get(name).and_then(Value::as_str).map(str::to_owned);
+        let detail = field("detail").or_else(|| field("title")).unwrap_or_else(|| self.text.clone());
         let detail = match self.status {
             401 => format!("{detail}; the token is read from FLASHSALE_TOKEN"),
-            404 => format!("{thing}: {detail}"),
+            404 => format!("{resource}: {detail}"),
             _ => detail,
         };
         Err(Error::Refused {
             status: self.status,
-            code: word("code").unwrap_or_else(|| "refused".to_owned()),
+            code: field("code").unwrap_or_else(|| "refused".to_owned()),
             detail,
         })
     }
 
     /// Deserializes the body.
-    pub(crate) fn read<T: DeserializeOwned>(self) -> Result<T, Error> {
+    pub(crate) fn json<T: DeserializeOwned>(self) -> Result<T, Error> {
         let url = self.url;
-        serde_json::from_value(self.body).map_err(|error| Error::Garbled { url, reason: error.to_string() })
+        serde_json::from_value(self.body)
+            .map_err(|error| Error::InvalidResponse { url, reason: error.to_string() })
     }
 
     /// Returns the status and problem code, such as `503 unavailable`.

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_line_up_and_numbers_stand_right() {
+    fn numeric_columns_are_right_aligned() {
         let rows = [["a", "7"], ["longer", "1234"]].map(|row| row.map(str::to_owned));
         let table = Table::new(["id", "sold"]).rows(rows);
         assert_eq!(table.render(), "id      sold\na          7\nlonger  1234");
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_without_rows_is_its_headings() {
+    fn empty_table_renders_headings() {
         assert_eq!(Table::new(["id", "sold"]).render(), "id  sold");
     }
 }

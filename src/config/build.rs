@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use super::model::{Auth, Buyers, Cluster, Config, Limits, Node, Outline, Storage};
+use super::model::{
+    AuthConfig, BuyerAuthConfig, ClusterSection, Config, LimitsConfig, NodeSection, StorageConfig, Topology,
+};
 use super::schema::NODES;
 use super::settings::Settings;
-use super::{Error, callers, jwt, provider, tls, traces, webhook};
+use super::{Error, jwt, provider, rate_limits, tls, traces, webhook};
 
 /// Builds the full configuration.
 pub(super) fn config(settings: &Settings) -> Result<Config, Error> {
@@ -24,20 +26,20 @@ pub(super) fn config(settings: &Settings) -> Result<Config, Error> {
 }
 
 /// Builds the cluster topology without resolving any secret.
-pub(super) fn outline(settings: &Settings) -> Result<Outline, Error> {
-    Ok(Outline { cluster: cluster(settings)?.name, nodes: nodes(settings)?, tls: tls::config(settings)? })
+pub(super) fn topology(settings: &Settings) -> Result<Topology, Error> {
+    Ok(Topology { cluster: cluster(settings)?.name, nodes: nodes(settings)?, tls: tls::config(settings)? })
 }
 
-fn nodes(settings: &Settings) -> Result<Vec<Node>, Error> {
+fn nodes(settings: &Settings) -> Result<Vec<NodeSection>, Error> {
     let mut ids: Vec<u64> = settings.items(&NODES).iter().filter_map(|id| id.parse().ok()).collect();
     ids.sort_unstable();
     ids.into_iter().map(|id| node(settings, id)).collect()
 }
 
-fn cluster(settings: &Settings) -> Result<Cluster, Error> {
+fn cluster(settings: &Settings) -> Result<ClusterSection, Error> {
     let election = Duration::from_millis(20)..=Duration::from_secs(60);
     let election = |key| settings.duration(key, election.clone());
-    Ok(Cluster {
+    Ok(ClusterSection {
         name: settings.name("cluster.name")?,
         shards: u16::try_from(settings.number("cluster.shards", 1..=4_096)?).unwrap_or(u16::MAX),
         heartbeat: settings
@@ -49,25 +51,25 @@ fn cluster(settings: &Settings) -> Result<Cluster, Error> {
     })
 }
 
-fn node(settings: &Settings, id: u64) -> Result<Node, Error> {
+fn node(settings: &Settings, id: u64) -> Result<NodeSection, Error> {
     let admin = format!("node.{id}.admin");
     let has_peers = settings.items(&NODES).len() > 1;
-    Ok(Node {
+    Ok(NodeSection {
         id,
         http: settings.endpoint(&format!("node.{id}.http"))?,
         peer: has_peers.then(|| settings.endpoint(&format!("node.{id}.peer"))).transpose()?,
         admin: settings.has_section(&admin).then(|| settings.endpoint(&admin)).transpose()?,
-        data: settings.data(id)?,
+        data: settings.data_dir(id)?,
     })
 }
 
-pub(super) fn storage(settings: &Settings) -> Result<Storage, Error> {
-    let bytes = |key, most| settings.number(key, 1 << 20..=most);
+pub(super) fn storage(settings: &Settings) -> Result<StorageConfig, Error> {
+    let bytes = |key, max| settings.number(key, 1 << 20..=max);
     let segment_bytes = bytes("storage.segment_bytes", 1 << 30)?;
     if !segment_bytes.is_multiple_of(raft::log::PAGE_BYTES.into()) {
-        return Err(settings.wrong("storage.segment_bytes"));
+        return Err(settings.invalid("storage.segment_bytes"));
     }
-    Ok(Storage {
+    Ok(StorageConfig {
         segment_bytes,
         cache_bytes: bytes("storage.cache_bytes", 64 << 30)?,
         snapshot_log_bytes: bytes("storage.snapshot_log_bytes", 64 << 30)?,
@@ -75,14 +77,14 @@ pub(super) fn storage(settings: &Settings) -> Result<Storage, Error> {
     })
 }
 
-fn auth(settings: &Settings) -> Result<Auth, Error> {
+fn auth(settings: &Settings) -> Result<AuthConfig, Error> {
     let buyers = match settings.text("auth.buyers")?.as_str() {
-        "open" => Buyers::Open,
-        "service" => Buyers::Service,
-        "jwt" => Buyers::Jwt(Box::new(jwt::config(settings)?)),
-        _ => return Err(settings.wrong("auth.buyers")),
+        "open" => BuyerAuthConfig::Open,
+        "service" => BuyerAuthConfig::Service,
+        "jwt" => BuyerAuthConfig::Jwt(Box::new(jwt::config(settings)?)),
+        _ => return Err(settings.invalid("auth.buyers")),
     };
-    Ok(Auth {
+    Ok(AuthConfig {
         buyers,
         viewer: settings.secrets("auth.tokens.viewer")?,
         service: settings.secrets("auth.tokens.service")?,
@@ -105,10 +107,10 @@ fn cors(settings: &Settings) -> Result<gateway::Cors, Error> {
     Ok(cors)
 }
 
-fn limits(settings: &Settings) -> Result<Limits, Error> {
+fn limits(settings: &Settings) -> Result<LimitsConfig, Error> {
     let count =
         |key, range| settings.number(key, range).map(|number| usize::try_from(number).unwrap_or(usize::MAX));
-    Ok(Limits {
+    Ok(LimitsConfig {
         body_bytes: count("limits.body_bytes", 1_024..=1 << 20)?,
         in_flight: count("limits.in_flight", 1..=1_000_000)?,
         request_timeout: settings
@@ -122,8 +124,8 @@ fn limits(settings: &Settings) -> Result<Limits, Error> {
         drain_notice: settings.duration("limits.drain_notice", Duration::ZERO..=Duration::from_secs(300))?,
         client_timeout: settings
             .duration("limits.client_timeout", Duration::from_secs(1)..=Duration::from_secs(600))?,
-        callers: callers::limits(settings)?,
-        challenges: callers::challenges(settings)?,
-        verifier: callers::verifier(settings)?,
+        rate_limits: rate_limits::limits(settings)?,
+        challenges: rate_limits::challenges(settings)?,
+        verifier: rate_limits::verifier(settings)?,
     })
 }

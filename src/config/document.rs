@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::schema::List;
+use super::schema::SectionList;
 use super::settings::{Entry, Origin, Settings, Value};
 use super::{Error, schema};
 
@@ -19,7 +19,7 @@ pub(super) fn read(text: &str, settings: &mut Settings) -> Result<(), Error> {
         Error::Syntax { origin: document.origin(offset), message }
     })?;
     for (name, value) in root.get_ref() {
-        document.take(name.get_ref(), name.span().start, value.get_ref(), settings)?;
+        document.read_value(name.get_ref(), name.span().start, value.get_ref(), settings)?;
     }
     Ok(())
 }
@@ -41,24 +41,24 @@ struct Document<'t> {
 
 impl Document<'_> {
     /// Reads the items of a list whose key is at byte offset `start`.
-    fn list(
+    fn read_list(
         &self,
-        list: &'static List,
+        list: &'static SectionList,
         start: usize,
         value: &DeValue<'_>,
         settings: &mut Settings,
     ) -> Result<(), Error> {
         let DeValue::Array(items) = value else {
-            return Err(self.wrong(start, list.path, value, list.takes));
+            return Err(self.invalid(start, list.path, value, list.expected));
         };
         for item in items.iter() {
             let start = item.span().start;
             let DeValue::Table(table) = item.get_ref() else {
-                return Err(self.wrong(start, list.path, item.get_ref(), list.takes));
+                return Err(self.invalid(start, list.path, item.get_ref(), list.expected));
             };
-            let name = self.name(list, start, table)?;
+            let name = self.item_name(list, start, table)?;
             if !settings.add_item(list, &name) {
-                return Err(Error::TwiceItem {
+                return Err(Error::DuplicateItem {
                     origin: self.origin(start),
                     list: list.path,
                     name,
@@ -71,31 +71,36 @@ impl Document<'_> {
     }
 
     /// Returns the name of the list item at byte offset `start`.
-    fn name(&self, list: &List, start: usize, item: &DeTable<'_>) -> Result<String, Error> {
+    fn item_name(&self, list: &SectionList, start: usize, item: &DeTable<'_>) -> Result<String, Error> {
         let key = list.item(list.name);
-        let takes =
-            schema::find(&format!("{}.{}", list.item("*"), list.name)).map_or("", |found| found.takes);
+        let expected =
+            schema::find(&format!("{}.{}", list.item("*"), list.name)).map_or("", |found| found.expected);
         let Some(name) = item.get(list.name) else {
-            return Err(Error::Missing { origin: self.origin(start), key, takes: takes.to_owned() });
+            return Err(Error::Missing { origin: self.origin(start), key, expected: expected.to_owned() });
         };
-        match value_of(name.get_ref()) {
+        match convert(name.get_ref()) {
             Some(Value::Integer(number)) if (1..=i64::from(u32::MAX)).contains(&number) => {
                 Ok(number.to_string())
             }
-            Some(Value::Text(name)) if is_name(&name) => Ok(name),
+            Some(Value::Text(name)) if is_valid_item_name(&name) => Ok(name),
             // An item name is safe to print, even though its section may hold secrets.
-            _ => Err(self.error(name.span().start, &key, shown(name.get_ref()), takes)),
+            _ => Err(self.error(name.span().start, &key, describe(name.get_ref()), expected)),
         }
     }
 
     fn table(&self, path: &str, table: &DeTable<'_>, settings: &mut Settings) -> Result<(), Error> {
         table.iter().try_for_each(|(name, value): (&Spanned<_>, _)| {
-            self.take(&format!("{path}.{}", name.get_ref()), name.span().start, value.get_ref(), settings)
+            self.read_value(
+                &format!("{path}.{}", name.get_ref()),
+                name.span().start,
+                value.get_ref(),
+                settings,
+            )
         })
     }
 
     /// Reads the value of `key`, which is at byte offset `start`.
-    fn take(
+    fn read_value(
         &self,
         key: &str,
         start: usize,
@@ -103,32 +108,32 @@ impl Document<'_> {
         settings: &mut Settings,
     ) -> Result<(), Error> {
         if let Some(list) = schema::list(key) {
-            return self.list(list, start, value, settings);
+            return self.read_list(list, start, value, settings);
         }
         if schema::is_section(key) {
             return match value {
                 DeValue::Table(table) => self.table(key, table, settings),
-                other => Err(self.wrong(start, key, other, "a section of settings")),
+                other => Err(self.invalid(start, key, other, "a section of settings")),
             };
         }
         let origin = self.origin(start);
         let Some(setting) = schema::find(key) else {
             return Err(Error::Unknown { origin, key: key.to_owned(), nearest: schema::nearest(key) });
         };
-        let Some(value) = value_of(value).and_then(|value| value.into(setting.kind)) else {
-            return Err(self.wrong(start, key, value, setting.takes));
+        let Some(value) = convert(value).and_then(|value| value.coerce(setting.kind)) else {
+            return Err(self.invalid(start, key, value, setting.expected));
         };
-        settings.put(key, Entry { value, origin });
+        settings.insert(key, Entry { value, origin });
         Ok(())
     }
 
-    fn wrong(&self, start: usize, key: &str, got: &DeValue<'_>, takes: &str) -> Error {
-        let hides = schema::may_hold_secrets(key) && value_of(got).is_some();
-        self.error(start, key, if hides { "the given value".to_owned() } else { shown(got) }, takes)
+    fn invalid(&self, start: usize, key: &str, got: &DeValue<'_>, expected: &str) -> Error {
+        let is_secret = schema::may_hold_secrets(key) && convert(got).is_some();
+        self.error(start, key, if is_secret { "the given value".to_owned() } else { describe(got) }, expected)
     }
 
-    fn error(&self, start: usize, key: &str, got: String, takes: &str) -> Error {
-        Error::Wrong { origin: self.origin(start), key: key.to_owned(), got, takes: takes.to_owned() }
+    fn error(&self, start: usize, key: &str, got: String, expected: &str) -> Error {
+        Error::Invalid { origin: self.origin(start), key: key.to_owned(), got, expected: expected.to_owned() }
     }
 
     fn origin(&self, offset: usize) -> Origin {
@@ -138,22 +143,22 @@ impl Document<'_> {
     }
 }
 
-fn shown(value: &DeValue<'_>) -> String {
-    match value_of(value) {
+fn describe(value: &DeValue<'_>) -> String {
+    match convert(value) {
         Some(value) => value.to_string(),
         None => format!("a TOML {}", value.type_str()),
     }
 }
 
 /// Returns whether `text` can be part of an environment variable name and survive case folding.
-fn is_name(text: &str) -> bool {
+fn is_valid_item_name(text: &str) -> bool {
     let allowed =
         |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'_' | b'-');
     (1..=64).contains(&text.len()) && text.bytes().all(allowed) && !text.contains("__")
 }
 
 /// Converts a TOML value, or returns `None` if no setting has that type.
-fn value_of(value: &DeValue<'_>) -> Option<Value> {
+fn convert(value: &DeValue<'_>) -> Option<Value> {
     match value {
         DeValue::String(text) => Some(Value::Text(text.to_string())),
         DeValue::Boolean(flag) => Some(Value::Flag(*flag)),

@@ -12,20 +12,20 @@ pub(crate) enum Error {
     Unreadable { path: PathBuf, source: std::io::Error },
     #[error("{origin}: {message}; the configuration must be valid TOML")]
     Syntax { origin: Origin, message: String },
-    #[error("{origin}: {}", unknown(key, nearest))]
+    #[error("{origin}: {}", unknown_key_message(key, nearest))]
     Unknown { origin: Origin, key: String, nearest: String },
-    #[error("{origin}: `{key}` is missing; expected {takes}")]
-    Missing { origin: Origin, key: String, takes: String },
-    #[error("{origin}: `{key}` cannot be {got}; expected {takes}")]
-    Wrong { origin: Origin, key: String, got: String, takes: String },
-    #[error("{origin}: `{key}`: {source}; expected {takes}")]
-    Secret { origin: Origin, key: String, source: secret::Error, takes: String },
+    #[error("{origin}: `{key}` is missing; expected {expected}")]
+    Missing { origin: Origin, key: String, expected: String },
+    #[error("{origin}: `{key}` cannot be {got}; expected {expected}")]
+    Invalid { origin: Origin, key: String, got: String, expected: String },
+    #[error("{origin}: `{key}`: {source}; expected {expected}")]
+    Secret { origin: Origin, key: String, source: secret::Error, expected: String },
     #[error("{origin}: {list} {name} is defined twice; each [[{list}]] needs a unique `{key}`")]
-    TwiceItem { origin: Origin, list: &'static str, name: String, key: &'static str },
+    DuplicateItem { origin: Origin, list: &'static str, name: String, key: &'static str },
     #[error("{path}: found {count} [[node]] sections; a cluster must have 1, 3, 5 or 7 nodes", path = .path.display())]
     NodeCount { path: PathBuf, count: usize },
     #[error("{origin}: `{key}` is {address}, the same as `{other}`; each listener needs its own address")]
-    TwiceAddress { origin: Origin, key: String, other: String, address: String },
+    DuplicateAddress { origin: Origin, key: String, other: String, address: String },
     #[error(
         "{origin}: `auth.buyers` = \"open\" lets anyone buy as any buyer, and node {node} listens on \
          {listen}, which is not loopback; use \"service\", or set cluster.insecure = true"
@@ -36,58 +36,58 @@ pub(crate) enum Error {
          `tls.directory`; create certificates with `flashsale certs`, or set cluster.insecure = true on a \
          dedicated network"
     )]
-    PlainPeers { origin: Origin, key: String, listen: String },
+    UnencryptedPeers { origin: Origin, key: String, listen: String },
     #[error(
         "{path}: `auth.tokens.admin` is empty, and node {node} listens on {listen}, which is not loopback; \
          add at least one token",
         path = .path.display()
     )]
-    NoAdmin { path: PathBuf, node: u64, listen: String },
+    NoAdminToken { path: PathBuf, node: u64, listen: String },
     #[error(
         "{path}: `auth.buyers` = \"service\", but `auth.tokens.service` and `auth.tokens.admin` are empty, \
          so no client can buy; add at least one service token",
         path = .path.display()
     )]
-    NoService { path: PathBuf },
+    NoServiceToken { path: PathBuf },
     #[error(
         "{origin}: `{key}` has a token of {length} characters, and node {node} listens on {listen}, which \
-         is not loopback; use at least {least} characters"
+         is not loopback; use at least {min} characters"
     )]
-    ShortToken { origin: Origin, key: String, length: usize, least: usize, node: u64, listen: String },
+    ShortToken { origin: Origin, key: String, length: usize, min: usize, node: u64, listen: String },
     #[error(
         "{origin}: `auth.buyers` = \"jwt\", but no verification key is configured; set `auth.jwt.keys` or \
          `auth.jwt.secrets`"
     )]
     NoJwtKey { origin: Origin },
     #[error("{origin}: `auth.jwt.secrets`: {source}; generate a secret with `openssl rand -hex 32`")]
-    JwtSecret { origin: Origin, source: gateway::jwt::BadKey },
+    JwtSecret { origin: Origin, source: gateway::jwt::KeyError },
     #[error("{origin}: `auth.jwt.keys`: {source}")]
-    JwtKeys { origin: Origin, source: gateway::jwt::BadKeyFile },
+    JwtKeys { origin: Origin, source: gateway::jwt::KeyFileError },
     #[error("{origin}: `cors.origins` cannot contain {got}: {source}")]
-    Origin { origin: Origin, got: String, source: gateway::NoOrigin },
+    Origin { origin: Origin, got: String, source: gateway::InvalidOrigin },
     #[error("{origin}: `{key}` has a token that is also in `{other}`; each token may appear only once")]
-    TwiceToken { origin: Origin, key: String, other: String },
-    #[error("{origin}: `cluster.{key}` = {got} is too short; it must be more than {least} ({why})")]
-    Times { origin: Origin, key: &'static str, got: String, least: String, why: &'static str },
+    DuplicateToken { origin: Origin, key: String, other: String },
+    #[error("{origin}: `cluster.{key}` = {got} is too short; it must be more than {min} ({reason})")]
+    TimeoutTooShort { origin: Origin, key: &'static str, got: String, min: String, reason: &'static str },
     #[error("{origin}: `payment.base_url` cannot be {got}: {source}")]
-    BaseUrl { origin: Origin, got: String, source: payment::config::NotABaseUrl },
+    BaseUrl { origin: Origin, got: String, source: payment::config::BaseUrlError },
     #[error("{path}: [payment]: {source}", path = .path.display())]
-    Accounts { path: PathBuf, source: payment::config::BadAccounts },
+    Accounts { path: PathBuf, source: payment::config::AccountsError },
     #[error(
         "{path}: [payment] has no `webhook_secrets`, so the provider's events cannot be authenticated; add \
          at least one",
         path = .path.display()
     )]
     NoWebhookSecret { path: PathBuf },
-    #[error("{path}: found {count} [[webhook]] sections; at most {most} are allowed", path = .path.display())]
-    TooManyWebhooks { path: PathBuf, count: usize, most: usize },
+    #[error("{path}: found {count} [[webhook]] sections; at most {max} are allowed", path = .path.display())]
+    TooManyWebhooks { path: PathBuf, count: usize, max: usize },
     #[error(transparent)]
     Certificates(#[from] crate::tls::Error),
     #[error("--node {node}: no such node; the configuration has {known}")]
     NoSuchNode { node: u64, known: String },
 }
 
-fn unknown(key: &str, nearest: &str) -> String {
+fn unknown_key_message(key: &str, nearest: &str) -> String {
     match key == nearest {
         true => format!("`{key}` is a section; specify one of its settings"),
         false => format!("`{key}` is not a setting; the nearest is `{nearest}`"),

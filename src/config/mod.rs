@@ -5,7 +5,6 @@
 //! checks constraints across settings, and [`warnings`] reports valid but risky choices.
 
 mod build;
-mod callers;
 pub(crate) mod check;
 mod document;
 mod error;
@@ -13,23 +12,24 @@ mod jwt;
 mod model;
 mod overrides;
 mod provider;
-mod rules;
+mod rate_limits;
 mod schema;
 mod secret;
 mod settings;
 mod tls;
 mod traces;
+mod validate;
 mod values;
 mod warnings;
 mod webhook;
 
-pub(crate) use self::traces::Traces;
+pub(crate) use self::traces::TracesConfig;
 pub(crate) use error::Error;
-pub(crate) use jwt::Jwt;
-pub(crate) use model::{Buyers, Config, Node, Outline, Storage, Verifier};
+pub(crate) use jwt::JwtConfig;
+pub(crate) use model::{BuyerAuthConfig, CaptchaConfig, Config, NodeSection, StorageConfig, Topology};
 pub(crate) use overrides::env_var;
-pub(crate) use rules::SIZES;
 pub(crate) use secret::{Error as SecretError, Secret};
-pub(crate) use tls::{Files, Pair, Tls};
+pub(crate) use tls::{CertKeyPaths, TlsConfig, TlsPaths};
+pub(crate) use validate::CLUSTER_SIZES;
 pub(crate) use warnings::NO_FAILOVER;
-pub(crate) use webhook::Webhook;
+pub(crate) use webhook::WebhookConfig;

@@ -3,7 +3,7 @@
 use std::ffi::{OsStr, OsString};
 
 use super::Error;
-use super::schema::{self, Kind, LISTS, Setting};
+use super::schema::{self, LISTS, Setting, ValueKind};
 use super::settings::{Entry, Origin, Settings, Value};
 
 const PREFIX: &str = "FLASHSALE__";
@@ -13,14 +13,14 @@ pub(super) fn apply(
     env: impl IntoIterator<Item = (OsString, OsString)>,
     settings: &mut Settings,
 ) -> Result<(), Error> {
-    let mut meant: Vec<(String, String)> = env
+    let mut overrides: Vec<(String, String)> = env
         .into_iter()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, decode(&value))))
         .filter(|(name, _)| name.starts_with(PREFIX))
         .collect();
     // Sort, so that the first reported error does not depend on the order of the environment.
-    meant.sort();
-    meant.into_iter().try_for_each(|(name, value)| apply_one(&name, &value, settings))
+    overrides.sort();
+    overrides.into_iter().try_for_each(|(name, value)| apply_one(&name, &value, settings))
 }
 
 /// Reads a variable that may have been set with `$(cat FILE)`.
@@ -40,20 +40,20 @@ fn decode(value: &OsStr) -> String {
 fn apply_one(name: &str, text: &str, settings: &mut Settings) -> Result<(), Error> {
     let origin = Origin::Env(name.to_owned());
     let key = name.strip_prefix(PREFIX).unwrap_or(name).to_ascii_lowercase().replace("__", ".");
-    let Some(setting) = schema::find(&key).filter(|setting| !names_an_item(setting)) else {
+    let Some(setting) = schema::find(&key).filter(|setting| !is_item_name(setting)) else {
         let nearest = schema::nearest(&key);
         return Err(Error::Unknown { origin, key, nearest });
     };
     check_item(&key, &origin, settings)?;
     let Some(value) = parse(setting, text) else {
         let got = if setting.kind.is_secret() { "the given value".to_owned() } else { format!("{text:?}") };
-        return Err(Error::Wrong { origin, key, got, takes: setting.takes.to_owned() });
+        return Err(Error::Invalid { origin, key, got, expected: setting.expected.to_owned() });
     };
-    settings.put(&key, Entry { value, origin });
+    settings.insert(&key, Entry { value, origin });
     Ok(())
 }
 
-fn names_an_item(setting: &Setting) -> bool {
+fn is_item_name(setting: &Setting) -> bool {
     LISTS.iter().any(|list| list.split(setting.key).is_some_and(|(_, name)| name == list.name))
 }
 
@@ -66,26 +66,26 @@ fn check_item(key: &str, origin: &Origin, settings: &Settings) -> Result<(), Err
         return Ok(());
     }
     let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-    Err(Error::Wrong {
+    Err(Error::Invalid {
         origin: origin.clone(),
         key: list.item(list.name),
         got: name.to_owned(),
-        takes: format!("the {} of a [[{}]] in {}: {known}", list.name, list.path, settings.path.display()),
+        expected: format!("the {} of a [[{}]] in {}: {known}", list.name, list.path, settings.path.display()),
     })
 }
 
 fn parse(setting: &Setting, text: &str) -> Option<Value> {
     match setting.kind {
-        Kind::Text => Some(Value::Text(text.to_owned())),
-        Kind::Integer => text.trim().parse().ok().map(Value::Integer),
-        Kind::Secret => Some(Value::Secret(text.trim().to_owned())),
-        Kind::Flag => text.trim().parse().ok().map(Value::Flag),
-        Kind::Texts => Some(Value::Texts(items(text))),
-        Kind::Secrets => Some(Value::Secrets(items(text))),
+        ValueKind::Text => Some(Value::Text(text.to_owned())),
+        ValueKind::Integer => text.trim().parse().ok().map(Value::Integer),
+        ValueKind::Secret => Some(Value::Secret(text.trim().to_owned())),
+        ValueKind::Flag => text.trim().parse().ok().map(Value::Flag),
+        ValueKind::Texts => Some(Value::Texts(split_list(text))),
+        ValueKind::Secrets => Some(Value::Secrets(split_list(text))),
     }
 }
 
 /// Splits a comma-separated list.
-fn items(text: &str) -> Vec<String> {
+fn split_list(text: &str) -> Vec<String> {
     text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()
 }

@@ -23,19 +23,19 @@ pub(super) fn config(settings: &Settings) -> Result<Option<payment::config::Conf
     let key = "payment.base_url";
     let url = settings.text(key)?;
     let base_url = payment::config::BaseUrl::new(&url, settings.flag("cluster.insecure")?)
-        .map_err(|source| Error::BaseUrl { origin: settings.origin(key), got: shown(&url), source })?;
+        .map_err(|source| Error::BaseUrl { origin: settings.origin(key), got: redact_url(&url), source })?;
     Ok(Some(payment::config::Config {
         base_url,
         accounts,
         webhook_secrets,
         timeouts: payment::config::Timeouts::default(),
-        refund_recheck: settings
+        refund_recheck_interval: settings
             .duration("payment.refund_recheck", Duration::from_secs(1)..=Duration::from_secs(7 * 86_400))?,
     }))
 }
 
 /// Formats an invalid URL for an error message. Hides a URL with an `@`, which may contain a password.
-pub(super) fn shown(url: &str) -> String {
+pub(super) fn redact_url(url: &str) -> String {
     if url.contains('@') { "a URL with credentials".to_owned() } else { format!("{url:?}") }
 }
 
@@ -47,10 +47,10 @@ fn account(settings: &Settings, name: &str) -> Result<payment::config::Account, 
     };
     let name_key = key("name");
     Ok(payment::config::Account {
-        name: engine::AccountName::new(name).map_err(|_| settings.wrong(&name_key))?,
-        secret_key: handed_over(&settings.secret(&key("secret_key"))?),
-        publishable_key: settings.publishable(&key("publishable_key"))?,
-        rates: payment::config::Rates {
+        name: engine::AccountName::new(name).map_err(|_| settings.invalid(&name_key))?,
+        secret_key: to_payment_secret(&settings.secret(&key("secret_key"))?),
+        publishable_key: settings.publishable_key(&key("publishable_key"))?,
+        rates: payment::config::AccountRateLimits {
             account: rate("requests_per_second")?,
             endpoint: rate("requests_per_second_per_endpoint")?,
         },
@@ -66,20 +66,20 @@ fn webhook_secrets(
     let secrets = settings.secrets(key)?;
     // Reject API keys pasted here by mistake: they verify no real event, and with a publishable key anyone
     // could forge events.
-    let is_a_key =
-        |secret: &Secret| ["pk_", "sk_", "rk_"].iter().any(|begin| secret.expose().starts_with(begin));
-    if secrets.iter().any(is_a_key) {
-        return Err(settings.wrong(key));
+    let is_api_key =
+        |secret: &Secret| ["pk_", "sk_", "rk_"].iter().any(|prefix| secret.expose().starts_with(prefix));
+    if secrets.iter().any(is_api_key) {
+        return Err(settings.invalid(key));
     }
     let secret = |secret: Secret| payment::config::WebhookSecret {
         account: account.cloned(),
-        secret: handed_over(&secret),
+        secret: to_payment_secret(&secret),
     };
     Ok(secrets.into_iter().map(secret).collect())
 }
 
 /// Converts a secret to the payment client's type.
-fn handed_over(secret: &Secret) -> payment::config::Secret {
+fn to_payment_secret(secret: &Secret) -> payment::config::Secret {
     payment::config::Secret::new(secret.expose())
         .expect("both types accept 1 to 256 visible ASCII characters")
 }

@@ -7,15 +7,15 @@ use super::tls;
 pub(super) struct Setting {
     /// Dotted path in the file. `*` stands for the name of a [`SectionList`] item.
     pub(super) key: &'static str,
-    pub(super) kind: Kind,
-    pub(super) fallback: Fallback,
+    pub(super) kind: ValueKind,
+    pub(super) default: DefaultValue,
     /// Description of the accepted values, for error messages.
-    pub(super) takes: &'static str,
+    pub(super) expected: &'static str,
 }
 
 /// Type of a setting's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum ValueKind {
     Text,
     Integer,
     Flag,
@@ -27,16 +27,16 @@ pub(super) enum Kind {
     Secrets,
 }
 
-impl Kind {
+impl ValueKind {
     /// Returns whether the value must be masked in output.
     pub(super) fn is_secret(self) -> bool {
-        matches!(self, Kind::Secret | Kind::Secrets)
+        matches!(self, ValueKind::Secret | ValueKind::Secrets)
     }
 }
 
 /// Default of a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fallback {
+pub(super) enum DefaultValue {
     /// No default.
     Required,
     /// A string, such as a duration or a rate.
@@ -44,7 +44,7 @@ pub(super) enum Fallback {
     Integer(i64),
     Flag(bool),
     /// An empty list.
-    Nothing,
+    EmptyList,
     /// Derived from other settings, as the string describes.
     Derived(&'static str),
 }
@@ -69,29 +69,29 @@ impl Setting {
 
 /// TOML array of tables whose items are identified by one of their settings.
 #[derive(Debug)]
-pub(super) struct List {
+pub(super) struct SectionList {
     /// Dotted path in the file.
     pub(super) path: &'static str,
     /// The setting that identifies an item.
     pub(super) name: &'static str,
-    pub(super) takes: &'static str,
+    pub(super) expected: &'static str,
 }
 
-pub(super) const LISTS: &[List] = &[NODES, ACCOUNTS, WEBHOOKS];
-pub(super) const NODES: List =
-    List { path: "node", name: "id", takes: "[[node]] sections, one for each node" };
+pub(super) const LISTS: &[SectionList] = &[NODES, ACCOUNTS, WEBHOOKS];
+pub(super) const NODES: SectionList =
+    SectionList { path: "node", name: "id", expected: "[[node]] sections, one for each node" };
 /// Payment provider accounts.
-pub(super) const ACCOUNTS: List = List {
+pub(super) const ACCOUNTS: SectionList = SectionList {
     path: "payment.account",
     name: "name",
-    takes: "[[payment.account]] sections, one for each account",
+    expected: "[[payment.account]] sections, one for each account",
 };
 
 /// Outbound webhook endpoints.
-pub(super) const WEBHOOKS: List =
-    List { path: "webhook", name: "name", takes: "[[webhook]] sections, one for each URL" };
+pub(super) const WEBHOOKS: SectionList =
+    SectionList { path: "webhook", name: "name", expected: "[[webhook]] sections, one for each URL" };
 
-impl List {
+impl SectionList {
     /// Returns the section key of the item `name`.
     pub(super) fn item(&self, name: &str) -> String {
         format!("{}.{name}", self.path)
@@ -107,11 +107,11 @@ impl List {
 const LISTEN: &str = "an IP address and a port from 1 to 65535, like \"127.0.0.1:8080\"";
 const ADVERTISE: &str = "a host and a port from 1 to 65535, like \"node-1.example.net:8080\"";
 const AS_LISTEN: &str = "same as `listen`, unless that is a wildcard";
-const FILE: &str = "a PEM file, relative to `tls.directory`; {node} is replaced with the node id";
+const PEM_FILE: &str = "a PEM file, relative to `tls.directory`; {node} is replaced with the node id";
 const SECRET: &str = "a secret: plain, \"file:PATH\" or \"env:NAME\"";
-const SIGNING: &str =
+const PROVIDER_WEBHOOK_SECRETS: &str =
     "a list of webhook signing secrets (whsec_..., no API keys), each plain, \"file:PATH\" or \"env:NAME\"";
-const SIGNED_WITH: &str = "a list of signing secrets (`whsec_` followed by 24 to 64 bytes in base64), each plain, \"file:PATH\" \
+const WEBHOOK_SECRETS: &str = "a list of signing secrets (`whsec_` followed by 24 to 64 bytes in base64), each plain, \"file:PATH\" \
      or \"env:NAME\"";
 const TOKENS: &str = "a list of secrets, each plain, \"file:PATH\" or \"env:NAME\"";
 
@@ -119,87 +119,92 @@ const RATE: &str =
     "a rate like \"10/s\", \"100/m\" or \"10/s burst 20\", each number from 1 to 1000000, or \"off\"";
 const NETWORKS: &str = "a list of IP addresses or networks like \"10.0.0.0/8\"";
 
-const fn setting(key: &'static str, kind: Kind, fallback: Fallback, takes: &'static str) -> Setting {
-    Setting { key, kind, fallback, takes }
+const fn setting(
+    key: &'static str,
+    kind: ValueKind,
+    default: DefaultValue,
+    expected: &'static str,
+) -> Setting {
+    Setting { key, kind, default, expected }
 }
 
 /// All settings, in the order in which `config check` prints them.
 #[rustfmt::skip]
 pub(super) const SETTINGS: &[Setting] = &[
-    setting("cluster.name", Kind::Text, Fallback::Required, "1 to 64 characters of A-Z a-z 0-9 _ . -"),
-    setting("cluster.shards", Kind::Integer, Fallback::Integer(3), "a number from 1 to 4096, fixed at cluster creation"),
-    setting("cluster.heartbeat", Kind::Text, Fallback::Text("100ms"), "a duration from \"5ms\" to \"10s\""),
-    setting("cluster.election_timeout_min", Kind::Text, Fallback::Text("300ms"), "a duration from \"20ms\" to \"60s\""),
-    setting("cluster.election_timeout_max", Kind::Text, Fallback::Text("600ms"), "a duration from \"20ms\" to \"60s\""),
-    setting("cluster.insecure", Kind::Flag, Fallback::Flag(false), "true or false"),
-    setting("cluster.keep_events", Kind::Flag, Fallback::Flag(true), "true or false"),
-    setting("node.*.id", Kind::Integer, Fallback::Required, "a number from 1 to 4294967295"),
-    setting("node.*.http.listen", Kind::Text, Fallback::Required, LISTEN),
-    setting("node.*.http.advertise", Kind::Text, Fallback::Derived(AS_LISTEN), ADVERTISE),
-    setting("node.*.peer.listen", Kind::Text, Fallback::Required, LISTEN),
-    setting("node.*.peer.advertise", Kind::Text, Fallback::Derived(AS_LISTEN), ADVERTISE),
-    setting("node.*.admin.listen", Kind::Text, Fallback::Derived("none: operator routes use `http.listen`"), LISTEN),
-    setting("node.*.admin.advertise", Kind::Text, Fallback::Derived(AS_LISTEN), ADVERTISE),
-    setting("node.*.data", Kind::Text, Fallback::Derived("node-ID in `storage.data`"), "a directory"),
-    setting("storage.data", Kind::Text, Fallback::Required, "a directory, relative to the configuration file"),
-    setting("storage.segment_bytes", Kind::Integer, Fallback::Integer(64 << 20), "a multiple of 4096 bytes from 1048576 to 1073741824"),
-    setting("storage.cache_bytes", Kind::Integer, Fallback::Integer(64 << 20), "a number of bytes from 1048576 to 68719476736"),
-    setting("storage.snapshot_log_bytes", Kind::Integer, Fallback::Integer(64 << 20), "a number of bytes from 1048576 to 68719476736"),
-    setting("storage.prefault_bytes", Kind::Integer, Fallback::Integer(0), "a number of bytes from 0 to 68719476736"),
-    setting("auth.buyers", Kind::Text, Fallback::Text("service"), "\"service\", \"jwt\" or \"open\""),
-    setting("tls.directory", Kind::Text, Fallback::Derived("none: TLS is disabled"), "a directory, relative to the configuration file"),
-    setting("tls.ca", Kind::Text, Fallback::Text(tls::CA), FILE),
-    setting("tls.certificate", Kind::Text, Fallback::Text(tls::CERTIFICATE), FILE),
-    setting("tls.key", Kind::Text, Fallback::Text(tls::KEY), FILE),
-    setting("tls.http", Kind::Flag, Fallback::Flag(true), "true or false"),
-    setting("tls.http_certificate", Kind::Text, Fallback::Derived("same as `tls.certificate`"), FILE),
-    setting("tls.http_key", Kind::Text, Fallback::Derived("same as `tls.key`"), FILE),
-    setting("auth.tokens.viewer", Kind::Secrets, Fallback::Nothing, TOKENS),
-    setting("auth.tokens.service", Kind::Secrets, Fallback::Nothing, TOKENS),
-    setting("auth.tokens.admin", Kind::Secrets, Fallback::Nothing, TOKENS),
-    setting("auth.jwt.keys", Kind::Text, Fallback::Derived("none"), "a JWKS or PEM file of public keys, relative to the configuration file"),
-    setting("auth.jwt.secrets", Kind::Secrets, Fallback::Nothing, "a list of secrets of 32 characters or more, each plain, \"file:PATH\" or \"env:NAME\""),
-    setting("auth.jwt.issuers", Kind::Texts, Fallback::Nothing, "a list of accepted `iss` values"),
-    setting("auth.jwt.audiences", Kind::Texts, Fallback::Nothing, "a list of accepted `aud` values"),
-    setting("auth.jwt.leeway", Kind::Text, Fallback::Text("30s"), "a duration from \"0s\" to \"5m\""),
-    setting("cors.origins", Kind::Texts, Fallback::Nothing, "a list of origins like \"https://shop.example\", or \"*\" for all"),
-    setting("limits.body_bytes", Kind::Integer, Fallback::Integer(16 << 10), "a number of bytes from 1024 to 1048576"),
-    setting("limits.in_flight", Kind::Integer, Fallback::Integer(20_000), "a number from 1 to 1000000"),
-    setting("limits.request_timeout", Kind::Text, Fallback::Text("5s"), "a duration from \"100ms\" to \"60s\""),
-    setting("limits.connections", Kind::Integer, Fallback::Integer(20_000), "a number from 1 to 1000000"),
-    setting("limits.streams", Kind::Integer, Fallback::Integer(10_000), "a number from 0 to 1000000"),
-    setting("limits.threads", Kind::Integer, Fallback::Integer(0), "a number from 1 to 1024, or 0 for one per CPU"),
-    setting("limits.drain_notice", Kind::Text, Fallback::Text("0s"), "a duration from \"0s\" to \"5m\""),
-    setting("limits.client_timeout", Kind::Text, Fallback::Text("30s"), "a duration from \"1s\" to \"10m\""),
-    setting("limits.per_ip", Kind::Text, Fallback::Text("10/s burst 20"), RATE),
-    setting("limits.per_buyer", Kind::Text, Fallback::Text("5/s burst 10"), RATE),
-    setting("limits.global", Kind::Text, Fallback::Text("off"), RATE),
-    setting("limits.connections_per_ip", Kind::Integer, Fallback::Integer(256), "a number from 1 to 1000000"),
-    setting("limits.queue_delay", Kind::Text, Fallback::Text("500ms"), "a duration from \"10ms\" to \"60s\""),
-    setting("limits.suspicious", Kind::Text, Fallback::Text("100/m"), RATE),
-    setting("limits.challenge_always", Kind::Texts, Fallback::Nothing, "a list of product ids or group names"),
-    setting("limits.verifier.url", Kind::Text, Fallback::Derived("none: browsers solve a proof of work"), "the https:// URL of a `siteverify` endpoint"),
-    setting("limits.verifier.site_key", Kind::Text, Fallback::Required, "1 to 256 visible ASCII characters"),
-    setting("limits.verifier.secret", Kind::Secret, Fallback::Required, SECRET),
-    setting("limits.unlimited", Kind::Texts, Fallback::Nothing, NETWORKS),
-    setting("limits.trusted_proxies", Kind::Texts, Fallback::Nothing, NETWORKS),
-    setting("limits.forwarded_by", Kind::Text, Fallback::Text("x-forwarded-for"), "\"x-forwarded-for\" or \"forwarded\""),
-    setting("traces.collector", Kind::Text, Fallback::Derived("none: tracing is disabled"), "http://HOST:PORT of an OTLP/HTTP collector"),
-    setting("traces.one_in", Kind::Integer, Fallback::Integer(1_000), "a number from 1 to 1000000000"),
-    setting("payment.base_url", Kind::Text, Fallback::Text("https://api.stripe.com"), "https://HOST, or http:// on loopback, with an optional port"),
-    setting("payment.webhook_secrets", Kind::Secrets, Fallback::Nothing, SIGNING),
-    setting("payment.refund_recheck", Kind::Text, Fallback::Text("24h"), "a duration from \"1s\" to \"7d\""),
-    setting("payment.account.*.name", Kind::Text, Fallback::Required, "1 to 64 characters of a-z 0-9 _ -"),
-    setting("payment.account.*.secret_key", Kind::Secret, Fallback::Required, SECRET),
-    setting("payment.account.*.publishable_key", Kind::Text, Fallback::Required, "1 to 256 visible ASCII characters"),
-    setting("payment.account.*.webhook_secrets", Kind::Secrets, Fallback::Nothing, SIGNING),
-    setting("payment.account.*.requests_per_second", Kind::Integer, Fallback::Integer(100), "a number from 1 to 100000"),
-    setting("payment.account.*.requests_per_second_per_endpoint", Kind::Integer, Fallback::Integer(25), "a number from 1 to 100000"),
-    setting("payment.account.*.retired", Kind::Flag, Fallback::Flag(false), "true or false"),
-    setting("webhook.*.name", Kind::Text, Fallback::Required, "1 to 48 characters of a-z 0-9 _ -"),
-    setting("webhook.*.url", Kind::Text, Fallback::Required, "an https:// or http:// URL"),
-    setting("webhook.*.secrets", Kind::Secrets, Fallback::Required, SIGNED_WITH),
-    setting("webhook.*.events", Kind::Texts, Fallback::Nothing, "a list of \"product\", \"adjustment\", \"reservation\", \"order\" and \"refund\"; empty means all"),
+    setting("cluster.name", ValueKind::Text, DefaultValue::Required, "1 to 64 characters of A-Z a-z 0-9 _ . -"),
+    setting("cluster.shards", ValueKind::Integer, DefaultValue::Integer(3), "a number from 1 to 4096, fixed at cluster creation"),
+    setting("cluster.heartbeat", ValueKind::Text, DefaultValue::Text("100ms"), "a duration from \"5ms\" to \"10s\""),
+    setting("cluster.election_timeout_min", ValueKind::Text, DefaultValue::Text("300ms"), "a duration from \"20ms\" to \"60s\""),
+    setting("cluster.election_timeout_max", ValueKind::Text, DefaultValue::Text("600ms"), "a duration from \"20ms\" to \"60s\""),
+    setting("cluster.insecure", ValueKind::Flag, DefaultValue::Flag(false), "true or false"),
+    setting("cluster.keep_events", ValueKind::Flag, DefaultValue::Flag(true), "true or false"),
+    setting("node.*.id", ValueKind::Integer, DefaultValue::Required, "a number from 1 to 4294967295"),
+    setting("node.*.http.listen", ValueKind::Text, DefaultValue::Required, LISTEN),
+    setting("node.*.http.advertise", ValueKind::Text, DefaultValue::Derived(AS_LISTEN), ADVERTISE),
+    setting("node.*.peer.listen", ValueKind::Text, DefaultValue::Required, LISTEN),
+    setting("node.*.peer.advertise", ValueKind::Text, DefaultValue::Derived(AS_LISTEN), ADVERTISE),
+    setting("node.*.admin.listen", ValueKind::Text, DefaultValue::Derived("none: operator routes use `http.listen`"), LISTEN),
+    setting("node.*.admin.advertise", ValueKind::Text, DefaultValue::Derived(AS_LISTEN), ADVERTISE),
+    setting("node.*.data", ValueKind::Text, DefaultValue::Derived("node-ID in `storage.data`"), "a directory"),
+    setting("storage.data", ValueKind::Text, DefaultValue::Required, "a directory, relative to the configuration file"),
+    setting("storage.segment_bytes", ValueKind::Integer, DefaultValue::Integer(64 << 20), "a multiple of 4096 bytes from 1048576 to 1073741824"),
+    setting("storage.cache_bytes", ValueKind::Integer, DefaultValue::Integer(64 << 20), "a number of bytes from 1048576 to 68719476736"),
+    setting("storage.snapshot_log_bytes", ValueKind::Integer, DefaultValue::Integer(64 << 20), "a number of bytes from 1048576 to 68719476736"),
+    setting("storage.prefault_bytes", ValueKind::Integer, DefaultValue::Integer(0), "a number of bytes from 0 to 68719476736"),
+    setting("auth.buyers", ValueKind::Text, DefaultValue::Text("service"), "\"service\", \"jwt\" or \"open\""),
+    setting("tls.directory", ValueKind::Text, DefaultValue::Derived("none: TLS is disabled"), "a directory, relative to the configuration file"),
+    setting("tls.ca", ValueKind::Text, DefaultValue::Text(tls::CA), PEM_FILE),
+    setting("tls.certificate", ValueKind::Text, DefaultValue::Text(tls::CERTIFICATE), PEM_FILE),
+    setting("tls.key", ValueKind::Text, DefaultValue::Text(tls::KEY), PEM_FILE),
+    setting("tls.http", ValueKind::Flag, DefaultValue::Flag(true), "true or false"),
+    setting("tls.http_certificate", ValueKind::Text, DefaultValue::Derived("same as `tls.certificate`"), PEM_FILE),
+    setting("tls.http_key", ValueKind::Text, DefaultValue::Derived("same as `tls.key`"), PEM_FILE),
+    setting("auth.tokens.viewer", ValueKind::Secrets, DefaultValue::EmptyList, TOKENS),
+    setting("auth.tokens.service", ValueKind::Secrets, DefaultValue::EmptyList, TOKENS),
+    setting("auth.tokens.admin", ValueKind::Secrets, DefaultValue::EmptyList, TOKENS),
+    setting("auth.jwt.keys", ValueKind::Text, DefaultValue::Derived("none"), "a JWKS or PEM file of public keys, relative to the configuration file"),
+    setting("auth.jwt.secrets", ValueKind::Secrets, DefaultValue::EmptyList, "a list of secrets of 32 characters or more, each plain, \"file:PATH\" or \"env:NAME\""),
+    setting("auth.jwt.issuers", ValueKind::Texts, DefaultValue::EmptyList, "a list of accepted `iss` values"),
+    setting("auth.jwt.audiences", ValueKind::Texts, DefaultValue::EmptyList, "a list of accepted `aud` values"),
+    setting("auth.jwt.leeway", ValueKind::Text, DefaultValue::Text("30s"), "a duration from \"0s\" to \"5m\""),
+    setting("cors.origins", ValueKind::Texts, DefaultValue::EmptyList, "a list of origins like \"https://shop.example\", or \"*\" for all"),
+    setting("limits.body_bytes", ValueKind::Integer, DefaultValue::Integer(16 << 10), "a number of bytes from 1024 to 1048576"),
+    setting("limits.in_flight", ValueKind::Integer, DefaultValue::Integer(20_000), "a number from 1 to 1000000"),
+    setting("limits.request_timeout", ValueKind::Text, DefaultValue::Text("5s"), "a duration from \"100ms\" to \"60s\""),
+    setting("limits.connections", ValueKind::Integer, DefaultValue::Integer(20_000), "a number from 1 to 1000000"),
+    setting("limits.streams", ValueKind::Integer, DefaultValue::Integer(10_000), "a number from 0 to 1000000"),
+    setting("limits.threads", ValueKind::Integer, DefaultValue::Integer(0), "a number from 1 to 1024, or 0 for one per CPU"),
+    setting("limits.drain_notice", ValueKind::Text, DefaultValue::Text("0s"), "a duration from \"0s\" to \"5m\""),
+    setting("limits.client_timeout", ValueKind::Text, DefaultValue::Text("30s"), "a duration from \"1s\" to \"10m\""),
+    setting("limits.per_ip", ValueKind::Text, DefaultValue::Text("10/s burst 20"), RATE),
+    setting("limits.per_buyer", ValueKind::Text, DefaultValue::Text("5/s burst 10"), RATE),
+    setting("limits.global", ValueKind::Text, DefaultValue::Text("off"), RATE),
+    setting("limits.connections_per_ip", ValueKind::Integer, DefaultValue::Integer(256), "a number from 1 to 1000000"),
+    setting("limits.queue_delay", ValueKind::Text, DefaultValue::Text("500ms"), "a duration from \"10ms\" to \"60s\""),
+    setting("limits.suspicious", ValueKind::Text, DefaultValue::Text("100/m"), RATE),
+    setting("limits.challenge_always", ValueKind::Texts, DefaultValue::EmptyList, "a list of product ids or group names"),
+    setting("limits.verifier.url", ValueKind::Text, DefaultValue::Derived("none: browsers solve a proof of work"), "the https:// URL of a `siteverify` endpoint"),
+    setting("limits.verifier.site_key", ValueKind::Text, DefaultValue::Required, "1 to 256 visible ASCII characters"),
+    setting("limits.verifier.secret", ValueKind::Secret, DefaultValue::Required, SECRET),
+    setting("limits.unlimited", ValueKind::Texts, DefaultValue::EmptyList, NETWORKS),
+    setting("limits.trusted_proxies", ValueKind::Texts, DefaultValue::EmptyList, NETWORKS),
+    setting("limits.forwarded_by", ValueKind::Text, DefaultValue::Text("x-forwarded-for"), "\"x-forwarded-for\" or \"forwarded\""),
+    setting("traces.collector", ValueKind::Text, DefaultValue::Derived("none: tracing is disabled"), "http://HOST:PORT of an OTLP/HTTP collector"),
+    setting("traces.one_in", ValueKind::Integer, DefaultValue::Integer(1_000), "a number from 1 to 1000000000"),
+    setting("payment.base_url", ValueKind::Text, DefaultValue::Text("https://api.stripe.com"), "https://HOST, or http:// on loopback, with an optional port"),
+    setting("payment.webhook_secrets", ValueKind::Secrets, DefaultValue::EmptyList, PROVIDER_WEBHOOK_SECRETS),
+    setting("payment.refund_recheck", ValueKind::Text, DefaultValue::Text("24h"), "a duration from \"1s\" to \"7d\""),
+    setting("payment.account.*.name", ValueKind::Text, DefaultValue::Required, "1 to 64 characters of a-z 0-9 _ -"),
+    setting("payment.account.*.secret_key", ValueKind::Secret, DefaultValue::Required, SECRET),
+    setting("payment.account.*.publishable_key", ValueKind::Text, DefaultValue::Required, "1 to 256 visible ASCII characters"),
+    setting("payment.account.*.webhook_secrets", ValueKind::Secrets, DefaultValue::EmptyList, PROVIDER_WEBHOOK_SECRETS),
+    setting("payment.account.*.requests_per_second", ValueKind::Integer, DefaultValue::Integer(100), "a number from 1 to 100000"),
+    setting("payment.account.*.requests_per_second_per_endpoint", ValueKind::Integer, DefaultValue::Integer(25), "a number from 1 to 100000"),
+    setting("payment.account.*.retired", ValueKind::Flag, DefaultValue::Flag(false), "true or false"),
+    setting("webhook.*.name", ValueKind::Text, DefaultValue::Required, "1 to 48 characters of a-z 0-9 _ -"),
+    setting("webhook.*.url", ValueKind::Text, DefaultValue::Required, "an https:// or http:// URL"),
+    setting("webhook.*.secrets", ValueKind::Secrets, DefaultValue::Required, WEBHOOK_SECRETS),
+    setting("webhook.*.events", ValueKind::Texts, DefaultValue::EmptyList, "a list of \"product\", \"adjustment\", \"reservation\", \"order\" and \"refund\"; empty means all"),
 ];
 
 /// Returns the setting for a concrete key like `node.1.http.listen`.
@@ -209,7 +214,7 @@ pub(super) fn find(key: &str) -> Option<&'static Setting> {
 }
 
 /// Returns the list whose path is `key`.
-pub(super) fn list(key: &str) -> Option<&'static List> {
+pub(super) fn list(key: &str) -> Option<&'static SectionList> {
     LISTS.iter().find(|list| list.path == key)
 }
 
@@ -234,12 +239,13 @@ pub(super) fn nearest(key: &str) -> String {
     let wanted = pattern(key);
     let depth = wanted.split('.').count();
     let candidates = SETTINGS.iter().flat_map(|setting| prefixes(setting.key));
-    let far = |known: &str| {
+    let distance = |known: &str| {
         let same_depth = known.split('.').count() == depth;
         (strsim::damerau_levenshtein(known, &wanted), usize::from(!same_depth))
     };
-    let item = |known: &str| LISTS.iter().any(|list| list.item("*") == known);
-    let best = candidates.filter(|known| !item(known)).min_by_key(|known| far(known)).unwrap_or_default();
+    let is_item = |known: &str| LISTS.iter().any(|list| list.item("*") == known);
+    let best =
+        candidates.filter(|known| !is_item(known)).min_by_key(|known| distance(known)).unwrap_or_default();
     match LISTS.iter().find_map(|list| list.split(key)) {
         Some((name, _)) => best.replace('*', name),
         None => best.to_owned(),
@@ -264,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nearest_key_is_the_one_that_was_meant() {
+    fn nearest_corrects_typos() {
         assert_eq!(nearest("cluster.shrads"), "cluster.shards");
         assert_eq!(nearest("node.2.htp"), "node.2.http");
         assert_eq!(nearest("node.2.http.lissten"), "node.2.http.listen");
@@ -287,8 +293,8 @@ mod tests {
 
     /// The values in `cluster.toml`, including commented-out ones, must match the defaults.
     #[test]
-    fn the_example_tells_the_defaults() {
-        let (mut section, mut told) = (String::new(), 0);
+    fn example_config_matches_defaults() {
+        let (mut section, mut checked) = (String::new(), 0);
         for line in include_str!("../../cluster.toml").lines() {
             let line = line.trim_start_matches("# ");
             let Ok(table) = line.parse::<toml::Table>() else { continue };
@@ -300,15 +306,15 @@ mod tests {
                 continue;
             }
             let Some(setting) = find(&format!("{section}.{key}")) else { continue };
-            let default: toml::Value = match setting.fallback {
-                Fallback::Text(text) => text.into(),
-                Fallback::Integer(number) => number.into(),
-                Fallback::Flag(is_so) => is_so.into(),
-                Fallback::Required | Fallback::Nothing | Fallback::Derived(_) => continue,
+            let default: toml::Value = match setting.default {
+                DefaultValue::Text(text) => text.into(),
+                DefaultValue::Integer(number) => number.into(),
+                DefaultValue::Flag(flag) => flag.into(),
+                DefaultValue::Required | DefaultValue::EmptyList | DefaultValue::Derived(_) => continue,
             };
             assert_eq!(value, default, "{section}.{key}");
-            told += 1;
+            checked += 1;
         }
-        assert!(told > 30, "only {told} defaults are documented");
+        assert!(checked > 30, "only {checked} defaults are documented");
     }
 }

@@ -23,13 +23,13 @@ pub(crate) enum Error {
     #[error("the secret must be 1 to 256 visible ASCII characters")]
     Malformed,
     #[error("invalid signing key; generate one with `echo whsec_$(openssl rand -base64 32)`")]
-    NoSigningKey,
+    InvalidSigningKey,
 }
 
 impl Secret {
     /// Resolves `text`, which is a literal secret, `file:PATH` (relative to `base`) or `env:NAME`.
     pub(super) fn resolve(text: &str, base: &Path) -> Result<Secret, Error> {
-        let found = if let Some(path) = text.strip_prefix("file:") {
+        let value = if let Some(path) = text.strip_prefix("file:") {
             let path = base.join(path);
             catalog::text::read(&path).map_err(|source| Error::File { path, source })?
         } else if let Some(name) = text.strip_prefix("env:") {
@@ -37,7 +37,7 @@ impl Secret {
         } else {
             text.to_owned()
         };
-        Secret::new(&found)
+        Secret::new(&value)
     }
 
     /// Checks that `text` is valid in an HTTP header. Drops a byte order mark and surrounding whitespace.
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_comes_from_the_text_or_a_file() {
+    fn resolves_literal_and_file_secrets() {
         let dir = tempfile::tempdir().expect("a directory");
         std::fs::write(dir.path().join("token"), "s3cret\n").expect("written");
         let resolve = |text| Secret::resolve(text, dir.path());
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_shows_itself_nowhere() {
+    fn secret_is_redacted() {
         let secret = Secret::new("s3cret").expect("a secret");
         assert_eq!(format!("{secret:?}"), "(secret)");
         assert_eq!(Secret::mask("s3cret"), "(secret)");

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use super::schema::{Kind, List};
+use super::schema::{SectionList, ValueKind};
 use super::{Error, document, overrides};
 
 /// Value of a setting.
@@ -64,12 +64,12 @@ impl Settings {
     }
 
     /// Returns the item names of `list` in file order.
-    pub(super) fn items(&self, list: &List) -> &[String] {
+    pub(super) fn items(&self, list: &SectionList) -> &[String] {
         self.items.get(list.path).map_or(&[], Vec::as_slice)
     }
 
     /// Adds an item to `list`. Returns `false` if the name already exists.
-    pub(super) fn add_item(&mut self, list: &List, name: &str) -> bool {
+    pub(super) fn add_item(&mut self, list: &SectionList, name: &str) -> bool {
         let items = self.items.entry(list.path).or_default();
         let is_new = !items.iter().any(|item| item == name);
         if is_new {
@@ -84,7 +84,7 @@ impl Settings {
     }
 
     /// Sets a value, replacing any previous one.
-    pub(super) fn put(&mut self, key: &str, entry: Entry) {
+    pub(super) fn insert(&mut self, key: &str, entry: Entry) {
         self.entries.insert(key.to_owned(), entry);
     }
 
@@ -100,21 +100,21 @@ impl Settings {
     }
 
     /// Returns the directory against which relative paths are resolved.
-    pub(super) fn base(&self) -> &Path {
+    pub(super) fn base_dir(&self) -> &Path {
         self.path.parent().unwrap_or(Path::new(""))
     }
 }
 
 impl Value {
     /// Converts the value to `kind`, or returns `None` if the types are incompatible.
-    pub(super) fn into(self, kind: Kind) -> Option<Value> {
+    pub(super) fn coerce(self, kind: ValueKind) -> Option<Value> {
         match (self, kind) {
-            (Value::Text(secret), Kind::Secret) => Some(Value::Secret(secret)),
-            (Value::Texts(secrets), Kind::Secrets) => Some(Value::Secrets(secrets)),
-            (value @ Value::Text(_), Kind::Text)
-            | (value @ Value::Integer(_), Kind::Integer)
-            | (value @ Value::Flag(_), Kind::Flag)
-            | (value @ Value::Texts(_), Kind::Texts) => Some(value),
+            (Value::Text(secret), ValueKind::Secret) => Some(Value::Secret(secret)),
+            (Value::Texts(secrets), ValueKind::Secrets) => Some(Value::Secrets(secrets)),
+            (value @ Value::Text(_), ValueKind::Text)
+            | (value @ Value::Integer(_), ValueKind::Integer)
+            | (value @ Value::Flag(_), ValueKind::Flag)
+            | (value @ Value::Texts(_), ValueKind::Texts) => Some(value),
             _ => None,
         }
     }

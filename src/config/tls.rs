@@ -6,7 +6,7 @@ use super::Error;
 use super::settings::Settings;
 
 /// Placeholder for the node id in file names.
-const NODE: &str = "{node}";
+const NODE_PLACEHOLDER: &str = "{node}";
 /// Default file names.
 pub(super) const CA: &str = "ca.crt";
 pub(super) const CERTIFICATE: &str = "node-{node}.crt";
@@ -14,81 +14,83 @@ pub(super) const KEY: &str = "node-{node}.key";
 
 /// TLS settings. The files have not been read or checked yet.
 #[derive(Clone, Debug)]
-pub(crate) struct Tls {
+pub(crate) struct TlsConfig {
     /// Base directory for relative file names.
     pub(crate) directory: PathBuf,
     ca: String,
-    own: Names,
-    http: Option<Names>,
+    peer: FileNames,
+    http: Option<FileNames>,
 }
 
 /// File name templates of a certificate and its key.
 #[derive(Clone, Debug)]
-struct Names {
+struct FileNames {
     certificate: String,
     key: String,
 }
 
 /// Resolved TLS paths of one node.
 #[derive(Clone, Debug)]
-pub(crate) struct Files {
+pub(crate) struct TlsPaths {
     /// Bundle of trusted CA certificates.
     pub(crate) ca: PathBuf,
     /// Certificate presented to peers.
-    pub(crate) own: Pair,
+    pub(crate) peer: CertKeyPaths,
     /// Certificate presented to clients; `None` if they use plain HTTP.
-    pub(crate) http: Option<Pair>,
+    pub(crate) http: Option<CertKeyPaths>,
 }
 
 /// Paths of a certificate and its key, which may be the same file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Pair {
+pub(crate) struct CertKeyPaths {
     pub(crate) certificate: PathBuf,
     pub(crate) key: PathBuf,
 }
 
 /// Reads the section, if present.
-pub(super) fn config(settings: &Settings) -> Result<Option<Tls>, Error> {
+pub(super) fn config(settings: &Settings) -> Result<Option<TlsConfig>, Error> {
     if !settings.has_section("tls") {
         return Ok(None);
     }
     let directory = settings.path("tls.directory")?;
-    let own = Names { certificate: settings.text("tls.certificate")?, key: settings.text("tls.key")? };
-    let other = ["tls.http_certificate", "tls.http_key"].iter().any(|key| settings.get(key).is_some());
-    let http = match (settings.flag("tls.http")?, other) {
+    let peer = FileNames { certificate: settings.text("tls.certificate")?, key: settings.text("tls.key")? };
+    let has_http_override =
+        ["tls.http_certificate", "tls.http_key"].iter().any(|key| settings.get(key).is_some());
+    let http = match (settings.flag("tls.http")?, has_http_override) {
         (false, _) => None,
-        (true, false) => Some(own.clone()),
-        (true, true) => Some(Names {
+        (true, false) => Some(peer.clone()),
+        (true, true) => Some(FileNames {
             certificate: settings.text("tls.http_certificate")?,
             key: settings.text("tls.http_key")?,
         }),
     };
-    Ok(Some(Tls { directory, ca: settings.text("tls.ca")?, own, http }))
+    Ok(Some(TlsConfig { directory, ca: settings.text("tls.ca")?, peer, http }))
 }
 
-impl Default for Tls {
+impl Default for TlsConfig {
     /// Uses the default file names in the current directory.
-    fn default() -> Tls {
-        let own = Names { certificate: CERTIFICATE.to_owned(), key: KEY.to_owned() };
-        Tls { directory: PathBuf::new(), ca: CA.to_owned(), http: Some(own.clone()), own }
+    fn default() -> TlsConfig {
+        let peer = FileNames { certificate: CERTIFICATE.to_owned(), key: KEY.to_owned() };
+        TlsConfig { directory: PathBuf::new(), ca: CA.to_owned(), http: Some(peer.clone()), peer }
     }
 }
 
-impl Tls {
+impl TlsConfig {
     /// Replaces the base directory.
-    pub(crate) fn at(self, directory: &Path) -> Tls {
-        Tls { directory: directory.to_owned(), ..self }
+    pub(crate) fn with_directory(self, directory: &Path) -> TlsConfig {
+        TlsConfig { directory: directory.to_owned(), ..self }
     }
 
     /// Returns whether clients connect over HTTPS.
-    pub(crate) fn serves_clients(&self) -> bool {
+    pub(crate) fn is_https_enabled(&self) -> bool {
         self.http.is_some()
     }
 
     /// Returns the paths for `node`.
-    pub(crate) fn files(&self, node: u64) -> Files {
-        let file = |name: &str| self.directory.join(name.replace(NODE, &node.to_string()));
-        let pair = |names: &Names| Pair { certificate: file(&names.certificate), key: file(&names.key) };
-        Files { ca: file(&self.ca), own: pair(&self.own), http: self.http.as_ref().map(pair) }
+    pub(crate) fn files(&self, node: u64) -> TlsPaths {
+        let file = |name: &str| self.directory.join(name.replace(NODE_PLACEHOLDER, &node.to_string()));
+        let pair =
+            |names: &FileNames| CertKeyPaths { certificate: file(&names.certificate), key: file(&names.key) };
+        TlsPaths { ca: file(&self.ca), peer: pair(&self.peer), http: self.http.as_ref().map(pair) }
     }
 }

@@ -5,7 +5,7 @@ use super::{Error, provider};
 
 /// Trace export settings.
 #[derive(Clone, Debug)]
-pub(crate) struct Traces {
+pub(crate) struct TracesConfig {
     /// OTLP/HTTP URL of the collector.
     pub(crate) endpoint: String,
     /// Sampling ratio: one in this many requests is traced.
@@ -15,17 +15,17 @@ pub(crate) struct Traces {
 const COLLECTOR: &str = "traces.collector";
 
 /// Reads the section. Returns `None` if no collector is set.
-pub(super) fn config(settings: &Settings) -> Result<Option<Traces>, Error> {
+pub(super) fn config(settings: &Settings) -> Result<Option<TracesConfig>, Error> {
     let one_in = settings.number("traces.one_in", 1..=1_000_000_000)?;
     if settings.get(COLLECTOR).is_none() {
         return Ok(None);
     }
     let text = settings.text(COLLECTOR)?;
-    let wrong = || settings.wrong_but_shown(COLLECTOR, provider::shown(&text));
-    let url = reqwest::Url::parse(&text).map_err(|_| wrong())?;
+    let invalid = || settings.invalid_with(COLLECTOR, provider::redact_url(&text));
+    let url = reqwest::Url::parse(&text).map_err(|_| invalid())?;
     let is_bare = url.path() == "/" && !text.contains(['?', '#', '@']);
     if url.scheme() != "http" || !is_bare {
-        return Err(wrong());
+        return Err(invalid());
     }
-    Ok(Some(Traces { endpoint: format!("{url}v1/traces"), one_in }))
+    Ok(Some(TracesConfig { endpoint: format!("{url}v1/traces"), one_in }))
 }

@@ -2,26 +2,26 @@
 
 use std::path::PathBuf;
 
-use crate::{client, crowd, up};
+use crate::{client, loadgen, up};
 
 /// An error from `flashsale demo`.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error(
         "--buyers {buyers}: too few to sell {stock} units, because not every buyer pays; use at least \
-         {least}"
+         {min}"
     )]
-    TooFewBuyers { buyers: u32, stock: u32, least: u32 },
+    TooFewBuyers { buyers: u32, stock: u32, min: u32 },
     #[error("invalid provider fault script: {source}")]
     Faults { source: simulator::ScriptError },
     #[error("cannot create a temporary directory: {source}")]
     TemporaryDirectory { source: std::io::Error },
     #[error(transparent)]
-    Crowd(#[from] crowd::Error),
+    LoadGenerator(#[from] loadgen::Error),
     #[error("demo verification failed: {reasons}; node data and logs are in {kept}", kept = .kept.display())]
-    Untrue { reasons: String, kept: PathBuf },
+    VerificationFailed { reasons: String, kept: PathBuf },
     #[error("{source}; node data and logs are in {kept}", kept = .kept.display())]
-    Broken { source: Box<Error>, kept: PathBuf },
+    Aborted { source: Box<Error>, kept: PathBuf },
     #[error("interrupted")]
     Interrupted,
     #[error(transparent)]

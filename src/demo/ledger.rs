@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use simulator::{AuditedIntent, Running};
+use simulator::{AuditedIntent, RunningSimulator};
 
 use super::Error;
-use super::plan::Plan;
+use super::plan::DemoPlan;
 use crate::client::{Api, Order};
-use crate::crowd;
+use crate::loadgen;
 
 /// How long captures and cancellations may take to finish after the sale.
-const SETTLED_WITHIN: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(200);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Totals and violations from the provider's ledger.
 #[derive(Debug, Default)]
-pub(super) struct Ledger {
+pub(super) struct LedgerSummary {
     /// Captured charges.
     pub(super) captured: u64,
     /// Successful refunds.
@@ -27,25 +27,25 @@ pub(super) struct Ledger {
 }
 
 /// Compares the ledger with the orders, retrying until they match or `SETTLE_TIMEOUT` elapses.
-pub(super) async fn reckon(provider: &Running, api: &Api) -> Result<Ledger, Error> {
+pub(super) async fn verify(provider: &RunningSimulator, api: &Api) -> Result<LedgerSummary, Error> {
     let start = Instant::now();
     loop {
-        let orders = crowd::orders(api, Plan::PRODUCT).await?;
+        let orders = loadgen::orders(api, DemoPlan::PRODUCT).await?;
         let intents: Vec<AuditedIntent> =
             provider.audit().accounts.into_iter().flat_map(|account| account.intents).collect();
         let violations = compare(&orders, &intents);
-        if violations.is_empty() || start.elapsed() > SETTLED_WITHIN {
+        if violations.is_empty() || start.elapsed() > SETTLE_TIMEOUT {
             let refunds = intents.iter().flat_map(|intent| &intent.refunds);
             let succeeded = refunds.filter(|refund| refund.status == simulator::RefundStatus::Succeeded);
             let captured = intents.iter().filter(|intent| intent.captured > 0);
-            return Ok(Ledger {
+            return Ok(LedgerSummary {
                 captured: captured.count() as u64,
                 refunded: succeeded.count() as u64,
-                faults: provider.faults_struck().into_iter().sum(),
+                faults: provider.fault_counts().into_iter().sum(),
                 violations,
             });
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
@@ -81,8 +81,8 @@ fn compare(orders: &[Order], intents: &[AuditedIntent]) -> Vec<String> {
             violations.push(format!("the capture of order {} is {}", order.id, order.capture));
         }
     }
-    let for_nothing = charged.into_iter();
-    violations.extend(for_nothing.map(|(reservation, found)| {
+    let orphans = charged.into_iter();
+    violations.extend(orphans.map(|(reservation, found)| {
         format!("reservation {reservation} has no order but was charged {} times", found.len())
     }));
     violations

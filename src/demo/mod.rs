@@ -6,7 +6,7 @@
 
 mod arrivals;
 mod error;
-mod killer;
+mod leader_kill;
 mod ledger;
 mod plan;
 mod run;
@@ -45,7 +45,7 @@ pub(crate) struct Args {
 
 /// Runs `flashsale demo`.
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
-    let plan = plan::Plan::of(args)?;
+    let plan = plan::DemoPlan::from_args(args)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|source| Error::Runtime { source })?.block_on(run::run(plan, args.json))
 }

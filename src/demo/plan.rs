@@ -3,11 +3,11 @@
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
-use simulator::Script;
+use simulator::FaultScript;
 
 use super::{Args, Error};
-use crate::crowd::{Manners, Sale};
-use crate::up::Terms;
+use crate::loadgen::{BuyerBehavior, Workload};
+use crate::up::SimulatorOptions;
 
 /// Minimum buyers per unit, because not every granted hold is paid for.
 const BUYERS_PER_UNIT: u32 = 5;
@@ -43,14 +43,14 @@ probability = 0.05
 
 /// The parameters of a demo run.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Plan {
+pub(super) struct DemoPlan {
     pub(super) stock: u32,
     pub(super) buyers: u32,
     pub(super) kill: bool,
     pub(super) seed: u64,
 }
 
-impl Plan {
+impl DemoPlan {
     pub(super) const PRODUCT: &'static str = "demo-sneaker";
     /// The unit price in minor units.
     pub(super) const PRICE: u64 = 12_900;
@@ -58,46 +58,46 @@ impl Plan {
     /// The hold duration, short enough that abandoned units return during the sale.
     pub(super) const HOLD: Duration = Duration::from_secs(3);
     /// The provider's rate limits are raised so that one account can process all payments in this time.
-    const PAID_WITHIN_SECS: u32 = 60;
+    const PAYMENT_WINDOW_SECS: u32 = 60;
     /// Maximum attempts in flight across all nodes.
-    const AT_ONCE: usize = 192;
+    const CONCURRENCY: usize = 192;
     /// Timeout for the whole sale.
-    pub(super) const SALE_MAX: Duration = Duration::from_secs(120);
+    pub(super) const SALE_TIMEOUT: Duration = Duration::from_secs(120);
 
     /// Validates the arguments and builds the plan.
-    pub(super) fn of(args: &Args) -> Result<Plan, Error> {
-        let least = args.stock.saturating_mul(BUYERS_PER_UNIT);
-        if args.buyers < least {
-            return Err(Error::TooFewBuyers { buyers: args.buyers, stock: args.stock, least });
+    pub(super) fn from_args(args: &Args) -> Result<DemoPlan, Error> {
+        let min = args.stock.saturating_mul(BUYERS_PER_UNIT);
+        if args.buyers < min {
+            return Err(Error::TooFewBuyers { buyers: args.buyers, stock: args.stock, min });
         }
         // Six digits, so that the seed is easy to retype.
         let seed = args.seed.unwrap_or_else(|| RandomState::new().hash_one(args.buyers) % 1_000_000);
-        Ok(Plan { stock: args.stock, buyers: args.buyers, kill: !args.no_kill_leader, seed })
+        Ok(DemoPlan { stock: args.stock, buyers: args.buyers, kill: !args.no_kill_leader, seed })
     }
 
     /// Returns the load generator's workload.
-    pub(super) fn sale(&self) -> Sale {
-        Sale {
-            product: Plan::PRODUCT.to_owned(),
+    pub(super) fn workload(&self) -> Workload {
+        Workload {
+            product: DemoPlan::PRODUCT.to_owned(),
             stock: self.stock.into(),
-            hold: Plan::HOLD,
+            hold: DemoPlan::HOLD,
             per_buyer: 1,
-            manners: Manners::Human,
-            guests: "buyer".to_owned(),
+            behavior: BuyerBehavior::Realistic,
+            buyer_prefix: "buyer".to_owned(),
             token: None,
             seed: self.seed,
-            at_once: Plan::AT_ONCE,
+            concurrency: DemoPlan::CONCURRENCY,
         }
     }
 
     /// Returns provider options with low fault rates, and rate limits high enough to pay for the stock within
     /// a minute.
-    pub(super) fn terms(&self) -> Result<Terms, Error> {
-        let faults = Script::parse(&format!("seed = {}\n{FAULTS}", self.seed));
-        let usual = Terms::default();
-        let needed = self.stock / Plan::PAID_WITHIN_SECS;
-        let per_endpoint = usual.per_endpoint.max(needed);
+    pub(super) fn provider_options(&self) -> Result<SimulatorOptions, Error> {
+        let faults = FaultScript::parse(&format!("seed = {}\n{FAULTS}", self.seed));
+        let defaults = SimulatorOptions::default();
+        let needed = self.stock / DemoPlan::PAYMENT_WINDOW_SECS;
+        let per_endpoint = defaults.per_endpoint.max(needed);
         let faults = faults.map_err(|source| Error::Faults { source })?;
-        Ok(Terms { faults, per_endpoint, per_second: usual.per_second.max(per_endpoint * 4) })
+        Ok(SimulatorOptions { faults, per_endpoint, per_second: defaults.per_second.max(per_endpoint * 4) })
     }
 }

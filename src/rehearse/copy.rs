@@ -22,7 +22,7 @@ pub(super) struct ProductCopy {
 impl ProductCopy {
     /// Reads the original product and prepares the copy without creating it.
     pub(super) async fn plan(args: &Args, api: &Api) -> Result<ProductCopy, Error> {
-        let original: Value = api.call(Call::get(client::of_product(&args.product, ""))).await?.read()?;
+        let original: Value = api.call(Call::get(client::product_path(&args.product, ""))).await?.json()?;
         let payment = original["payment"].as_str().unwrap_or_default();
         if args.pay && payment != "provider" {
             return Err(Error::NotPayable { product: args.product.clone(), payment: payment.to_owned() });
@@ -44,12 +44,12 @@ impl ProductCopy {
     }
 
     pub(super) async fn create(&self, api: &Api) -> Result<(), client::Error> {
-        api.call(Call::put(client::of_product(&self.id, ""), self.body.clone())).await.map(drop)
+        api.call(Call::put(client::product_path(&self.id, ""), self.body.clone())).await.map(drop)
     }
 
     /// Archives the copy, if it was created.
     pub(super) async fn archive(&self, api: &Api) -> Result<(), client::Error> {
-        match api.call(Call::post(client::of_product(&self.id, "/archive"), None)).await {
+        match api.call(Call::post(client::product_path(&self.id, "/archive"), None)).await {
             Err(client::Error::Refused { status: 404, .. }) => Ok(()),
             archived => archived.map(|_| output::note(format_args!("archived the copy {}", self.id))),
         }

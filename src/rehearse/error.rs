@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{client, crowd, up};
+use crate::{client, loadgen, up};
 
 /// An error from `flashsale rehearse`.
 #[derive(Debug, thiserror::Error)]
@@ -16,19 +16,19 @@ pub(crate) enum Error {
         "{product} has payment mode \"none\", so every reservation would become an order that cannot be \
          cancelled; use a product that requires payment, or --copy"
     )]
-    SoldAtOnce { product: String },
+    NoPaymentStep { product: String },
     #[error("verification failed: {reasons}")]
-    Untrue { reasons: String },
+    VerificationFailed { reasons: String },
     #[error("the copy may still be open ({reason}); archive it with `flashsale product archive {id}`")]
     NotArchived { id: String, reason: String },
     #[error("interrupted")]
     Interrupted,
     #[error("interrupted before all holds were cancelled; the rest expire within {} s", .hold.as_secs())]
-    Abandoned { hold: Duration },
+    HoldsAbandoned { hold: Duration },
     #[error(transparent)]
     Client(#[from] client::Error),
     #[error(transparent)]
-    Crowd(#[from] crowd::Error),
+    LoadGenerator(#[from] loadgen::Error),
     #[error(transparent)]
     Signals(#[from] up::Error),
     #[error("cannot start a runtime: {source}")]
@@ -39,7 +39,7 @@ impl Error {
     /// Returns whether the error is caused by invalid usage or configuration.
     pub(crate) fn is_misuse(&self) -> bool {
         match self {
-            Error::NotPayable { .. } | Error::SoldAtOnce { .. } => true,
+            Error::NotPayable { .. } | Error::NoPaymentStep { .. } => true,
             Error::Client(error) => error.is_misuse(),
             _ => false,
         }

@@ -39,7 +39,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "R", default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     rate: u32,
     /// Test duration: seconds, or a duration such as 10m, up to 1h.
-    #[arg(long, value_name = "S", default_value_t = 10, value_parser = duration)]
+    #[arg(long, value_name = "S", default_value_t = 10, value_parser = parse_duration)]
     duration: u64,
     /// Pay for granted holds.
     #[arg(long)]
@@ -52,7 +52,7 @@ pub(crate) struct Args {
     target: Target,
 }
 
-fn duration(text: &str) -> Result<u64, String> {
+fn parse_duration(text: &str) -> Result<u64, String> {
     match catalog::time::seconds(text).map_err(|error| error.to_string())? {
         seconds @ 1..=3_600 => Ok(seconds),
         _ => Err("must be from 1s to 1h".to_owned()),

@@ -10,27 +10,30 @@ use super::copy::ProductCopy;
 use super::schedule::Schedule;
 use super::{Args, Error};
 use crate::client::{self, Api, Call, Order, Product, Target};
-use crate::crowd::{self, Books, Invitation, Manners, Money, Node, Outage, Progress, Report, Sale, Setting};
+use crate::loadgen::{
+    self, BuyerBehavior, ClientStats, LoadConfig, LoadProgress, LoadReport, Outage, RunConditions,
+    SalesTotals, VerifiedNode, Workload,
+};
 use crate::output;
 use crate::up::Signals;
 
 /// Maximum attempts in flight. Each needs a connection, and the open file limit is often 1,024.
-const AT_ONCE: usize = 500;
+const CONCURRENCY: usize = 500;
 /// How long pending captures may take to finish after the test.
-const SETTLED_WITHIN: Duration = Duration::from_secs(60);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Scheduling lag above which the load generator distorts the measured latencies.
-const LATE_MS: i64 = 50;
+const LAG_WARNING_MS: i64 = 50;
 
 /// Runs the load test, prints the report, and fails if verification finds violations.
 pub(super) async fn run(args: &Args) -> Result<(), Error> {
-    let mut signals = Signals::catch()?;
+    let mut signals = Signals::install()?;
     let api = args.target.api()?;
     if !args.copy {
         return rehearse(args, &args.product, &api, &mut signals).await;
     }
     let copy = tokio::select! {
         copy = ProductCopy::plan(args, &api) => copy?,
-        () = signals.caught() => return Err(Error::Interrupted),
+        () = signals.recv() => return Err(Error::Interrupted),
     };
     // A signal does not cancel this request, which could otherwise take effect after the one that archives the copy.
     let result = match copy.create(&api).await {
@@ -40,7 +43,7 @@ pub(super) async fn run(args: &Args) -> Result<(), Error> {
     };
     let archived = tokio::select! {
         archived = copy.archive(&api) => archived.map_err(Error::from),
-        () = signals.caught() => Err(Error::Interrupted),
+        () = signals.recv() => Err(Error::Interrupted),
     };
     let Err(reason) = archived else { return result };
     if let Err(error) = result {
@@ -50,31 +53,31 @@ pub(super) async fn run(args: &Args) -> Result<(), Error> {
 }
 
 async fn rehearse(args: &Args, product: &str, api: &Api, signals: &mut Signals) -> Result<(), Error> {
-    let shop =
+    let buyer_api =
         if args.buyers_urls.is_empty() { args.target.api() } else { args.target.api_at(&args.buyers_urls) }?;
-    let sale = tokio::select! {
-        sale = prepare(args, product, api, &shop) => sale?,
-        () = signals.caught() => return Err(Error::Interrupted),
+    let workload = tokio::select! {
+        workload = prepare(args, product, api, &buyer_api) => workload?,
+        () = signals.recv() => return Err(Error::Interrupted),
     };
     let attempts = u64::from(args.rate) * args.duration;
     let buyers = args.buyers.unwrap_or(attempts).min(attempts);
     let schedule = Schedule { rate: args.rate.into(), attempts, buyers, stop: CancellationToken::new() };
     output::note(format_args!(
         "{} units of {}, {} attempts per second for {} s by {buyers} buyers",
-        sale.stock, sale.product, args.rate, args.duration
+        workload.stock, workload.product, args.rate, args.duration
     ));
-    let books = sell(&sale, &shop, schedule, signals).await?;
+    let stats = sell(&workload, &buyer_api, schedule, signals).await?;
     tokio::select! {
-        told = tell(args, &sale, api, &books, buyers) => told,
-        () = signals.caught() => Err(Error::Interrupted),
+        result = verify_and_report(args, &workload, api, &stats, buyers) => result,
+        () = signals.recv() => Err(Error::Interrupted),
     }
 }
 
 /// Checks the product and credentials up front, so that a mistake fails once instead of on every attempt.
-async fn prepare(args: &Args, id: &str, api: &Api, shop: &Api) -> Result<Sale, Error> {
-    let product: Product = api.call(Call::get(client::of_product(id, ""))).await?.read()?;
+async fn prepare(args: &Args, id: &str, api: &Api, buyer_api: &Api) -> Result<Workload, Error> {
+    let product: Product = api.call(Call::get(client::product_path(id, ""))).await?.json()?;
     if product.payment == "none" {
-        return Err(Error::SoldAtOnce { product: product.id });
+        return Err(Error::NoPaymentStep { product: product.id });
     }
     if args.pay && product.payment != "provider" {
         return Err(Error::NotPayable { product: product.id, payment: product.payment });
@@ -85,96 +88,107 @@ async fn prepare(args: &Args, id: &str, api: &Api, shop: &Api) -> Result<Sale, E
             product.status
         ));
     }
-    let sale = sale(args, &product)?;
+    let workload = build_workload(args, &product)?;
     // Check that the token has the role needed for the final audit.
     api.call(Call::get("/v1/cluster")).await?;
-    let buyer = format!("{}-0", sale.guests);
-    match shop.call(Call::get("/v1/payment-config").header("Buyer-Id", buyer)).await {
+    let buyer = format!("{}-0", workload.buyer_prefix);
+    match buyer_api.call(Call::get("/v1/payment-config").header("Buyer-Id", buyer)).await {
         // A 404 means that the buyer was authenticated, but no provider is configured.
-        Ok(_) | Err(client::Error::Refused { status: 404, .. }) => Ok(sale),
+        Ok(_) | Err(client::Error::Refused { status: 404, .. }) => Ok(workload),
         Err(error) => Err(error.into()),
     }
 }
 
 /// Verifies the results, prints the report, and fails on a violation.
-async fn tell(args: &Args, sale: &Sale, api: &Api, books: &Books, buyers: u64) -> Result<(), Error> {
-    let audit = crowd::reckon(sale, &nodes(&args.target)?, books, false).await?;
-    for unheard in &audit.unheard {
-        output::note(format_args!("unreachable node excluded from the audit: {unheard}"));
+async fn verify_and_report(
+    args: &Args,
+    workload: &Workload,
+    api: &Api,
+    stats: &ClientStats,
+    buyers: u64,
+) -> Result<(), Error> {
+    let audit = loadgen::verify(workload, &nodes(&args.target)?, stats, false).await?;
+    for failure in &audit.unheard {
+        output::note(format_args!("unreachable node excluded from the audit: {failure}"));
     }
-    let money = money(sale, api).await?;
-    let setting = Setting { buyers, ..Setting::default() };
-    let report = Report::new(sale, setting, books, &Outage::default(), money, audit);
+    let totals = sales_totals(workload, api).await?;
+    let conditions = RunConditions { buyers, ..RunConditions::default() };
+    let report = LoadReport::new(workload, conditions, stats, &Outage::default(), totals, audit);
     if args.target.wants_json() {
         output::json(&report)
     } else {
         output::line(&report)
     }
-    match report.broken_promises() {
-        broken if broken.is_empty() => Ok(()),
-        broken => Err(Error::Untrue { reasons: broken.join("; ") }),
+    match report.violations() {
+        violations if violations.is_empty() => Ok(()),
+        violations => Err(Error::VerificationFailed { reasons: violations.join("; ") }),
     }
 }
 
-fn sale(args: &Args, product: &Product) -> Result<Sale, Error> {
+fn build_workload(args: &Args, product: &Product) -> Result<Workload, Error> {
     // Nine digits keep the buyer ids readable.
     let seed = RandomState::new().hash_one(&args.product) % 1_000_000_000;
-    Ok(Sale {
+    Ok(Workload {
         product: product.id.clone(),
         stock: product.current_stock.available,
         hold: Duration::from_secs(product.hold_seconds),
         per_buyer: product.max_per_buyer,
-        manners: if args.pay { Manners::Paying } else { Manners::Trying },
-        guests: format!("rehearsal-{seed}"),
+        behavior: if args.pay { BuyerBehavior::Pay } else { BuyerBehavior::HoldOnly },
+        buyer_prefix: format!("rehearsal-{seed}"),
         token: Target::token()?,
         seed,
-        at_once: AT_ONCE,
+        concurrency: CONCURRENCY,
     })
 }
 
 /// Runs the load generator on its own thread and the progress bar on this one. The first signal stops
 /// arrivals; the second aborts.
-async fn sell(sale: &Sale, shop: &Api, schedule: Schedule, signals: &mut Signals) -> Result<Books, Error> {
-    let (progress, outage) = (Arc::new(Progress::default()), Arc::new(Outage::default()));
+async fn sell(
+    workload: &Workload,
+    buyer_api: &Api,
+    schedule: Schedule,
+    signals: &mut Signals,
+) -> Result<ClientStats, Error> {
+    let (progress, outage) = (Arc::new(LoadProgress::default()), Arc::new(Outage::default()));
     let (attempts, stop) = (schedule.attempts, schedule.stop.clone());
-    let invitation = Invitation {
-        sale: sale.clone(),
-        nodes: shop.endpoints().await?,
+    let config = LoadConfig {
+        workload: workload.clone(),
+        nodes: buyer_api.endpoints().await?,
         progress: Arc::clone(&progress),
         outage: Arc::clone(&outage),
     };
-    let books = crowd::send_in(invitation, async move |crowd| schedule.let_in(crowd).await)?;
+    let stats = loadgen::spawn(config, async move |generator| schedule.drive(generator).await)?;
     let interrupted = async {
-        signals.caught().await;
+        signals.recv().await;
         stop.cancel();
-        signals.caught().await;
+        signals.recv().await;
     };
-    let books = tokio::select! {
-        books = books => books?,
-        never = crowd::show(attempts, &progress, &outage) => match never {},
-        () = interrupted => return Err(Error::Abandoned { hold: sale.hold }),
+    let stats = tokio::select! {
+        stats = stats => stats?,
+        never = loadgen::show_progress(attempts, &progress, &outage) => match never {},
+        () = interrupted => return Err(Error::HoldsAbandoned { hold: workload.hold }),
     };
-    let late = progress.late.get();
-    if late > LATE_MS {
+    let lag_ms = progress.lag_ms_max.get();
+    if lag_ms > LAG_WARNING_MS {
         output::note(format_args!(
-            "this machine sent attempts up to {late} ms late, which inflates the latencies; use another \
+            "this machine sent attempts up to {lag_ms} ms late, which inflates the latencies; use another \
              machine or a lower --rate"
         ));
     }
-    Ok(books)
+    Ok(stats)
 }
 
-fn nodes(target: &Target) -> Result<Vec<Node>, Error> {
+fn nodes(target: &Target) -> Result<Vec<VerifiedNode>, Error> {
     let nodes = target.nodes()?.into_iter();
-    Ok(nodes.map(|(name, api)| Node { name, api: Arc::new(api) }).collect())
+    Ok(nodes.map(|(name, api)| VerifiedNode { name, api: Arc::new(api) }).collect())
 }
 
 /// Waits for pending captures, then totals this run's orders.
-async fn money(sale: &Sale, api: &Api) -> Result<Money, Error> {
+async fn sales_totals(workload: &Workload, api: &Api) -> Result<SalesTotals, Error> {
     let mut orders: Vec<Order> = Vec::new();
-    let pending = crowd::patiently(SETTLED_WITHIN, async || {
-        orders = crowd::orders(api, &sale.product).await?;
-        orders.retain(|order| sale.is_guest(&order.buyer_id));
+    let pending = loadgen::retry_check(SETTLE_TIMEOUT, async || {
+        orders = loadgen::orders(api, &workload.product).await?;
+        orders.retain(|order| workload.has_buyer(&order.buyer_id));
         let pending = orders.iter().filter(|order| order.capture == "pending");
         Ok(pending.map(|order| order.id.clone()).collect())
     });
@@ -182,9 +196,9 @@ async fn money(sale: &Sale, api: &Api) -> Result<Money, Error> {
     if pending > 0 {
         output::note(format_args!("{pending} orders are still awaiting capture"));
     }
-    let stock = crowd::stock(api, &sale.product).await?;
-    let count = |is: fn(&&Order) -> bool| orders.iter().filter(is).count() as u64;
-    Ok(Money {
+    let stock = loadgen::stock(api, &workload.product).await?;
+    let count = |predicate: fn(&&Order) -> bool| orders.iter().filter(predicate).count() as u64;
+    Ok(SalesTotals {
         sold: orders.iter().map(|order| order.quantity).sum(),
         oversold: (stock.held + stock.sold).saturating_sub(stock.total),
         captured: count(|order| order.capture == "captured"),

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use crate::crowd::{Crowd, Visit, enter, turn_away};
+use crate::loadgen::{LoadGenerator, Visit, record_not_sent, spawn_attempt};
 
 /// Interval between batches of arrivals.
 const TICK: Duration = Duration::from_millis(1);
@@ -28,49 +28,49 @@ pub(super) struct Schedule {
 
 impl Schedule {
     /// Sends all attempts, then waits until every hold has ended.
-    pub(super) async fn let_in(self, crowd: &Rc<Crowd>) {
-        self.open(crowd).await;
-        while crowd.progress.attempts.get() < crowd.progress.arrived.get() {
+    pub(super) async fn drive(self, generator: &Rc<LoadGenerator>) {
+        self.send_attempts(generator).await;
+        while generator.progress.attempts.get() < generator.progress.arrived.get() {
             tokio::time::sleep(TICK).await;
         }
-        crowd.books.borrow_mut().end_rush();
-        crowd.closing.cancel();
-        while !crowd.is_idle() {
+        generator.stats.borrow_mut().end_arrival_phase();
+        generator.arrivals_done.cancel();
+        while !generator.is_idle() {
             tokio::time::sleep(TICK).await;
         }
     }
 
-    async fn open(&self, crowd: &Rc<Crowd>) {
-        let began = crowd.books.borrow().began;
+    async fn send_attempts(&self, generator: &Rc<LoadGenerator>) {
+        let started_at = generator.stats.borrow().started_at;
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut come = 0;
-        while come < self.attempts {
+        let mut sent = 0;
+        while sent < self.attempts {
             tokio::select! {
                 _ = ticks.tick() => {}
                 () = self.stop.cancelled() => return,
             }
             let now = Instant::now();
-            let late = now.saturating_duration_since(self.due(began, come));
-            crowd.progress.late.raise(i64::try_from(late.as_millis()).unwrap_or(i64::MAX));
-            while come < self.attempts && self.due(began, come) <= now {
-                crowd.progress.arrived.add(1);
-                match crowd.door.waiting() < WAITING_MAX {
-                    true => enter(crowd, self.visit(began, come)),
-                    false => turn_away(crowd),
+            let lag = now.saturating_duration_since(self.scheduled_at(started_at, sent));
+            generator.progress.lag_ms_max.set_max(i64::try_from(lag.as_millis()).unwrap_or(i64::MAX));
+            while sent < self.attempts && self.scheduled_at(started_at, sent) <= now {
+                generator.progress.arrived.add(1);
+                match generator.attempt_pool.waiting() < WAITING_MAX {
+                    true => spawn_attempt(generator, self.visit(started_at, sent)),
+                    false => record_not_sent(generator),
                 }
-                come += 1;
+                sent += 1;
             }
         }
     }
 
     /// Returns the scheduled time of attempt `number`.
-    fn due(&self, began: Instant, number: u64) -> Instant {
-        began + Duration::from_nanos(number.saturating_mul(1_000_000_000) / self.rate)
+    fn scheduled_at(&self, started_at: Instant, number: u64) -> Instant {
+        started_at + Duration::from_nanos(number.saturating_mul(1_000_000_000) / self.rate)
     }
 
-    fn visit(&self, began: Instant, number: u64) -> Visit {
-        Visit::due(number % self.buyers, number / self.buyers, self.due(began, number))
+    fn visit(&self, started_at: Instant, number: u64) -> Visit {
+        Visit::scheduled_at(number % self.buyers, number / self.buyers, self.scheduled_at(started_at, number))
     }
 }
 
@@ -83,9 +83,12 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::crowd::{self, Invitation, Manners, Money, Outage, Progress, Report, Sale, Setting};
+    use crate::loadgen::{
+        self, BuyerBehavior, LoadConfig, LoadProgress, LoadReport, Outage, RunConditions, SalesTotals,
+        Workload,
+    };
 
-    const ANSWERS_IN: Duration = Duration::from_millis(20);
+    const RESPONSE_DELAY: Duration = Duration::from_millis(20);
 
     /// Starts a fake node that refuses requests one at a time.
     async fn slow_node() -> SocketAddr {
@@ -95,10 +98,11 @@ mod tests {
             let (mut stream, _) = listener.accept().await.expect("the client connects");
             let mut request = [0; 4_096];
             while stream.read(&mut request).await.is_ok_and(|read| read > 0) {
-                tokio::time::sleep(ANSWERS_IN).await;
+                tokio::time::sleep(RESPONSE_DELAY).await;
                 let body = r#"{"code":"sold_out"}"#;
-                let answer = format!("HTTP/1.1 409 Conflict\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-                stream.write_all(answer.as_bytes()).await.expect("the client is connected");
+                let response =
+                    format!("HTTP/1.1 409 Conflict\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+                stream.write_all(response.as_bytes()).await.expect("the client is connected");
             }
         });
         address
@@ -107,30 +111,36 @@ mod tests {
     /// Sends twice as many attempts as the node can serve. Measuring from the actual send would show 20 ms
     /// for each.
     #[tokio::test]
-    async fn the_wait_of_those_who_could_not_be_sent_yet_counts() {
-        let sale = Sale {
+    async fn latency_includes_time_queued_before_send() {
+        let workload = Workload {
             product: "shoe".to_owned(),
             stock: 0,
             hold: Duration::from_secs(60),
             per_buyer: 1,
-            manners: Manners::Trying,
-            guests: "rehearsal-1".to_owned(),
+            behavior: BuyerBehavior::HoldOnly,
+            buyer_prefix: "rehearsal-1".to_owned(),
             token: None,
             seed: 1,
-            at_once: 1,
+            concurrency: 1,
         };
-        let invitation = Invitation {
-            sale: sale.clone(),
+        let config = LoadConfig {
+            workload: workload.clone(),
             nodes: vec![slow_node().await.into()],
-            progress: Arc::new(Progress::default()),
+            progress: Arc::new(LoadProgress::default()),
             outage: Arc::new(Outage::default()),
         };
         let schedule = Schedule { rate: 100, attempts: 40, buyers: 10, stop: CancellationToken::new() };
-        let books = crowd::send_in(invitation, async move |crowd| schedule.let_in(crowd).await);
-        let books = books.expect("a thread").await.expect("the run succeeds");
-        let (setting, money) = (Setting::default(), Money::default());
-        let report =
-            Report::new(&sale, setting, &books, &Outage::default(), money, crowd::Reckoning::default());
+        let stats = loadgen::spawn(config, async move |generator| schedule.drive(generator).await);
+        let stats = stats.expect("a thread").await.expect("the run succeeds");
+        let (conditions, totals) = (RunConditions::default(), SalesTotals::default());
+        let report = LoadReport::new(
+            &workload,
+            conditions,
+            &stats,
+            &Outage::default(),
+            totals,
+            loadgen::VerificationReport::default(),
+        );
         let report = serde_json::to_value(&report).expect("JSON");
         assert_eq!(report["refused"]["sold_out"], 40, "{report}");
         // Attempt 20 is scheduled at 190 ms and completes at 400 ms at the earliest.

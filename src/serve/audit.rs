@@ -7,65 +7,68 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::ShardId;
-use engine::snapshot::ProductAudit as Recount;
+use engine::snapshot::ProductAudit as EngineAudit;
 use gateway::port::{AuditReport, PaymentCounts, ProductAudit, ReplicaHash, ShardAudit};
-use raft::node::{Audited, Report};
+use raft::node::{AuditResult, ReplicaReport};
 
 /// Returns the highest log index for which every report has a state hash.
-pub(super) fn common_index(reports: &[Report]) -> Option<u64> {
+pub(super) fn common_index(reports: &[ReplicaReport]) -> Option<u64> {
     let mut indexes = reports
         .iter()
         .filter_map(audited)
         .map(|audited| audited.hashes.iter().map(|&(index, _)| index).collect::<BTreeSet<u64>>());
     let first = indexes.next()?;
-    indexes.fold(first, |common, of_one| &common & &of_one).last().copied()
+    indexes.fold(first, |common, other| &common & &other).last().copied()
 }
 
 /// Combines the replicas' reports into one audit report.
-pub(super) fn judge(nodes: &BTreeSet<u64>, reports: &[(ShardId, Vec<Report>)]) -> AuditReport {
+pub(super) fn build_report(nodes: &BTreeSet<u64>, reports: &[(ShardId, Vec<ReplicaReport>)]) -> AuditReport {
     let mut violations = Vec::new();
-    let (mut products, mut shards, mut payments) = (Vec::new(), Vec::new(), payments::Total::default());
+    let (mut products, mut shards, mut payments) = (Vec::new(), Vec::new(), payments::PaymentSum::default());
     for (shard, reports) in reports {
         if reports.len() * 2 <= nodes.len() {
-            let (reached, all) = (reports.len(), nodes.len());
-            violations.push(format!("shard {shard}: only {reached} of {all} replicas could be reached"));
+            let (reached, total) = (reports.len(), nodes.len());
+            violations.push(format!("shard {shard}: only {reached} of {total} replicas could be reached"));
         }
-        shards.push(compare(*shard, reports, &mut violations));
+        shards.push(compare_hashes(*shard, reports, &mut violations));
         payments.add(reports);
         for report in reports {
             let Some(audited) = audited(report) else { continue };
-            if !audited.hash_holds {
+            if !audited.hash_matches {
                 violations.push(format!(
                     "shard {shard} on node {}: the state does not match its hash",
                     report.node
                 ));
             }
             products.extend(
-                audited.products.iter().map(|recount| product(report, audited, recount, &mut violations)),
+                audited
+                    .products
+                    .iter()
+                    .map(|recount| audit_product(report, audited, recount, &mut violations)),
             );
             violations.extend(payments::violations(report.node, audited));
         }
     }
     let (reached, not_reached) =
-        nodes.iter().partition(|&&node| reports.iter().all(|of| reports_of(node, of)));
-    let (ok, payments) = (violations.is_empty(), payments.told());
+        nodes.iter().partition(|&&node| reports.iter().all(|entry| has_report(node, entry)));
+    let (ok, payments) = (violations.is_empty(), payments.into_audit());
     AuditReport { ok, violations, reached, not_reached, products, shards, payments }
 }
 
-fn reports_of(node: u64, (_, reports): &(ShardId, Vec<Report>)) -> bool {
+fn has_report(node: u64, (_, reports): &(ShardId, Vec<ReplicaReport>)) -> bool {
     reports.iter().any(|report| report.node == node)
 }
 
-fn audited(report: &Report) -> Option<&Audited> {
+fn audited(report: &ReplicaReport) -> Option<&AuditResult> {
     report.audited.as_ref()
 }
 
-fn compare(shard: ShardId, reports: &[Report], violations: &mut Vec<String>) -> ShardAudit {
+fn compare_hashes(shard: ShardId, reports: &[ReplicaReport], violations: &mut Vec<String>) -> ShardAudit {
     let index = common_index(reports);
     let mut hashes = BTreeMap::new();
     for report in reports {
-        let known = audited(report).into_iter().flat_map(|audited| &audited.hashes);
-        let at_index = known.filter(|(at, _)| Some(*at) == index).map(|&(_, hash)| hash).next();
+        let recent = audited(report).into_iter().flat_map(|audited| &audited.hashes);
+        let at_index = recent.filter(|(at, _)| Some(*at) == index).map(|&(_, hash)| hash).next();
         if let Some(hash) = at_index {
             hashes.insert(report.node, hash);
         }
@@ -87,36 +90,37 @@ fn compare(shard: ShardId, reports: &[Report], violations: &mut Vec<String>) -> 
     ShardAudit { shard: shard.0, index, hashes: hashes.collect() }
 }
 
-fn product(
-    report: &Report,
-    audited: &Audited,
-    recount: &Recount,
+fn audit_product(
+    report: &ReplicaReport,
+    audited: &AuditResult,
+    recount: &EngineAudit,
     violations: &mut Vec<String>,
 ) -> ProductAudit {
     let stock = recount.stock;
-    let at = format!("product {} on node {} at log index {}", recount.product, report.node, audited.index);
+    let location =
+        format!("product {} on node {} at log index {}", recount.product, report.node, audited.index);
     if stock.available.checked_add(stock.held).and_then(|sum| sum.checked_add(stock.sold))
         != Some(stock.total)
     {
         violations.push(format!(
-            "{at}: available {} + held {} + sold {} does not equal total {}",
+            "{location}: available {} + held {} + sold {} does not equal total {}",
             stock.available, stock.held, stock.sold, stock.total
         ));
     }
     if recount.counted_held != stock.held {
         violations.push(format!(
-            "{at}: reservations hold {} units, but the stock counter is {}",
+            "{location}: reservations hold {} units, but the stock counter is {}",
             recount.counted_held, stock.held
         ));
     }
     if recount.counted_sold != stock.sold {
         violations.push(format!(
-            "{at}: orders have {} units, but the stock counter is {}",
+            "{location}: orders have {} units, but the stock counter is {}",
             recount.counted_sold, stock.sold
         ));
     }
     if recount.frozen {
-        violations.push(format!("{at}: frozen after an invariant violation"));
+        violations.push(format!("{location}: frozen after an invariant violation"));
     }
     ProductAudit {
         product_id: recount.product.to_string(),

@@ -8,16 +8,18 @@ use std::net::SocketAddr;
 pub(crate) enum Error {
     #[error(transparent)]
     Config(#[from] crate::config::Error),
-    #[error("{what} cannot listen on {address}: {why}; free the port or change node.{node}.{what}.listen")]
-    Listen { what: &'static str, node: u64, address: SocketAddr, why: io::Error },
-    #[error("node {node} cannot start: {why}")]
-    Node { node: u64, why: raft::node::Error },
-    #[error("node {node} is no longer a member of this cluster: {words}")]
-    Disowned { node: u64, words: String },
+    #[error(
+        "{listener} cannot listen on {address}: {cause}; free the port or change node.{node}.{listener}.listen"
+    )]
+    Listen { listener: &'static str, node: u64, address: SocketAddr, cause: io::Error },
+    #[error("node {node} cannot start: {cause}")]
+    Node { node: u64, cause: raft::node::Error },
+    #[error("node {node} is no longer a member of this cluster: {reason}")]
+    RejectedByPeer { node: u64, reason: String },
     #[error("cannot create the trace exporter: {0}")]
-    Collector(#[source] opentelemetry_otlp::ExporterBuildError),
+    TraceExporter(#[source] opentelemetry_otlp::ExporterBuildError),
     #[error("cannot create the payment provider client: {0}")]
-    Provider(#[source] payment::client::NoClient),
+    Provider(#[source] payment::client::ClientBuildError),
     #[error("cannot create the `limits.verifier` client: {0}; install the system's root certificates")]
     Verifier(#[source] io::Error),
     #[error(

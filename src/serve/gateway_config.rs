@@ -2,48 +2,55 @@
 
 use std::sync::Arc;
 
-use gateway::port::Verifier;
-use gateway::{Buyers, Challenges, Config as GatewayConfig, Operators, Role, Serving, Tls, Tokens};
+use gateway::port::CaptchaVerifier;
+use gateway::{
+    BuyerAuth, ChallengeConfig, Config as GatewayConfig, ConnectionConfig, HttpsAcceptor, OperatorRoutes,
+    Role, Tokens,
+};
 use tokio::runtime::Handle;
 
-use super::{buyers_keys, open_files};
+use super::{jwt_keys, open_files};
 use crate::config::{self, Config};
 
 /// Builds the gateway's configuration.
 ///
 /// With `has_admin_listener`, operator routes are served only on that listener. `workers` are the runtimes
 /// that serve connections in addition to the node's main thread.
-pub(super) fn of(
+pub(super) fn build(
     config: &Config,
-    apart: bool,
-    tls: Option<Tls>,
+    has_admin_listener: bool,
+    tls: Option<HttpsAcceptor>,
     workers: Vec<Handle>,
-    verifier: Option<Arc<dyn Verifier>>,
+    verifier: Option<Arc<dyn CaptchaVerifier>>,
 ) -> GatewayConfig {
     GatewayConfig {
         cluster: config.cluster.name.clone(),
         buyers: match &config.auth.buyers {
-            config::Buyers::Open => Buyers::Open,
-            config::Buyers::Service => Buyers::Service,
-            config::Buyers::Jwt(settings) => Buyers::Jwt(buyers_keys::judge(settings)),
+            config::BuyerAuthConfig::Open => BuyerAuth::Open,
+            config::BuyerAuthConfig::Service => BuyerAuth::Service,
+            config::BuyerAuthConfig::Jwt(settings) => BuyerAuth::Jwt(jwt_keys::build_verifier(settings)),
         },
         tokens: tokens(config),
         request_deadline: config.limits.request_timeout,
         in_flight_max: config.limits.in_flight,
         streams_max: config.limits.streams,
         body_bytes_max: config.limits.body_bytes,
-        limits: config.limits.callers.clone(),
-        challenges: Challenges { verifier, ..config.limits.challenges.clone() },
-        operators: if apart { Operators::Apart } else { Operators::WithBuyers },
+        limits: config.limits.rate_limits.clone(),
+        challenges: ChallengeConfig { verifier, ..config.limits.challenges.clone() },
+        operator_routes: if has_admin_listener {
+            OperatorRoutes::AdminListener
+        } else {
+            OperatorRoutes::PublicListener
+        },
         cors: config.cors.clone(),
-        serving: Serving {
+        connection_config: ConnectionConfig {
             tls,
             workers,
-            connections_max: open_files::room_for(config.limits.connections),
+            connections_max: open_files::connection_limit(config.limits.connections),
             drain_notice: config.limits.drain_notice,
             header_read_timeout: config.limits.client_timeout,
-            answer_read_timeout: config.limits.client_timeout,
-            ..Serving::default()
+            response_read_timeout: config.limits.client_timeout,
+            ..ConnectionConfig::default()
         },
     }
 }

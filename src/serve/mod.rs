@@ -1,12 +1,11 @@
 //! `flashsale serve`: wires up one node, runs it and shuts it down.
 
 mod audit;
-mod buyers_keys;
-mod collector;
 mod error;
 mod events;
 mod gateway_config;
 mod huge_pages;
+mod jwt_keys;
 mod lists;
 mod memory_limit;
 mod metrics;
@@ -21,7 +20,8 @@ mod sale;
 mod signals;
 mod snapshots;
 #[cfg(test)]
-mod stage;
+mod test_node;
+mod trace_export;
 mod verifier;
 mod workers;
 
@@ -32,11 +32,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cashier::{Cashier, Till};
-use gateway::{Gateway, House};
+use cashier::{PaymentWorker, ProviderHandle};
+use gateway::{Backend, Gateway};
 use prometheus_client::registry::Registry;
-use raft::node::{Ground, Node};
-use raft::shard::gate::{Open, SharedGate};
+use raft::node::{Env, Node};
+use raft::shard::payment_admission::{AdmitAll, SharedPaymentAdmission};
 use tokio::net::TcpListener;
 use tokio::runtime::{self, Handle, LocalOptions};
 use tokio::sync::Semaphore;
@@ -44,107 +44,111 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use crate::config::{self, Config, Node as NodeSettings};
-use crate::tls::Certificates;
-use collector::Collector;
+use crate::config::{self, Config, NodeSection as NodeSettings};
+use crate::tls::NodeCertificates;
+use trace_export::TraceExporter;
 
 pub(crate) use error::Error;
-use events::Feed;
+use events::EventFeed;
 use lists::NodeLists;
 use verifier::SiteVerify;
 use workers::Workers;
 
 /// Interval between checks that the list worker has released the node.
-const HELD_FOR: Duration = Duration::from_millis(5);
+const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Runs node `id` until SIGTERM or SIGINT, then shuts it down gracefully.
 pub(crate) fn run(config: Config, id: u64) -> Result<(), Error> {
-    panics::end_the_process_where_half_a_node_would_run_on();
-    open_files::allow_the_most();
+    panics::install_abort_hook();
+    open_files::raise_limit();
     let workers = Workers::start(config.limits.threads - 1).map_err(Error::Runtime)?;
     let mut runtime = runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().build_local(LocalOptions::default()).map_err(Error::Runtime)?;
-    let ended = runtime.block_on(serve(&config, id, workers.handles()));
+    let result = runtime.block_on(serve(&config, id, workers.handles()));
     drop((runtime, workers));
-    if matches!(ended, Ok(()) | Err(Error::Disowned { .. })) {
+    if matches!(result, Ok(()) | Err(Error::RejectedByPeer { .. })) {
         info!(node = id, "node has stopped");
     }
-    ended
+    result
 }
 
 async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Error> {
     let settings = config.node(id)?;
-    let mut stop = pin!(signals::stop().map_err(Error::Signals)?);
-    let certificates = Certificates::open(config, id).map_err(config::Error::from)?;
+    let mut stop = pin!(signals::shutdown_signal().map_err(Error::Signals)?);
+    let certificates = NodeCertificates::open(config, id).map_err(config::Error::from)?;
     let listeners = Listeners::bind(settings).await?;
     // Prefault after binding, so that a node started twice fails before it takes memory from the running one,
     // and before loading the state, which uses that memory.
     tokio::select! {
-        () = prefault::take(config.storage.prefault_bytes) => {}
+        () = prefault::touch(config.storage.prefault_bytes) => {}
         () = &mut stop => return Ok(()),
     }
-    huge_pages::do_without();
-    let collector = Collector::begin(config, id).map_err(Error::Collector)?;
-    let till = config.payment.as_ref().map(Till::open).transpose().map_err(Error::Provider)?;
+    huge_pages::disable();
+    let trace_exporter = TraceExporter::start(config, id).map_err(Error::TraceExporter)?;
+    let provider = config.payment.as_ref().map(ProviderHandle::new).transpose().map_err(Error::Provider)?;
     let verifier =
         config.limits.verifier.as_ref().map(SiteVerify::open).transpose().map_err(Error::Verifier)?;
     let client = events::client(config)?;
-    let gate = till.as_ref().map_or_else(|| Arc::new(Open) as SharedGate, Till::gate);
-    let ground = Ground { tls: certificates.as_ref().and_then(Certificates::peer), ..Ground::machine() };
-    let node = Node::start_on(ground, node_config::of(config, settings), listeners.peer, gate)
+    let gate = provider
+        .as_ref()
+        .map_or_else(|| Arc::new(AdmitAll) as SharedPaymentAdmission, ProviderHandle::admission);
+    let env = Env { tls: certificates.as_ref().and_then(NodeCertificates::peer), ..Env::real() };
+    let node = Node::start_with_env(env, node_config::build(config, settings), listeners.peer, gate)
         .await
-        .map_err(|why| Error::Node { node: id, why })?;
+        .map_err(|cause| Error::Node { node: id, cause })?;
     let node = Arc::new(node);
-    let (lists, keeper) = NodeLists::begin(&node);
+    let (lists, list_worker) = NodeLists::start(&node);
     let draining = Arc::new(AtomicBool::new(false));
-    let cashier = till.map(|till| Cashier::employ(till, &node));
-    let mut registry = registry(&node, cashier.as_ref(), certificates.as_ref());
+    let payment_worker = provider.map(|provider| PaymentWorker::start(provider, &node));
+    let mut registry = registry(&node, payment_worker.as_ref(), certificates.as_ref());
     let runtime = workers.first().cloned().unwrap_or_else(Handle::current);
-    let feed = Feed::begin(config, &node, &mut registry, runtime, client);
-    let (tls, apart) = (certificates.as_ref().and_then(Certificates::http), settings.admin.is_some());
-    let told = gateway_config::of(config, apart, tls, workers, verifier);
-    let gateway = build_gateway(registry, config, told, &node, lists, &draining, cashier.as_ref());
+    let feed = EventFeed::start(config, &node, &mut registry, runtime, client);
+    let (tls, has_admin_listener) =
+        (certificates.as_ref().and_then(NodeCertificates::http), settings.admin.is_some());
+    let gateway_settings = gateway_config::build(config, has_admin_listener, tls, workers, verifier);
+    let gateway =
+        build_gateway(registry, config, gateway_settings, &node, lists, &draining, payment_worker.as_ref());
     let peer = settings.peer.as_ref().map(|peer| tracing::field::display(peer.listen));
     info!(node = id, http = %settings.http.listen, peer, "serving requests");
 
-    let ending = CancellationToken::new();
-    let public = gateway::serve(listeners.http, gateway.app(), ending.clone().cancelled_owned());
+    let shutdown = CancellationToken::new();
+    let public = gateway::serve(listeners.http, gateway.app(), shutdown.clone().cancelled_owned());
     let admin = async {
         if let Some(listener) = listeners.admin {
-            gateway::serve(listener, gateway.admin_app(), ending.clone().cancelled_owned()).await;
+            gateway::serve(listener, gateway.admin_app(), shutdown.clone().cancelled_owned()).await;
         }
     };
     let certificates = async {
         if let Some(certificates) = certificates {
-            certificates.keep(ending.clone()).await;
+            certificates.run(shutdown.clone()).await;
         }
     };
-    let leave = async {
-        let disowned = tokio::select! {
+    let drain = async {
+        let rejection = tokio::select! {
             () = stop => None,
-            words = node.disowned() => Some(words),
+            reason = node.wait_for_eviction() => Some(reason),
         };
         info!(node = id, "shutting down: transferring leadership and draining requests");
         draining.store(true, Ordering::Release);
-        node.hand_over().await;
-        ending.cancel();
-        disowned
+        node.transfer_leadership().await;
+        shutdown.cancel();
+        rejection
     };
-    let keys = buyers_keys::watch(config, gateway.buyers(), ending.clone());
-    let (_drained, (), (), (), disowned) = tokio::join!(public, admin, keys, certificates, leave);
+    let keys = jwt_keys::watch(config, gateway.buyer_auth(), shutdown.clone());
+    let (_drained, (), (), (), rejection) = tokio::join!(public, admin, keys, certificates, drain);
     drop(gateway);
-    feed.end().await;
-    if let Some(cashier) = cashier {
-        cashier.dismiss().await;
+    feed.shutdown().await;
+    if let Some(payment_worker) = payment_worker {
+        payment_worker.shutdown().await;
     }
-    finish(node, keeper).await;
-    if let Some(collector) = collector {
-        collector.end().await;
+    stop_node(node, list_worker).await;
+    if let Some(trace_exporter) = trace_exporter {
+        trace_exporter.shutdown().await;
     }
-    disowned.map_or(Ok(()), |words| Err(Error::Disowned { node: id, words }))
+    rejection.map_or(Ok(()), |reason| Err(Error::RejectedByPeer { node: id, reason }))
 }
 
-async fn finish(node: Arc<Node>, lists: JoinHandle<()>) {
+async fn stop_node(node: Arc<Node>, list_worker: JoinHandle<()>) {
     // The gateway has released the node, but the list worker holds a reference during each query.
     let mut node = node;
     let node = loop {
@@ -152,18 +156,22 @@ async fn finish(node: Arc<Node>, lists: JoinHandle<()>) {
             Ok(node) => break node,
             Err(shared) => node = shared,
         }
-        tokio::time::sleep(HELD_FOR).await;
+        tokio::time::sleep(RELEASE_POLL_INTERVAL).await;
     };
     node.stop().await;
-    lists.await.expect("the list worker catches its panics");
+    list_worker.await.expect("the list worker catches its panics");
 }
 
 /// Builds the metrics registry for the node, the payment saga and the certificates.
-fn registry(node: &Arc<Node>, cashier: Option<&Cashier>, certificates: Option<&Certificates>) -> Registry {
+fn registry(
+    node: &Arc<Node>,
+    payment_worker: Option<&PaymentWorker>,
+    certificates: Option<&NodeCertificates>,
+) -> Registry {
     let mut registry = Registry::default();
     metrics::register(&mut registry, node);
-    if let Some(cashier) = cashier {
-        metrics::payments::register(&mut registry, cashier.saga());
+    if let Some(payment_worker) = payment_worker {
+        metrics::payments::register(&mut registry, payment_worker.saga());
     }
     if let Some(certificates) = certificates {
         certificates.register(&mut registry);
@@ -176,28 +184,28 @@ type NodeGateway = Gateway<sale::NodeSale, NodeLists, operations::NodeOperations
 fn build_gateway(
     registry: Registry,
     config: &Config,
-    told: gateway::Config,
+    gateway_settings: gateway::Config,
     node: &Arc<Node>,
     lists: NodeLists,
     draining: &Arc<AtomicBool>,
-    cashier: Option<&Cashier>,
+    payment_worker: Option<&PaymentWorker>,
 ) -> NodeGateway {
     let http: BTreeMap<u64, String> =
         config.nodes.iter().map(|node| (node.id, node.http.advertise.clone())).collect();
     let operations = operations::NodeOperations {
         node: Arc::clone(node),
         http,
-        auditing: Semaphore::new(1),
+        audit_permit: Semaphore::new(1),
         draining: Arc::clone(draining),
-        has_begun: AtomicBool::new(false),
+        was_ready: AtomicBool::new(false),
     };
-    let house = House {
+    let backend = Backend {
         sale: Arc::new(sale::NodeSale { node: Arc::clone(node), lists: lists.clone() }),
         lists: Arc::new(lists),
         operations: Arc::new(operations),
-        payments: Arc::new(payments::port(node, cashier)),
+        payments: Arc::new(payments::backend(node, payment_worker)),
     };
-    Gateway::new(told, house, Arc::new(Mutex::new(registry)))
+    Gateway::new(gateway_settings, backend, Arc::new(Mutex::new(registry)))
 }
 
 /// A node's sockets. They are bound before storage is opened, so that a port conflict fails fast.
@@ -224,6 +232,6 @@ impl Listeners {
     }
 }
 
-async fn listen(what: &'static str, node: u64, address: SocketAddr) -> Result<TcpListener, Error> {
-    TcpListener::bind(address).await.map_err(|why| Error::Listen { what, node, address, why })
+async fn listen(listener: &'static str, node: u64, address: SocketAddr) -> Result<TcpListener, Error> {
+    TcpListener::bind(address).await.map_err(|cause| Error::Listen { listener, node, address, cause })
 }

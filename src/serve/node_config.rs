@@ -2,9 +2,9 @@
 
 use raft::node::{Config as NodeConfig, Timing};
 
-use crate::config::{Config, Node};
+use crate::config::{Config, NodeSection};
 
-pub(super) fn of(config: &Config, node: &Node) -> NodeConfig {
+pub(super) fn build(config: &Config, node: &NodeSection) -> NodeConfig {
     NodeConfig {
         cluster: config.cluster.name.clone(),
         node: node.id,
@@ -20,7 +20,7 @@ pub(super) fn of(config: &Config, node: &Node) -> NodeConfig {
         segment_bytes: u32::try_from(config.storage.segment_bytes).unwrap_or(u32::MAX),
         cache_bytes: usize::try_from(config.storage.cache_bytes).unwrap_or(usize::MAX),
         snapshot_log_bytes: config.storage.snapshot_log_bytes,
-        kept_entries: NodeConfig::KEPT_ENTRIES,
+        retained_entries: NodeConfig::RETAINED_ENTRIES,
         rules: engine::RULES,
     }
 }

@@ -3,34 +3,34 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// File descriptors reserved for the log and snapshots (two per file), peers and the payment provider.
-const OWN: u64 = 1_024;
+const RESERVED_FDS: u64 = 1_024;
 
 /// Raises the soft limit on open files to the hard limit. The usual default of 1,024 is easily exhausted by
 /// idle connections.
-pub(super) fn allow_the_most() {
-    let most = getrlimit(Resource::Nofile).maximum;
-    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: most, maximum: most }) {
+pub(super) fn raise_limit() {
+    let limit = getrlimit(Resource::Nofile).maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit, maximum: limit }) {
         tracing::warn!(%error, "cannot raise the open file limit");
     }
 }
 
 /// Caps `requested` client connections so that the node can still open its own files.
-pub(super) fn room_for(wanted: usize) -> usize {
-    let Some(most) = getrlimit(Resource::Nofile).current else { return wanted };
-    let room = room(wanted, most);
-    if room < wanted {
+pub(super) fn connection_limit(requested: usize) -> usize {
+    let Some(limit) = getrlimit(Resource::Nofile).current else { return requested };
+    let allowed = cap_connections(requested, limit);
+    if allowed < requested {
         tracing::warn!(
-            "only {room} clients can connect, not the {wanted} set by `limits.connections`, because the \
-             open file limit is {most}; raise it with `ulimit -Hn` or the service's `LimitNOFILE=`"
+            "only {allowed} clients can connect, not the {requested} set by `limits.connections`, because the \
+             open file limit is {limit}; raise it with `ulimit -Hn` or the service's `LimitNOFILE=`"
         );
     }
-    room
+    allowed
 }
 
-fn room(wanted: usize, most: u64) -> usize {
+fn cap_connections(requested: usize, limit: u64) -> usize {
     // Under a very low limit, still accept some clients.
-    let room = most.saturating_sub(OWN).max(most / 2).max(1);
-    wanted.min(usize::try_from(room).unwrap_or(usize::MAX))
+    let allowed = limit.saturating_sub(RESERVED_FDS).max(limit / 2).max(1);
+    requested.min(usize::try_from(allowed).unwrap_or(usize::MAX))
 }
 
 #[cfg(test)]
@@ -38,9 +38,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_leave_the_node_its_own_files() {
-        assert_eq!(room(20_000, 65_536), 20_000);
-        assert_eq!(room(20_000, 20_000), 18_976);
-        assert_eq!(room(20_000, 600), 300);
+    fn connection_limit_leaves_reserved_fds() {
+        assert_eq!(cap_connections(20_000, 65_536), 20_000);
+        assert_eq!(cap_connections(20_000, 20_000), 18_976);
+        assert_eq!(cap_connections(20_000, 600), 300);
     }
 }

@@ -7,20 +7,20 @@ use std::time::{Duration, Instant};
 
 use engine::{ProductId, ShardId};
 use gateway::port::{
-    AuditReport, ClusterStatus, MemberRole, MemberStatus, NoSnapshot, NodeStatus, NotReplaced, Operations,
-    Replacement, ReplacementStatus, ReplicaStatus, ShardSnapshot, ShardStatus,
+    AuditReport, ClusterStatus, MemberRole, MemberStatus, NodeStatus, Operations, Replacement,
+    ReplacementError, ReplacementStatus, ReplicaStatus, ShardSnapshot, ShardStatus, SnapshotExportError,
 };
 use raft::members::Members;
-use raft::node::{Node, Report};
+use raft::node::{Node, ReplicaReport};
 use tokio::sync::Semaphore;
 
 use super::{audit, replacement, snapshots};
 
 /// Maximum polls for the replicas to share a log index, while a lagging one catches up.
-const LOOKS: u32 = 20;
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLLS_MAX: u32 = 20;
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum full recounts per audit.
-const RECOUNTS: u32 = 3;
+const RECOUNTS_MAX: u32 = 3;
 
 /// The [`Operations`] implementation backed by this node.
 pub(super) struct NodeOperations {
@@ -28,11 +28,11 @@ pub(super) struct NodeOperations {
     /// The advertised HTTP address of each configured node.
     pub(super) http: BTreeMap<u64, String>,
     /// Limits this node to one audit at a time, because each recounts the whole state of every replica.
-    pub(super) auditing: Semaphore,
+    pub(super) audit_permit: Semaphore,
     /// Whether this node is shutting down.
     pub(super) draining: Arc<AtomicBool>,
     /// Whether this node has ever been ready.
-    pub(super) has_begun: AtomicBool,
+    pub(super) was_ready: AtomicBool,
 }
 
 impl NodeOperations {
@@ -42,20 +42,20 @@ impl NodeOperations {
 
     /// Collects audit reports that share a log index, or the last ones after `RECOUNTS_MAX` tries. A recount
     /// is slow, so cheap polls first wait for the replicas to converge.
-    async fn audited(&self, shard: ShardId, product: Option<&ProductId>) -> Vec<Report> {
-        for _ in 1..LOOKS {
+    async fn audit_shard(&self, shard: ShardId, product: Option<&ProductId>) -> Vec<ReplicaReport> {
+        for _ in 1..POLLS_MAX {
             let reports = self.node.reports(shard, false, None).await;
             if is_comparable(&reports) {
                 break;
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         let mut reports = self.node.reports(shard, true, product.cloned()).await;
-        for _ in 1..RECOUNTS {
+        for _ in 1..RECOUNTS_MAX {
             if is_comparable(&reports) {
                 break;
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             reports = self.node.reports(shard, true, product.cloned()).await;
         }
         reports
@@ -64,25 +64,26 @@ impl NodeOperations {
 
 impl Operations for NodeOperations {
     async fn cluster(&self) -> ClusterStatus {
-        let looks =
+        let requests =
             self.shards().map(|shard| async move { (shard, self.node.reports(shard, false, None).await) });
-        let (reports, census) = tokio::join!(futures_util::future::join_all(looks), self.node.census());
+        let (reports, topology) =
+            tokio::join!(futures_util::future::join_all(requests), self.node.topology());
         let pids: BTreeMap<u64, u32> = reports
             .iter()
             .flat_map(|(_, reports)| reports.iter().map(|report| (report.node, report.pid)))
             .collect();
-        let known: BTreeMap<u64, String> =
-            census.members.values().flat_map(|members| members.addresses.clone()).collect();
-        let nodes = known.into_iter().map(|(id, logged)| NodeStatus {
+        let addresses: BTreeMap<u64, String> =
+            topology.members.values().flat_map(|members| members.addresses.clone()).collect();
+        let nodes = addresses.into_iter().map(|(id, logged_address)| NodeStatus {
             id,
-            http: census.http.get(&id).or_else(|| self.http.get(&id)).cloned().unwrap_or_default(),
-            peer: self.node.config().members.get(&id).cloned().unwrap_or(logged),
+            http: topology.http.get(&id).or_else(|| self.http.get(&id)).cloned().unwrap_or_default(),
+            peer: self.node.config().members.get(&id).cloned().unwrap_or(logged_address),
             reachable: pids.contains_key(&id),
             pid: pids.get(&id).copied(),
         });
         let shards = reports
             .iter()
-            .filter_map(|(shard, reports)| Some(shard_status(*shard, census.members.get(shard)?, reports)));
+            .filter_map(|(shard, reports)| Some(shard_status(*shard, topology.members.get(shard)?, reports)));
         ClusterStatus {
             name: self.node.config().cluster.clone(),
             answered_by: self.node.config().node,
@@ -92,25 +93,26 @@ impl Operations for NodeOperations {
     }
 
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {
-        let _alone = self.auditing.acquire().await.expect("the semaphore is never closed");
+        let _permit = self.audit_permit.acquire().await.expect("the semaphore is never closed");
         let product = product.as_ref();
         let count = self.node.config().shards;
-        let asked: BTreeSet<ShardId> = match product {
+        let shards: BTreeSet<ShardId> = match product {
             Some(product) => [ShardId::of_product(product, count)].into(),
             None => self.shards().collect(),
         };
-        let looks = asked.into_iter().map(|shard| async move { (shard, self.audited(shard, product).await) });
-        let reports = futures_util::future::join_all(looks).await;
+        let requests =
+            shards.into_iter().map(|shard| async move { (shard, self.audit_shard(shard, product).await) });
+        let reports = futures_util::future::join_all(requests).await;
         let members = reports.iter().map(|(shard, _)| self.node.members(*shard));
         let nodes: BTreeSet<u64> = members.flat_map(|members| members.all_voters()).collect();
-        audit::judge(&nodes, &reports)
+        audit::build_report(&nodes, &reports)
     }
 
-    async fn replace(&self, replacement: Replacement) -> Result<ReplacementStatus, NotReplaced> {
-        replacement::take_further(&self.node, replacement).await
+    async fn replace(&self, replacement: Replacement) -> Result<ReplacementStatus, ReplacementError> {
+        replacement::advance(&self.node, replacement).await
     }
 
-    async fn snapshot(&self, shard: u16, deadline: Instant) -> Result<ShardSnapshot, NoSnapshot> {
+    async fn snapshot(&self, shard: u16, deadline: Instant) -> Result<ShardSnapshot, SnapshotExportError> {
         snapshots::take(&self.node, shard, deadline).await
     }
 
@@ -118,8 +120,8 @@ impl Operations for NodeOperations {
         if self.draining.load(Ordering::Acquire) {
             return Err("this node is shutting down".into());
         }
-        if let Some(why) = self.node.shortage() {
-            return Err(format!("no disk space for this node's log; free some: {why}"));
+        if let Some(reason) = self.node.disk_shortage() {
+            return Err(format!("no disk space for this node's log; free some: {reason}"));
         }
         if self.node.leaders().all(|(_, leader)| leader.is_none()) {
             return Err("this node does not know the leader of any shard yet".into());
@@ -130,35 +132,35 @@ impl Operations for NodeOperations {
                     .into(),
             );
         }
-        if !self.node.reaches_a_majority() {
+        if !self.node.can_reach_quorum() {
             return Err("this node cannot reach a quorum".into());
         }
         // After a process pause, requests are backdated, and newly elected leaders reject those older than
         // their term. This check applies only at startup: an overloaded machine pauses often, and must not
         // stay unready.
-        if !self.has_begun.load(Ordering::Acquire) && self.node.has_lapsed() {
+        if !self.was_ready.load(Ordering::Acquire) && self.node.was_recently_paused() {
             return Err("this node paused during startup and will be ready in a second".into());
         }
-        self.has_begun.store(true, Ordering::Release);
+        self.was_ready.store(true, Ordering::Release);
         Ok(())
     }
 }
 
-fn is_comparable(reports: &[Report]) -> bool {
+fn is_comparable(reports: &[ReplicaReport]) -> bool {
     reports.len() < 2 || audit::common_index(reports).is_some()
 }
 
 /// Builds a shard's status from its members and their reports.
-fn shard_status(shard: ShardId, members: &Members, reports: &[Report]) -> ShardStatus {
-    let furthest = reports.iter().map(|report| report.last_log_index).max().unwrap_or(0);
+fn shard_status(shard: ShardId, members: &Members, reports: &[ReplicaReport]) -> ShardStatus {
+    let last_index = reports.iter().map(|report| report.last_log_index).max().unwrap_or(0);
     // The replica with the highest term has the most recent view of the leader.
     let newest = reports.iter().max_by_key(|report| (report.term, report.leader));
     let leader = newest.and_then(|report| report.leader);
     let is_reached = |leader: &u64| reports.iter().any(|report| report.node == *leader);
-    let majority = members.is_majority(&reports.iter().map(|report| report.node).collect());
+    let has_quorum = members.is_quorum(&reports.iter().map(|report| report.node).collect());
     ShardStatus {
         id: shard.0,
-        leader: leader.filter(|leader| majority && is_reached(leader)),
+        leader: leader.filter(|leader| has_quorum && is_reached(leader)),
         term: newest.map_or(0, |report| report.term),
         members: members.nodes().map(|node| MemberStatus { node, role: role(members, node) }).collect(),
         replicas: reports
@@ -167,7 +169,7 @@ fn shard_status(shard: ShardId, members: &Members, reports: &[Report]) -> ShardS
                 node: report.node,
                 last_log_index: report.last_log_index,
                 applied_index: report.applied_index,
-                lag: furthest.saturating_sub(report.applied_index),
+                lag: last_index.saturating_sub(report.applied_index),
                 snapshot_index: report.snapshot_index,
             })
             .collect(),
@@ -175,7 +177,7 @@ fn shard_status(shard: ShardId, members: &Members, reports: &[Report]) -> ShardS
 }
 
 fn role(members: &Members, node: u64) -> MemberRole {
-    let goal = members.goal();
+    let goal = members.target_voters();
     match (members.is_voter(node), goal.contains(&node)) {
         (false, _) => MemberRole::Learner,
         (true, false) => MemberRole::Leaving,
@@ -191,11 +193,11 @@ mod tests {
     fn members(voters: &[&[u64]]) -> Members {
         let voters: Vec<BTreeSet<u64>> = voters.iter().map(|set| set.iter().copied().collect()).collect();
         let addresses = voters.iter().flatten().map(|&node| (node, String::new())).collect();
-        Members { entry: Some(1), voters, addresses }
+        Members { log_index: Some(1), voters, addresses }
     }
 
     #[test]
-    fn while_one_node_takes_another_ones_place_it_is_told_who_comes_and_who_goes() {
+    fn roles_reflect_joint_consensus() {
         let mut changing = members(&[&[1, 2, 3], &[1, 3, 4]]);
         changing.addresses.insert(5, String::new());
         let roles = changing.nodes().map(|node| role(&changing, node)).collect::<Vec<_>>();
@@ -203,8 +205,8 @@ mod tests {
         assert_eq!(roles, [Voter, Leaving, Voter, Joining, Learner]);
     }
 
-    fn report(node: u64, term: u64, leader: u64) -> Report {
-        Report {
+    fn report(node: u64, term: u64, leader: u64) -> ReplicaReport {
+        ReplicaReport {
             node,
             pid: 1,
             leader: Some(leader),
@@ -216,24 +218,24 @@ mod tests {
         }
     }
 
-    fn leader(reports: &[Report]) -> Option<u64> {
+    fn leader(reports: &[ReplicaReport]) -> Option<u64> {
         shard_status(ShardId(0), &members(&[&[1, 2, 3]]), reports).leader
     }
 
     #[test]
-    fn the_leader_is_the_one_of_the_newest_term() {
+    fn leader_comes_from_highest_term() {
         assert_eq!(leader(&[report(1, 4, 1), report(2, 5, 2), report(3, 5, 2)]), Some(2));
     }
 
     #[test]
-    fn who_led_is_not_shown_without_a_majority_or_when_it_cannot_be_reached() {
+    fn leader_is_hidden_if_unreachable_or_without_quorum() {
         assert_eq!(leader(&[report(1, 4, 1)]), None);
         assert_eq!(leader(&[report(1, 4, 2), report(3, 4, 2)]), None);
         assert_eq!(leader(&[]), None);
     }
 
     #[test]
-    fn the_lag_is_behind_the_longest_log() {
+    fn lag_is_relative_to_longest_log() {
         let status = shard_status(ShardId(0), &members(&[&[1, 2, 3]]), &[report(1, 4, 1), report(2, 4, 1)]);
         assert_eq!(status.replicas.iter().map(|replica| replica.lag).collect::<Vec<_>>(), [1, 2]);
     }

@@ -5,10 +5,10 @@
 /// Tasks handle their own panics: the gateway returns an error response, critical tasks such as the shard
 /// actors exit the process, lists are rebuilt and connections are reopened. A panic elsewhere, such as in the
 /// log writer, would leave a partly working node that its peers still count towards a quorum.
-pub(super) fn end_the_process_where_half_a_node_would_run_on() {
-    let report = std::panic::take_hook();
+pub(super) fn install_abort_hook() {
+    let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        report(panic);
+        previous_hook(panic);
         if tokio::task::try_id().is_none() {
             std::process::abort();
         }

@@ -1,4 +1,4 @@
-//! Prefaults memory at startup and keeps it, so that a sale does not stall on page faults (ADR 34).
+//! Prefaults memory at startup and keeps it, so that a sale does not stall on page faults (ADR 7).
 
 use std::convert::Infallible;
 use std::ffi::OsStr;
@@ -13,7 +13,7 @@ use std::{env, fs, io, iter};
 use tracing::{info, warn};
 
 use super::memory_limit;
-use crate::config::Storage;
+use crate::config::StorageConfig;
 
 /// The variable that stops mimalloc from returning memory to the OS. mimalloc reads it before `main`;
 /// changing the option later requires unsafe code.
@@ -29,29 +29,30 @@ const BLOCK_BYTES: [usize; 4] = [4 << 10, 32 << 10, 256 << 10, 2 << 20];
 /// Call this before consuming any input that can be read only once, such as a secret in a pipe. Configuration
 /// errors are ignored here and reported by the full load.
 pub(crate) fn prepare(config: &Path) {
-    let is_wanted =
-        || config.is_file() && Storage::load(config).is_ok_and(|storage| storage.prefault_bytes > 0);
-    if env::var_os(PURGE_DELAY).is_none() && is_wanted() {
-        let Err(error) = begin_anew();
+    let is_enabled =
+        || config.is_file() && StorageConfig::load(config).is_ok_and(|storage| storage.prefault_bytes > 0);
+    if env::var_os(PURGE_DELAY).is_none() && is_enabled() {
+        let Err(error) = reexec();
         warn!(%error, "cannot re-execute the process");
     }
 }
 
 /// Calls `exec` with the original path and arguments, which preserves the process name and any explicit
 /// loader.
-fn begin_anew() -> io::Result<Infallible> {
-    let line = fs::read("/proc/self/cmdline")?;
-    let mut words = line.strip_suffix(&[0]).unwrap_or(&line).split(|&byte| byte == 0).map(OsStr::from_bytes);
+fn reexec() -> io::Result<Infallible> {
+    let cmdline = fs::read("/proc/self/cmdline")?;
+    let mut args =
+        cmdline.strip_suffix(&[0]).unwrap_or(&cmdline).split(|&byte| byte == 0).map(OsStr::from_bytes);
     // A bare name would be resolved through `PATH`.
     let program = Path::new(".").join(OsStr::from_bytes(rustix::param::linux_execfn().to_bytes()));
-    let name = words.next().unwrap_or_default();
-    Err(Command::new(program).arg0(name).args(words).env(PURGE_DELAY, NEVER).exec())
+    let name = args.next().unwrap_or_default();
+    Err(Command::new(program).arg0(name).args(args).env(PURGE_DELAY, NEVER).exec())
 }
 
 /// Touches about `requested` bytes, subject to the memory limit, and frees them to the allocator. Gigabytes
 /// take seconds. Cancel safe.
-pub(super) async fn take(wanted: u64) {
-    if wanted == 0 {
+pub(super) async fn touch(requested: u64) {
+    if requested == 0 {
         return;
     }
     if env::var_os(PURGE_DELAY).is_none_or(|delay| delay != NEVER) {
@@ -60,11 +61,11 @@ pub(super) async fn take(wanted: u64) {
              node with {PURGE_DELAY}={NEVER}"
         );
     }
-    let (bytes, began) = (room_for(wanted, memory_limit::bytes()), Instant::now());
+    let (bytes, started_at) = (cap_to_limit(requested, memory_limit::bytes()), Instant::now());
     info!(bytes, "prefaulting memory");
-    let of_each = usize::try_from(bytes).unwrap_or(usize::MAX) / BLOCK_BYTES.len();
+    let bytes_per_class = usize::try_from(bytes).unwrap_or(usize::MAX) / BLOCK_BYTES.len();
     let mut blocks = Vec::new();
-    for size in BLOCK_BYTES.into_iter().flat_map(|size| iter::repeat_n(size, of_each / size)) {
+    for size in BLOCK_BYTES.into_iter().flat_map(|size| iter::repeat_n(size, bytes_per_class / size)) {
         let mut block = Vec::new();
         if block.try_reserve_exact(size).is_err() {
             drop(blocks);
@@ -74,20 +75,20 @@ pub(super) async fn take(wanted: u64) {
         blocks.push(black_box(block));
         tokio::task::consume_budget().await;
     }
-    info!(millis = began.elapsed().as_millis(), "prefaulted memory");
+    info!(millis = started_at.elapsed().as_millis(), "prefaulted memory");
 }
 
 /// Caps `requested` at three quarters of `limit`. The rest is for sockets, stacks and code, which cannot use
 /// the allocator's memory.
-fn room_for(wanted: u64, limit: u64) -> u64 {
-    let room = limit / 4 * 3;
-    if room < wanted {
+fn cap_to_limit(requested: u64, limit: u64) -> u64 {
+    let allowed = limit / 4 * 3;
+    if allowed < requested {
         warn!(
-            "prefaulting only {room} bytes, not the {wanted} set by `storage.prefault_bytes`; lower it or \
+            "prefaulting only {allowed} bytes, not the {requested} set by `storage.prefault_bytes`; lower it or \
              give the process more memory"
         );
     }
-    wanted.min(room)
+    requested.min(allowed)
 }
 
 #[cfg(test)]
@@ -95,7 +96,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quarter_of_the_memory_is_left() {
-        assert_eq!([100, 750, 751, u64::MAX].map(|wanted| room_for(wanted, 1_000)), [100, 750, 750, 750]);
+    fn leaves_a_quarter_of_the_limit() {
+        assert_eq!(
+            [100, 750, 751, u64::MAX].map(|requested| cap_to_limit(requested, 1_000)),
+            [100, 750, 750, 750]
+        );
     }
 }

@@ -1,21 +1,23 @@
 //! Maps node replacement between the gateway's types and the Raft node's.
 
-use gateway::port::{NotReplaced, Replacement, ReplacementShard, ReplacementStage, ReplacementStatus};
-use raft::node::{Irreplaceable, Node, Replacement as NodeReplacement, Stage};
+use gateway::port::{Replacement, ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus};
+use raft::node::{Node, ReplaceError, ReplaceStage, Replacement as NodeReplacement};
 
 /// Advances a replacement and returns its progress.
-pub(super) async fn take_further(
+pub(super) async fn advance(
     node: &Node,
     replacement: Replacement,
-) -> Result<ReplacementStatus, NotReplaced> {
+) -> Result<ReplacementStatus, ReplacementError> {
     let Replacement { old, new, peer } = replacement;
-    let taken = node.replace(&NodeReplacement { old, new, address: peer }).await;
-    let progress = taken.map_err(|why| match why {
-        Irreplaceable::Refused(why) => NotReplaced::Refused(why),
-        Irreplaceable::AskAnother => NotReplaced::AskAnother,
+    let result = node.replace(&NodeReplacement { old, new, address: peer }).await;
+    let progress = result.map_err(|error| match error {
+        ReplaceError::Refused(reason) => ReplacementError::Refused(reason),
+        ReplaceError::WrongNode => ReplacementError::WrongNode,
     })?;
-    let shards =
-        progress.shards.into_iter().map(|(shard, stage)| ReplacementShard { id: shard.0, stage: of(stage) });
+    let shards = progress
+        .shards
+        .into_iter()
+        .map(|(shard, stage)| ReplacementShard { id: shard.0, stage: map_stage(stage) });
     Ok(ReplacementStatus {
         old,
         new,
@@ -25,13 +27,13 @@ pub(super) async fn take_further(
     })
 }
 
-fn of(stage: Stage) -> ReplacementStage {
+fn map_stage(stage: ReplaceStage) -> ReplacementStage {
     match stage {
-        Stage::Done => ReplacementStage::Done,
-        Stage::Adding => ReplacementStage::Adding,
-        Stage::CatchingUp(behind) => ReplacementStage::CatchingUp { behind },
-        Stage::HandingOver => ReplacementStage::HandingOver,
-        Stage::Swapping => ReplacementStage::Swapping,
-        Stage::Waiting(reason) | Stage::Refused(reason) => ReplacementStage::Waiting { reason },
+        ReplaceStage::Done => ReplacementStage::Done,
+        ReplaceStage::Adding => ReplacementStage::Adding,
+        ReplaceStage::CatchingUp(behind) => ReplacementStage::CatchingUp { behind },
+        ReplaceStage::TransferringLeadership => ReplacementStage::HandingOver,
+        ReplaceStage::Swapping => ReplacementStage::Swapping,
+        ReplaceStage::Waiting(reason) | ReplaceStage::Refused(reason) => ReplacementStage::Waiting { reason },
     }
 }

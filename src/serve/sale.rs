@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::view::ProductView;
-use engine::{Answer, ProductFilter, ProductId, Query, Refusal, Settled, ShardId, Unsettled};
-use gateway::port::{Changed, Events, NoEvents, Place, Sale, Submission};
+use engine::{CommandResult, ProductFilter, ProductId, Query, Refusal, ShardId, ShardResponse, SubmitError};
+use gateway::port::{EventPage, EventPosition, ReadEventsError, Sale, StateChanges, Submission};
 use raft::changes;
 use raft::node::Node;
-use raft::shard::request::Ask;
+use raft::shard::request::ShardOp;
 
 use super::lists::NodeLists;
 
@@ -23,27 +23,27 @@ impl Sale for NodeSale {
         self.node.config().shards
     }
 
-    fn submit(&self, submission: Submission) -> impl Future<Output = Result<Settled, Unsettled>> {
+    fn submit(&self, submission: Submission) -> impl Future<Output = Result<CommandResult, SubmitError>> {
         let Submission { shard, command, scope, arrived, deadline } = submission;
-        self.node.entered(shard, arrived.elapsed());
-        self.node.router().ask_without_timer(shard, Ask::Command(command, scope), deadline.into())
+        self.node.record_gateway_latency(shard, arrived.elapsed());
+        self.node.router().request_without_timeout(shard, ShardOp::Command(command, scope), deadline.into())
     }
 
-    async fn ask(
+    async fn query(
         &self,
         shard: ShardId,
         query: Query,
         deadline: Instant,
-    ) -> Result<Result<Answer, Refusal>, Unsettled> {
-        let settled = self.node.ask(shard, Ask::Query(query), deadline.into()).await?;
-        Ok(match settled {
-            Settled::Done { answer, .. } => Ok(answer),
-            Settled::Refused(refusal) => Err(refusal),
+    ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
+        let result = self.node.request(shard, ShardOp::Query(query), deadline.into()).await?;
+        Ok(match result {
+            CommandResult::Done { response: answer, .. } => Ok(answer),
+            CommandResult::Refused(refusal) => Err(refusal),
         })
     }
 
     async fn secret(&self) -> Option<String> {
-        let key = self.node.key(ShardId(0), "challenges").await?;
+        let key = self.node.derive_key(ShardId(0), "challenges").await?;
         Some(key.iter().map(|byte| format!("{byte:02x}")).collect())
     }
 
@@ -53,7 +53,7 @@ impl Sale for NodeSale {
     }
 
     fn product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
-        self.node.board().product(product)
+        self.node.product_cache().product(product)
     }
 
     fn products(
@@ -62,32 +62,39 @@ impl Sale for NodeSale {
         after: Option<&ProductId>,
         limit: usize,
     ) -> Vec<Arc<ProductView>> {
-        self.node.board().search(filter, after, limit)
+        self.node.product_cache().search(filter, after, limit)
     }
 
     async fn catch_up(&self, shard: ShardId, sequence: u64) -> Option<()> {
         self.node.newest_event(shard)?.wait_for(|&newest| newest >= sequence).await.ok()?;
-        self.lists.outdate();
+        self.lists.invalidate();
         Some(())
     }
 
-    async fn changed(&self) -> Changed {
-        match self.node.board().changes().next().await {
-            None => Changed::Anything,
-            Some(changes::Changed { products, reservations }) => Changed::These { products, reservations },
+    async fn next_changes(&self) -> StateChanges {
+        match self.node.product_cache().changes().next().await {
+            None => StateChanges::Unknown,
+            Some(changes::LocalChanges { products, reservations }) => {
+                StateChanges::Known { products, reservations }
+            }
         }
     }
 
-    async fn events(&self, shard: ShardId, place: Place, most: usize) -> Result<Events, NoEvents> {
-        let read = self.node.look(shard, move |engine| Events::of(engine, place, most)).await;
-        if place == Place::Newest {
+    async fn events(
+        &self,
+        shard: ShardId,
+        cursor: EventPosition,
+        limit: usize,
+    ) -> Result<EventPage, ReadEventsError> {
+        let read = self.node.inspect(shard, move |engine| EventPage::read(engine, cursor, limit)).await;
+        if cursor == EventPosition::Newest {
             // A consumer that starts here reads earlier state from the lists, so they must include it.
-            self.lists.outdate();
+            self.lists.invalidate();
         }
-        read.unwrap_or(Err(NoEvents::Unavailable))
+        read.unwrap_or(Err(ReadEventsError::Unavailable))
     }
 
     async fn ticket_key(&self, shard: ShardId) -> Option<[u8; 32]> {
-        self.node.key(shard, "tickets to streams").await
+        self.node.derive_key(shard, "tickets to streams").await
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use gateway::port::{Verification, Verifier};
+use gateway::port::{CaptchaVerifier, VerifyFuture};
 use http::header::CONTENT_TYPE;
 use http::{Request, Uri};
 use http_body_util::{BodyExt, Full, Limited};
@@ -15,8 +15,8 @@ use crate::config::{self, Secret};
 use crate::https::{self, Client};
 
 /// Timeout for a verification, kept short because a buyer's request is waiting.
-const PATIENCE: Duration = Duration::from_secs(2);
-const ANSWER_BYTES_MAX: usize = 16 << 10;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+const RESPONSE_BYTES_MAX: usize = 16 << 10;
 
 /// A client for a `siteverify` endpoint.
 #[derive(Debug)]
@@ -29,13 +29,13 @@ pub(super) struct SiteVerify {
 
 /// The relevant part of a `siteverify` response.
 #[derive(Deserialize)]
-struct Answer {
+struct SiteVerifyResponse {
     success: bool,
 }
 
 impl SiteVerify {
     /// Creates a client for the configured endpoint.
-    pub(super) fn open(config: &config::Verifier) -> std::io::Result<Arc<dyn Verifier>> {
+    pub(super) fn open(config: &config::CaptchaConfig) -> std::io::Result<Arc<dyn CaptchaVerifier>> {
         Ok(Arc::new(SiteVerify {
             url: config.url.clone(),
             site_key: config.site_key.clone(),
@@ -46,7 +46,7 @@ impl SiteVerify {
 
     /// Builds the request. Turnstile repeats its result for a token if the `idempotency_key` is the same;
     /// other services do not support that field.
-    fn question(&self, token: &str, attempt: Uuid) -> Result<Request<Full<Bytes>>, http::Error> {
+    fn build_request(&self, token: &str, attempt: Uuid) -> Result<Request<Full<Bytes>>, http::Error> {
         let mut form = form_urlencoded::Serializer::new(String::new());
         form.append_pair("secret", self.secret.expose()).append_pair("response", token);
         form.append_pair("idempotency_key", &attempt.to_string());
@@ -55,26 +55,26 @@ impl SiteVerify {
             .body(Full::from(form.finish()))
     }
 
-    async fn ask(
+    async fn send(
         &self,
         token: &str,
         attempt: Uuid,
     ) -> Result<bool, Box<dyn std::error::Error + Send + Sync>> {
-        let answer = self.client.request(self.question(token, attempt)?).await?;
-        let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await?;
-        Ok(serde_json::from_slice::<Answer>(&body.to_bytes())?.success)
+        let response = self.client.request(self.build_request(token, attempt)?).await?;
+        let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await?;
+        Ok(serde_json::from_slice::<SiteVerifyResponse>(&body.to_bytes())?.success)
     }
 }
 
-impl Verifier for SiteVerify {
+impl CaptchaVerifier for SiteVerify {
     fn site_key(&self) -> &str {
         &self.site_key
     }
 
-    fn verify<'a>(&'a self, token: &'a str, attempt: Uuid) -> Verification<'a> {
+    fn verify<'a>(&'a self, token: &'a str, attempt: Uuid) -> VerifyFuture<'a> {
         Box::pin(async move {
-            match tokio::time::timeout(PATIENCE, self.ask(token, attempt)).await {
-                Ok(Ok(good)) => Some(good),
+            match tokio::time::timeout(REQUEST_TIMEOUT, self.send(token, attempt)).await {
+                Ok(Ok(is_valid)) => Some(is_valid),
                 Ok(Err(error)) => {
                     tracing::warn!(%error, url = %self.url, "CAPTCHA verification request failed");
                     None
@@ -102,25 +102,25 @@ mod tests {
     type Fields = HashMap<String, String>;
 
     /// Responds like Turnstile, which accepts each token for only one idempotency key.
-    fn judge(taken: &Mutex<Fields>, mut form: Fields) -> Value {
+    fn fake_siteverify(redeemed: &Mutex<Fields>, mut form: Fields) -> Value {
         let [secret, token, key] = ["secret", "response", "idempotency_key"].map(|name| form.remove(name));
         let (Some(secret), Some(token), Some(key)) = (secret, token, key) else { return json!("incomplete") };
-        let mut taken = taken.lock().expect("lock is not poisoned");
-        let known = taken.entry(token.clone()).or_insert_with(|| key.clone());
-        json!({ "success": secret == "s3cret" && token.starts_with("good") && *known == key, "error-codes": [] })
+        let mut redeemed = redeemed.lock().expect("lock is not poisoned");
+        let first_key = redeemed.entry(token.clone()).or_insert_with(|| key.clone());
+        json!({ "success": secret == "s3cret" && token.starts_with("good") && *first_key == key, "error-codes": [] })
     }
 
     #[tokio::test]
-    async fn a_token_is_good_for_one_attempt_however_often_it_is_asked_about() {
+    async fn token_is_valid_only_for_retries_of_one_attempt() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}/siteverify", listener.local_addr().expect("an address"));
-        let taken = Arc::<Mutex<Fields>>::default();
-        let answer = async move |body: String| {
-            Json(judge(&taken, form_urlencoded::parse(body.as_bytes()).into_owned().collect()))
+        let redeemed = Arc::<Mutex<Fields>>::default();
+        let handler = async move |body: String| {
+            Json(fake_siteverify(&redeemed, form_urlencoded::parse(body.as_bytes()).into_owned().collect()))
         };
-        let app = Router::new().route("/siteverify", post(answer));
+        let app = Router::new().route("/siteverify", post(handler));
         let server = tokio::spawn(axum::serve(listener, app).into_future());
-        let verifier = SiteVerify::open(&config::Verifier {
+        let verifier = SiteVerify::open(&config::CaptchaConfig {
             url: url.parse().expect("a URL"),
             site_key: "our-shop".to_owned(),
             secret: Secret::new("s3cret").expect("a secret"),

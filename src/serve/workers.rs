@@ -39,7 +39,7 @@ impl Drop for Workers {
         self.stop.cancel();
         for thread in self.threads.drain(..) {
             // A panic on a worker thread has already aborted the process.
-            let _ended = thread.join();
+            let _result = thread.join();
         }
     }
 }

@@ -8,14 +8,14 @@ use std::path::PathBuf;
 pub(crate) enum Error {
     #[error("{path}: {source}; create it with `flashsale certs`", path = .path.display())]
     Unreadable { path: PathBuf, source: io::Error },
-    #[error("{path}: larger than {most} bytes, which is too large for a certificate or key", path = .path.display())]
-    TooLong { path: PathBuf, most: u64 },
+    #[error("{path}: larger than {max} bytes, which is too large for a certificate or key", path = .path.display())]
+    TooLong { path: PathBuf, max: u64 },
     #[error("{path}: no PEM {what} found", path = .path.display())]
     Missing { path: PathBuf, what: &'static str },
     #[error("{path}: {source}", path = .path.display())]
-    Unfit { path: PathBuf, source: raft::peer::tls::Unfit },
+    Credentials { path: PathBuf, source: raft::peer::tls::CredentialsError },
     #[error("{path}: unusable certificate or key: {source}", path = .path.display())]
     Key { path: PathBuf, source: rustls::Error },
     #[error("{path}: invalid certificate: {reason}", path = .path.display())]
-    Garbled { path: PathBuf, reason: String },
+    Malformed { path: PathBuf, reason: String },
 }

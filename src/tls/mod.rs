@@ -6,10 +6,10 @@
 mod certificate;
 mod certificates;
 mod error;
-mod kept;
+pub(crate) mod inspect;
 pub(crate) mod pem;
-pub(crate) mod survey;
+mod reloader;
 
-pub(crate) use certificate::Certificate;
-pub(crate) use certificates::Certificates;
+pub(crate) use certificate::CertificateInfo;
+pub(crate) use certificates::NodeCertificates;
 pub(crate) use error::Error;

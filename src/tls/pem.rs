@@ -15,7 +15,7 @@ use super::Error;
 /// Maximum file size, enough for thousands of certificates.
 const BYTES_MAX: u64 = 4 << 20;
 /// Base64 characters per line.
-const LINE: usize = 64;
+const LINE_LENGTH: usize = 64;
 
 /// Reads the certificates in a file, and fails if there are none. Blocks.
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
@@ -33,13 +33,14 @@ pub(crate) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, Error> {
 }
 
 /// Encodes certificates as PEM.
-pub(crate) fn text(certificates: &[CertificateDer<'_>]) -> String {
-    let text = |certificate: &CertificateDer<'_>| {
+pub(crate) fn encode(certificates: &[CertificateDer<'_>]) -> String {
+    let encode_one = |certificate: &CertificateDer<'_>| {
         let body = STANDARD.encode(certificate);
-        let lines = body.as_bytes().chunks(LINE).map(String::from_utf8_lossy).collect::<Vec<_>>().join("\n");
+        let lines =
+            body.as_bytes().chunks(LINE_LENGTH).map(String::from_utf8_lossy).collect::<Vec<_>>().join("\n");
         format!("-----BEGIN CERTIFICATE-----\n{lines}\n-----END CERTIFICATE-----\n")
     };
-    certificates.iter().map(text).collect()
+    certificates.iter().map(encode_one).collect()
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, Error> {
@@ -47,7 +48,7 @@ fn read(path: &Path) -> Result<Vec<u8>, Error> {
     let mut text = Vec::new();
     File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut text)).map_err(unreadable)?;
     if text.len() as u64 > BYTES_MAX {
-        return Err(Error::TooLong { path: path.to_owned(), most: BYTES_MAX });
+        return Err(Error::TooLong { path: path.to_owned(), max: BYTES_MAX });
     }
     Ok(KeyFile::decode(&text))
 }

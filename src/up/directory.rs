@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use super::{DEFAULT_NODES, Error, webhook};
-use crate::config::{SIZES, Secret};
+use crate::config::{CLUSTER_SIZES, Secret};
 
 /// `DATA`, `LOGS` and `FILES` list every top-level entry that `up` writes. Nothing else is ever deleted.
 const DATA: [&str; 9] =
@@ -21,7 +21,7 @@ const FILES: [&str; 9] = [
     "webhook-2.secret",
     "webhook-3.secret",
     "webhook-4.secret",
-    webhook::KEY,
+    webhook::KEY_FILE,
     LOCK,
 ];
 const LOCK: &str = "up.lock";
@@ -30,25 +30,25 @@ pub(super) const CERTIFICATES: &str = "tls";
 
 /// A local cluster's directory, locked until this value is dropped.
 #[derive(Debug)]
-pub(crate) struct Directory {
+pub(crate) struct ClusterDir {
     path: PathBuf,
     _lock: File,
 }
 
-impl Directory {
+impl ClusterDir {
     /// Opens and locks the directory, creating it if needed. With `fresh`, deletes the previous cluster.
-    pub(crate) fn open(path: &Path, fresh: bool) -> Result<Directory, Error> {
+    pub(crate) fn open(path: &Path, fresh: bool) -> Result<ClusterDir, Error> {
         let failed = |source| Error::File { path: path.to_owned(), source };
         if path.is_file() {
-            return Err(Error::NoDirectory { path: path.to_owned() });
+            return Err(Error::NotADirectory { path: path.to_owned() });
         }
         DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed)?;
-        check_ours(path)?;
+        check_managed(path)?;
         let lock = lock(path)?;
         let path = std::path::absolute(path).map_err(failed)?;
-        let directory = Directory { path, _lock: lock };
+        let directory = ClusterDir { path, _lock: lock };
         if fresh {
-            directory.empty()?;
+            directory.clear()?;
         }
         Ok(directory)
     }
@@ -56,10 +56,10 @@ impl Directory {
     /// Returns the number of nodes to run. Existing data determines it.
     pub(super) fn nodes(&self, requested: Option<u64>) -> Result<u64, Error> {
         let highest = (1..=LOGS.len() as u64).rfind(|node| self.file(&format!("node-{node}")).exists());
-        let stored = highest.and_then(|highest| SIZES.into_iter().find(|&size| size >= highest));
+        let stored = highest.and_then(|highest| CLUSTER_SIZES.into_iter().find(|&size| size >= highest));
         match (stored, requested) {
             (Some(stored), Some(requested)) if stored != requested => {
-                Err(Error::Resized { path: self.path.clone(), stored, requested })
+                Err(Error::SizeMismatch { path: self.path.clone(), stored, requested })
             }
             _ => Ok(stored.or(requested).unwrap_or(DEFAULT_NODES)),
         }
@@ -112,7 +112,7 @@ impl Directory {
         Ok(token)
     }
 
-    fn empty(&self) -> Result<(), Error> {
+    fn clear(&self) -> Result<(), Error> {
         let paths = |names: &[&str]| names.iter().map(|name| self.file(name)).collect::<Vec<_>>();
         let nodes = paths(&DATA).into_iter().map(|path| (std::fs::remove_dir_all(&path), path));
         let files = [paths(&LOGS), paths(&FILES)].concat();
@@ -131,19 +131,19 @@ impl Directory {
 }
 
 /// Rejects a directory that `up` did not create.
-fn check_ours(path: &Path) -> Result<(), Error> {
+fn check_managed(path: &Path) -> Result<(), Error> {
     let failed = |source| Error::File { path: path.to_owned(), source };
     let names: Vec<String> = std::fs::read_dir(path)
         .map_err(failed)?
         .map(|entry| entry.map(|entry| entry.file_name().to_string_lossy().into_owned()))
         .collect::<Result<_, _>>()
         .map_err(failed)?;
-    let ours = |name: &&String| [&DATA[..], &LOGS, &FILES].concat().contains(&name.as_str());
-    match names.iter().find(|name| !ours(name)) {
-        Some(entry) => Err(Error::NotOurs { path: path.to_owned(), entry: entry.clone() }),
+    let is_known = |name: &&String| [&DATA[..], &LOGS, &FILES].concat().contains(&name.as_str());
+    match names.iter().find(|name| !is_known(name)) {
+        Some(entry) => Err(Error::ForeignDirectory { path: path.to_owned(), entry: entry.clone() }),
         // Known file names without the lock file indicate a cluster that `up` does not manage.
         None if !names.is_empty() && !names.iter().any(|name| name == LOCK) => {
-            Err(Error::NotOurs { path: path.to_owned(), entry: names[0].clone() })
+            Err(Error::ForeignDirectory { path: path.to_owned(), entry: names[0].clone() })
         }
         None => Ok(()),
     }
@@ -171,29 +171,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_directory_of_ours_is_taken() {
+    fn foreign_directory_is_rejected() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("cluster");
-        drop(Directory::open(&path, false).expect("a new directory opens"));
-        drop(Directory::open(&path, true).expect("the directory reopens"));
+        drop(ClusterDir::open(&path, false).expect("a new directory opens"));
+        drop(ClusterDir::open(&path, true).expect("the directory reopens"));
         std::fs::write(path.join("thesis.txt"), "years of work").expect("written");
-        assert!(matches!(Directory::open(&path, true), Err(Error::NotOurs { .. })));
+        assert!(matches!(ClusterDir::open(&path, true), Err(Error::ForeignDirectory { .. })));
         assert!(path.join("thesis.txt").exists());
     }
 
     #[test]
-    fn a_directory_has_one_user() {
+    fn directory_lock_is_exclusive() {
         let dir = tempfile::tempdir().expect("a directory");
-        let first = Directory::open(dir.path(), false).expect("opened");
-        assert!(matches!(Directory::open(dir.path(), false), Err(Error::InUse { .. })));
+        let first = ClusterDir::open(dir.path(), false).expect("opened");
+        assert!(matches!(ClusterDir::open(dir.path(), false), Err(Error::InUse { .. })));
         drop(first);
-        assert!(Directory::open(dir.path(), false).is_ok());
+        assert!(ClusterDir::open(dir.path(), false).is_ok());
     }
 
     #[test]
-    fn a_token_stays_until_another_is_given() {
+    fn token_persists_until_overridden() {
         let dir = tempfile::tempdir().expect("a directory");
-        let directory = Directory::open(dir.path(), false).expect("opened");
+        let directory = ClusterDir::open(dir.path(), false).expect("opened");
         let first = directory.token("admin.token", None).expect("a token");
         assert_eq!(first.expose().len(), 64);
         assert_eq!(directory.token("admin.token", None).expect("a token"), first);

@@ -12,15 +12,15 @@ pub(crate) enum Error {
          one from an earlier `up`",
         path = .path.display()
     )]
-    NotOurs { path: PathBuf, entry: String },
+    ForeignDirectory { path: PathBuf, entry: String },
     #[error("--data {path}: expected a directory, found a file", path = .path.display())]
-    NoDirectory { path: PathBuf },
+    NotADirectory { path: PathBuf },
     #[error(
         "--nodes {requested}: {path} holds a {stored}-node cluster; omit --nodes to run it, choose another --data, or \
          add --fresh to delete it; `flashsale backup` and `flashsale restore` move data to another size",
         path = .path.display()
     )]
-    Resized { path: PathBuf, stored: u64, requested: u64 },
+    SizeMismatch { path: PathBuf, stored: u64, requested: u64 },
     #[error(transparent)]
     Config(#[from] Box<config::Error>),
     #[error("--data {path}: in use by another `flashsale up`; stop it or choose another directory", path = .path.display())]
@@ -42,14 +42,14 @@ pub(crate) enum Error {
     Provider { source: simulator::Error },
     #[error("cannot start node {node}: {source}")]
     Spawn { node: u64, source: std::io::Error },
-    #[error("node {node} exited ({status}) before it was ready: {said}")]
-    Died { node: u64, status: String, said: String },
+    #[error("node {node} exited ({status}) before it was ready: {last_error}")]
+    NodeExited { node: u64, status: String, last_error: String },
     #[error("the cluster was not ready after {seconds} s: {reason}")]
     NotReady { seconds: u64, reason: String },
     #[error(transparent)]
     Certs(#[from] crate::certs::Error),
     #[error("all nodes have exited")]
-    NobodyLeft,
+    AllNodesExited,
     #[error(transparent)]
     Client(#[from] client::Error),
     #[error("cannot install signal handlers: {source}")]
@@ -62,9 +62,9 @@ impl Error {
     /// Returns whether the error is caused by invalid usage or configuration.
     pub(crate) fn is_misuse(&self) -> bool {
         match self {
-            Error::NotOurs { .. }
-            | Error::NoDirectory { .. }
-            | Error::Resized { .. }
+            Error::ForeignDirectory { .. }
+            | Error::NotADirectory { .. }
+            | Error::SizeMismatch { .. }
             | Error::Config(_)
             | Error::Token { .. }
             | Error::PortRange { .. } => true,

@@ -1,11 +1,11 @@
 //! `flashsale up`: runs a local cluster of child processes. `flashsale demo` uses the same code.
 
 mod certificates;
+mod cluster;
 mod directory;
 mod error;
-pub(crate) mod leash;
-mod local;
 mod node;
+pub(crate) mod parent_watch;
 mod ports;
 mod provider;
 mod ready;
@@ -13,20 +13,20 @@ mod sample;
 mod scheduling;
 mod settings;
 mod signals;
-mod watch;
+mod supervisor;
 mod webhook;
 
 use std::path::PathBuf;
 
 use http::Uri;
 
-use crate::config::SIZES;
+use crate::config::CLUSTER_SIZES;
 
-pub(crate) use directory::Directory;
+pub(crate) use cluster::{LocalCluster, LocalClusterOptions};
+pub(crate) use directory::ClusterDir;
 pub(crate) use error::Error;
-pub(crate) use local::{Local, Wishes};
 pub(crate) use ports::Ports;
-pub(crate) use provider::{Provider, Terms};
+pub(crate) use provider::{LocalProvider, SimulatorOptions};
 pub(crate) use signals::Signals;
 
 /// The size of a new local cluster, unless `--nodes` is given.
@@ -47,7 +47,7 @@ pub(crate) const DEFAULT_NODES: u64 = 3;
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Number of nodes: 1 (no failover), 3, 5 or 7 [default: as many as DIR has, or 3].
-    #[arg(long, value_name = "N", value_parser = size)]
+    #[arg(long, value_name = "N", value_parser = parse_size)]
     nodes: Option<u64>,
     /// The directory for the cluster's configuration, data and logs.
     #[arg(long, value_name = "DIR", default_value = "flashsale-local")]
@@ -75,12 +75,12 @@ pub(crate) struct Args {
     json: bool,
 }
 
-fn size(text: &str) -> Result<u64, &'static str> {
-    text.parse().ok().filter(|nodes| SIZES.contains(nodes)).ok_or("a cluster has 1, 3, 5 or 7 nodes")
+fn parse_size(text: &str) -> Result<u64, &'static str> {
+    text.parse().ok().filter(|nodes| CLUSTER_SIZES.contains(nodes)).ok_or("a cluster has 1, 3, 5 or 7 nodes")
 }
 
 /// Runs `flashsale up`.
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|source| Error::Runtime { source })?.block_on(watch::run(args))
+    runtime.map_err(|source| Error::Runtime { source })?.block_on(supervisor::run(args))
 }

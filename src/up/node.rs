@@ -8,28 +8,28 @@ use std::process::{ExitStatus, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, ChildStdin, Command};
 
-use super::{Directory, Error};
+use super::{ClusterDir, Error};
 
 /// A handle to a node's process, which is killed on drop.
 #[derive(Debug)]
-pub(crate) struct Node {
+pub(crate) struct NodeProcess {
     pub(crate) id: u64,
     pub(crate) http: SocketAddr,
     pub(crate) log: PathBuf,
-    is_encrypted: bool,
+    uses_tls: bool,
     child: Child,
     /// The node's stdin. The node stops when it is closed.
-    _leash: Option<ChildStdin>,
+    _stdin: Option<ChildStdin>,
 }
 
-impl Node {
+impl NodeProcess {
     /// Starts node `id` of the cluster in `directory`. `uses_tls` must match the configuration there.
     pub(crate) fn start(
-        directory: &Directory,
+        directory: &ClusterDir,
         id: u64,
         http: SocketAddr,
-        is_encrypted: bool,
-    ) -> Result<Node, Error> {
+        uses_tls: bool,
+    ) -> Result<NodeProcess, Error> {
         let failed = |source| Error::Spawn { node: id, source };
         let log = directory.log(id);
         let stderr = OpenOptions::new().create(true).append(true).open(&log);
@@ -48,8 +48,8 @@ impl Node {
             .kill_on_drop(true)
             .spawn()
             .map_err(failed)?;
-        let leash = child.stdin.take();
-        Ok(Node { id, http, log, is_encrypted, child, _leash: leash })
+        let stdin = child.stdin.take();
+        Ok(NodeProcess { id, http, log, uses_tls, child, _stdin: stdin })
     }
 
     /// Returns the process id, or `None` once the process has been reaped.
@@ -58,12 +58,12 @@ impl Node {
     }
 
     pub(crate) fn url(&self) -> String {
-        let scheme = if self.is_encrypted { "https" } else { "http" };
+        let scheme = if self.uses_tls { "https" } else { "http" };
         format!("{scheme}://{}", self.http)
     }
 
     /// Sends SIGTERM.
-    pub(crate) fn ask_to_stop(&self) {
+    pub(crate) fn terminate(&self) {
         self.signal(Signal::TERM);
     }
 
@@ -73,15 +73,15 @@ impl Node {
     }
 
     /// Waits until the process exits.
-    pub(crate) async fn ended(&mut self) -> std::io::Result<ExitStatus> {
+    pub(crate) async fn wait(&mut self) -> std::io::Result<ExitStatus> {
         self.child.wait().await
     }
 
     /// Returns the error at the end of the node's log, or the log's path if there is none.
-    pub(crate) fn last_words(&self) -> String {
+    pub(crate) fn last_error(&self) -> String {
         let text = std::fs::read_to_string(&self.log).unwrap_or_default();
-        let complaint = text.lines().rev().take(10).find_map(|line| line.strip_prefix("flashsale: "));
-        complaint.map_or_else(|| format!("see {}", self.log.display()), str::to_owned)
+        let message = text.lines().rev().take(10).find_map(|line| line.strip_prefix("flashsale: "));
+        message.map_or_else(|| format!("see {}", self.log.display()), str::to_owned)
     }
 
     fn signal(&self, signal: Signal) {

@@ -6,9 +6,9 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use super::Error;
 
 /// Offset of the peer ports from the HTTP ports.
-const PEERS_ABOVE: u16 = 1_000;
+const PEER_OFFSET: u16 = 1_000;
 /// Offset of the provider simulator's port from the first HTTP port.
-const PROVIDER_ABOVE: u16 = 2_000;
+const PROVIDER_OFFSET: u16 = 2_000;
 
 /// The loopback ports of a local cluster.
 #[derive(Clone, Copy, Debug)]
@@ -20,11 +20,11 @@ pub(crate) struct Ports {
 
 impl Ports {
     /// The highest first HTTP port that leaves space for the offsets.
-    pub(crate) const HTTP_MAX: u16 = u16::MAX - PROVIDER_ABOVE;
+    pub(crate) const HTTP_MAX: u16 = u16::MAX - PROVIDER_OFFSET;
 
     /// Returns the ports starting at `http`, after checking that all are free. Picks free ports if `http` is
     /// 0.
-    pub(crate) fn from(http: u16, nodes: u64) -> Result<Ports, Error> {
+    pub(crate) fn starting_at(http: u16, nodes: u64) -> Result<Ports, Error> {
         if http == 0 {
             return Ports::any(nodes);
         }
@@ -39,11 +39,11 @@ impl Ports {
     /// Picks free ports below the ephemeral range, so that an outgoing connection cannot take a killed node's
     /// port before it restarts.
     pub(crate) fn any(nodes: u64) -> Result<Ports, Error> {
-        let tries = (0_u16..100).map(|_| {
+        let candidates = (0_u16..100).map(|_| {
             let random = RandomState::new().hash_one(0) % 20_000;
             Ports { http: 10_000 + u16::try_from(random).unwrap_or(0), nodes }
         });
-        let free = tries.into_iter().find(|ports| ports.check_free().is_ok());
+        let free = candidates.into_iter().find(|ports| ports.check_free().is_ok());
         free.ok_or(Error::NoPorts)
     }
 
@@ -54,12 +54,12 @@ impl Ports {
 
     /// Returns a node's peer address. Ids start at 1.
     pub(crate) fn peer(self, node: u64) -> SocketAddr {
-        self.address(self.http + PEERS_ABOVE, node)
+        self.address(self.http + PEER_OFFSET, node)
     }
 
     /// Returns the provider simulator's address.
     pub(crate) fn provider(self) -> SocketAddr {
-        self.address(self.http + PROVIDER_ABOVE, 1)
+        self.address(self.http + PROVIDER_OFFSET, 1)
     }
 
     fn address(self, first: u16, node: u64) -> SocketAddr {
@@ -82,17 +82,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_in_use_is_named() {
+    fn error_names_port_in_use() {
         let ports = Ports::any(7).expect("free ports");
         let _taken = TcpListener::bind(ports.peer(7)).expect("bound");
-        let refused = Ports::from(ports.http(1).port(), 7).expect_err("a port is in use");
+        let refused = Ports::starting_at(ports.http(1).port(), 7).expect_err("a port is in use");
         assert!(refused.to_string().contains(&ports.peer(7).port().to_string()), "{refused}");
     }
 
     #[test]
-    fn ports_beyond_the_last_are_refused() {
+    fn out_of_range_ports_are_rejected() {
         for port in [63_536, u16::MAX] {
-            assert!(matches!(Ports::from(port, 3), Err(Error::PortRange { .. })), "{port}");
+            assert!(matches!(Ports::starting_at(port, 3), Err(Error::PortRange { .. })), "{port}");
         }
     }
 }

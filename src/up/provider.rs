@@ -3,50 +3,53 @@
 use std::fmt::Write;
 use std::path::PathBuf;
 
-use simulator::{Account, Options, Rates, Running, Script, Simulator};
+use simulator::{Account, ApiRateLimits, FaultScript, Options, RunningSimulator, Simulator};
 
-use super::{Directory, Error, Ports};
+use super::{ClusterDir, Error, Ports};
 
 /// The number of provider accounts.
 pub(super) const ACCOUNTS: u16 = 4;
 
 /// The simulator's faults and rate limits.
 #[derive(Clone, Debug)]
-pub(crate) struct Terms {
+pub(crate) struct SimulatorOptions {
     /// The faults to inject.
-    pub(crate) faults: Script,
+    pub(crate) faults: FaultScript,
     /// Requests per second per account.
     pub(crate) per_second: u32,
     /// Requests per second per account and endpoint.
     pub(crate) per_endpoint: u32,
 }
 
-impl Default for Terms {
+impl Default for SimulatorOptions {
     /// Returns no faults and the real provider's rate limits.
-    fn default() -> Terms {
-        Terms { faults: Script::default(), per_second: 100, per_endpoint: 25 }
+    fn default() -> SimulatorOptions {
+        SimulatorOptions { faults: FaultScript::default(), per_second: 100, per_endpoint: 25 }
     }
 }
 
 /// A running provider simulator, which stops on drop.
-pub(crate) struct Provider {
-    running: Running,
+pub(crate) struct LocalProvider {
+    running: RunningSimulator,
 }
 
-impl Provider {
+impl LocalProvider {
     /// Starts the simulator with its ledger in `directory`, and subscribes the nodes to its webhooks, over
     /// HTTPS if `ca` is set.
     pub(crate) async fn start(
-        directory: &Directory,
+        directory: &ClusterDir,
         ports: Ports,
-        terms: &Terms,
+        provider_options: &SimulatorOptions,
         ca: Option<PathBuf>,
-    ) -> Result<Provider, Error> {
+    ) -> Result<LocalProvider, Error> {
         let scheme = if ca.is_some() { "https" } else { "http" };
         let options = Options {
             listen: ports.provider(),
-            faults: terms.faults.clone(),
-            rates: Rates { account: Some(terms.per_second), endpoint: Some(terms.per_endpoint) },
+            faults: provider_options.faults.clone(),
+            rates: ApiRateLimits {
+                account: Some(provider_options.per_second),
+                endpoint: Some(provider_options.per_endpoint),
+            },
             accounts: (1..=ACCOUNTS).map(Account::numbered).collect(),
             ca,
             ..Options::new(directory.file("provider"))
@@ -58,11 +61,11 @@ impl Provider {
             let secret = running.subscribe(account, url).expect("the account belongs to this simulator");
             directory.write(&secret_file(number), &format!("{secret}\n"))?;
         }
-        Ok(Provider { running })
+        Ok(LocalProvider { running })
     }
 
     /// Returns the `[payment]` section of the nodes' configuration.
-    pub(super) fn section(ports: Ports, terms: &Terms) -> String {
+    pub(super) fn config_section(ports: Ports, provider_options: &SimulatorOptions) -> String {
         let mut text = format!("\n[payment]\nbase_url = \"http://{}\"\n", ports.provider());
         for number in 1..=ACCOUNTS {
             let account = Account::numbered(number);
@@ -72,14 +75,14 @@ impl Provider {
                 "\n[[payment.account]]\nname = \"account-{number}\"\nsecret_key = \"{secret}\"\n\
                  publishable_key = \"{public}\"\nwebhook_secrets = [\"file:{file}\"]\n\
                  requests_per_second = {}\nrequests_per_second_per_endpoint = {}\n",
-                terms.per_second, terms.per_endpoint
+                provider_options.per_second, provider_options.per_endpoint
             )
             .expect("writing to a string cannot fail");
         }
         text
     }
 
-    pub(crate) fn simulator(&self) -> &Running {
+    pub(crate) fn simulator(&self) -> &RunningSimulator {
         &self.running
     }
 
@@ -99,7 +102,7 @@ mod tests {
     /// The simulator shares no code with the client, so only this test keeps their API versions equal.
     /// Otherwise events and fetched objects would use different versions.
     #[test]
-    fn the_client_s_version_of_the_api_is_that_of_the_simulator_s_accounts() {
+    fn client_and_simulator_api_versions_match() {
         assert_eq!(payment::client::API_VERSION, simulator::API_VERSION);
     }
 }

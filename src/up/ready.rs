@@ -2,45 +2,45 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Error, Local};
+use super::{Error, LocalCluster};
 use crate::client::{Api, Call, ClusterStatus};
 
 /// Startup timeout, which allows for crash recovery and replaying long logs.
-const READY_MAX: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(20);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-impl Local {
+impl LocalCluster {
     /// Waits until the cluster is ready. Fails if a node exits first.
-    pub(crate) async fn ready(&mut self) -> Result<(), Error> {
+    pub(crate) async fn wait_ready(&mut self) -> Result<(), Error> {
         let apis = self.nodes.iter().map(|node| self.api_at(node)).collect::<Result<Vec<_>, _>>()?;
         tokio::select! {
-            ready = all_ready(&apis) => ready,
-            (node, status) = self.next_end() => {
-                let said = self.node(node).map(|node| node.last_words()).unwrap_or_default();
-                Err(Error::Died { node, status, said })
+            ready = poll_until_ready(&apis) => ready,
+            (node, status) = self.next_exit() => {
+                let last_error = self.node(node).map(|node| node.last_error()).unwrap_or_default();
+                Err(Error::NodeExited { node, status, last_error })
             }
         }
     }
 }
 
-async fn all_ready(apis: &[Api]) -> Result<(), Error> {
+async fn poll_until_ready(apis: &[Api]) -> Result<(), Error> {
     let start = Instant::now();
     loop {
-        let Some(reason) = missing(apis).await else { return Ok(()) };
-        if start.elapsed() > READY_MAX {
-            return Err(Error::NotReady { seconds: READY_MAX.as_secs(), reason });
+        let Some(reason) = not_ready_reason(apis).await else { return Ok(()) };
+        if start.elapsed() > READY_TIMEOUT {
+            return Err(Error::NotReady { seconds: READY_TIMEOUT.as_secs(), reason });
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Returns the reason why the cluster is not ready, or `None` if it is.
-async fn missing(apis: &[Api]) -> Option<String> {
+async fn not_ready_reason(apis: &[Api]) -> Option<String> {
     for api in apis {
         if let Err(error) = api.call(Call::get("/readyz")).await {
             return Some(error.to_string());
         }
-        match api.call(Call::get("/v1/cluster")).await.and_then(|reply| reply.read::<ClusterStatus>()) {
+        match api.call(Call::get("/v1/cluster")).await.and_then(|reply| reply.json::<ClusterStatus>()) {
             Err(error) => return Some(error.to_string()),
             Ok(status) => {
                 let leaderless = status.shards.iter().find(|shard| shard.leader.is_none());

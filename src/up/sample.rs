@@ -2,13 +2,13 @@
 
 use serde_json::json;
 
-use super::{Error, Local};
+use super::{Error, LocalCluster};
 use crate::client::{self, Call};
 
 pub(super) const ID: &str = "sample";
 
 /// Creates the sample product unless it exists.
-pub(super) async fn make(cluster: &Local) -> Result<(), Error> {
+pub(super) async fn create(cluster: &LocalCluster) -> Result<(), Error> {
     let api = cluster.api()?;
     let path = format!("/v1/products/{ID}");
     match api.call(Call::get(&path)).await {
@@ -23,8 +23,8 @@ pub(super) async fn make(cluster: &Local) -> Result<(), Error> {
 }
 
 /// Returns a curl command that reserves the sample product.
-pub(super) fn curl(cluster: &Local) -> String {
-    let url = cluster.nodes.first().map(super::node::Node::url).unwrap_or_default();
+pub(super) fn curl(cluster: &LocalCluster) -> String {
+    let url = cluster.nodes.first().map(super::node::NodeProcess::url).unwrap_or_default();
     let ca = cluster.ca.as_ref().map(|ca| format!("--cacert {} ", ca.display())).unwrap_or_default();
     format!(
         "curl -si {ca}{url}/v1/products/{ID}/reservations -H 'Buyer-Id: alice' -H 'Idempotency-Key: alice-1' \

@@ -1,7 +1,7 @@
 //! Generates a local cluster's `cluster.toml`.
 
 use super::directory::CERTIFICATES;
-use super::{Ports, Provider, Terms, Wishes, webhook};
+use super::{LocalClusterOptions, LocalProvider, Ports, SimulatorOptions, webhook};
 
 /// Settings that lift the limits. Local clients share one address and may be numerous, and load generators
 /// retry immediately.
@@ -13,13 +13,17 @@ suspicious = \"off\"
 ";
 
 /// Returns the contents of `cluster.toml`.
-pub(super) fn text(ports: Ports, terms: &Terms, wishes: &Wishes) -> String {
-    let limits = if wishes.limits { "" } else { UNLIMITED };
+pub(super) fn render(
+    ports: Ports,
+    provider_options: &SimulatorOptions,
+    options: &LocalClusterOptions,
+) -> String {
+    let limits = if options.limits { "" } else { UNLIMITED };
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = (processors as u64 / ports.nodes).max(1);
-    let tls = if wishes.tls { format!("\n[tls]\ndirectory = \"{CERTIFICATES}\"\n") } else { String::new() };
-    let webhook = wishes.webhook.as_ref().map(webhook::section).unwrap_or_default();
-    let nodes: String = (1..=ports.nodes).map(|node| section(ports, node)).collect();
+    let tls = if options.tls { format!("\n[tls]\ndirectory = \"{CERTIFICATES}\"\n") } else { String::new() };
+    let webhook = options.webhook.as_ref().map(webhook::config_section).unwrap_or_default();
+    let nodes: String = (1..=ports.nodes).map(|node| node_section(ports, node)).collect();
     format!(
         "# Written by `flashsale up` each time it starts.\n\n\
          [cluster]\nname = \"local\"\n\n\
@@ -27,11 +31,11 @@ pub(super) fn text(ports: Ports, terms: &Terms, wishes: &Wishes) -> String {
          [auth]\nbuyers = \"open\"\n\n\
          [auth.tokens]\nservice = [\"file:service.token\"]\nadmin = [\"file:admin.token\"]\n\n\
          [limits]\n# The nodes share one machine.\nthreads = {threads}\n{limits}{tls}{}{webhook}{nodes}",
-        Provider::section(ports, terms)
+        LocalProvider::config_section(ports, provider_options)
     )
 }
 
-fn section(ports: Ports, node: u64) -> String {
+fn node_section(ports: Ports, node: u64) -> String {
     format!(
         "\n[[node]]\nid = {node}\nhttp = {{ listen = \"{}\" }}\npeer = {{ listen = \"{}\" }}\n",
         ports.http(node),

@@ -13,13 +13,16 @@ pub(crate) struct Signals {
 
 impl Signals {
     /// Installs the signal handlers.
-    pub(crate) fn catch() -> Result<Signals, Error> {
-        let catch = |kind| signal(kind).map_err(|source| Error::Signals { source });
-        Ok(Signals { interrupt: catch(SignalKind::interrupt())?, terminate: catch(SignalKind::terminate())? })
+    pub(crate) fn install() -> Result<Signals, Error> {
+        let listen = |kind| signal(kind).map_err(|source| Error::Signals { source });
+        Ok(Signals {
+            interrupt: listen(SignalKind::interrupt())?,
+            terminate: listen(SignalKind::terminate())?,
+        })
     }
 
     /// Waits for the next signal.
-    pub(crate) async fn caught(&mut self) {
+    pub(crate) async fn recv(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}
             _ = self.terminate.recv() => {}

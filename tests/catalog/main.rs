@@ -6,8 +6,8 @@ mod editing;
 mod importing;
 mod selling;
 
-use cli_runner::{Run, flashsale};
-use cluster::{ADMIN, Cluster, Settings};
+use cli_runner::{CliOutput, flashsale};
+use cluster::{ADMIN_TOKEN, Cluster, Settings};
 use serde_json::Value;
 
 /// Seven valid products, and negative stock in row 10. Tests run in the package's directory.
@@ -27,17 +27,17 @@ impl Shop {
     }
 
     /// Runs a command line. Single quotes group words.
-    fn run(&self, line: &str) -> Run {
+    fn run(&self, line: &str) -> CliOutput {
         let parts = line.split('\'').enumerate();
         let args: Vec<_> = parts
             .flat_map(|(n, part)| if n % 2 == 1 { vec![part] } else { part.split_whitespace().collect() })
             .collect();
-        flashsale(&args, &[("FLASHSALE_URL", &self.urls), ("FLASHSALE_TOKEN", ADMIN)])
+        flashsale(&args, &[("FLASHSALE_URL", &self.urls), ("FLASHSALE_TOKEN", ADMIN_TOKEN)])
     }
 
     /// Checks a command's exit status, and that stdout or stderr has `words`.
     #[track_caller]
-    fn expect(&self, line: &str, status: i32, words: &str) -> Run {
+    fn expect(&self, line: &str, status: i32, words: &str) -> CliOutput {
         let run = self.run(line);
         let output = format!("{}{}", run.stdout, run.stderr);
         assert!(

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use cluster::{ADMIN, Answer, Api, Errand};
+use cluster::{ADMIN_TOKEN, Api, ApiRequest, ApiResponse};
 use futures_util::{StreamExt, stream};
 use reqwest::Method;
 use serde_json::json;
@@ -24,15 +24,16 @@ async fn a_drop_sells_out_on_three_nodes_while_the_leader_is_killed() {
 }
 
 /// Reserves one unit and confirms its payment. Returns the last response.
-async fn buy(api: &Api, node: u64, buyer: &str, (size, _, price): (u32, usize, u64)) -> Answer {
+async fn buy(api: &Api, node: u64, buyer: &str, (size, _, price): (u32, usize, u64)) -> ApiResponse {
     let post = async |path: String, body| {
-        let request = Errand::new(Method::POST, &path).by(buyer).key(path).token(ADMIN).body(body);
-        api.settle(node, &request).await.answer.expect("a definite response")
+        let request =
+            ApiRequest::new(Method::POST, &path).buyer(buyer).key(path).token(ADMIN_TOKEN).body(body);
+        api.send_with_retry(node, &request).await.response.expect("a definite response")
     };
     let body =
         json!({"quantity": 1, "reference": buyer, "metadata": {"email": format!("{buyer}@shop.example")}});
     let hold = post(format!("/v1/products/trail-runner.{size}/reservations"), body).await;
-    if !hold.is_done() {
+    if !hold.is_success() {
         return hold;
     }
     post(
@@ -65,9 +66,9 @@ async fn sell_out(nodes: u64) {
         })
         .buffer_unordered(12);
     let mut acknowledged = BTreeMap::new();
-    while let Some((answer, buyer, size)) = purchases.next().await {
-        if !answer.is_done() {
-            assert_eq!(answer.text("code"), "sold_out", "{answer:?}");
+    while let Some((response, buyer, size)) = purchases.next().await {
+        if !response.is_success() {
+            assert_eq!(response.text("code"), "sold_out", "{response:?}");
             continue;
         }
         acknowledged.insert(buyer, format!("Trail Runner - {size}"));

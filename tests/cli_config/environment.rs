@@ -3,15 +3,15 @@
 use super::*;
 
 #[test]
-fn the_environment_overrides_the_file() {
-    let file = file(GOOD);
+fn environment_overrides_file() {
+    let file = config_file(VALID);
     let env = [
         ("FLASHSALE__NODE__1__HTTP__LISTEN", "127.0.0.1:8090"),
         ("FLASHSALE__CLUSTER__SHARDS", "5"),
         ("FLASHSALE__AUTH__TOKENS__ADMIN", "env:TOKEN, the-second-token-of-all"),
         ("TOKEN", "the-first-token-of-all"),
     ];
-    let run = flashsale(&["config", "check", "--config", text(&file.path), "--json"], &env);
+    let run = flashsale(&["config", "check", "--config", path_str(&file.path), "--json"], &env);
     assert_eq!(run.status, 0, "{}", run.stderr);
     let report: serde_json::Value = serde_json::from_str(&run.stdout).expect("valid JSON");
     let line = |key: &str| {
@@ -34,7 +34,7 @@ fn the_environment_overrides_the_file() {
 }
 
 #[test]
-fn what_the_environment_gets_wrong_is_named() {
+fn invalid_overrides_are_reported() {
     let cases: &[(&str, &str, &[&str])] = &[
         ("FLASHSALE__CLUSTER__SHRADS", "5", &["FLASHSALE__CLUSTER__SHRADS", "`cluster.shards`"]),
         ("FLASHSALE__CLUSTER__SHARDS", "many", &["FLASHSALE__CLUSTER__SHARDS", "\"many\"", "1 to 4096"]),
@@ -43,7 +43,7 @@ fn what_the_environment_gets_wrong_is_named() {
         ("FLASHSALE__PAYMENT__ACCOUNT__US__RETIRED", "true", &["[[payment.account]]", "none"]),
         ("FLASHSALE__NODE__1__HTTP__LISTEN", "here", &["FLASHSALE__NODE__1", "\"here\"", "an IP address"]),
     ];
-    for (name, value, words) in cases {
-        assert_misuse(&check(GOOD, &[(name, value)]), words);
+    for (name, value, expected) in cases {
+        assert_usage_error(&check(VALID, &[(name, value)]), expected);
     }
 }

@@ -5,17 +5,17 @@ use std::path::Path;
 use std::process::Command;
 
 /// The exit status and output of one run.
-pub(crate) struct Run {
+pub(crate) struct CliOutput {
     pub(crate) status: i32,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
 }
 
 /// Runs the binary with only `env` in its environment.
-pub(crate) fn flashsale(args: &[&str], env: &[(&str, &str)]) -> Run {
+pub(crate) fn flashsale(args: &[&str], env: &[(&str, &str)]) -> CliOutput {
     let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
     let output = command.args(args).env_clear().envs(env.iter().copied()).output().expect("run flashsale");
-    Run {
+    CliOutput {
         status: output.status.code().expect("process was not killed by a signal"),
         stdout: String::from_utf8(output.stdout).expect("valid UTF-8"),
         stderr: String::from_utf8(output.stderr).expect("valid UTF-8"),
@@ -24,17 +24,17 @@ pub(crate) fn flashsale(args: &[&str], env: &[(&str, &str)]) -> Run {
 
 /// Asserts a usage error: status 2, empty stdout, and one line on stderr that contains all of `expected`.
 #[track_caller]
-pub(crate) fn assert_misuse(run: &Run, words: &[&str]) {
-    let Run { status, stdout, stderr } = run;
+pub(crate) fn assert_usage_error(run: &CliOutput, expected: &[&str]) {
+    let CliOutput { status, stdout, stderr } = run;
     assert_eq!((*status, stdout.as_str()), (2, ""), "{stderr}");
     assert_eq!(stderr.lines().count(), 1, "{stderr}");
-    for word in words {
-        assert!(stderr.contains(word), "`{word}` is not in: {stderr}");
+    for fragment in expected {
+        assert!(stderr.contains(fragment), "`{fragment}` is not in: {stderr}");
     }
 }
 
 /// Converts a path to a command-line argument.
-pub(crate) fn text(path: &Path) -> &str {
+pub(crate) fn path_str(path: &Path) -> &str {
     path.to_str().expect("path is valid UTF-8")
 }
 

@@ -1,6 +1,6 @@
 //! Runs the command line against a test cluster.
 
-use cluster::{ADMIN, Cluster, NODES, binary};
+use cluster::{ADMIN_TOKEN, Cluster, NODES, binary};
 use tokio::process::Command;
 
 /// A `flashsale` command that runs in the cluster's directory. `args` is split at spaces.
@@ -10,7 +10,7 @@ pub(crate) fn command(cluster: &Cluster, args: &str) -> Command {
     let ca = Some(cluster.file("tls/ca.crt")).filter(|ca| ca.exists());
     let scheme = if ca.is_some() { "https" } else { "http" };
     let urls = NODES.map(|node| format!("{scheme}://{}", cluster.ports.http(node)));
-    command.env("FLASHSALE_URL", urls.join(",")).env("FLASHSALE_TOKEN", ADMIN);
+    command.env("FLASHSALE_URL", urls.join(",")).env("FLASHSALE_TOKEN", ADMIN_TOKEN);
     command.envs(ca.map(|ca| ("FLASHSALE_CA", ca)));
     command
 }

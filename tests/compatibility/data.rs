@@ -2,8 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use cluster::invariants::{caught_up, check_books};
-use cluster::{Api, Bank, Cluster, NODES, Placing, Product, Settings, until};
+use cluster::invariants::{check_state, wait_until_caught_up};
+use cluster::{Api, Cluster, NODES, Product, ProviderSimulator, ReserveAttempt, Settings, until};
 use serde_json::Value;
 
 use crate::exchange::{Exchange, get, items, send, text};
@@ -12,14 +12,19 @@ use crate::upgrade::{await_current_rules, take_snapshots};
 use crate::{TIMEOUT, cli, fixture};
 
 fn settings(name: &'static str, receiver: &Receiver) -> Settings {
-    Settings { name, webhook: Some(receiver.url.clone()), segment_bytes: 1 << 20, ..Settings::banked() }
+    Settings {
+        name,
+        webhook: Some(receiver.url.clone()),
+        segment_bytes: 1 << 20,
+        ..Settings::with_provider()
+    }
 }
 
 #[tokio::test]
 async fn released_data_directories_open_whole() {
     let receiver = Receiver::start().await;
     let mut cluster = Cluster::prepare(settings("released", &receiver));
-    let _bank = Bank::open(&cluster, "").await;
+    let _provider = ProviderSimulator::start(&cluster, "").await;
     fixture::unpack(&cluster.file(""), "nodes");
     start(&mut cluster, Duration::ZERO).await;
     verify(&cluster, "nodes-responses.jsonl").await;
@@ -49,10 +54,10 @@ async fn released_data_directories_open_whole() {
 async fn a_released_backup_restores_whole() {
     let receiver = Receiver::start().await;
     let mut cluster = Cluster::prepare(settings("restored", &receiver));
-    let _bank = Bank::open(&cluster, "").await;
+    let _provider = ProviderSimulator::start(&cluster, "").await;
     fixture::unpack(&cluster.file(""), "backup");
     // With a provider configured, `restore` would probe the recorded cluster's ports, which are not this test's.
-    cluster.config_of_another("restored", &NODES, false);
+    cluster.other_cluster_config("restored", &NODES, false);
     cli::run(&cluster, "restore --from backup --config restored.toml").await;
     std::fs::rename(cluster.file("restored"), cluster.file("nodes")).expect("restored data");
     start(&mut cluster, Duration::ZERO).await;
@@ -67,13 +72,13 @@ async fn start(cluster: &mut Cluster, later: Duration) {
         i64::try_from(time.duration_since(UNIX_EPOCH).expect("after 1970").as_millis()).expect("in range")
     };
     for node in NODES {
-        cluster.clocked(node).set(millis(recorded + later) - millis(SystemTime::now()));
+        cluster.install_clock(node).set(millis(recorded + later) - millis(SystemTime::now()));
     }
-    cluster.begin().await;
+    cluster.start_all().await;
 }
 
 async fn verify(cluster: &Cluster, responses: &str) {
-    check_books(cluster, &[]).await;
+    check_state(cluster, &[]).await;
     let mut found = Vec::new();
     for exchange in fixture::read_jsonl::<Exchange>(responses) {
         for node in NODES {
@@ -92,9 +97,9 @@ async fn verify_limits(cluster: &Cluster) {
     for (buyer, status, code) in
         [("holds", 403, "limit_reached"), ("keeps", 403, "limit_reached"), ("new", 201, "")]
     {
-        let placing = Placing { product: shoe(), buyer: buyer.to_owned(), key: "another".to_owned() };
-        let answer = send(&cluster.api, 1, placing.errand()).await;
-        assert_eq!((answer.status, answer.text("code")), (status, code), "{buyer}");
+        let attempt = ReserveAttempt { product: shoe(), buyer: buyer.to_owned(), key: "another".to_owned() };
+        let response = send(&cluster.api, 1, attempt.request()).await;
+        assert_eq!((response.status, response.text("code")), (status, code), "{buyer}");
     }
 }
 
@@ -103,13 +108,13 @@ async fn verify_limits(cluster: &Cluster) {
 async fn record() {
     let receiver = Receiver::start().await;
     let mut cluster = Cluster::prepare(settings("released", &receiver));
-    let _bank = Bank::open(&cluster, "").await;
-    cluster.begin().await;
+    let _provider = ProviderSimulator::start(&cluster, "").await;
+    cluster.start_all().await;
     let api = cluster.api.clone();
     let mut cursor = sale::await_subscription(&cluster, &receiver).await;
 
     let mut writes = sale::run(&api, 1, "snapshot").await;
-    caught_up(&cluster).await;
+    wait_until_caught_up(&cluster).await;
     let events = by_id(&poll_events(&api, 1, &mut cursor).await);
     receiver.await_events(&events).await;
     receiver.refuse();
@@ -125,7 +130,7 @@ async fn record() {
     // Node 3 has no snapshot, so the state hashes compare a full log replay with the loaded snapshots.
     take_snapshots(&cluster, &[1, 2]).await;
     writes.extend(sale::run(&api, 1, "tail").await);
-    caught_up(&cluster).await;
+    wait_until_caught_up(&cluster).await;
     fixture::write_jsonl("undelivered-events.jsonl", &poll_events(&api, 1, &mut cursor).await);
     fixture::write_jsonl("nodes-responses.jsonl", &[writes, read_all(&api).await].concat());
     cluster.stop(1).await;

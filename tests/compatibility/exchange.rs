@@ -1,6 +1,6 @@
 //! Recorded API calls, and the additive comparison of their responses.
 
-use cluster::{ADMIN, Answer, Api, Errand};
+use cluster::{ADMIN_TOKEN, Api, ApiRequest, ApiResponse};
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -19,9 +19,9 @@ pub(crate) struct Exchange {
 
 impl Exchange {
     /// Sends a request with the admin token.
-    pub(crate) async fn record(api: &Api, node: u64, request: Errand) -> Exchange {
-        let Answer { status, body: response, .. } = send(api, node, request.clone()).await;
-        let Errand { method, path, buyer, key, body, .. } = request;
+    pub(crate) async fn record(api: &Api, node: u64, request: ApiRequest) -> Exchange {
+        let ApiResponse { status, body: response, .. } = send(api, node, request.clone()).await;
+        let ApiRequest { method, path, buyer, key, body, .. } = request;
         assert!(status < 300, "{method} {path}: {response}");
         Exchange { method: method.to_string(), path, buyer, key, body, status, response }
     }
@@ -30,23 +30,24 @@ impl Exchange {
     pub(crate) async fn verify(&self, api: &Api, node: u64) -> Vec<String> {
         let Exchange { method, path, buyer, key, body, status, response } = self.clone();
         let at = format!("node {node}: {method} {path} ");
-        let request = Errand { buyer, key, body, ..Errand::new(method.parse().expect("a method"), path) };
-        let answer = send(api, node, request).await;
-        if (answer.status, answer.replayed) != (status, self.key.is_some()) {
-            return vec![format!("{at}returned {answer:?}")];
+        let request =
+            ApiRequest { buyer, key, body, ..ApiRequest::new(method.parse().expect("a method"), path) };
+        let actual = send(api, node, request).await;
+        if (actual.status, actual.replayed) != (status, self.key.is_some()) {
+            return vec![format!("{at}returned {actual:?}")];
         }
-        differences(&at, &response, &answer.body)
+        differences(&at, &response, &actual.body)
     }
 }
 
 /// Sends a request with the admin token until the response is definite.
-pub(crate) async fn send(api: &Api, node: u64, request: Errand) -> Answer {
-    let sent = api.settle(node, &request.token(ADMIN)).await;
-    sent.answer.unwrap_or_else(|| panic!("no definite response: {:?}", sent.heard))
+pub(crate) async fn send(api: &Api, node: u64, request: ApiRequest) -> ApiResponse {
+    let result = api.send_with_retry(node, &request.token(ADMIN_TOKEN)).await;
+    result.response.unwrap_or_else(|| panic!("no definite response: {:?}", result.failures))
 }
 
 pub(crate) async fn get(api: &Api, node: u64, path: &str) -> Exchange {
-    Exchange::record(api, node, Errand::new(Method::GET, path)).await
+    Exchange::record(api, node, ApiRequest::new(Method::GET, path)).await
 }
 
 pub(crate) fn text(value: &Value) -> &str {

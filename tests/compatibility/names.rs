@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::process::Stdio;
 
-use cluster::invariants::caught_up;
-use cluster::{ADMIN, Bank, Cluster, Errand, NODES, Settings};
+use cluster::invariants::wait_until_caught_up;
+use cluster::{ADMIN_TOKEN, ApiRequest, Cluster, NODES, ProviderSimulator, Settings};
 use reqwest::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -40,13 +40,16 @@ async fn record() {
 async fn collect(metrics_reference: &str) -> (Names, Value) {
     // Some metrics exist only with TLS, a provider and a webhook, and only after a sale.
     let receiver = Receiver::start().await;
-    let mut cluster =
-        Cluster::prepare(Settings { tls: true, webhook: Some(receiver.url.clone()), ..Settings::banked() });
-    let _bank = Bank::open(&cluster, "").await;
-    cluster.begin().await;
+    let mut cluster = Cluster::prepare(Settings {
+        tls: true,
+        webhook: Some(receiver.url.clone()),
+        ..Settings::with_provider()
+    });
+    let _provider = ProviderSimulator::start(&cluster, "").await;
+    cluster.start_all().await;
     let mut cursor = sale::await_subscription(&cluster, &receiver).await;
     sale::run(&cluster.api, 1, "sale").await;
-    caught_up(&cluster).await;
+    wait_until_caught_up(&cluster).await;
     let events = by_id(&poll_events(&cluster.api, 1, &mut cursor).await);
     receiver.await_events(&events).await;
 
@@ -71,7 +74,12 @@ async fn collect(metrics_reference: &str) -> (Names, Value) {
 }
 
 async fn page(cluster: &Cluster, node: u64, path: &str) -> String {
-    cluster.api.door.text(node, &Errand::new(Method::GET, path).token(ADMIN)).await.expect("a response")
+    cluster
+        .api
+        .client
+        .send_for_text(node, &ApiRequest::new(Method::GET, path).token(ADMIN_TOKEN))
+        .await
+        .expect("a response")
 }
 
 #[derive(Default)]
@@ -110,7 +118,7 @@ impl Names {
         let orders = get(&cluster.api, 1, "/v1/orders?status=confirmed").await.response;
         let order =
             items(&orders["data"]).iter().find(|order| order["buyer_id"] == "keeps").expect("an order");
-        cluster.config_of_another("restored", &NODES, false);
+        cluster.other_cluster_config("restored", &NODES, false);
         for (command, args) in [
             ("product put", "cap --name Cap --price 900 --currency usd --stock 50"),
             ("product show", "cap"),

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use axum::http::{HeaderMap, StatusCode};
 use axum::{Json, Router};
-use cluster::invariants::caught_up;
-use cluster::{Api, Card, Cluster, Errand, Product, until_none, until_some};
+use cluster::invariants::wait_until_caught_up;
+use cluster::{Api, ApiRequest, Card, Cluster, Product, until_empty, until_some};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -35,7 +35,7 @@ impl Sale<'_> {
         let product = self.put(group, "shoe", json!({"max_per_buyer_in_group": 3})).await;
         self.reserve(&product, "holds").await;
         let cancelled = self.reserve(&product, "cancels").await;
-        Exchange::record(self.api, self.node, Errand::new(Method::DELETE, cancelled)).await;
+        Exchange::record(self.api, self.node, ApiRequest::new(Method::DELETE, cancelled)).await;
         for (buyer, steps) in [("pays", &["checkout"][..]), ("fails", &["checkout", "release"])] {
             let reservation = self.reserve(&product, buyer).await;
             for step in steps {
@@ -60,7 +60,7 @@ impl Sale<'_> {
     async fn provider_payments(&mut self, group: &str) {
         let product = self.put(group, "phone", json!({"payment": "provider"})).await;
         let declined = self.reserve(&product, "declined").await;
-        let card = json!({"payment_method": Card::EMPTY.method, "return_url": "https://shop.example/done"});
+        let card = json!({"payment_method": Card::INSUFFICIENT_FUNDS.method, "return_url": "https://shop.example/done"});
         self.post(format!("{declined}/payment"), Some("declined"), Some(card)).await;
         self.wait(&declined, "/payment/status", "declined").await;
 
@@ -100,7 +100,7 @@ impl Sale<'_> {
             body[field] = value.clone();
         }
         let path = format!("/v1/products/{group}.{name}");
-        Exchange::record(self.api, self.node, Errand::new(Method::PUT, &path).body(body)).await;
+        Exchange::record(self.api, self.node, ApiRequest::new(Method::PUT, &path).body(body)).await;
         path
     }
 
@@ -112,7 +112,8 @@ impl Sale<'_> {
     }
 
     async fn post(&mut self, path: String, buyer: Option<&str>, body: Option<Value>) -> Value {
-        let request = Errand { buyer: buyer.map(str::to_owned), body, ..Errand::new(Method::POST, path) };
+        let request =
+            ApiRequest { buyer: buyer.map(str::to_owned), body, ..ApiRequest::new(Method::POST, path) };
         let key = format!("{}-{}", self.name, self.exchanges.len());
         let exchange = Exchange::record(self.api, self.node, request.key(key)).await;
         self.exchanges.push(exchange.clone());
@@ -163,7 +164,7 @@ impl Receiver {
 
     /// Waits until every member of `expected`, an object keyed by event id, has been delivered.
     pub(crate) async fn await_events(&self, expected: &Value) {
-        until_none("the webhook receives every event", TIMEOUT, || {
+        until_empty("the webhook receives every event", TIMEOUT, || {
             ready(differences("", expected, &self.events()))
         })
         .await;
@@ -202,12 +203,12 @@ pub(crate) async fn await_subscription(cluster: &Cluster, receiver: &Receiver) -
             product.hold_seconds += 1;
             let product = product.clone();
             async move {
-                api.put(&product).await;
+                api.put_product(&product).await;
                 receiver.events().to_string().contains(&format!("\"{}\"", product.id)).then_some(())
             }
         })
         .await;
     }
-    caught_up(cluster).await;
+    wait_until_caught_up(cluster).await;
     Some(text(&get(api, 1, "/v1/events?after=now").await.response["next_cursor"]).to_owned())
 }

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::future::ready;
 use std::time::Duration;
 
-use cluster::invariants::{agreed, check_answers, check_books};
+use cluster::invariants::{check_replays, check_state, replica_hashes};
 use cluster::{
-    ADMIN, Api, Bank, Cluster, Crowd, Deal, Errand, Manners, NODES, Product, Settings, until, until_none,
+    ADMIN_TOKEN, Api, ApiRequest, AttemptRecord, BuyerLoad, Cluster, LoadProfile, NODES, Product,
+    ProviderSimulator, Settings, until, until_empty,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -28,21 +29,22 @@ enum Build {
 #[ignore = "needs the released binary; run `.ci/extended upgrade`"]
 async fn a_rolling_upgrade_loses_nothing() {
     let receiver = Receiver::start().await;
-    let (webhook, also_logs) = (Some(receiver.url.clone()), Settings::small().also_logs);
-    let mut cluster = Cluster::prepare(Settings { webhook, also_logs, ..Settings::banked() });
-    let _bank = Bank::open(&cluster, "").await;
+    let (webhook, also_logs) = (Some(receiver.url.clone()), Settings::small().extra_log_filter);
+    let mut cluster =
+        Cluster::prepare(Settings { webhook, extra_log_filter: also_logs, ..Settings::with_provider() });
+    let _provider = ProviderSimulator::start(&cluster, "").await;
     NODES.into_iter().for_each(|node| install(&mut cluster, node, Build::Released));
-    cluster.begin().await;
+    cluster.start_all().await;
     let api = cluster.api.clone();
     let mut start = sale::await_subscription(&cluster, &receiver).await;
     let stop = CancellationToken::new();
     let consumer = tokio::spawn(consume(api.clone(), start.clone(), stop.clone()));
-    let mut crowds = Vec::new();
+    let mut loads = Vec::new();
     for shard in SHARDS {
-        let manners = Manners { buyers: 3, pay_percent: 60, ..Manners::default() };
-        crowds.push(Crowd::enter(&cluster, Product::on_shard(shard, "load", 1_000_000), manners).await);
+        let profile = LoadProfile { buyers: 3, pay_percent: 60, ..LoadProfile::default() };
+        loads.push(BuyerLoad::start(&cluster, Product::on_shard(shard, "load", 1_000_000), profile).await);
     }
-    api.put(&Product::new("plain", 10)).await;
+    api.put_product(&Product::new("plain", 10)).await;
     let mut writes = sale::run(&api, 1, "released").await;
 
     restart(&mut cluster, 1, Build::Current).await;
@@ -57,38 +59,41 @@ async fn a_rolling_upgrade_loses_nothing() {
     restart(&mut cluster, 3, Build::Current).await;
     await_current_rules(&cluster).await;
     for (request, expected) in new_features() {
-        let answer = send(&api, 1, request).await;
-        assert!(answer.status == 201 && differences("", &expected, &answer.body).is_empty(), "{answer:?}");
+        let response = send(&api, 1, request).await;
+        assert!(
+            response.status == 201 && differences("", &expected, &response.body).is_empty(),
+            "{response:?}"
+        );
     }
     verify_replays(&api, &writes).await;
 
     cluster.stop(3).await;
     install(&mut cluster, 3, Build::Released);
-    let exit = cluster.start_in_vain(3).await;
+    let exit = cluster.start_expecting_exit(3).await;
     assert!(exit.status != Some(0) && exit.stderr.contains("newer flashsale"), "{exit:?}");
     install(&mut cluster, 3, Build::Current);
     cluster.start_node(3);
-    cluster.ready().await;
+    cluster.wait_until_ready().await;
 
-    let mut deals = Vec::new();
-    for crowd in crowds {
-        crowd.buys(20).await;
-        deals.extend(crowd.leave().await);
+    let mut records = Vec::new();
+    for load in loads {
+        load.wait_for_grants(20).await;
+        records.extend(load.stop().await);
     }
-    check_books(&cluster, &deals).await;
+    check_state(&cluster, &records).await;
     stop.cancel();
     let polled = consumer.await.expect("the consumer's cursor stays valid");
     let stored = poll_events(&api, 3, &mut start).await;
-    verify_events(&stored, &polled, &receiver, &deals).await;
-    check_answers(&cluster, &deals).await;
-    eprintln!("verified {} reservations and {} events", deals.len(), stored.len());
+    verify_events(&stored, &polled, &receiver, &records).await;
+    check_replays(&cluster, &records).await;
+    eprintln!("verified {} reservations and {} events", records.len(), stored.len());
 }
 
 /// Selects the binary for a node's next start.
 fn install(cluster: &mut Cluster, node: u64, build: Build) {
-    cluster.story.tell(format!("node {node} gets the {build:?} build"));
+    cluster.timeline.record(format!("node {node} gets the {build:?} build"));
     let released = std::env::var("FLASHSALE_RELEASED_BIN").expect("FLASHSALE_RELEASED_BIN is set");
-    cluster.node(node).launched_by(match build {
+    cluster.node(node).set_launcher(match build {
         // A launcher's first argument is the current binary; `shift` drops it.
         Build::Released => ["/bin/sh", "-c", r#"shift; exec "$0" "$@""#, &released].map(String::from).into(),
         Build::Current => Vec::new(),
@@ -99,7 +104,7 @@ async fn restart(cluster: &mut Cluster, node: u64, build: Build) {
     assert!(cluster.stop(node).await.success());
     install(cluster, node, build);
     cluster.start_node(node);
-    cluster.ready().await;
+    cluster.wait_until_ready().await;
 }
 
 /// Keeps node 3 down until the upgraded nodes have compacted the entries it needs.
@@ -112,7 +117,7 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
     cluster.kill(&[3]);
     for shard in SHARDS {
         let behind = replica(api, 1, shard).await.expect("a status").last_log_index;
-        let needed = behind + 2 * raft::node::Config::KEPT_ENTRIES;
+        let needed = behind + 2 * raft::node::Config::RETAINED_ENTRIES;
         until("the log grows", TIMEOUT, || async {
             replica(api, 1, shard).await.is_some_and(|replica| replica.applied_index > needed)
         })
@@ -121,12 +126,12 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
     take_snapshots(cluster, &[1, 2]).await;
     for node in [1, 2] {
         until("the logs are compacted", TIMEOUT, || {
-            ready(cluster.node(node).said("purge log") >= SHARDS.len())
+            ready(cluster.node(node).log_count("purge log") >= SHARDS.len())
         })
         .await;
     }
     cluster.start_node(3);
-    cluster.ready().await;
+    cluster.wait_until_ready().await;
     // Node 3's log is far below the size at which it would take a snapshot itself.
     for shard in SHARDS {
         until("the released node installs an upgraded leader's snapshot", TIMEOUT, || async {
@@ -144,8 +149,9 @@ async fn verify_mixed(cluster: &Cluster, name: &str, writes: &mut Vec<Exchange>)
     let api = &cluster.api;
     for (request, _) in new_features() {
         for (node, status) in [(1, 503), (3, 400)] {
-            let answer = api.door.send(node, &request.clone().token(ADMIN)).await.expect("a response");
-            assert_eq!(answer.status, status, "{request:?}: {answer:?}");
+            let response =
+                api.client.send(node, &request.clone().token(ADMIN_TOKEN)).await.expect("a response");
+            assert_eq!(response.status, status, "{request:?}: {response:?}");
         }
     }
     writes.extend(sale::run(api, 1, &format!("{name}-current")).await);
@@ -153,13 +159,13 @@ async fn verify_mixed(cluster: &Cluster, name: &str, writes: &mut Vec<Exchange>)
     verify_replays(api, &released).await;
     writes.extend(released);
     for node in [1, 3] {
-        until_none("all state hashes agree", TIMEOUT, || async {
-            agreed::violations(&api.audit(node).await.unwrap_or_default(), SHARDS.len(), NODES.len())
+        until_empty("all state hashes agree", TIMEOUT, || async {
+            replica_hashes::violations(&api.audit(node).await.unwrap_or_default(), SHARDS.len(), NODES.len())
         })
         .await;
         assert!(has_rules(api, node, 1).await, "new rules are active in a mixed cluster");
     }
-    assert_eq!(send(api, 1, Errand::new(Method::GET, "/v1/products/with-sku")).await.status, 404);
+    assert_eq!(send(api, 1, ApiRequest::new(Method::GET, "/v1/products/with-sku")).await.status, 404);
     assert_eq!(get(api, 1, "/v1/products/plain").await.response["current_stock"]["held"], 0);
 }
 
@@ -172,15 +178,15 @@ async fn verify_replays(api: &Api, writes: &[Exchange]) {
 }
 
 /// Requests that need the current rules, each with a part of its expected response.
-fn new_features() -> [(Errand, Value); 3] {
-    let mut product = Product::new("with-sku", 10).form();
+fn new_features() -> [(ApiRequest, Value); 3] {
+    let mut product = Product::new("with-sku", 10).to_json();
     product["sku"] = json!("Größe-M");
-    let reserve = Errand::new(Method::POST, "/v1/products/plain/reservations").key("new");
+    let reserve = ApiRequest::new(Method::POST, "/v1/products/plain/reservations").key("new");
     let (metadata, buyer) = (json!({"quantity": 1, "metadata": {"city": "Köln"}}), "b".repeat(70));
     [
-        (Errand::new(Method::PUT, "/v1/products/with-sku").body(product.clone()), product),
-        (reserve.clone().by("buyer").body(metadata.clone()), metadata),
-        (reserve.by(&buyer).body(json!({"quantity": 1})), json!({"buyer_id": buyer})),
+        (ApiRequest::new(Method::PUT, "/v1/products/with-sku").body(product.clone()), product),
+        (reserve.clone().buyer("buyer").body(metadata.clone()), metadata),
+        (reserve.buyer(&buyer).body(json!({"quantity": 1})), json!({"buyer_id": buyer})),
     ]
 }
 
@@ -199,9 +205,9 @@ async fn consume(api: Api, mut cursor: Option<String>, stop: CancellationToken) 
 }
 
 /// Every granted reservation has an event, and both consumers received every event.
-async fn verify_events(stored: &[Value], polled: &[Value], receiver: &Receiver, deals: &[Deal]) {
+async fn verify_events(stored: &[Value], polled: &[Value], receiver: &Receiver, records: &[AttemptRecord]) {
     let subjects: BTreeSet<&str> = stored.iter().map(|event| text(&event["data"]["id"])).collect();
-    assert!(deals.iter().filter_map(Deal::reservation).all(|id| subjects.contains(id)));
+    assert!(records.iter().filter_map(AttemptRecord::reservation).all(|id| subjects.contains(id)));
     let ids: Value = stored.iter().map(|event| (text(&event["id"]), json!({}))).collect();
     receiver.await_events(&ids).await;
     assert_eq!(differences("", &ids, &by_id(polled)), [""; 0]);
@@ -226,10 +232,10 @@ pub(crate) async fn await_current_rules(cluster: &Cluster) {
 pub(crate) async fn take_snapshots(cluster: &Cluster, nodes: &[u64]) {
     for &node in nodes {
         for shard in SHARDS {
-            let request =
-                Errand::new(Method::GET, format!("/v1/cluster/shards/{shard}/snapshot")).token(ADMIN);
+            let request = ApiRequest::new(Method::GET, format!("/v1/cluster/shards/{shard}/snapshot"))
+                .token(ADMIN_TOKEN);
             until("a snapshot is written", TIMEOUT, || async {
-                cluster.api.door.text(node, &request).await.is_some()
+                cluster.api.client.send_for_text(node, &request).await.is_some()
             })
             .await;
         }

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use crate::operator::{begin_to_replace, is_up, replace, roles};
+use crate::operator::{replace, roles, spawn_replace, wait_until_up};
 use cluster::invariants::check_all;
-use cluster::{Cluster, Crowd, Manners, Product, Settings, Watcher, until};
+use cluster::{BuyerLoad, Cluster, LoadProfile, Product, Settings, StockSampler, until};
 
 const STOCK: u64 = 300;
-const SOON: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The node that is killed during the replacement. The CLI process is killed too.
 #[derive(Clone, Copy, Debug)]
@@ -15,56 +15,57 @@ enum Victim {
     /// The node that serves the command.
     Coordinator,
     /// The node being added.
-    Newcomer,
+    NewNode,
     /// The coordinator and the new node.
     Both,
 }
 
 /// The stage of the replacement at which the victim is killed.
 #[derive(Clone, Copy, Debug)]
-enum Moment {
+enum KillStage {
     /// As soon as the new node is a learner in any shard.
-    Learning,
+    Learner,
     /// As soon as the new node is a voter in any shard.
-    Voting,
+    Voter,
 }
 
 #[tokio::test]
-async fn whatever_is_killed_in_the_middle_the_same_command_goes_on_from_there() {
+async fn interrupted_replacement_resumes() {
     let mut cluster = Cluster::start(Settings { spares: &[4, 5, 6], ..Settings::small() }).await;
-    let crowd = Crowd::enter(&cluster, Product::new("shoe", STOCK), Manners::default()).await;
-    let watcher = Watcher::begin(&cluster, &crowd);
-    crowd.buys(40).await;
+    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
+    let sampler = StockSampler::for_load(&cluster, &load);
+    load.wait_for_grants(40).await;
     let mut configs = vec![(1, cluster.config()), (2, cluster.config()), (3, cluster.config())];
     let replacements = [
-        (2, 4, Victim::Coordinator, Moment::Learning),
-        (3, 5, Victim::Newcomer, Moment::Voting),
+        (2, 4, Victim::Coordinator, KillStage::Learner),
+        (3, 5, Victim::NewNode, KillStage::Voter),
         // Replaces the node that was added first.
-        (4, 6, Victim::Both, Moment::Learning),
+        (4, 6, Victim::Both, KillStage::Learner),
     ];
-    for (old, new, victim, moment) in replacements {
-        let config = cluster.config_with(old, new);
+    for (old, new, victim, stage) in replacements {
+        let config = cluster.config_replacing(old, new);
         configs.push((new, config.clone()));
         cluster.start_node_with(new, &config);
-        is_up(&cluster, new).await;
-        interrupt(&mut cluster, &configs, (old, new), (victim, moment)).await;
-        crowd.buys(20).await;
-        let staying: Vec<u64> = cluster.api.door.members().into_iter().filter(|&node| node != old).collect();
-        replace(&cluster, &staying, old, new).await;
-        let status = cluster.node(old).ended().await;
+        wait_until_up(&cluster, new).await;
+        interrupt(&mut cluster, &configs, (old, new), (victim, stage)).await;
+        load.wait_for_grants(20).await;
+        let remaining: Vec<u64> =
+            cluster.api.client.members().into_iter().filter(|&node| node != old).collect();
+        replace(&cluster, &remaining, old, new).await;
+        let status = cluster.node(old).wait_for_exit().await;
         assert_eq!(status.code(), Some(1), "node {old} should exit after its removal: {status}");
-        crowd.buys(20).await;
-        cluster.ready().await;
+        load.wait_for_grants(20).await;
+        cluster.wait_until_ready().await;
     }
     // Restart all nodes with configurations that still list removed nodes.
-    let members = cluster.api.door.members();
+    let members = cluster.api.client.members();
     assert_eq!(members, [1, 5, 6]);
     cluster.kill(&members);
     members.into_iter().for_each(|node| start(&mut cluster, &configs, node));
-    cluster.ready().await;
-    crowd.buys(20).await;
-    let (deals, samples) = (crowd.leave().await, watcher.end().await);
-    check_all(&cluster, &deals, &samples, STOCK, &[]).await;
+    cluster.wait_until_ready().await;
+    load.wait_for_grants(20).await;
+    let (records, samples) = (load.stop().await, sampler.stop().await);
+    check_all(&cluster, &records, &samples, STOCK, &[]).await;
 }
 
 /// Starts replacing `old` with `new`, kills the victim at the given stage and restarts it.
@@ -72,22 +73,25 @@ async fn interrupt(
     cluster: &mut Cluster,
     configs: &[(u64, std::path::PathBuf)],
     (old, new): (u64, u64),
-    (victim, moment): (Victim, Moment),
+    (victim, stage): (Victim, KillStage),
 ) {
-    let staying: Vec<u64> = cluster.api.door.members().into_iter().filter(|&node| node != old).collect();
-    let (coordinator, other) = (staying[0], staying[1]);
-    let running = begin_to_replace(cluster, &[coordinator], old, new);
-    let is_there = |roles: Vec<Option<String>>| {
-        roles.into_iter().flatten().any(|role| match moment {
-            Moment::Learning => true,
-            Moment::Voting => role != "learner",
+    let remaining: Vec<u64> = cluster.api.client.members().into_iter().filter(|&node| node != old).collect();
+    let (coordinator, other) = (remaining[0], remaining[1]);
+    let running = spawn_replace(cluster, &[coordinator], old, new);
+    let has_reached_stage = |roles: Vec<Option<String>>| {
+        roles.into_iter().flatten().any(|role| match stage {
+            KillStage::Learner => true,
+            KillStage::Voter => role != "learner",
         })
     };
-    until("the new node reaches the stage", SOON, async || is_there(roles(cluster, other, new).await)).await;
-    cluster.story.tell(format!("killing {victim:?} at stage {moment:?}"));
+    until("the new node reaches the stage", TIMEOUT, async || {
+        has_reached_stage(roles(cluster, other, new).await)
+    })
+    .await;
+    cluster.timeline.record(format!("killing {victim:?} at stage {stage:?}"));
     let victims = match victim {
         Victim::Coordinator => vec![coordinator],
-        Victim::Newcomer => vec![new],
+        Victim::NewNode => vec![new],
         Victim::Both => vec![coordinator, new],
     };
     cluster.kill(&victims);
@@ -95,7 +99,7 @@ async fn interrupt(
     // The old node is still running, so a quorum is available whichever nodes were killed.
     for victim in victims {
         start(cluster, configs, victim);
-        is_up(cluster, victim).await;
+        wait_until_up(cluster, victim).await;
     }
 }
 

@@ -1,14 +1,14 @@
 //! Tests operator tasks under buyer load: node replacement, rolling restarts, backup and restore.
 
 mod backup;
-mod backup_paid;
-mod beside;
+mod backup_payments;
+mod bootstrap;
+mod cluster_loss;
+mod concurrent;
 mod interrupted;
-mod lost;
-mod newcomer_lost;
+mod new_node_lost;
 mod operator;
 mod refused;
 mod replaced;
 mod rolling;
 mod sizes;
-mod unfounded;

@@ -2,66 +2,66 @@
 
 use std::time::{Duration, Instant};
 
-use crate::operator::{begin, is_up, replace, roles};
-use cluster::invariants::{back, check_all};
-use cluster::{Cluster, Crowd, Manners, Product, Pulse, Settings, Watcher, until};
+use crate::operator::{replace, roles, spawn, wait_until_up};
+use cluster::invariants::{check_all, recovery};
+use cluster::{AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, Product, Settings, StockSampler, until};
 
 const STOCK: u64 = 300;
-const SOON: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn settings() -> Settings {
     Settings { spares: &[4], ..Settings::small() }
 }
 
 #[tokio::test]
-async fn a_node_that_is_lost_with_its_disk_is_replaced_and_the_new_one_counts() {
+async fn lost_node_is_replaced_and_new_node_votes() {
     let mut cluster = Cluster::start(settings()).await;
-    let mut pulse = Pulse::begin(&cluster.api).await;
-    let crowd = Crowd::enter(&cluster, Product::new("shoe", STOCK), Manners::default()).await;
-    let watcher = Watcher::begin(&cluster, &crowd);
-    crowd.buys(40).await;
+    let mut probe = AvailabilityProbe::start(&cluster.api).await;
+    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
+    let sampler = StockSampler::for_load(&cluster, &load);
+    load.wait_for_grants(40).await;
     cluster.kill(&[2]);
-    std::fs::remove_dir_all(cluster.data(2)).expect("remove data directory");
-    crowd.buys(40).await;
-    let config = cluster.config_with(2, 4);
+    std::fs::remove_dir_all(cluster.data_dir(2)).expect("remove data directory");
+    load.wait_for_grants(40).await;
+    let config = cluster.config_replacing(2, 4);
     cluster.start_node_with(4, &config);
-    is_up(&cluster, 4).await;
+    wait_until_up(&cluster, 4).await;
     assert!(!cluster.api.is_ready(4).await, "node 4 must not be ready before it is a member");
     let run = replace(&cluster, &[1, 3], 2, 4).await;
     assert!(run.stderr.contains("3 of 3 shards done"), "{}", run.stderr);
     let again = replace_again(&cluster).await;
     assert!(again.contains("3 of 3 shards done"), "a repeated command should report completion: {again}");
-    crowd.buys(40).await;
-    until("the new node is ready", SOON, || cluster.api.is_ready(4)).await;
+    load.wait_for_grants(40).await;
+    until("the new node is ready", TIMEOUT, || cluster.api.is_ready(4)).await;
 
     // With another node down, every quorum needs the new node.
-    let leader = cluster.leader_of(&crowd.product()).await;
-    let lost = if leader == 4 { 1 } else { leader };
-    cluster.kill(&[lost]);
-    let outage = back::look(&mut pulse, Instant::now()).await;
-    crowd.buys(40).await;
+    let leader = cluster.leader_of(&load.product()).await;
+    let victim = if leader == 4 { 1 } else { leader };
+    cluster.kill(&[victim]);
+    let outage = recovery::measure(&mut probe, Instant::now()).await;
+    load.wait_for_grants(40).await;
     // The node restarts with its original configuration, which still lists the replaced node.
-    cluster.start_node(lost);
-    cluster.ready().await;
+    cluster.start_node(victim);
+    cluster.wait_until_ready().await;
 
-    let exit = cluster.start_in_vain(2).await;
+    let exit = cluster.start_expecting_exit(2).await;
     assert_eq!(exit.status, Some(1), "{}", exit.stderr);
-    let words = exit.stderr.lines().last().unwrap_or_default();
-    assert!(words.contains("node 2 was replaced by another node"), "{words}");
-    let status = begin(&cluster, &[1, 3], &["cluster", "status"]).ended().await.stdout;
+    let last_line = exit.stderr.lines().last().unwrap_or_default();
+    assert!(last_line.contains("node 2 was replaced by another node"), "{last_line}");
+    let status = spawn(&cluster, &[1, 3], &["cluster", "status"]).wait().await.stdout;
     assert!(status.contains("1, 3, 4"), "{status}");
     assert!(
         status.contains(&cluster.ports.http(4).to_string()),
         "the status should show node 4's HTTP address: {status}"
     );
-    let (deals, samples) = (crowd.leave().await, watcher.end().await);
-    check_all(&cluster, &deals, &samples, STOCK, &[outage]).await;
+    let (records, samples) = (load.stop().await, sampler.stop().await);
+    check_all(&cluster, &records, &samples, STOCK, &[outage]).await;
 }
 
 async fn replace_again(cluster: &Cluster) -> String {
     let peer = cluster.ports.peer(4).to_string();
     let args = ["cluster", "replace", "--old", "2", "--new", "4", "--peer", &peer, "--json"];
-    let run = begin(cluster, &[4, 1], &args).ended().await;
+    let run = spawn(cluster, &[4, 1], &args).wait().await;
     assert_eq!(run.status, Some(0), "{}", run.stderr);
     let status: serde_json::Value = serde_json::from_str(&run.stdout).expect("valid JSON");
     assert_eq!(status["done"], true);
@@ -69,33 +69,33 @@ async fn replace_again(cluster: &Cluster) -> String {
 }
 
 #[tokio::test]
-async fn a_node_that_still_runs_is_replaced_and_told_to_go() {
+async fn running_node_is_replaced_and_exits() {
     let mut cluster = Cluster::start(settings()).await;
-    let crowd = Crowd::enter(&cluster, Product::new("shoe", STOCK), Manners::default()).await;
-    let watcher = Watcher::begin(&cluster, &crowd);
+    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
+    let sampler = StockSampler::for_load(&cluster, &load);
     // Each node should lead one of the three shards, so node 2 will have to transfer leadership.
-    until("node 2 leads a shard", SOON, async || {
+    until("node 2 leads a shard", TIMEOUT, async || {
         let shards = cluster.api.shards(1).await.unwrap_or_default();
         shards.iter().any(|shard| shard.leader == Some(2))
     })
     .await;
-    crowd.buys(40).await;
-    let config = cluster.config_with(2, 4);
+    load.wait_for_grants(40).await;
+    let config = cluster.config_replacing(2, 4);
     cluster.start_node_with(4, &config);
-    is_up(&cluster, 4).await;
+    wait_until_up(&cluster, 4).await;
     replace(&cluster, &[1, 2, 3], 2, 4).await;
     assert_eq!(roles(&cluster, 3, 2).await, [None, None, None]);
-    let status = cluster.node(2).ended().await;
+    let status = cluster.node(2).wait_for_exit().await;
     assert_eq!(status.code(), Some(1), "a replaced node should exit with status 1: {status}");
-    assert_eq!(cluster.node(2).said("node 2 was replaced by another node"), 1);
-    let exit = cluster.start_in_vain(2).await;
+    assert_eq!(cluster.node(2).log_count("node 2 was replaced by another node"), 1);
+    let exit = cluster.start_expecting_exit(2).await;
     assert_eq!(exit.status, Some(1), "a replaced node must not start again: {}", exit.stderr);
-    crowd.buys(40).await;
-    until("the new node leads a shard", SOON, async || {
+    load.wait_for_grants(40).await;
+    until("the new node leads a shard", TIMEOUT, async || {
         let shards = cluster.api.shards(1).await.unwrap_or_default();
         shards.iter().any(|shard| shard.leader == Some(4))
     })
     .await;
-    let (deals, samples) = (crowd.leave().await, watcher.end().await);
-    check_all(&cluster, &deals, &samples, STOCK, &[]).await;
+    let (records, samples) = (load.stop().await, sampler.stop().await);
+    check_all(&cluster, &records, &samples, STOCK, &[]).await;
 }

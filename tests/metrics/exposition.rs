@@ -20,14 +20,14 @@ pub(crate) struct Sample {
 
 /// Parses and merges the output of several nodes, keyed by the name used in queries. Only the `_count` series
 /// of a histogram is kept.
-pub(crate) fn read(texts: &[String]) -> BTreeMap<String, Metric> {
+pub(crate) fn parse(texts: &[String]) -> BTreeMap<String, Metric> {
     let mut metrics = BTreeMap::new();
     for text in texts {
         assert!(text.ends_with("# EOF\n"), "the exposition is truncated");
         let mut current = (String::new(), String::new());
         for line in text.lines() {
-            if let Some(head) = line.strip_prefix("# TYPE ") {
-                let (family, kind) = head.split_once(' ').expect("TYPE line has a name and a type");
+            if let Some(declaration) = line.strip_prefix("# TYPE ") {
+                let (family, kind) = declaration.split_once(' ').expect("TYPE line has a name and a type");
                 let suffix = match kind {
                     "counter" => "_total",
                     "info" => "_info",
@@ -37,20 +37,24 @@ pub(crate) fn read(texts: &[String]) -> BTreeMap<String, Metric> {
                 metrics.entry(current.0.clone()).or_insert_with(Metric::default).kind = kind.to_owned();
             } else if !line.starts_with('#') {
                 let (name, kind) = &current;
-                let sampled = if kind == "histogram" { format!("{name}_count") } else { name.clone() };
-                take(metrics.get_mut(name).expect("TYPE line precedes its samples"), &sampled, line);
+                let series_name = if kind == "histogram" { format!("{name}_count") } else { name.clone() };
+                parse_sample(
+                    metrics.get_mut(name).expect("TYPE line precedes its samples"),
+                    &series_name,
+                    line,
+                );
             }
         }
     }
     metrics
 }
 
-fn take(metric: &mut Metric, name: &str, line: &str) {
+fn parse_sample(metric: &mut Metric, name: &str, line: &str) {
     let Some(rest) = line.strip_prefix(name) else { return };
     let (labels, value) = rest.rsplit_once(' ').expect("sample has a value");
     let labels: BTreeMap<String, String> =
         match labels.strip_prefix('{').and_then(|all| all.strip_suffix("\"}")) {
-            Some(all) => all.split("\",").map(label).collect(),
+            Some(all) => all.split("\",").map(parse_label).collect(),
             None => {
                 assert!(labels.is_empty(), "{line}");
                 BTreeMap::new()
@@ -62,7 +66,7 @@ fn take(metric: &mut Metric, name: &str, line: &str) {
     metric.samples.push(Sample { labels, value: value.parse().expect("valid number") });
 }
 
-fn label(text: &str) -> (String, String) {
+fn parse_label(text: &str) -> (String, String) {
     let (name, value) = text.split_once("=\"").expect("label has a value");
     (name.to_owned(), value.to_owned())
 }
@@ -70,9 +74,9 @@ fn label(text: &str) -> (String, String) {
 impl Metric {
     /// Returns the sum over all series that have these labels.
     pub(crate) fn sum(&self, labels: &[(&str, &str)]) -> f64 {
-        let has = |sample: &&Sample| {
+        let has_labels = |sample: &&Sample| {
             labels.iter().all(|(label, value)| sample.labels.get(*label).is_some_and(|found| found == value))
         };
-        self.samples.iter().filter(has).map(|sample| sample.value).sum()
+        self.samples.iter().filter(has_labels).map(|sample| sample.value).sum()
     }
 }

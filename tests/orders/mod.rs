@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::process::{Output, Stdio};
 
-use cluster::{Cluster, Errand, NODES, Product, Settings};
+use cluster::{ApiRequest, Cluster, NODES, Product, Settings};
 use futures_util::{StreamExt, stream};
 use jiff::Timestamp;
 use reqwest::Method;
@@ -22,18 +22,22 @@ const HOSTILE: &str = "Main St 1\nfloor\u{202e} 2\u{1b}[2J\u{9b}";
 async fn add_products(cluster: &Cluster) {
     await_current_rules(cluster).await;
     for (id, sku) in PRODUCTS {
-        let mut body = Product::new(id, 1_000).form();
+        let mut body = Product::new(id, 1_000).to_json();
         body["sku"] = json!(sku);
-        Exchange::record(&cluster.api, 1, Errand::new(Method::PUT, format!("/v1/products/{id}")).body(body))
-            .await;
+        Exchange::record(
+            &cluster.api,
+            1,
+            ApiRequest::new(Method::PUT, format!("/v1/products/{id}")).body(body),
+        )
+        .await;
     }
 }
 
 /// Returns the order's id.
 async fn buy(cluster: &Cluster, product: &str, buyer: &str, metadata: Value) -> String {
     let body = json!({"quantity": 1, "reference": format!("cart/{buyer}"), "metadata": metadata});
-    let reserve = Errand::new(Method::POST, format!("/v1/products/{product}/reservations"));
-    let held = Exchange::record(&cluster.api, 1, reserve.by(buyer).key("key").body(body)).await.response;
+    let reserve = ApiRequest::new(Method::POST, format!("/v1/products/{product}/reservations"));
+    let held = Exchange::record(&cluster.api, 1, reserve.buyer(buyer).key("key").body(body)).await.response;
     let paid = Exchange::record(&cluster.api, 1, cluster::confirm(text(&held["id"]), buyer)).await.response;
     text(&paid["order_id"]).to_owned()
 }
@@ -178,9 +182,9 @@ async fn an_export_is_complete_or_fails() {
     for node in NODES {
         cluster
             .node(node)
-            .told(limits.map(|(key, value)| (format!("FLASHSALE__{key}"), value.to_owned())).into());
+            .add_env(limits.map(|(key, value)| (format!("FLASHSALE__{key}"), value.to_owned())).into());
     }
-    cluster.begin().await;
+    cluster.start_all().await;
     add_products(&cluster).await;
     let mut ids = vec![buy(&cluster, "cap", "first", json!({"gift": "yes"})).await];
     let bulky: Value = ["a", "b", "c"].into_iter().map(|key| (key, "x".repeat(500))).collect();

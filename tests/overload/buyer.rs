@@ -7,79 +7,79 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::load::Load;
+use crate::stats::LoadStats;
 
 /// The product that all buyers reserve.
 pub(crate) const PRODUCT: &str = "shoe";
 /// Process-wide attempt counter, which gives each attempt a distinct buyer id and idempotency key.
-static NEXT: AtomicU64 = AtomicU64::new(0);
-const RECONNECT_AFTER: Duration = Duration::from_millis(100);
+static NEXT_ATTEMPT: AtomicU64 = AtomicU64::new(0);
+const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
 /// A buyer. Its backoff does not elapse between calls to [`Buyer::run_until`].
 pub(crate) struct Buyer {
-    door: SocketAddr,
+    address: SocketAddr,
     stream: Option<TcpStream>,
     buffer: Vec<u8>,
     /// The remaining wait before the next attempt.
-    pause: Duration,
+    backoff: Duration,
 }
 
 impl Buyer {
-    pub(crate) fn new(door: SocketAddr) -> Buyer {
-        Buyer { door, stream: None, buffer: Vec::new(), pause: Duration::ZERO }
+    pub(crate) fn new(address: SocketAddr) -> Buyer {
+        Buyer { address, stream: None, buffer: Vec::new(), backoff: Duration::ZERO }
     }
 
     /// Sends attempts until `deadline`, then waits for the last response.
-    pub(crate) async fn ask(&mut self, until: Instant) -> Load {
-        let mut load = Load::default();
+    pub(crate) async fn run_until(&mut self, deadline: Instant) -> LoadStats {
+        let mut stats = LoadStats::default();
         loop {
-            let left = until.saturating_duration_since(Instant::now());
-            if let Some(beyond) = self.pause.checked_sub(left) {
-                self.pause = beyond;
-                return load;
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if let Some(excess) = self.backoff.checked_sub(remaining) {
+                self.backoff = excess;
+                return stats;
             }
-            if !self.pause.is_zero() {
-                tokio::time::sleep(self.pause).await;
+            if !self.backoff.is_zero() {
+                tokio::time::sleep(self.backoff).await;
             }
-            self.pause = self.attempt(&mut load).await.unwrap_or_else(|lost| {
-                *load.other.entry(lost.to_string()).or_default() += 1;
+            self.backoff = self.attempt(&mut stats).await.unwrap_or_else(|error| {
+                *stats.other.entry(error.to_string()).or_default() += 1;
                 self.stream = None;
-                RECONNECT_AFTER
+                RECONNECT_DELAY
             });
         }
     }
 
     /// Sends one attempt and returns how long to wait before the next.
-    async fn attempt(&mut self, load: &mut Load) -> std::io::Result<Duration> {
+    async fn attempt(&mut self, stats: &mut LoadStats) -> std::io::Result<Duration> {
         let stream = match &mut self.stream {
             Some(stream) => stream,
             None => {
-                let stream = TcpStream::connect(self.door).await?;
+                let stream = TcpStream::connect(self.address).await?;
                 stream.set_nodelay(true)?;
                 self.stream.insert(stream)
             }
         };
-        let number = NEXT.fetch_add(1, Relaxed);
+        let number = NEXT_ATTEMPT.fetch_add(1, Relaxed);
         let body = r#"{"quantity":1}"#;
         let request = format!(
             "POST /v1/products/{PRODUCT}/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: b{number}\r\n\
              Idempotency-Key: k{number}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
         );
-        let asked = Instant::now();
+        let sent_at = Instant::now();
         stream.write_all(request.as_bytes()).await?;
-        let answer = read(stream, &mut self.buffer).await?;
-        match answer.status {
-            200..300 => load.grant(asked.elapsed()),
-            _ if answer.code == "overloaded" => load.turned_away += 1,
+        let response = read_response(stream, &mut self.buffer).await?;
+        match response.status {
+            200..300 => stats.record_grant(sent_at.elapsed()),
+            _ if response.code == "overloaded" => stats.shed += 1,
             // For example `unavailable`, if a node was descheduled briefly during an election.
-            status => *load.other.entry(format!("{status} {}", answer.code)).or_default() += 1,
+            status => *stats.other.entry(format!("{status} {}", response.code)).or_default() += 1,
         }
-        Ok(answer.retry_after.unwrap_or_default())
+        Ok(response.retry_after.unwrap_or_default())
     }
 }
 
-struct Answer {
+struct AttemptResponse {
     status: u16,
     retry_after: Option<Duration>,
     /// The problem code, or empty if the response is not a problem.
@@ -87,24 +87,25 @@ struct Answer {
 }
 
 /// Reads one complete response.
-async fn read(stream: &mut TcpStream, buffer: &mut Vec<u8>) -> std::io::Result<Answer> {
+async fn read_response(stream: &mut TcpStream, buffer: &mut Vec<u8>) -> std::io::Result<AttemptResponse> {
     buffer.clear();
     loop {
         let mut headers = [httparse::EMPTY_HEADER; 32];
         let mut response = httparse::Response::new(&mut headers);
         let parsed = response.parse(buffer).map_err(std::io::Error::other)?;
-        if let httparse::Status::Complete(head) = parsed {
+        if let httparse::Status::Complete(head_len) = parsed {
             let number = |name: &str| {
                 let header = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
                 str::from_utf8(header.value).ok()?.parse::<u32>().ok()
             };
-            let end = head + number("content-length").unwrap_or(0) as usize;
+            let end = head_len + number("content-length").unwrap_or(0) as usize;
             if buffer.len() >= end {
                 let retry_after = number("retry-after").map(|seconds| Duration::from_secs(seconds.into()));
                 let status = response.code.ok_or_else(|| std::io::Error::other("no status"))?;
-                let body: serde_json::Value = serde_json::from_slice(&buffer[head..end]).unwrap_or_default();
+                let body: serde_json::Value =
+                    serde_json::from_slice(&buffer[head_len..end]).unwrap_or_default();
                 let code = body["code"].as_str().unwrap_or_default().to_owned();
-                return Ok(Answer { status, retry_after, code });
+                return Ok(AttemptResponse { status, retry_after, code });
             }
         }
         if stream.read_buf(buffer).await? == 0 {

@@ -8,51 +8,51 @@ use tokio::task::JoinHandle;
 
 use cluster::{Api, NODES};
 
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A handle to the polling task.
-pub(crate) struct Operator {
-    closing: Arc<AtomicBool>,
-    looking: JoinHandle<Looks>,
+pub(crate) struct StatusPoller {
+    stopping: Arc<AtomicBool>,
+    task: JoinHandle<PollStats>,
 }
 
 /// The results of the status requests.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Looks {
-    pub(crate) answered: u64,
-    pub(crate) unanswered: u64,
-    pub(crate) longest: Duration,
+pub(crate) struct PollStats {
+    pub(crate) succeeded: u64,
+    pub(crate) failed: u64,
+    pub(crate) latency_max: Duration,
 }
 
-impl Operator {
+impl StatusPoller {
     /// Starts polling the nodes in turn.
-    pub(crate) fn begin(api: Api) -> Operator {
-        let closing = Arc::new(AtomicBool::new(false));
-        let looking = tokio::spawn(look(api, Arc::clone(&closing)));
-        Operator { closing, looking }
+    pub(crate) fn start(api: Api) -> StatusPoller {
+        let stopping = Arc::new(AtomicBool::new(false));
+        let task = tokio::spawn(poll(api, Arc::clone(&stopping)));
+        StatusPoller { stopping, task }
     }
 
     /// Stops polling and returns the results.
-    pub(crate) async fn end(self) -> Looks {
-        self.closing.store(true, Relaxed);
-        self.looking.await.expect("polling task does not panic")
+    pub(crate) async fn stop(self) -> PollStats {
+        self.stopping.store(true, Relaxed);
+        self.task.await.expect("polling task does not panic")
     }
 }
 
-async fn look(api: Api, closing: Arc<AtomicBool>) -> Looks {
-    let mut looks = Looks::default();
+async fn poll(api: Api, stopping: Arc<AtomicBool>) -> PollStats {
+    let mut stats = PollStats::default();
     for node in NODES.into_iter().cycle() {
-        if closing.load(Relaxed) {
+        if stopping.load(Relaxed) {
             break;
         }
-        let asked = Instant::now();
+        let sent_at = Instant::now();
         let shards = api.shards(node).await;
-        looks.longest = looks.longest.max(asked.elapsed());
+        stats.latency_max = stats.latency_max.max(sent_at.elapsed());
         // A response in which a shard has no leader counts as a failure.
-        let is_good = shards.is_some_and(|shards| shards.iter().all(|shard| shard.leader.is_some()));
-        looks.answered += u64::from(is_good);
-        looks.unanswered += u64::from(!is_good);
-        tokio::time::sleep(LOOK_EVERY).await;
+        let is_healthy = shards.is_some_and(|shards| shards.iter().all(|shard| shard.leader.is_some()));
+        stats.succeeded += u64::from(is_healthy);
+        stats.failed += u64::from(!is_healthy);
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    looks
+    stats
 }

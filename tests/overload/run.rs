@@ -2,126 +2,126 @@
 //! loads.
 //!
 //! The speed of a virtual machine drifts, so measurements taken a minute apart can differ by over 10% under
-//! the same load. Short alternating rounds see the same machine, state and snapshots (ADR 33).
+//! the same load. Short alternating rounds see the same machine, state and snapshots (docs/performance.md).
 
 use std::time::Duration;
 
 use crate::buyer::PRODUCT;
-use crate::crowd::Crowd;
-use crate::load::Load;
-use crate::operator::{Looks, Operator};
+use crate::buyer_pool::BuyerPool;
+use crate::operator::{PollStats, StatusPoller};
+use crate::stats::LoadStats;
 use cluster::{Cluster, NODES, Product, Settings};
 
 /// The ratio of overload buyers to baseline buyers.
-const TIMES: usize = 10;
+const OVERLOAD_FACTOR: usize = 10;
 /// Memory allowed per granted attempt, for the hold, buyer, idempotency key, events and list entries.
 const BYTES_PER_GRANT: u64 = 1 << 10;
 /// Additional memory growth allowed for connection buffers and bounded queues.
-const BYTES_MORE: u64 = 256 << 20;
-const OPERATOR_WAITS: Duration = Duration::from_secs(4);
+const OVERHEAD_BYTES: u64 = 256 << 20;
+const STATUS_LATENCY_MAX: Duration = Duration::from_secs(4);
 /// The fraction of peak goodput that must remain under overload in the alternating rounds.
-const KEPT: f64 = 0.8;
+const GOODPUT_RATIO_MIN: f64 = 0.8;
 /// The same fraction for phases that are far apart in time, where only a collapse stands out from drift.
-const KEPT_APART: f64 = 0.6;
+const SUSTAINED_RATIO_MIN: f64 = 0.6;
 /// Length of a baseline round: too short for a node's adaptive `Retry-After` to decay.
-const TURN_OF_FEW: Duration = Duration::from_millis(500);
+const BASELINE_ROUND: Duration = Duration::from_millis(500);
 /// Length of an overload round: long enough to serve all buyers about a dozen times.
-const TURN_OF_MANY: Duration = Duration::from_millis(1_500);
+const OVERLOAD_ROUND: Duration = Duration::from_millis(1_500);
 /// Maximum p99 latency of granted attempts.
-const SERVED_WITHIN: Duration = Duration::from_secs(4);
+const P99_MAX: Duration = Duration::from_secs(4);
 
 /// The parameters of a run.
-pub(crate) struct Plan {
+pub(crate) struct OverloadPlan {
     /// The number of buyers at baseline.
     pub(crate) buyers: usize,
     /// The `[limits]` section. Each node's in-flight limit should equal `buyers`.
     pub(crate) limits: &'static str,
     /// Length of the baseline phase.
-    pub(crate) before: Duration,
+    pub(crate) baseline: Duration,
     /// Length of the sustained overload phase.
     pub(crate) overload: Duration,
     /// The number of alternating rounds for each load.
-    pub(crate) turns: usize,
+    pub(crate) rounds: usize,
 }
 
 /// The measurements of a run.
-pub(crate) struct Run {
+pub(crate) struct OverloadRun {
     _cluster: Cluster,
     buyers: usize,
-    before: Load,
-    pub(crate) overload: Load,
+    baseline: LoadStats,
+    pub(crate) overload: LoadStats,
     /// Totals of the baseline rounds and of the overload rounds.
-    turns: [Load; 2],
-    looks: Looks,
+    rounds: [LoadStats; 2],
+    polls: PollStats,
     terms: [Vec<u64>; 2],
     /// The memory of each node before and after, in bytes.
     memory: Vec<(u64, u64)>,
 }
 
-impl Run {
-    pub(crate) async fn make(plan: Plan) -> Run {
-        let Plan { buyers, limits, .. } = plan;
-        let mut cluster = Cluster::start(Settings { limits, ..Settings::alone() }).await;
-        cluster.api.put(&Product::new(PRODUCT, 100_000_000)).await;
-        let doors = NODES.map(|node| cluster.ports.http(node));
-        let before = Crowd::new(&doors, buyers).press(plan.before).await;
+impl OverloadRun {
+    pub(crate) async fn execute(plan: OverloadPlan) -> OverloadRun {
+        let OverloadPlan { buyers, limits, .. } = plan;
+        let mut cluster = Cluster::start(Settings { limits, ..Settings::exclusive() }).await;
+        cluster.api.put_product(&Product::new(PRODUCT, 100_000_000)).await;
+        let addresses = NODES.map(|node| cluster.ports.http(node));
+        let baseline = BuyerPool::new(&addresses, buyers).run_for(plan.baseline).await;
         let first_terms = terms(&cluster).await;
         let memory = NODES.map(|node| cluster.node(node).memory_bytes());
-        let operator = Operator::begin(cluster.api.clone());
-        let mut many = Crowd::new(&doors, TIMES * buyers);
-        let overload = many.press(plan.overload).await;
-        let turns = in_turns(Crowd::new(&doors, buyers), many, plan.turns).await;
+        let poller = StatusPoller::start(cluster.api.clone());
+        let mut many = BuyerPool::new(&addresses, OVERLOAD_FACTOR * buyers);
+        let overload = many.run_for(plan.overload).await;
+        let rounds = alternate(BuyerPool::new(&addresses, buyers), many, plan.rounds).await;
         let memory = memory.into_iter().zip(NODES.map(|node| cluster.node(node).memory_bytes())).collect();
-        let looks = operator.end().await;
+        let polls = poller.stop().await;
         let terms = [first_terms, terms(&cluster).await];
-        let run = Run { _cluster: cluster, buyers, before, overload, turns, looks, terms, memory };
-        run.tell();
+        let run = OverloadRun { _cluster: cluster, buyers, baseline, overload, rounds, polls, terms, memory };
+        run.print_report();
         run
     }
 
-    fn tell(&self) {
-        let (few, many) = (self.buyers, TIMES * self.buyers);
-        eprintln!("{few} buyers, baseline: {}", self.before);
+    fn print_report(&self) {
+        let (few, many) = (self.buyers, OVERLOAD_FACTOR * self.buyers);
+        eprintln!("{few} buyers, baseline: {}", self.baseline);
         eprintln!("{many} buyers, sustained: {}", self.overload);
-        eprintln!("{few} buyers, alternating: {}", self.turns[0]);
-        eprintln!("{many} buyers, alternating: {}", self.turns[1]);
-        let (kept, unbroken) = (100.0 * self.kept(), 100.0 * self.kept_unbroken());
-        eprintln!("share of peak goodput: {kept:.1} % alternating, {unbroken:.1} % sustained");
+        eprintln!("{few} buyers, alternating: {}", self.rounds[0]);
+        eprintln!("{many} buyers, alternating: {}", self.rounds[1]);
+        let (ratio, sustained) = (100.0 * self.goodput_ratio(), 100.0 * self.sustained_ratio());
+        eprintln!("share of peak goodput: {ratio:.1} % alternating, {sustained:.1} % sustained");
         let memory =
             self.memory.iter().map(|(before, after)| format!("{} to {} MiB", before >> 20, after >> 20));
-        eprintln!("terms {:?}; {:?}; memory {:?}", self.terms, self.looks, memory.collect::<Vec<_>>());
+        eprintln!("terms {:?}; {:?}; memory {:?}", self.terms, self.polls, memory.collect::<Vec<_>>());
     }
 
-    fn kept(&self) -> f64 {
-        let [few, many] = &self.turns;
+    fn goodput_ratio(&self) -> f64 {
+        let [few, many] = &self.rounds;
         many.goodput() / few.goodput()
     }
 
-    fn kept_unbroken(&self) -> f64 {
-        self.overload.goodput() / self.before.goodput().midpoint(self.turns[0].goodput())
+    fn sustained_ratio(&self) -> f64 {
+        self.overload.goodput() / self.baseline.goodput().midpoint(self.rounds[0].goodput())
     }
 
-    pub(crate) fn only_of_the_many_some_were_turned_away(&self) {
-        let of_few = self.before.turned_away + self.turns[0].turned_away;
-        assert_eq!(of_few, 0, "no request may be shed at baseline load");
-        let half = (TIMES * self.buyers / 2) as u64;
-        assert!(self.overload.turned_away > half, "{}", self.overload);
+    pub(crate) fn assert_sheds_only_under_overload(&self) {
+        let baseline_shed = self.baseline.shed + self.rounds[0].shed;
+        assert_eq!(baseline_shed, 0, "no request may be shed at baseline load");
+        let half = (OVERLOAD_FACTOR * self.buyers / 2) as u64;
+        assert!(self.overload.shed > half, "{}", self.overload);
     }
 
-    pub(crate) fn nobody_was_elected(&self) {
+    pub(crate) fn assert_no_elections(&self) {
         let [before, after] = &self.terms;
         assert_eq!(before, after, "shard terms must not change");
     }
 
-    pub(crate) fn operators_were_answered(&self) {
-        let Looks { answered, unanswered, longest } = self.looks;
-        assert!(answered > 0 && unanswered == 0 && longest < OPERATOR_WAITS, "{:?}", self.looks);
+    pub(crate) fn assert_status_available(&self) {
+        let PollStats { succeeded, failed, latency_max } = self.polls;
+        assert!(succeeded > 0 && failed == 0 && latency_max < STATUS_LATENCY_MAX, "{:?}", self.polls);
     }
 
-    pub(crate) fn memory_stayed(&self) {
-        let granted = self.overload.granted() + self.turns.iter().map(Load::granted).sum::<u64>();
+    pub(crate) fn assert_memory_bounded(&self) {
+        let granted = self.overload.granted() + self.rounds.iter().map(LoadStats::granted).sum::<u64>();
         for &(before, after) in &self.memory {
-            let allowed = before + granted * BYTES_PER_GRANT + BYTES_MORE;
+            let allowed = before + granted * BYTES_PER_GRANT + OVERHEAD_BYTES;
             assert!(
                 after <= allowed,
                 "memory grew from {before} to {after} bytes, above the limit of {allowed}"
@@ -129,35 +129,38 @@ impl Run {
         }
     }
 
-    pub(crate) fn most_was_sold_all_the_same(&self) {
-        let (kept, unbroken) = (self.kept(), self.kept_unbroken());
-        let many = &self.turns[1];
+    pub(crate) fn assert_goodput_kept(&self) {
+        let (ratio, sustained) = (self.goodput_ratio(), self.sustained_ratio());
+        let many = &self.rounds[1];
         assert!(
-            many.turned_away > (TIMES * self.buyers) as u64,
+            many.shed > (OVERLOAD_FACTOR * self.buyers) as u64,
             "the alternating rounds should still overload the nodes: {many}"
         );
-        assert!(kept >= KEPT, "goodput is {kept:.2} of the peak in alternating rounds");
-        assert!(unbroken >= KEPT_APART, "goodput is {unbroken:.2} of the peak under sustained overload");
-        let after = self.turns[0].goodput() / self.before.goodput();
-        assert!(after >= KEPT_APART, "baseline goodput fell to {after:.2} of its initial value");
+        assert!(ratio >= GOODPUT_RATIO_MIN, "goodput is {ratio:.2} of the peak in alternating rounds");
+        assert!(
+            sustained >= SUSTAINED_RATIO_MIN,
+            "goodput is {sustained:.2} of the peak under sustained overload"
+        );
+        let after = self.rounds[0].goodput() / self.baseline.goodput();
+        assert!(after >= SUSTAINED_RATIO_MIN, "baseline goodput fell to {after:.2} of its initial value");
     }
 
-    pub(crate) fn who_was_let_in_was_served_in_time(&self) {
-        let waited = self.overload.waited(10);
-        assert!(waited <= SERVED_WITHIN, "p99 latency is {waited:?}");
+    pub(crate) fn assert_latency_bounded(&self) {
+        let p99 = self.overload.tail_latency(10);
+        assert!(p99 <= P99_MAX, "p99 latency is {p99:?}");
     }
 }
 
 /// Alternates between the two pools for `rounds` rounds, and returns the totals of each.
-async fn in_turns(mut few: Crowd, mut many: Crowd, turns: usize) -> [Load; 2] {
+async fn alternate(mut few: BuyerPool, mut many: BuyerPool, rounds: usize) -> [LoadStats; 2] {
     // Warm up, so that connection setup does not lower the measured peak.
-    few.press(TURN_OF_FEW).await;
-    let (mut of_few, mut of_many) = (Load::default(), Load::default());
-    for _ in 0..turns {
-        of_many += many.press(TURN_OF_MANY).await;
-        of_few += few.press(TURN_OF_FEW).await;
+    few.run_for(BASELINE_ROUND).await;
+    let (mut baseline, mut overload) = (LoadStats::default(), LoadStats::default());
+    for _ in 0..rounds {
+        overload += many.run_for(OVERLOAD_ROUND).await;
+        baseline += few.run_for(BASELINE_ROUND).await;
     }
-    [of_few, of_many]
+    [baseline, overload]
 }
 
 /// Returns the Raft term of each shard.

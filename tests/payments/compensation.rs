@@ -4,16 +4,18 @@
 
 use std::time::Duration;
 
-use crate::sale::{PRODUCT, Sale};
-use cluster::invariants::{Verdict, audited, charged_once, conserved, paid_for};
-use cluster::{Api, Bank, Card, Cluster, Customer, Dashboard, Fate, Intent, NODES, PRICE, Settings};
+use crate::sale::{PRODUCT, SaleFixture};
+use cluster::invariants::{Violations, charged_once, clean_audit, conservation, order_charges};
+use cluster::{
+    Api, Card, Cluster, Customer, HoldState, Intent, NODES, PRICE, ProviderApi, ProviderSimulator, Settings,
+};
 use cluster::{until, until_some};
 
 const STOCK: u64 = 5;
-const OVER_WITHIN: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Delays the first cancel so that the manual capture happens first, and drops all webhook events.
-const SCRIPT: &str = r#"
+const FAULT_SCRIPT: &str = r#"
     [[fault]]
     kind = "delay_before"
     step = "cancel"
@@ -25,65 +27,72 @@ const SCRIPT: &str = r#"
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn money_that_was_taken_by_hand_goes_back() {
-    let Sale { cluster, bank, till, watcher } = Sale::open(STOCK, SCRIPT).await;
-    let customer = Customer::new(PRODUCT, 0, &[Card::EMPTY]).at_once();
-    let deals = till.serve_all(vec![customer], 1).await;
-    assert_eq!(deals[0].fate, Fate::Kept, "the hold should survive the declined card");
-    let taken = take_by_hand(&cluster, &bank, "pm_card_visa").await;
-    let back = until_some("the capture is refunded", OVER_WITHIN, || async {
-        bank.ledger().into_iter().find(|intent| intent.refunded == taken.captured)
+async fn manual_capture_is_refunded() {
+    let SaleFixture { cluster, provider, checkout, sampler } = SaleFixture::start(STOCK, FAULT_SCRIPT).await;
+    let customer = Customer::new(PRODUCT, 0, &[Card::INSUFFICIENT_FUNDS]).single_request();
+    let records = checkout.run_all(vec![customer], 1).await;
+    assert_eq!(records[0].hold_state, HoldState::Held, "the hold should survive the declined card");
+    let captured = capture_manually(&cluster, &provider, "pm_card_visa").await;
+    let refunded = until_some("the capture is refunded", TIMEOUT, || async {
+        provider.ledger().into_iter().find(|intent| intent.refunded == captured.captured)
     })
     .await;
     assert_eq!(
-        (back.captured, back.refunds),
+        (refunded.captured, refunded.refunds),
         (i64::try_from(PRICE).expect("value is in range"), 1),
-        "expected exactly one refund: {back:?}"
+        "expected exactly one refund: {refunded:?}"
     );
-    alarms_become(&cluster.api, 0).await;
-    until("no payment tasks are pending", OVER_WITHIN, || async {
+    wait_for_alarms(&cluster.api, 0).await;
+    until("no payment tasks are pending", TIMEOUT, || async {
         cluster.api.payment_tasks(&NODES).await == Some(0)
     })
     .await;
-    let ledger = bank.ledger();
-    let mut verdict = Verdict::default();
-    verdict.add(charged_once::violations(&ledger)).add(paid_for::violations(&ledger, &[]));
+    let ledger = provider.ledger();
+    let mut violations = Violations::default();
+    violations.add(charged_once::violations(&ledger)).add(order_charges::violations(&ledger, &[]));
     for node in NODES {
         let audit = cluster.api.audit(node).await.expect("node responds");
-        verdict.add(audited::violations(node, &audit));
+        violations.add(clean_audit::violations(node, &audit));
     }
-    verdict.add(bank.violations()).add(conserved::violations(&watcher.end().await, STOCK)).holds();
+    violations
+        .add(provider.violations())
+        .add(conservation::violations(&sampler.stop().await, STOCK))
+        .assert_none();
 }
 
 /// The bank returns each refund five seconds after it succeeds. The cluster must detect that without a
 /// webhook event and refund again, one refund at a time and never more than was captured.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn money_that_the_bank_returns_goes_back_again() {
-    let settings = Settings { refund_recheck: Some("1s"), ..Settings::banked() };
-    let script = |_| SCRIPT.to_owned();
-    let Sale { cluster, bank, till, watcher } = Sale::open_with(settings, STOCK, script).await;
-    let customer = Customer::new(PRODUCT, 0, &[Card::EMPTY]).at_once();
-    let deals = till.serve_all(vec![customer], 1).await;
-    assert_eq!(deals[0].fate, Fate::Kept, "the hold should survive the declined card");
-    take_by_hand(&cluster, &bank, "pm_card_refundFail").await;
-    until("a third refund follows two returned ones", OVER_WITHIN, || {
-        std::future::ready(bank.ledger().iter().any(|intent| intent.refunds >= 3))
+async fn returned_compensation_is_retried() {
+    let settings = Settings { refund_recheck: Some("1s"), ..Settings::with_provider() };
+    let script = |_| FAULT_SCRIPT.to_owned();
+    let SaleFixture { cluster, provider, checkout, sampler } =
+        SaleFixture::start_with(settings, STOCK, script).await;
+    let customer = Customer::new(PRODUCT, 0, &[Card::INSUFFICIENT_FUNDS]).single_request();
+    let records = checkout.run_all(vec![customer], 1).await;
+    assert_eq!(records[0].hold_state, HoldState::Held, "the hold should survive the declined card");
+    capture_manually(&cluster, &provider, "pm_card_refundFail").await;
+    until("a third refund follows two returned ones", TIMEOUT, || {
+        std::future::ready(provider.ledger().iter().any(|intent| intent.refunds >= 3))
     })
     .await;
-    Verdict::default().add(bank.violations()).add(conserved::violations(&watcher.end().await, STOCK)).holds();
+    Violations::default()
+        .add(provider.violations())
+        .add(conservation::violations(&sampler.stop().await, STOCK))
+        .assert_none();
 }
 
 /// Manually captures the only intent and returns its new state.
-async fn take_by_hand(cluster: &Cluster, bank: &Bank, card: &str) -> Intent {
-    let intent = bank.ledger().pop().expect("the payment attempt created an intent");
-    Dashboard::of(cluster).take(&intent, card).await;
-    bank.ledger().pop().expect("intent exists")
+async fn capture_manually(cluster: &Cluster, provider: &ProviderSimulator, card: &str) -> Intent {
+    let intent = provider.ledger().pop().expect("the payment attempt created an intent");
+    ProviderApi::new(cluster).confirm_and_capture(&intent, card).await;
+    provider.ledger().pop().expect("intent exists")
 }
 
 /// Waits until every node reports `expected` open `compensating` alarms.
-async fn alarms_become(api: &Api, expected: u64) {
+async fn wait_for_alarms(api: &Api, expected: u64) {
     for node in NODES {
-        until("the alarm count is as expected", OVER_WITHIN, || async {
+        until("the alarm count is as expected", TIMEOUT, || async {
             let alarms = api.metric(node, "flashsale_payment_alarms", "kind=\"compensating\"").await;
             alarms == Some(expected)
         })

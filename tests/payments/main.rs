@@ -1,14 +1,14 @@
 //! Tests provider payments with clusters of real processes and the provider simulator.
 
 mod cards;
+mod client;
 mod compensation;
-mod good;
-mod library;
-mod lost_holds;
+mod expired_authorizations;
+mod happy_path;
 mod reconcile;
 mod refunds;
 mod refused_events;
 mod refused_payments;
 mod refused_products;
 mod sale;
-mod shop;
+mod stripe_js;

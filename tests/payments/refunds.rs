@@ -5,162 +5,180 @@ use std::time::Duration;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::sale::{PRODUCT, Sale};
-use cluster::invariants::{Verdict, audited, charged_once, conserved, paid_for};
-use cluster::{ADMIN, Answer, Card, Cluster, Customer, Deal, Errand, Fate, NODES, PRICE};
-use cluster::{Settings, orders, until};
+use crate::sale::{PRODUCT, SaleFixture};
+use cluster::invariants::{Violations, charged_once, clean_audit, conservation, order_charges};
+use cluster::{
+    ADMIN_TOKEN, ApiRequest, ApiResponse, AttemptRecord, Card, Cluster, Customer, HoldState, NODES, PRICE,
+};
+use cluster::{Settings, list_orders, until};
 
 const STOCK: u64 = 10;
-const OVER_WITHIN: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_refund_is_what_the_provider_says() {
-    let Sale { cluster, bank, till, watcher } = Sale::open(STOCK, "").await;
-    let cards = [Card::GOOD, Card::GOOD, Card::FAILS_LATER, Card::TAKES_TIME, Card::GOOD];
-    let customer = |(number, card)| Customer::new(PRODUCT, number, &[card]).at_once();
+async fn refund_status_follows_provider() {
+    let SaleFixture { cluster, provider, checkout, sampler } = SaleFixture::start(STOCK, "").await;
+    let cards = [Card::GOOD, Card::GOOD, Card::REFUND_FAILS, Card::REFUND_PENDS, Card::GOOD];
+    let customer = |(number, card)| Customer::new(PRODUCT, number, &[card]).single_request();
     let customers = cards.into_iter().enumerate().map(customer).collect();
-    let mut deals = till.serve_all(customers, 1).await;
-    deals.sort_by(|a, b| a.buyer.cmp(&b.buyer));
-    let [full, parts, fails, takes_time, kept] = [0, 1, 2, 3, 4].map(|number| order_of(&deals[number]));
-    bank.settles().await;
+    let mut records = checkout.run_all(customers, 1).await;
+    records.sort_by(|a, b| a.buyer.cmp(&b.buyer));
+    let [full, parts, fails, slow, kept] = [0, 1, 2, 3, 4].map(|number| order_of(&records[number]));
+    provider.wait_until_settled().await;
 
-    let refunds = Refunds { cluster: &cluster };
+    let refunds = RefundClient { cluster: &cluster };
     let (full_refund, failing, pending) = tokio::join!(
-        refunds.made("full", &full, json!({ "restock": true })),
-        refunds.made("fails", &fails, json!({ "restock": true })),
-        refunds.made("pends", &takes_time, json!({ "restock": true })),
+        refunds.create("full", &full, json!({ "restock": true })),
+        refunds.create("fails", &fails, json!({ "restock": true })),
+        refunds.create("pends", &slow, json!({ "restock": true })),
     );
-    refunds.in_parts(&parts).await;
-    refunds.becomes(&full_refund, "succeeded").await;
-    refunds.becomes(&pending, "succeeded").await;
-    refunds.becomes(&failing, "failed").await;
+    refunds.refund_in_parts(&parts).await;
+    refunds.wait_for_refund(&full_refund, "succeeded").await;
+    refunds.wait_for_refund(&pending, "succeeded").await;
+    refunds.wait_for_refund(&failing, "failed").await;
 
-    bank.settles().await;
-    let ends = [
+    provider.wait_until_settled().await;
+    let expected = [
         (&full, "refunded", PRICE),
         (&parts, "refunded", PRICE),
         (&fails, "confirmed", 0),
-        (&takes_time, "refunded", PRICE),
+        (&slow, "refunded", PRICE),
         (&kept, "confirmed", 0),
     ];
-    for (order, status, refunded) in ends {
-        refunds.order_becomes(order, status, refunded).await;
+    for (order, status, refunded) in expected {
+        refunds.wait_for_order(order, status, refunded).await;
     }
-    check_books(&cluster, &bank.ledger(), &fails).await;
-    Verdict::default().add(conserved::violations(&watcher.end().await, STOCK)).add(bank.violations()).holds();
+    check_consistency(&cluster, &provider.ledger(), &fails).await;
+    Violations::default()
+        .add(conservation::violations(&sampler.stop().await, STOCK))
+        .add(provider.violations())
+        .assert_none();
 }
 
 /// All webhook events about the refund are dropped, so only polling can detect the failure.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_refund_that_the_bank_returns_is_found_without_a_word_of_it() {
-    let silent = ["refund.*", "charge.*"];
-    let silent =
-        silent.map(|event| format!("[[fault]]\nkind = \"webhook_drop\"\nevent = \"{event}\"\n")).concat();
-    let settings = Settings { refund_recheck: Some("1s"), ..Settings::banked() };
-    let Sale { cluster, bank, till, watcher } = Sale::open_with(settings, STOCK, |_| silent).await;
-    let customer = Customer::new(PRODUCT, 0, &[Card::FAILS_LATER]).at_once();
-    let order = order_of(&till.serve_all(vec![customer], 1).await[0]);
-    bank.settles().await;
-    let refunds = Refunds { cluster: &cluster };
-    let refund = refunds.made("silent", &order, json!({})).await;
-    refunds.becomes(&refund, "failed").await;
-    refunds.order_becomes(&order, "confirmed", 0).await;
-    assert!(bank.faults_struck().iter().any(|struck| *struck > 0), "no webhook event was dropped");
-    Verdict::default().add(conserved::violations(&watcher.end().await, STOCK)).add(bank.violations()).holds();
+async fn returned_refund_is_detected_without_webhook() {
+    let events = ["refund.*", "charge.*"];
+    let faults =
+        events.map(|event| format!("[[fault]]\nkind = \"webhook_drop\"\nevent = \"{event}\"\n")).concat();
+    let settings = Settings { refund_recheck: Some("1s"), ..Settings::with_provider() };
+    let SaleFixture { cluster, provider, checkout, sampler } =
+        SaleFixture::start_with(settings, STOCK, |_| faults).await;
+    let customer = Customer::new(PRODUCT, 0, &[Card::REFUND_FAILS]).single_request();
+    let order = order_of(&checkout.run_all(vec![customer], 1).await[0]);
+    provider.wait_until_settled().await;
+    let refunds = RefundClient { cluster: &cluster };
+    let refund = refunds.create("silent", &order, json!({})).await;
+    refunds.wait_for_refund(&refund, "failed").await;
+    refunds.wait_for_order(&order, "confirmed", 0).await;
+    assert!(provider.fault_counts().iter().any(|count| *count > 0), "no webhook event was dropped");
+    Violations::default()
+        .add(conservation::violations(&sampler.stop().await, STOCK))
+        .add(provider.violations())
+        .assert_none();
 }
 
-fn order_of(deal: &Deal) -> String {
-    match &deal.fate {
-        Fate::Paid { order } => order.clone(),
-        _ => panic!("a valid card should be charged: {deal:?}"),
+fn order_of(record: &AttemptRecord) -> String {
+    match &record.hold_state {
+        HoldState::Paid { order } => order.clone(),
+        _ => panic!("a valid card should be charged: {record:?}"),
     }
 }
 
 /// Checks that the ledger, orders and stock agree on every node. Three units were restocked, and two of them
 /// refunded. The bank returned the third refund, which must be an open alarm.
-async fn check_books(cluster: &Cluster, ledger: &[cluster::Intent], returned: &str) {
-    let mut verdict = Verdict::default();
-    verdict.add(charged_once::violations(ledger));
+async fn check_consistency(cluster: &Cluster, ledger: &[cluster::Intent], returned: &str) {
+    let mut violations = Violations::default();
+    violations.add(charged_once::violations(ledger));
     for node in NODES {
-        until("a node's lists and stock are up to date", OVER_WITHIN, || async move {
-            let orders = orders(&cluster.api, node, PRODUCT).await.unwrap_or_default();
+        until("a node's lists and stock are up to date", TIMEOUT, || async move {
+            let orders = list_orders(&cluster.api, node, PRODUCT).await.unwrap_or_default();
             let stock = cluster.api.stock(node, PRODUCT).await.unwrap_or_default();
             orders.len() == 5
-                && paid_for::violations(ledger, &orders).is_empty()
+                && order_charges::violations(ledger, &orders).is_empty()
                 && (&stock["available"], &stock["held"], &stock["sold"])
                     == (&json!(STOCK - 2), &json!(0), &json!(2))
         })
         .await;
         let audit = cluster.api.audit(node).await.expect("node responds");
         let open = audit["payments"]["open_alarms"].as_array().expect("JSON array");
-        let of = orders(&cluster.api, node, PRODUCT).await.expect("list orders");
-        let of = of.iter().find(|order| order.id == returned).expect("order is listed");
+        let listed = list_orders(&cluster.api, node, PRODUCT).await.expect("list orders");
+        let returned_order = listed.iter().find(|order| order.id == returned).expect("order is listed");
         let [alarm] = &open[..] else { panic!("expected one open alarm on node {node}: {open:?}") };
-        assert_eq!((&alarm["alarm"], &alarm["payment_id"]), (&json!("refund_returned"), &json!(of.payment)));
-        verdict.add(audited::violations(node, &audit));
+        assert_eq!(
+            (&alarm["alarm"], &alarm["payment_id"]),
+            (&json!("refund_returned"), &json!(returned_order.payment))
+        );
+        violations.add(clean_audit::violations(node, &audit));
     }
-    verdict.holds();
+    violations.assert_none();
 }
 
 /// A client that issues refunds with the admin token.
-struct Refunds<'c> {
+struct RefundClient<'c> {
     cluster: &'c Cluster,
 }
 
-impl Refunds<'_> {
-    async fn ask(&self, key: &str, order: &str, form: Value) -> Answer {
+impl RefundClient<'_> {
+    async fn post(&self, key: &str, order: &str, body: Value) -> ApiResponse {
         let path = format!("/v1/orders/{order}/refunds");
-        let errand = Errand::new(Method::POST, path).token(ADMIN).key(key).body(form);
-        self.cluster.api.settle(1, &errand).await.answer.expect("definite response")
+        let request = ApiRequest::new(Method::POST, path).token(ADMIN_TOKEN).key(key).body(body);
+        self.cluster.api.send_with_retry(1, &request).await.response.expect("definite response")
     }
 
     /// Creates a refund, checks that the same idempotency key replays it, and returns its id.
-    async fn made(&self, key: &str, order: &str, form: Value) -> String {
-        let first = self.ask(key, order, form.clone()).await;
+    async fn create(&self, key: &str, order: &str, body: Value) -> String {
+        let first = self.post(key, order, body.clone()).await;
         assert_eq!((first.status, first.text("status")), (202, "pending"), "{first:?}");
-        let again = self.ask(key, order, form).await;
+        let replay = self.post(key, order, body).await;
         assert_eq!(
-            (again.text("id"), again.replayed),
+            (replay.text("id"), replay.replayed),
             (first.text("id"), true),
-            "the same key should replay the refund: {again:?}"
+            "the same key should replay the refund: {replay:?}"
         );
         first.text("id").to_owned()
     }
 
     /// Refunds an order in two parts and checks that it cannot be over-refunded.
-    async fn in_parts(&self, order: &str) {
-        let part = self.made("part", order, json!({ "amount": 300 })).await;
-        self.becomes(&part, "succeeded").await;
-        self.order_becomes(order, "partially_refunded", 300).await;
-        let too_much = self.ask("too-much", order, json!({ "amount": PRICE })).await;
+    async fn refund_in_parts(&self, order: &str) {
+        let part = self.create("part", order, json!({ "amount": 300 })).await;
+        self.wait_for_refund(&part, "succeeded").await;
+        self.wait_for_order(order, "partially_refunded", 300).await;
+        let too_much = self.post("too-much", order, json!({ "amount": PRICE })).await;
         assert!(
             (400..500).contains(&too_much.status),
             "a refund above the remaining amount should be refused: {too_much:?}"
         );
-        let rest = self.made("rest", order, json!({ "amount": null })).await;
-        self.becomes(&rest, "succeeded").await;
-        let none_left = self.ask("none-left", order, json!({})).await;
+        let rest = self.create("rest", order, json!({ "amount": null })).await;
+        self.wait_for_refund(&rest, "succeeded").await;
+        let none_left = self.post("none-left", order, json!({})).await;
         assert!(
             (400..500).contains(&none_left.status),
             "a fully refunded order should refuse another refund: {none_left:?}"
         );
     }
 
-    async fn becomes(&self, refund: &str, status: &str) {
-        self.shows(&format!("/v1/refunds/{refund}"), |answer| answer.text("status") == status, status).await;
+    async fn wait_for_refund(&self, refund: &str, status: &str) {
+        self.wait_for(&format!("/v1/refunds/{refund}"), |response| response.text("status") == status, status)
+            .await;
     }
 
-    async fn order_becomes(&self, order: &str, status: &str, refunded: u64) {
-        let is_so = |answer: &Answer| {
-            answer.text("status") == status && answer.body["refunded_amount"] == json!(refunded)
+    async fn wait_for_order(&self, order: &str, status: &str, refunded: u64) {
+        let condition = |response: &ApiResponse| {
+            response.text("status") == status && response.body["refunded_amount"] == json!(refunded)
         };
-        self.shows(&format!("/v1/orders/{order}"), is_so, status).await;
+        self.wait_for(&format!("/v1/orders/{order}"), condition, status).await;
     }
 
-    async fn shows(&self, path: &str, is_so: impl Fn(&Answer) -> bool, what: &str) {
-        let errand = Errand::new(Method::GET, path).token(ADMIN);
-        until(&format!("{path} is {what}"), OVER_WITHIN, || async {
-            self.cluster.api.settle(1, &errand).await.answer.is_some_and(|answer| is_so(&answer))
+    async fn wait_for(&self, path: &str, condition: impl Fn(&ApiResponse) -> bool, description: &str) {
+        let request = ApiRequest::new(Method::GET, path).token(ADMIN_TOKEN);
+        until(&format!("{path} is {description}"), TIMEOUT, || async {
+            self.cluster
+                .api
+                .send_with_retry(1, &request)
+                .await
+                .response
+                .is_some_and(|response| condition(&response))
         })
         .await;
     }

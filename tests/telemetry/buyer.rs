@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use cluster::{Cluster, until_some};
 
-const SOON: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A buyer that sends all requests to one node.
 pub(crate) struct Buyer {
@@ -18,20 +18,20 @@ pub(crate) struct Buyer {
 }
 
 impl Buyer {
-    pub(crate) fn at(cluster: &mut Cluster, node: u64, name: &'static str) -> Buyer {
-        let http = reqwest::Client::builder().no_proxy().timeout(SOON).build().expect("build HTTP client");
+    pub(crate) fn new(cluster: &mut Cluster, node: u64, name: &'static str) -> Buyer {
+        let http = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).build().expect("build HTTP client");
         Buyer { http, url: format!("http://{}", cluster.node(node).http), name, headers: Vec::new() }
     }
 
     /// Adds a header to every later request.
-    pub(crate) fn saying(mut self, header: &'static str, value: &str) -> Buyer {
+    pub(crate) fn with_header(mut self, header: &'static str, value: &str) -> Buyer {
         self.headers.push((header, value.to_owned()));
         self
     }
 
     /// Sends a request and returns the response body and request id. Retries on 503, which guarantees that
     /// the request had no effect.
-    pub(crate) async fn ask(&self, method: Method, path: &str, body: Option<Value>) -> (Value, String) {
+    pub(crate) async fn send(&self, method: Method, path: &str, body: Option<Value>) -> (Value, String) {
         let mut request =
             self.http.request(method, format!("{}{path}", self.url)).header("Buyer-Id", self.name);
         for (name, value) in &self.headers {
@@ -40,34 +40,34 @@ impl Buyer {
         if let Some(body) = body {
             request = request.header("Idempotency-Key", path).json(&body);
         }
-        let answer = until_some(path, SOON, || async {
+        let response = until_some(path, TIMEOUT, || async {
             let request = request.try_clone().expect("request body is cloneable");
-            let answer = request.send().await.expect("node responds");
-            (answer.status() != StatusCode::SERVICE_UNAVAILABLE).then_some(answer)
+            let response = request.send().await.expect("node responds");
+            (response.status() != StatusCode::SERVICE_UNAVAILABLE).then_some(response)
         });
-        let answer = answer.await;
-        let name = answer.headers()["x-request-id"].to_str().expect("valid UTF-8").to_owned();
-        let status = answer.status();
-        let body = answer.json().await.expect("valid JSON");
+        let response = response.await;
+        let request_id = response.headers()["x-request-id"].to_str().expect("valid UTF-8").to_owned();
+        let status = response.status();
+        let body = response.json().await.expect("valid JSON");
         assert!(status.is_success(), "{status}: {body}");
-        (body, name)
+        (body, request_id)
     }
 
     /// Reserves one unit, starts a card payment and returns the reservation's path.
-    pub(crate) async fn buys(&self, product: &str, card: &str) -> String {
+    pub(crate) async fn buy(&self, product: &str, card: &str) -> String {
         let attempt = json!({ "quantity": 1 });
         let (held, _) =
-            self.ask(Method::POST, &format!("/v1/products/{product}/reservations"), Some(attempt)).await;
+            self.send(Method::POST, &format!("/v1/products/{product}/reservations"), Some(attempt)).await;
         let path = format!("/v1/reservations/{}", held["id"].as_str().expect("valid id"));
-        self.ask(Method::POST, &format!("{path}/payment"), Some(json!({ "payment_method": card }))).await;
+        self.send(Method::POST, &format!("{path}/payment"), Some(json!({ "payment_method": card }))).await;
         path
     }
 
     /// Waits until a reservation satisfies `condition`, and returns it.
-    pub(crate) async fn sees(&self, path: &str, is_so: impl Fn(&Value) -> bool) -> Value {
-        until_some(path, SOON, || async {
-            let (seen, _) = self.ask(Method::GET, path, None).await;
-            is_so(&seen).then_some(seen)
+    pub(crate) async fn wait_for(&self, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
+        until_some(path, TIMEOUT, || async {
+            let (reservation, _) = self.send(Method::GET, path, None).await;
+            condition(&reservation).then_some(reservation)
         })
         .await
     }

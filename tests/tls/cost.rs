@@ -12,50 +12,50 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{MissedTickBehavior, interval};
 
-use cluster::{Cluster, NODES, Product, Settings, connector};
+use cluster::{Cluster, NODES, Product, Settings, tls_connector};
 
 /// Number of connections. Each sends `ATTEMPTS` attempts, one per `INTERVAL`, for a total of 4,000 per
 /// second.
 const CLIENTS: u32 = 32;
-const EVERY: Duration = Duration::from_millis(8);
+const INTERVAL: Duration = Duration::from_millis(8);
 const ATTEMPTS: u32 = 1_250;
 /// Number of single-request connections used to measure connection setup.
-const VISITS: u32 = 2_000;
+const CONNECTIONS: u32 = 2_000;
 const ROUNDS: usize = 3;
 
-trait Wire: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Wire for T {}
+trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
 
 /// A node's address, and the CA file if it uses TLS.
 #[derive(Clone)]
-struct Way {
+struct Target {
     node: SocketAddr,
     ca: Option<PathBuf>,
 }
 
-impl Way {
-    async fn connect(&self) -> Box<dyn Wire> {
+impl Target {
+    async fn connect(&self) -> Box<dyn Connection> {
         let stream = TcpStream::connect(self.node).await.expect("node is listening");
         stream.set_nodelay(true).expect("set TCP_NODELAY");
         let Some(ca) = &self.ca else { return Box::new(stream) };
-        let connecting = connector(ca, None, &[b"http/1.1"]).connect(self.node.ip().into(), stream);
+        let connecting = tls_connector(ca, None, &[b"http/1.1"]).connect(self.node.ip().into(), stream);
         Box::new(connecting.await.expect("TLS handshake succeeds"))
     }
 }
 
 /// Sends a request and returns the response status. Assumes that one read returns the whole response.
-async fn ask(wire: &mut dyn Wire, request: &str) -> u16 {
-    wire.write_all(request.as_bytes()).await.expect("write request");
-    let mut answer = [0; 4_096];
-    let read = wire.read(&mut answer).await.expect("read response");
-    let status = answer[..read].get(9..12).and_then(|status| std::str::from_utf8(status).ok());
+async fn send(connection: &mut dyn Connection, request: &str) -> u16 {
+    connection.write_all(request.as_bytes()).await.expect("write request");
+    let mut response = [0; 4_096];
+    let read = connection.read(&mut response).await.expect("read response");
+    let status = response[..read].get(9..12).and_then(|status| std::str::from_utf8(status).ok());
     status.and_then(|status| status.parse().ok()).expect("valid HTTP status line")
 }
 
 /// Sends attempts at a fixed rate on one connection, each as a different buyer.
-async fn buys(way: Way, product: &'static str, client: u32, expected: u16) {
-    let mut wire = way.connect().await;
-    let mut ticks = interval(EVERY);
+async fn send_attempts(target: Target, product: &'static str, client: u32, expected: u16) {
+    let mut connection = target.connect().await;
+    let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
     for attempt in 0..ATTEMPTS {
         ticks.tick().await;
@@ -63,31 +63,31 @@ async fn buys(way: Way, product: &'static str, client: u32, expected: u16) {
             "POST /v1/products/{product}/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: b-{client}-{attempt}\r\n\
              Idempotency-Key: k\r\nContent-Type: application/json\r\nContent-Length: 14\r\n\r\n{{\"quantity\":1}}"
         );
-        assert_eq!(ask(&mut *wire, &request).await, expected);
+        assert_eq!(send(&mut *connection, &request).await, expected);
     }
 }
 
-async fn visits(way: Way) {
-    for _ in 0..VISITS / CLIENTS {
-        let mut wire = way.connect().await;
-        assert_eq!(ask(&mut *wire, "GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n").await, 200);
+async fn open_connections(target: Target) {
+    for _ in 0..CONNECTIONS / CLIENTS {
+        let mut connection = target.connect().await;
+        assert_eq!(send(&mut *connection, "GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n").await, 200);
     }
 }
 
 /// Runs `CLIENTS` clients that perform `count` operations in total, and returns the nodes' CPU time per
 /// operation in microseconds.
-async fn cost<F: Future<Output = ()> + Send + 'static>(
+async fn cpu_micros_per_op<F: Future<Output = ()> + Send + 'static>(
     cluster: &Cluster,
     count: u32,
     mut client: impl FnMut(u32) -> F,
 ) -> f64 {
-    let used = || cluster.nodes.iter().map(|node| node.cpu_time()).sum::<Duration>();
-    let before = used();
+    let cpu_time = || cluster.nodes.iter().map(|node| node.cpu_time()).sum::<Duration>();
+    let before = cpu_time();
     let clients: Vec<_> = (0..CLIENTS).map(|number| tokio::spawn(client(number))).collect();
     for client in clients {
         client.await.expect("client task does not panic");
     }
-    (used() - before).as_secs_f64() * 1e6 / f64::from(count)
+    (cpu_time() - before).as_secs_f64() * 1e6 / f64::from(count)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -96,22 +96,31 @@ async fn what_tls_costs() {
     eprintln!("CPU time of all nodes, in µs\n          granted   refused   connection");
     for round in 0..2 * ROUNDS {
         let tls = round % 2 == 1;
-        let cluster = Cluster::start(Settings { tls, ..Settings::alone() }).await;
-        let ca = tls.then(|| cluster.certificate("ca.crt"));
-        let way = |client: u32| {
+        let cluster = Cluster::start(Settings { tls, ..Settings::exclusive() }).await;
+        let ca = tls.then(|| cluster.certificate_path("ca.crt"));
+        let target = |client: u32| {
             let node = NODES[client as usize % NODES.len()];
-            Way { node: cluster.ports.http(node), ca: ca.clone() }
+            Target { node: cluster.ports.http(node), ca: ca.clone() }
         };
-        cluster.api.put(&Product::new("shoe", 1_000_000)).await;
-        cluster.api.put(&Product::new("gone", 1)).await;
-        let mut first = way(0).connect().await;
-        let last = "POST /v1/products/gone/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: first\r\n\
+        cluster.api.put_product(&Product::new("shoe", 1_000_000)).await;
+        cluster.api.put_product(&Product::new("gone", 1)).await;
+        let mut first = target(0).connect().await;
+        let last_unit = "POST /v1/products/gone/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: first\r\n\
                     Idempotency-Key: k\r\nContent-Type: application/json\r\nContent-Length: 14\r\n\r\n{\"quantity\":1}";
-        assert_eq!(ask(&mut *first, last).await, 201);
+        assert_eq!(send(&mut *first, last_unit).await, 201);
         let attempts = CLIENTS * ATTEMPTS;
-        let granted = cost(&cluster, attempts, |client| buys(way(client), "shoe", client, 201)).await;
-        let refused = cost(&cluster, attempts, |client| buys(way(client), "gone", client, 409)).await;
-        let connection = cost(&cluster, VISITS / CLIENTS * CLIENTS, |client| visits(way(client))).await;
+        let granted = cpu_micros_per_op(&cluster, attempts, |client| {
+            send_attempts(target(client), "shoe", client, 201)
+        })
+        .await;
+        let refused = cpu_micros_per_op(&cluster, attempts, |client| {
+            send_attempts(target(client), "gone", client, 409)
+        })
+        .await;
+        let connection = cpu_micros_per_op(&cluster, CONNECTIONS / CLIENTS * CLIENTS, |client| {
+            open_connections(target(client))
+        })
+        .await;
         let name = if tls { "TLS" } else { "plain" };
         eprintln!("{name:<8} {granted:>8.1}  {refused:>8.1}  {connection:>8.1}");
     }

@@ -10,34 +10,34 @@ mod span;
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub use parent::Carried;
-pub use span::{Span, during};
+pub use parent::TraceParent;
+pub use span::{Span, in_span};
 
 /// One in this many requests is traced. 0 disables tracing.
-static ONE_IN: AtomicU64 = AtomicU64::new(0);
+static SAMPLE_INTERVAL: AtomicU64 = AtomicU64::new(0);
 
 /// Traces one in `interval` requests, plus those that a trusted caller marks as sampled. 0 disables tracing.
 /// Spans go to the global `opentelemetry` tracer provider.
-pub fn choose(one_in: u64) {
-    ONE_IN.store(one_in, Ordering::Relaxed);
+pub fn set_sample_interval(interval: u64) {
+    SAMPLE_INTERVAL.store(interval, Ordering::Relaxed);
 }
 
-fn is_on() -> bool {
-    ONE_IN.load(Ordering::Relaxed) != 0
+fn is_enabled() -> bool {
+    SAMPLE_INTERVAL.load(Ordering::Relaxed) != 0
 }
 
 /// Counts a request on this thread and returns whether it is sampled.
-fn is_next() -> bool {
+fn sample_next_request() -> bool {
     thread_local! {
-        static PASSED: Cell<u64> = const { Cell::new(0) };
+        static REQUEST_COUNT: Cell<u64> = const { Cell::new(0) };
     }
-    let one_in = ONE_IN.load(Ordering::Relaxed);
-    let passed = PASSED.replace(PASSED.get().wrapping_add(1));
-    one_in != 0 && passed.is_multiple_of(one_in)
+    let interval = SAMPLE_INTERVAL.load(Ordering::Relaxed);
+    let count = REQUEST_COUNT.replace(REQUEST_COUNT.get().wrapping_add(1));
+    interval != 0 && count.is_multiple_of(interval)
 }
 
 /// Returns whether an id with these random bits is sampled. Nodes with the same interval agree.
-fn is_chosen(random: u64) -> bool {
-    let one_in = ONE_IN.load(Ordering::Relaxed);
-    one_in != 0 && random.is_multiple_of(one_in)
+fn is_id_sampled(random: u64) -> bool {
+    let interval = SAMPLE_INTERVAL.load(Ordering::Relaxed);
+    interval != 0 && random.is_multiple_of(interval)
 }

@@ -9,6 +9,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 pub fn now() -> Duration {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     #[cfg(feature = "offset")]
-    let now = offset::shifted(now);
+    let now = offset::apply(now);
     now
 }

@@ -26,33 +26,33 @@ impl Endpoint {
 
 /// Timeout and retry settings for deliveries.
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
+pub struct DeliveryPolicy {
     /// Response timeout. A timed-out delivery counts as failed even if the endpoint processed it.
-    pub answer: Duration,
+    pub timeout: Duration,
     /// Delay before the first retry. It doubles with each failure.
-    pub first_pause: Duration,
+    pub backoff_min: Duration,
     /// Maximum delay between retries.
-    pub longest_pause: Duration,
+    pub backoff_max: Duration,
     /// Minimum interval between cursor updates, each of which costs a log entry.
-    pub acknowledged_every: Duration,
+    pub acknowledge_interval: Duration,
 }
 
-impl Default for Patience {
-    fn default() -> Patience {
-        Patience {
-            answer: Duration::from_secs(15),
-            first_pause: Duration::from_secs(1),
-            longest_pause: Duration::from_secs(60),
-            acknowledged_every: Duration::from_secs(1),
+impl Default for DeliveryPolicy {
+    fn default() -> DeliveryPolicy {
+        DeliveryPolicy {
+            timeout: Duration::from_secs(15),
+            backoff_min: Duration::from_secs(1),
+            backoff_max: Duration::from_secs(60),
+            acknowledge_interval: Duration::from_secs(1),
         }
     }
 }
 
-impl Patience {
+impl DeliveryPolicy {
     /// Returns the retry delay after `failures` consecutive failures.
-    pub(crate) fn pause(&self, failed: u32) -> Duration {
-        let factor = 1_u32.checked_shl(failed.saturating_sub(1)).unwrap_or(u32::MAX);
-        self.first_pause.saturating_mul(factor).min(self.longest_pause)
+    pub(crate) fn backoff(&self, failures: u32) -> Duration {
+        let factor = 1_u32.checked_shl(failures.saturating_sub(1)).unwrap_or(u32::MAX);
+        self.backoff_min.saturating_mul(factor).min(self.backoff_max)
     }
 }
 
@@ -61,8 +61,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_up_to_the_longest() {
-        let pauses = [1, 2, 3, 6, 7, 8, 40, 4_000].map(|failed| Patience::default().pause(failed).as_secs());
-        assert_eq!(pauses, [1, 2, 4, 32, 60, 60, 60, 60]);
+    fn backoff_doubles_up_to_maximum() {
+        let delays = [1, 2, 3, 6, 7, 8, 40, 4_000]
+            .map(|failures| DeliveryPolicy::default().backoff(failures).as_secs());
+        assert_eq!(delays, [1, 2, 4, 32, 60, 60, 60, 60]);
     }
 }

@@ -8,18 +8,18 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Tried {
+struct OutcomeLabels {
     webhook: String,
     outcome: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Whose {
+struct WebhookLabels {
     webhook: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Round {
+struct WebhookShardLabels {
     webhook: String,
     shard: u16,
 }
@@ -27,9 +27,9 @@ struct Round {
 /// Delivery metrics, labeled by the webhook's configured name.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
-    deliveries: Family<Tried, Counter>,
-    missed: Family<Whose, Counter>,
-    failed: Family<Round, Gauge>,
+    deliveries: Family<OutcomeLabels, Counter>,
+    missed: Family<WebhookLabels, Counter>,
+    failures: Family<WebhookShardLabels, Gauge>,
 }
 
 impl Metrics {
@@ -49,35 +49,35 @@ impl Metrics {
         registry.register(
             "flashsale_event_delivery_failures",
             "Consecutive failed attempts of the pending webhook delivery; 0 if none is waiting for a retry",
-            metrics.failed.clone(),
+            metrics.failures.clone(),
         );
         metrics
     }
 
     /// Initializes a webhook's series to zero, because rate queries miss the first increment of a new series.
-    pub(crate) fn begin(&self, webhook: &str, shards: u16) {
+    pub(crate) fn init(&self, webhook: &str, shards: u16) {
         for outcome in ["taken", "refused", "unreachable"] {
             self.counter(webhook, outcome);
         }
-        self.missed(webhook, 0);
-        (0..shards).for_each(|shard| self.failed(webhook, ShardId(shard), 0));
+        self.record_missed(webhook, 0);
+        (0..shards).for_each(|shard| self.set_failures(webhook, ShardId(shard), 0));
     }
 
-    pub(crate) fn tried(&self, webhook: &str, outcome: &'static str) {
+    pub(crate) fn record_delivery(&self, webhook: &str, outcome: &'static str) {
         self.counter(webhook, outcome).inc();
     }
 
-    pub(crate) fn missed(&self, webhook: &str, events: u64) {
-        self.missed.get_or_create_owned(&Whose { webhook: webhook.to_owned() }).inc_by(events);
+    pub(crate) fn record_missed(&self, webhook: &str, events: u64) {
+        self.missed.get_or_create_owned(&WebhookLabels { webhook: webhook.to_owned() }).inc_by(events);
     }
 
     /// Sets the number of consecutive failures of the pending delivery.
-    pub(crate) fn failed(&self, webhook: &str, shard: ShardId, tries: u32) {
-        let round = Round { webhook: webhook.to_owned(), shard: shard.0 };
-        self.failed.get_or_create_owned(&round).set(tries.into());
+    pub(crate) fn set_failures(&self, webhook: &str, shard: ShardId, failures: u32) {
+        let labels = WebhookShardLabels { webhook: webhook.to_owned(), shard: shard.0 };
+        self.failures.get_or_create_owned(&labels).set(failures.into());
     }
 
     fn counter(&self, webhook: &str, outcome: &'static str) -> Counter {
-        self.deliveries.get_or_create_owned(&Tried { webhook: webhook.to_owned(), outcome })
+        self.deliveries.get_or_create_owned(&OutcomeLabels { webhook: webhook.to_owned(), outcome })
     }
 }

@@ -7,7 +7,7 @@ use engine::ShardId;
 
 /// Events that are delivered in one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lot {
+pub struct EventBatch {
     /// Delivery id. Two batches have the same id only if they have the same events.
     pub id: String,
     /// Sequence number of the last event.
@@ -21,13 +21,13 @@ pub struct Lot {
 /// One endpoint's view of the events of all shards.
 pub trait Outbox: Send + Sync + 'static {
     /// Waits until this node leads `shard`, and returns the endpoint's acknowledged cursor.
-    fn begin(&self, shard: ShardId) -> impl Future<Output = u64> + Send;
+    fn wait_until_leader(&self, shard: ShardId) -> impl Future<Output = u64> + Send;
 
     /// Waits until this node no longer leads `shard`.
-    fn end(&self, shard: ShardId) -> impl Future<Output = ()> + Send;
+    fn wait_until_not_leader(&self, shard: ShardId) -> impl Future<Output = ()> + Send;
 
     /// Waits for events after `last` and returns the first batch of them. Must be cancel safe.
-    fn next(&self, shard: ShardId, last: u64) -> impl Future<Output = Lot> + Send;
+    fn next_batch(&self, shard: ShardId, last: u64) -> impl Future<Output = EventBatch> + Send;
 
     /// Records that all events up to `last` were delivered. Returns whether the record was definitely stored.
     fn acknowledge(&self, shard: ShardId, last: u64) -> impl Future<Output = bool> + Send;

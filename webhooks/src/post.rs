@@ -14,27 +14,32 @@ pub type Client = Pool<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
 /// Reason why a delivery attempt failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Untaken {
+pub(crate) enum DeliveryError {
     #[error("endpoint returned {0}; expected a 2xx status")]
-    Refused(StatusCode),
+    Status(StatusCode),
     #[error("endpoint is unreachable or closed the connection: {0}")]
     Unreachable(#[from] hyper_util::client::legacy::Error),
     #[error("endpoint did not respond in time")]
-    Silent,
+    Timeout,
 }
 
-impl Untaken {
+impl DeliveryError {
     /// Returns the value of the `outcome` metric label.
     pub(crate) fn outcome(&self) -> &'static str {
         match self {
-            Untaken::Refused(_) => "refused",
-            Untaken::Unreachable(_) | Untaken::Silent => "unreachable",
+            DeliveryError::Status(_) => "refused",
+            DeliveryError::Unreachable(_) | DeliveryError::Timeout => "unreachable",
         }
     }
 }
 
 /// Posts `body` with the delivery id `id`. The response body is ignored.
-pub(crate) async fn post(client: &Client, endpoint: &Endpoint, id: &str, body: Bytes) -> Result<(), Untaken> {
+pub(crate) async fn post(
+    client: &Client,
+    endpoint: &Endpoint,
+    id: &str,
+    body: Bytes,
+) -> Result<(), DeliveryError> {
     // Sign each attempt again, because receivers reject old timestamps.
     let timestamp = wall_clock::now().as_secs();
     let signatures: Vec<String> = endpoint.keys.iter().map(|key| key.sign(id, timestamp, &body)).collect();
@@ -46,5 +51,5 @@ pub(crate) async fn post(client: &Client, endpoint: &Endpoint, id: &str, body: B
         .body(Full::from(body))
         .expect("URL and headers are valid");
     let status = client.request(request).await?.status();
-    if status.is_success() { Ok(()) } else { Err(Untaken::Refused(status)) }
+    if status.is_success() { Ok(()) } else { Err(DeliveryError::Status(status)) }
 }

@@ -9,7 +9,7 @@ use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
 const PREFIX: &str = "whsec_";
-const BYTES: std::ops::RangeInclusive<usize> = 24..=64;
+const KEY_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
 
 /// A secret shared with the endpoint. `Debug` redacts it.
 #[derive(Clone)]
@@ -18,7 +18,7 @@ pub struct SigningKey(Hmac<Sha256>);
 /// Error parsing a signing key.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected `whsec_` followed by 24 to 64 bytes in base64")]
-pub struct NoSigningKey;
+pub struct InvalidSigningKey;
 
 impl SigningKey {
     /// Returns a signature for the `webhook-signature` header. `timestamp` is in Unix seconds.
@@ -29,12 +29,12 @@ impl SigningKey {
 }
 
 impl FromStr for SigningKey {
-    type Err = NoSigningKey;
+    type Err = InvalidSigningKey;
 
-    fn from_str(text: &str) -> Result<SigningKey, NoSigningKey> {
+    fn from_str(text: &str) -> Result<SigningKey, InvalidSigningKey> {
         let bytes = text.strip_prefix(PREFIX).and_then(|key| STANDARD.decode(key).ok());
-        let bytes = bytes.filter(|bytes| BYTES.contains(&bytes.len())).ok_or(NoSigningKey)?;
-        Ok(SigningKey(Hmac::new_from_slice(&bytes).map_err(|_| NoSigningKey)?))
+        let bytes = bytes.filter(|bytes| KEY_BYTES.contains(&bytes.len())).ok_or(InvalidSigningKey)?;
+        Ok(SigningKey(Hmac::new_from_slice(&bytes).map_err(|_| InvalidSigningKey)?))
     }
 }
 
@@ -50,7 +50,7 @@ mod tests {
 
     /// Uses the test vector of the specification's reference libraries.
     #[test]
-    fn a_signature_is_what_the_libraries_expect() {
+    fn signature_matches_reference_vector() {
         let key: SigningKey = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw".parse().expect("valid key");
         let signature = key.sign("msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, br#"{"test": 2432232314}"#);
         assert_eq!(signature, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
@@ -58,13 +58,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_short_long_or_written_otherwise_is_no_key() {
+    fn malformed_keys_are_rejected() {
         let key = |bytes: usize| format!("whsec_{}", STANDARD.encode(vec![7; bytes]));
-        for good in [key(24), key(64)] {
-            assert!(good.parse::<SigningKey>().is_ok(), "{good}");
+        for valid in [key(24), key(64)] {
+            assert!(valid.parse::<SigningKey>().is_ok(), "{valid}");
         }
-        for wrong in [key(23), key(65), "whsec_".to_owned(), "whsec_?".to_owned(), key(32)[6..].to_owned()] {
-            assert_eq!(wrong.parse::<SigningKey>().err(), Some(NoSigningKey), "{wrong}");
+        for invalid in [key(23), key(65), "whsec_".to_owned(), "whsec_?".to_owned(), key(32)[6..].to_owned()]
+        {
+            assert_eq!(invalid.parse::<SigningKey>().err(), Some(InvalidSigningKey), "{invalid}");
         }
     }
 }

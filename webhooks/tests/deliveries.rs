@@ -17,69 +17,69 @@ use rustls::{ClientConfig, RootCertStore};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
-use webhooks::{Client, Couriers, Endpoint, Lot, Metrics, Outbox, Patience};
+use webhooks::{Client, DeliveryPolicy, Dispatcher, Endpoint, EventBatch, Metrics, Outbox};
 
 const KEY: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
-const SOON: Duration = Duration::from_secs(60);
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Outbox of a single shard, controlled by the test.
 #[derive(Clone)]
-struct Shard {
+struct FakeOutbox {
     newest: watch::Sender<u64>,
-    is_led: watch::Sender<bool>,
-    begun: watch::Sender<u32>,
-    asked: watch::Sender<u32>,
+    is_leader: watch::Sender<bool>,
+    leader_waits: watch::Sender<u32>,
+    acknowledge_calls: watch::Sender<u32>,
     acknowledged: watch::Sender<u64>,
 }
 
-impl Shard {
-    fn new(newest: u64) -> Shard {
+impl FakeOutbox {
+    fn new(newest: u64) -> FakeOutbox {
         let (newest, acknowledged) = (watch::Sender::new(newest), watch::Sender::new(0));
-        Shard {
+        FakeOutbox {
             newest,
-            is_led: watch::Sender::new(true),
-            begun: watch::Sender::new(0),
-            asked: watch::Sender::new(0),
+            is_leader: watch::Sender::new(true),
+            leader_waits: watch::Sender::new(0),
+            acknowledge_calls: watch::Sender::new(0),
             acknowledged,
         }
     }
 
-    async fn has_acknowledged(&self, last: u64) {
+    async fn wait_for_acknowledged(&self, last: u64) {
         let mut acknowledged = self.acknowledged.subscribe();
-        timeout(SOON, acknowledged.wait_for(|sequence| *sequence == last))
+        timeout(TEST_TIMEOUT, acknowledged.wait_for(|sequence| *sequence == last))
             .await
             .expect("acknowledged before the timeout")
             .expect("sender is alive");
     }
 }
 
-async fn until<T: PartialEq>(watched: &watch::Sender<T>, value: T) {
+async fn wait_for_value<T: PartialEq>(watched: &watch::Sender<T>, value: T) {
     drop(watched.subscribe().wait_for(|now| *now == value).await);
 }
 
 /// Each event is its own batch. The endpoint does not subscribe to every third event.
-impl Outbox for Shard {
-    async fn begin(&self, _: ShardId) -> u64 {
-        self.begun.send_modify(|times| *times += 1);
-        until(&self.is_led, true).await;
+impl Outbox for FakeOutbox {
+    async fn wait_until_leader(&self, _: ShardId) -> u64 {
+        self.leader_waits.send_modify(|times| *times += 1);
+        wait_for_value(&self.is_leader, true).await;
         *self.acknowledged.borrow()
     }
 
-    fn end(&self, _: ShardId) -> impl Future<Output = ()> + Send {
-        until(&self.is_led, false)
+    fn wait_until_not_leader(&self, _: ShardId) -> impl Future<Output = ()> + Send {
+        wait_for_value(&self.is_leader, false)
     }
 
-    async fn next(&self, _: ShardId, last: u64) -> Lot {
+    async fn next_batch(&self, _: ShardId, last: u64) -> EventBatch {
         drop(self.newest.subscribe().wait_for(|newest| *newest > last).await);
         let event = last + 1;
         let body = (!event.is_multiple_of(3)).then(|| format!("event {event}").into());
-        Lot { id: format!("id-{event}"), last: event, body, missed: 0 }
+        EventBatch { id: format!("id-{event}"), last: event, body, missed: 0 }
     }
 
     /// Every other call fails.
     async fn acknowledge(&self, _: ShardId, last: u64) -> bool {
         let mut is_certain = false;
-        self.asked.send_modify(|times| {
+        self.acknowledge_calls.send_modify(|times| {
             *times += 1;
             is_certain = *times % 2 == 0;
         });
@@ -92,59 +92,60 @@ impl Outbox for Shard {
 
 /// The endpoint's response to one delivery.
 #[derive(Clone, Copy)]
-enum Mood {
-    Takes,
-    Refuses,
-    IsSilent,
+enum Behavior {
+    Accept,
+    Reject,
+    Hang,
 }
 
-type Told = (HeaderMap, String);
+type Delivery = (HeaderMap, String);
 
 #[derive(Clone)]
-struct Shop {
-    told: mpsc::UnboundedSender<Told>,
-    moods: Arc<Mutex<VecDeque<Mood>>>,
+struct FakeEndpoint {
+    sender: mpsc::UnboundedSender<Delivery>,
+    behaviors: Arc<Mutex<VecDeque<Behavior>>>,
 }
 
-async fn take(State(shop): State<Shop>, headers: HeaderMap, body: String) -> StatusCode {
-    shop.told.send((headers, body)).expect("receiver is alive");
-    let mood = shop.moods.lock().expect("not poisoned").pop_front().unwrap_or(Mood::Takes);
-    match mood {
-        Mood::Takes => StatusCode::NO_CONTENT,
-        Mood::Refuses => StatusCode::BAD_GATEWAY,
-        Mood::IsSilent => pending().await,
+async fn handle(State(state): State<FakeEndpoint>, headers: HeaderMap, body: String) -> StatusCode {
+    state.sender.send((headers, body)).expect("receiver is alive");
+    let behavior = state.behaviors.lock().expect("not poisoned").pop_front().unwrap_or(Behavior::Accept);
+    match behavior {
+        Behavior::Accept => StatusCode::NO_CONTENT,
+        Behavior::Reject => StatusCode::BAD_GATEWAY,
+        Behavior::Hang => pending().await,
     }
 }
 
-struct Story {
-    couriers: Couriers,
-    told: mpsc::UnboundedReceiver<Told>,
+struct Fixture {
+    dispatcher: Dispatcher,
+    received: mpsc::UnboundedReceiver<Delivery>,
 }
 
-impl Story {
-    async fn begin(shard: &Shard, moods: &[Mood]) -> Story {
+impl Fixture {
+    async fn start(outbox: &FakeOutbox, behaviors: &[Behavior]) -> Fixture {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}/hook", listener.local_addr().expect("bound address"));
-        let (told, heard) = mpsc::unbounded_channel();
-        let shop = Shop { told, moods: Arc::new(Mutex::new(moods.iter().copied().collect())) };
-        let app = Router::new().route("/hook", post(take)).with_state(shop);
+        let (sender, received) = mpsc::unbounded_channel();
+        let state =
+            FakeEndpoint { sender, behaviors: Arc::new(Mutex::new(behaviors.iter().copied().collect())) };
+        let app = Router::new().route("/hook", post(handle)).with_state(state);
         drop(tokio::spawn(axum::serve(listener, app).into_future()));
-        let patience = Patience {
-            answer: Duration::from_millis(300),
-            first_pause: Duration::from_millis(1),
-            longest_pause: Duration::from_millis(10),
-            acknowledged_every: Duration::from_millis(1),
+        let policy = DeliveryPolicy {
+            timeout: Duration::from_millis(300),
+            backoff_min: Duration::from_millis(1),
+            backoff_max: Duration::from_millis(10),
+            acknowledge_interval: Duration::from_millis(1),
         };
-        let couriers = Couriers::new(client(), patience, Metrics::default(), Handle::current());
+        let dispatcher = Dispatcher::new(client(), policy, Metrics::default(), Handle::current());
         let keys = vec![KEY.parse().expect("valid key"); 2];
         let endpoint = Endpoint { name: "shop".to_owned(), url: url.parse().expect("valid URL"), keys };
-        couriers.employ(endpoint, shard.clone(), 1);
-        Story { couriers, told: heard }
+        dispatcher.add_endpoint(endpoint, outbox.clone(), 1);
+        Fixture { dispatcher, received }
     }
 
     /// Returns the id and body of the next delivery, after checking the format of its signature headers.
-    async fn next(&mut self) -> (String, String) {
-        let (headers, body) = timeout(SOON, self.told.recv())
+    async fn next_delivery(&mut self) -> (String, String) {
+        let (headers, body) = timeout(TEST_TIMEOUT, self.received.recv())
             .await
             .expect("delivery before the timeout")
             .expect("endpoint is running");
@@ -161,9 +162,9 @@ impl Story {
         (text("webhook-id"), body)
     }
 
-    async fn tells(&mut self, events: &[u64]) {
+    async fn expect_events(&mut self, events: &[u64]) {
         for event in events {
-            assert_eq!(self.next().await, (format!("id-{event}"), format!("event {event}")));
+            assert_eq!(self.next_delivery().await, (format!("id-{event}"), format!("event {event}")));
         }
     }
 }
@@ -182,32 +183,32 @@ fn client() -> Client {
 }
 
 #[tokio::test]
-async fn a_shop_is_told_of_what_concerns_it_in_order_until_it_takes_it() {
-    let shard = Shard::new(3);
-    let moods = [Mood::Takes, Mood::Refuses, Mood::IsSilent, Mood::Refuses, Mood::Takes];
-    let mut story = Story::begin(&shard, &moods).await;
-    story.tells(&[1, 2, 2, 2, 2]).await;
-    shard.has_acknowledged(3).await;
-    shard.newest.send_replace(5);
-    story.tells(&[4, 5]).await;
-    shard.has_acknowledged(5).await;
-    story.couriers.dismiss().await;
-    assert!(story.told.is_empty(), "accepted events are not redelivered");
+async fn delivers_in_order_and_retries_until_accepted() {
+    let outbox = FakeOutbox::new(3);
+    let behaviors = [Behavior::Accept, Behavior::Reject, Behavior::Hang, Behavior::Reject, Behavior::Accept];
+    let mut fixture = Fixture::start(&outbox, &behaviors).await;
+    fixture.expect_events(&[1, 2, 2, 2, 2]).await;
+    outbox.wait_for_acknowledged(3).await;
+    outbox.newest.send_replace(5);
+    fixture.expect_events(&[4, 5]).await;
+    outbox.wait_for_acknowledged(5).await;
+    fixture.dispatcher.shutdown().await;
+    assert!(fixture.received.is_empty(), "accepted events are not redelivered");
 }
 
 #[tokio::test]
-async fn who_leads_delivers_and_begins_at_what_was_acknowledged() {
-    let shard = Shard::new(1);
-    let mut story = Story::begin(&shard, &[]).await;
-    story.tells(&[1]).await;
-    shard.has_acknowledged(1).await;
-    shard.is_led.send_replace(false);
-    until(&shard.begun, 2).await;
+async fn new_leader_resumes_from_acknowledged_cursor() {
+    let outbox = FakeOutbox::new(1);
+    let mut fixture = Fixture::start(&outbox, &[]).await;
+    fixture.expect_events(&[1]).await;
+    outbox.wait_for_acknowledged(1).await;
+    outbox.is_leader.send_replace(false);
+    wait_for_value(&outbox.leader_waits, 2).await;
     // Another node takes over and delivers two more events.
-    shard.newest.send_replace(4);
-    shard.acknowledged.send_replace(3);
-    shard.is_led.send_replace(true);
-    story.tells(&[4]).await;
-    story.couriers.dismiss().await;
-    assert!(story.told.is_empty());
+    outbox.newest.send_replace(4);
+    outbox.acknowledged.send_replace(3);
+    outbox.is_leader.send_replace(true);
+    fixture.expect_events(&[4]).await;
+    fixture.dispatcher.shutdown().await;
+    assert!(fixture.received.is_empty());
 }

@@ -11,14 +11,14 @@ pub fn sync_micros() -> f64 {
     let file = tempfile::tempfile().unwrap();
     let write_all = |byte| {
         let timed = |page| {
-            let began = Instant::now();
+            let started_at = Instant::now();
             file.write_all_at(&[byte; PAGE], (page * PAGE) as u64).unwrap();
             file.sync_data().unwrap();
-            began.elapsed()
+            started_at.elapsed()
         };
         (0..PAGES).map(timed).collect::<Vec<_>>()
     };
     // Allocate the file's blocks before measuring, as the log does for its segments.
     write_all(0);
-    crate::spread(&write_all(1), |took| took.as_secs_f64() * 1e6)[1]
+    crate::min_median_max(&write_all(1), |elapsed| elapsed.as_secs_f64() * 1e6)[1]
 }

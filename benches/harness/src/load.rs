@@ -15,173 +15,183 @@ use tokio::runtime::Runtime;
 use tokio::task::{JoinSet, LocalSet};
 
 /// The result of a load run.
-pub struct Load {
+pub struct LoadResult {
     /// Number of responses with the expected status.
-    pub answered: u64,
+    pub expected: u64,
     /// Number of responses with any other status.
-    pub others: u64,
-    pub took: Duration,
+    pub unexpected: u64,
+    pub elapsed: Duration,
     /// CPU time of the clients, in nanoseconds.
     pub client_cpu: u64,
     /// Latency in microseconds.
-    pub waited: Histogram<u64>,
+    pub latency: Histogram<u64>,
 }
 
-const ATTEMPT: &str = "POST /v1/products/sample/reservations HTTP/1.1\r\nhost: shop\r\nbuyer-id: b000000000000\r\n\
+const REQUEST_TEMPLATE: &str = "POST /v1/products/sample/reservations HTTP/1.1\r\nhost: shop\r\nbuyer-id: b000000000000\r\n\
     idempotency-key: k000000000000\r\ncontent-type: application/json\r\ncontent-length: 14\r\n\r\n{\"quantity\":1}";
 const DIGITS: usize = 12;
 
 /// The product that stays in stock during open-loop runs. Its id has the same length as `sample`, so header
 /// offsets match.
-pub const PLENTY: &str = "plenty";
+pub const IN_STOCK_PRODUCT: &str = "plenty";
 /// One in this many open-loop attempts is for the in-stock product.
-const WANTS_PLENTY: u64 = 1_000;
+const IN_STOCK_EVERY: u64 = 1_000;
 const GRANTED: u16 = 201;
 const REFUSED: u16 = 409;
 
 /// Sequence number that makes each attempt's buyer and key unique.
-static NEXT: AtomicU64 = AtomicU64::new(0);
+static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 
 /// State shared by the clients of one load run.
-struct Crowd {
-    began: Instant,
-    time: Duration,
-    status: u16,
+struct LoadRun {
+    started_at: Instant,
+    duration: Duration,
+    expected_status: u16,
     /// Attempts per second in an open-loop run; `None` in a closed-loop run.
     rate: Option<f64>,
-    come: Cell<u64>,
-    load: RefCell<Load>,
+    scheduled: Cell<u64>,
+    result: RefCell<LoadResult>,
 }
 
 /// Connections that stay open across runs, so that connection setup and teardown are not measured.
-pub struct Clients {
+pub struct HttpClients {
     streams: Vec<TcpStream>,
     runtime: Runtime,
 }
 
-impl Clients {
+impl HttpClients {
     /// Opens `count` connections, spread evenly over `addresses`. Completes one request on each to ensure
     /// that it was accepted.
-    pub fn connect(doors: &[SocketAddr], count: usize) -> Clients {
+    pub fn connect(addresses: &[SocketAddr], count: usize) -> HttpClients {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let connecting = doors.iter().copied().cycle().take(count).map(connect);
+        let connecting = addresses.iter().copied().cycle().take(count).map(connect);
         let streams = runtime.block_on(async { connecting.collect::<JoinSet<_>>().join_all().await });
-        Clients { streams, runtime }
+        HttpClients { streams, runtime }
     }
 
     /// Sends requests back to back on every connection for `duration`, expecting `expected_status`.
-    pub fn press(&mut self, time: Duration, status: u16) -> Load {
-        self.load(time, status, None)
+    pub fn run_closed_loop(&mut self, duration: Duration, expected_status: u16) -> LoadResult {
+        self.run_load(duration, expected_status, None)
     }
 
     /// Sends `rate` attempts per second for `duration`. One in 1,000 is expected to be granted and the rest
     /// refused.
     ///
     /// Latency counts from each attempt's scheduled time and is accurate to a millisecond.
-    pub fn steady(&mut self, time: Duration, rate: f64) -> Load {
-        self.load(time, REFUSED, Some(rate))
+    pub fn run_open_loop(&mut self, duration: Duration, rate: f64) -> LoadResult {
+        self.run_load(duration, REFUSED, Some(rate))
     }
 
-    fn load(&mut self, time: Duration, status: u16, rate: Option<f64>) -> Load {
-        let (cpu, began) = (cpu(), Instant::now());
-        let load =
-            Load { answered: 0, others: 0, took: time, client_cpu: 0, waited: Histogram::new(3).unwrap() };
-        let (come, load) = (Cell::new(0), RefCell::new(load));
-        let crowd = Rc::new(Crowd { began, time, status, rate, come, load });
-        let (local, mut asking) = (LocalSet::new(), JoinSet::new());
+    fn run_load(&mut self, duration: Duration, expected_status: u16, rate: Option<f64>) -> LoadResult {
+        let (cpu_before, started_at) = (thread_cpu_nanos(), Instant::now());
+        let result = LoadResult {
+            expected: 0,
+            unexpected: 0,
+            elapsed: duration,
+            client_cpu: 0,
+            latency: Histogram::new(3).unwrap(),
+        };
+        let (scheduled, result) = (Cell::new(0), RefCell::new(result));
+        let run = Rc::new(LoadRun { started_at, duration, expected_status, rate, scheduled, result });
+        let (local, mut tasks) = (LocalSet::new(), JoinSet::new());
         for stream in self.streams.drain(..) {
-            asking.spawn_local_on(ask(stream, Rc::clone(&crowd)), &local);
+            tasks.spawn_local_on(run_client(stream, Rc::clone(&run)), &local);
         }
-        self.streams = local.block_on(&self.runtime, asking.join_all());
-        let load = Rc::into_inner(crowd).unwrap().load.into_inner();
-        Load { took: began.elapsed(), client_cpu: self::cpu() - cpu, ..load }
+        self.streams = local.block_on(&self.runtime, tasks.join_all());
+        let result = Rc::into_inner(run).unwrap().result.into_inner();
+        LoadResult {
+            elapsed: started_at.elapsed(),
+            client_cpu: self::thread_cpu_nanos() - cpu_before,
+            ..result
+        }
     }
 }
 
-impl Crowd {
+impl LoadRun {
     /// Waits until the next request is due and returns its scheduled time, or `None` if the run is over.
-    async fn turn(&self) -> Option<Instant> {
+    async fn next_slot(&self) -> Option<Instant> {
         let due = match self.rate {
             None => Instant::now(),
             Some(rate) => {
-                let before = self.come.replace(self.come.get() + 1);
-                let due = self.began + Duration::from_secs_f64(before as f64 / rate);
+                let index = self.scheduled.replace(self.scheduled.get() + 1);
+                let due = self.started_at + Duration::from_secs_f64(index as f64 / rate);
                 tokio::time::sleep_until(due.into()).await;
                 due
             }
         };
-        (due < self.began + self.time).then_some(due)
+        (due < self.started_at + self.duration).then_some(due)
     }
 
-    fn note(&self, due: Instant, as_expected: bool) {
-        let mut load = self.load.borrow_mut();
-        match as_expected {
-            true => load.answered += 1,
-            false => load.others += 1,
+    fn record(&self, due: Instant, is_expected: bool) {
+        let mut result = self.result.borrow_mut();
+        match is_expected {
+            true => result.expected += 1,
+            false => result.unexpected += 1,
         }
-        let waited = u64::try_from(due.elapsed().as_micros()).unwrap();
-        load.waited.record(waited).unwrap();
+        let latency = u64::try_from(due.elapsed().as_micros()).unwrap();
+        result.latency.record(latency).unwrap();
     }
 }
 
-async fn connect(door: SocketAddr) -> TcpStream {
-    let mut stream = TcpStream::connect(door).await.unwrap();
+async fn connect(address: SocketAddr) -> TcpStream {
+    let mut stream = TcpStream::connect(address).await.unwrap();
     stream.set_nodelay(true).unwrap();
-    let mut attempt = ATTEMPT.as_bytes().to_vec();
-    number(&mut attempt, NEXT.fetch_add(1, Ordering::Relaxed));
-    stream.write_all(&attempt).await.unwrap();
-    receive(&mut stream, &mut Vec::new()).await;
+    let mut request = REQUEST_TEMPLATE.as_bytes().to_vec();
+    tag(&mut request, NEXT_NUMBER.fetch_add(1, Ordering::Relaxed));
+    stream.write_all(&request).await.unwrap();
+    read_response(&mut stream, &mut Vec::new()).await;
     stream
 }
 
-async fn ask(mut stream: TcpStream, crowd: Rc<Crowd>) -> TcpStream {
-    let (mut attempt, mut answer) = (ATTEMPT.as_bytes().to_vec(), Vec::with_capacity(4_096));
-    let mut for_plenty = ATTEMPT.replace("sample", PLENTY).into_bytes();
-    let [expected, granted] = [crowd.status, GRANTED].map(|status| format!("HTTP/1.1 {status}"));
-    while let Some(due) = crowd.turn().await {
-        let next = NEXT.fetch_add(1, Ordering::Relaxed);
-        let wants_plenty = crowd.rate.is_some() && next.is_multiple_of(WANTS_PLENTY);
-        let (attempt, expected) =
-            if wants_plenty { (&mut for_plenty, &granted) } else { (&mut attempt, &expected) };
-        number(attempt, next);
-        stream.write_all(attempt).await.unwrap();
-        receive(&mut stream, &mut answer).await;
-        crowd.note(due, answer.starts_with(expected.as_bytes()));
+async fn run_client(mut stream: TcpStream, run: Rc<LoadRun>) -> TcpStream {
+    let (mut request, mut response) = (REQUEST_TEMPLATE.as_bytes().to_vec(), Vec::with_capacity(4_096));
+    let mut in_stock_request = REQUEST_TEMPLATE.replace("sample", IN_STOCK_PRODUCT).into_bytes();
+    let [expected, granted] =
+        [run.expected_status, GRANTED].map(|status_code| format!("HTTP/1.1 {status_code}"));
+    while let Some(due) = run.next_slot().await {
+        let next = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
+        let is_for_in_stock = run.rate.is_some() && next.is_multiple_of(IN_STOCK_EVERY);
+        let (request, expected) =
+            if is_for_in_stock { (&mut in_stock_request, &granted) } else { (&mut request, &expected) };
+        tag(request, next);
+        stream.write_all(request).await.unwrap();
+        read_response(&mut stream, &mut response).await;
+        run.record(due, response.starts_with(expected.as_bytes()));
     }
     stream
 }
 
 /// Makes the request unique by writing `tag` into its buyer id and idempotency key.
-fn number(attempt: &mut [u8], number: u64) {
-    let digits = digits(number);
+fn tag(request: &mut [u8], tag: u64) {
+    let digits = digits(tag);
     for name in ["buyer-id: b", "idempotency-key: k"] {
-        let at = ATTEMPT.find(name).unwrap() + name.len();
-        attempt[at..at + DIGITS].copy_from_slice(&digits);
+        let offset = REQUEST_TEMPLATE.find(name).unwrap() + name.len();
+        request[offset..offset + DIGITS].copy_from_slice(&digits);
     }
 }
 
 /// Formats `number` as zero-padded decimal digits.
-pub(crate) fn digits(mut number: u64) -> [u8; DIGITS] {
+pub(crate) fn digits(mut value: u64) -> [u8; DIGITS] {
     let mut digits = [b'0'; DIGITS];
     for digit in digits.iter_mut().rev() {
-        *digit += (number % 10) as u8;
-        number /= 10;
+        *digit += (value % 10) as u8;
+        value /= 10;
     }
     digits
 }
 
 /// Reads one complete HTTP response.
-async fn receive(stream: &mut TcpStream, answer: &mut Vec<u8>) {
-    answer.clear();
+async fn read_response(stream: &mut TcpStream, response: &mut Vec<u8>) {
+    response.clear();
     loop {
-        assert!(stream.read_buf(answer).await.unwrap() > 0, "the server closed the connection");
+        assert!(stream.read_buf(response).await.unwrap() > 0, "the server closed the connection");
         let mut headers = [httparse::EMPTY_HEADER; 32];
-        let mut response = httparse::Response::new(&mut headers);
-        if let httparse::Status::Complete(head) = response.parse(answer).unwrap() {
+        let mut parsed = httparse::Response::new(&mut headers);
+        if let httparse::Status::Complete(head) = parsed.parse(response).unwrap() {
             let length =
-                response.headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length"));
+                parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length"));
             let length: usize = str::from_utf8(length.unwrap().value).unwrap().parse().unwrap();
-            if answer.len() == head + length {
+            if response.len() == head + length {
                 return;
             }
         }
@@ -189,17 +199,17 @@ async fn receive(stream: &mut TcpStream, answer: &mut Vec<u8>) {
 }
 
 /// Sends one attempt and returns the length of the response, including its headers.
-pub fn answer_bytes(door: SocketAddr) -> usize {
+pub fn response_len(address: SocketAddr) -> usize {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
-        let (mut stream, mut answer) = (TcpStream::connect(door).await.unwrap(), Vec::new());
-        stream.write_all(ATTEMPT.as_bytes()).await.unwrap();
-        receive(&mut stream, &mut answer).await;
-        answer.len()
+        let (mut stream, mut response) = (TcpStream::connect(address).await.unwrap(), Vec::new());
+        stream.write_all(REQUEST_TEMPLATE.as_bytes()).await.unwrap();
+        read_response(&mut stream, &mut response).await;
+        response.len()
     })
 }
 
-fn cpu() -> u64 {
-    let time = clock_gettime(ClockId::ThreadCPUTime);
-    u64::try_from(time.tv_sec * 1_000_000_000 + time.tv_nsec).unwrap()
+fn thread_cpu_nanos() -> u64 {
+    let cpu_time = clock_gettime(ClockId::ThreadCPUTime);
+    u64::try_from(cpu_time.tv_sec * 1_000_000_000 + cpu_time.tv_nsec).unwrap()
 }

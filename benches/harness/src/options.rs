@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::contestant::Contestant;
 use super::server::Server;
+use super::target::BenchTarget;
 
 /// Run length and output options. Also accepts `--bench`, which cargo passes.
 #[derive(Args)]
-pub struct Pace {
+pub struct RunOptions {
     /// Run one short round as a smoke test.
     #[arg(long)]
     quick: bool,
@@ -28,7 +28,7 @@ pub struct Pace {
     bench: bool,
 }
 
-impl Pace {
+impl RunOptions {
     /// Returns whether this run is only a smoke test.
     pub fn is_quick(&self) -> bool {
         self.quick
@@ -40,7 +40,7 @@ impl Pace {
     }
 
     /// Returns the length of one round.
-    pub fn round(&self) -> Duration {
+    pub fn round_duration(&self) -> Duration {
         Duration::from_secs_f64(if self.quick { 0.5 } else { self.seconds })
     }
 }
@@ -52,9 +52,9 @@ fn seconds(text: &str) -> Result<f64, String> {
 
 /// Options for benchmarks of HTTP servers.
 #[derive(Args)]
-pub struct Options {
+pub struct HttpOptions {
     #[command(flatten)]
-    pub pace: Pace,
+    pub pace: RunOptions,
     /// Number of concurrent clients, each with its own connection.
     #[arg(long, default_value_t = 64)]
     pub connections: usize,
@@ -62,31 +62,31 @@ pub struct Options {
 
 /// CPU profiling options.
 #[derive(Args)]
-pub struct Detail {
+pub struct ProfileOptions {
     /// Run an extra round under `perf` and report CPU time by stage and by function.
     #[arg(long)]
     stages: bool,
 }
 
-impl Detail {
+impl ProfileOptions {
     /// Returns how long to sample, or `None` if profiling is off.
-    pub fn sampling(&self) -> Option<Duration> {
+    pub fn sample_duration(&self) -> Option<Duration> {
         self.stages.then_some(Duration::from_secs(5))
     }
 }
 
 /// Options for comparing with another build.
 #[derive(Args)]
-pub struct Against {
+pub struct CompareOptions {
     /// Path to another flashsale binary to compare with.
     #[arg(long, value_name = "PATH")]
     pub against: Option<PathBuf>,
 }
 
-impl Against {
+impl CompareOptions {
     /// Starts a cluster of the other build, if one was given.
-    pub fn start(&self, status: u16) -> Option<Contestant> {
-        let other = self.against.as_ref()?;
-        Some(Contestant::new("against", Server::cluster(other, &[]), status))
+    pub fn start(&self, expected_status: u16) -> Option<BenchTarget> {
+        let binary = self.against.as_ref()?;
+        Some(BenchTarget::new("against", Server::cluster(binary, &[]), expected_status))
     }
 }

@@ -2,85 +2,87 @@
 
 use serde_json::{Value, json};
 
-use super::contestant::{Contestant, Round};
+use super::target::{BenchTarget, Round};
 
 /// Prints the results of all targets, with ratios to those named in `baselines`.
 pub(crate) fn print(
     bench: &str,
-    contestants: &[Contestant],
-    beside: &[&str],
+    targets: &[BenchTarget],
+    baselines: &[&str],
     missing: &[&str],
     sync_micros: f64,
     as_json: bool,
 ) {
-    let beside: Vec<&Contestant> =
-        contestants.iter().filter(|contestant| beside.contains(&contestant.name)).collect();
+    let baselines: Vec<&BenchTarget> =
+        targets.iter().filter(|target| baselines.contains(&target.name)).collect();
     if as_json {
-        let all: Vec<Value> = contestants.iter().map(|contestant| contestant.json(&beside)).collect();
-        return println!("{}", json!({ bench: all, "missing": missing, "fdatasync_us": sync_micros }));
+        let results: Vec<Value> = targets.iter().map(|target| target.to_json(&baselines)).collect();
+        return println!("{}", json!({ bench: results, "missing": missing, "fdatasync_us": sync_micros }));
     }
-    print_table(contestants, &beside);
+    print_table(targets, &baselines);
     missing.iter().for_each(|name| println!("{name:<12} skipped: not installed or failed to start"));
-    if let Some(own) = contestants.first() {
-        beside.iter().for_each(|other| print_spread(own, other));
+    if let Some(target) = targets.first() {
+        baselines.iter().for_each(|baseline| print_ratio_range(target, baseline));
     }
-    contestants.iter().for_each(print_details);
+    targets.iter().for_each(print_details);
     println!("fdatasync of 4 KiB: {sync_micros:.0} µs");
 }
 
-fn print_table(contestants: &[Contestant], beside: &[&Contestant]) {
-    let ratios = |ratio: &dyn Fn(&Contestant) -> f64| {
-        beside
+fn print_table(targets: &[BenchTarget], baselines: &[&BenchTarget]) {
+    let ratios = |ratio: &dyn Fn(&BenchTarget) -> f64| {
+        baselines
             .iter()
-            .map(|other| format!(" {:>w$.2}", ratio(other), w = title(other).chars().count()))
+            .map(|baseline| format!(" {:>w$.2}", ratio(baseline), w = ratio_header(baseline).chars().count()))
             .collect::<String>()
     };
-    let titles: String = beside.iter().map(|other| format!(" {}", title(other))).collect();
+    let ratio_headers: String =
+        baselines.iter().map(|baseline| format!(" {}", ratio_header(baseline))).collect();
     println!(
-        "{:<12} {:>10}{titles} {:>16} {:>9}{titles} {:>16} {:>8} {:>8}",
+        "{:<12} {:>10}{ratio_headers} {:>16} {:>9}{ratio_headers} {:>16} {:>8} {:>8}",
         "", "attempts/s", "(min to max)", "CPU µs", "(min to max)", "p50 µs", "p99 µs"
     );
-    for one in contestants {
-        let [least, cpu, most] = one.spread(Round::cpu);
-        let [slowest, rate, fastest] = one.spread(|round| round.rate);
+    for target in targets {
+        let [min_cpu, cpu, max_cpu] = target.min_median_max(Round::cpu);
+        let [min_rate, rate, max_rate] = target.min_median_max(|round| round.rate);
         println!(
             "{:<12} {rate:>10.0}{} {:>16} {cpu:>9.2}{} {:>16} {:>8.0} {:>8.0}",
-            one.name,
-            ratios(&|other| one.beside(other, |round| round.rate)[1]),
-            format!("{slowest:.0} to {fastest:.0}"),
-            ratios(&|other| one.beside(other, Round::cpu)[1]),
-            format!("{least:.2} to {most:.2}"),
-            one.median(|round| round.p50),
-            one.median(|round| round.p99),
+            target.name,
+            ratios(&|baseline| target.ratio_to(baseline, |round| round.rate)[1]),
+            format!("{min_rate:.0} to {max_rate:.0}"),
+            ratios(&|baseline| target.ratio_to(baseline, Round::cpu)[1]),
+            format!("{min_cpu:.2} to {max_cpu:.2}"),
+            target.median(|round| round.p50),
+            target.median(|round| round.p99),
         );
     }
 }
 
 /// Prints the range of the per-round ratios.
-fn print_spread(one: &Contestant, other: &Contestant) {
-    let ([slowest, _, fastest], [least, _, most]) =
-        (one.beside(other, |round| round.rate), one.beside(other, Round::cpu));
+fn print_ratio_range(target: &BenchTarget, baseline: &BenchTarget) {
+    let ([min_rate, _, max_rate], [min_cpu, _, max_cpu]) =
+        (target.ratio_to(baseline, |round| round.rate), target.ratio_to(baseline, Round::cpu));
     println!(
-        "{} {}: attempts/s {slowest:.2} to {fastest:.2}, CPU {least:.2} to {most:.2}",
-        one.name,
-        title(other)
+        "{} {}: attempts/s {min_rate:.2} to {max_rate:.2}, CPU {min_cpu:.2} to {max_cpu:.2}",
+        target.name,
+        ratio_header(baseline)
     );
 }
 
-fn print_details(one: &Contestant) {
-    let parts: Vec<String> = one.by_part().iter().map(|(part, cpu)| format!("{part} {cpu:.2}")).collect();
-    let processes: Vec<String> = one.by_process().iter().map(|cpu| format!("{cpu:.2}")).collect();
+fn print_details(target: &BenchTarget) {
+    let groups: Vec<String> =
+        target.cpu_by_thread_group().iter().map(|(group, cpu)| format!("{group} {cpu:.2}")).collect();
+    let processes: Vec<String> = target.cpu_by_process().iter().map(|cpu| format!("{cpu:.2}")).collect();
     println!(
         "{}: by thread group: {}; by process: {}; client: {:.2}",
-        one.name,
-        parts.join(", "),
+        target.name,
+        groups.join(", "),
         processes.join(", "),
-        one.median(|round| round.client)
+        target.median(|round| round.client_cpu)
     );
-    one.profile.iter().for_each(|profile| println!("{}: {profile}", one.name));
+    target.profile.iter().for_each(|profile| println!("{}: {profile}", target.name));
 }
 
 /// Returns the header of a column of ratios to `baseline`.
-fn title(other: &Contestant) -> String {
-    format!("÷ {}", other.name)
+fn ratio_header(baseline: &BenchTarget) -> String {
+    format!("÷ {}", baseline.name)
 }

@@ -19,16 +19,17 @@ const STAGES: [(&str, &[&str]); 11] = [
 ///
 /// A generic standard library function is thus attributed to its type argument. Inlined code is attributed to
 /// its caller.
-pub(crate) fn of(function: &str) -> &'static str {
-    let stage =
-        |path: &str| STAGES.iter().find(|(_, known)| known.iter().any(|known| path.starts_with(known)));
+pub(crate) fn classify(function: &str) -> &'static str {
+    let stage = |path: &str| {
+        STAGES.iter().find(|(_, prefixes)| prefixes.iter().any(|prefixes| path.starts_with(prefixes)))
+    };
     function.split(['<', ' ', '&']).find_map(stage).map_or("other", |(name, _)| name)
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_first_path_that_tells_counts() {
+    fn first_recognized_path_decides_stage() {
         for (function, stage) in [
             ("<hyper::proto::h1::role::Server as hyper::proto::h1::Http1Transaction>::parse", "HTTP"),
             ("core::ptr::drop_in_place<bincode::error::DecodeError>", "codec"),
@@ -37,7 +38,7 @@ mod tests {
             ("openraft::core::raft_core::RaftCore<C,NF,LS,SM>::handle_notification", "openraft"),
             ("core::str::converts::from_utf8", "other"),
         ] {
-            assert_eq!(super::of(function), stage, "{function}");
+            assert_eq!(super::classify(function), stage, "{function}");
         }
     }
 }

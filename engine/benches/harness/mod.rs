@@ -6,15 +6,15 @@
 
 #![allow(dead_code, unused_imports, reason = "each benchmark uses only part of the harness")]
 
-mod clock;
 mod options;
 mod report;
 pub(crate) mod shop;
+mod timing;
 
-pub(crate) use clock::Spent;
 pub(crate) use options::Options;
 pub(crate) use report::Report;
 pub(crate) use shop::{Buyers, SHARD, Shop};
+pub(crate) use timing::Timing;
 
 /// The number of repetitions of each measurement.
 pub(crate) const ROUNDS: usize = 5;

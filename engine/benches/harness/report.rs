@@ -1,7 +1,7 @@
 //! Benchmark output: one line of named figures per case.
 
-use super::clock::Spent;
 use super::options::Options;
+use super::timing::Timing;
 
 /// The output writer of one benchmark.
 pub(crate) struct Report {
@@ -15,16 +15,19 @@ impl Report {
     }
 
     /// Prints the time per item and the items per second of CPU time.
-    pub(crate) fn each(&self, case: &str, spent: Spent, things: u64) {
-        let of = |nanos: u64| nanos as f64 / things as f64;
-        let rate = 1e9 / of(spent.cpu);
-        self.figures(case, &[("ns_cpu", of(spent.cpu)), ("ns_wall", of(spent.wall)), ("per_s", rate)]);
+    pub(crate) fn per_item(&self, case: &str, timing: Timing, items: u64) {
+        let per_item = |nanos: u64| nanos as f64 / items as f64;
+        let rate = 1e9 / per_item(timing.cpu);
+        self.figures(
+            case,
+            &[("ns_cpu", per_item(timing.cpu)), ("ns_wall", per_item(timing.wall)), ("per_s", rate)],
+        );
     }
 
     /// Prints the duration of a single operation.
-    pub(crate) fn once(&self, case: &str, spent: Spent) {
+    pub(crate) fn duration(&self, case: &str, timing: Timing) {
         let millis = |nanos: u64| nanos as f64 / 1e6;
-        self.figures(case, &[("ms_cpu", millis(spent.cpu)), ("ms_wall", millis(spent.wall))]);
+        self.figures(case, &[("ms_cpu", millis(timing.cpu)), ("ms_wall", millis(timing.wall))]);
     }
 
     /// Prints arbitrary named figures.

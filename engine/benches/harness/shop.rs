@@ -1,12 +1,12 @@
 //! A shard fixture with a few products, and generators for batches of attempts.
 
-use engine::command::{Found, PutProduct, Reserve};
+use engine::command::{InitShard, PutProduct, Reserve};
 use engine::{
-    Batch, Command, Description, Event, Fingerprint, INITIAL_RULES, LogTime, Money, OrderId, Outcome,
-    PaymentMode, ProductId, Proposal, ReservationId, Shard, ShardId, Span, limits,
+    Batch, Command, Description, Event, Fingerprint, INITIAL_RULES, LogDuration, LogTime, Money, OrderId,
+    Outcome, PaymentMode, ProductId, Proposal, ReservationId, Shard, ShardId, limits,
 };
 
-use super::{BATCH, Spent};
+use super::{BATCH, Timing};
 
 pub(crate) const SHARD: ShardId = ShardId(3);
 const START: u64 = 1_795_737_600_000;
@@ -28,42 +28,42 @@ pub(crate) struct Shop {
     pub(crate) outcomes: Vec<Outcome>,
     pub(crate) events: Vec<Event>,
     products: Vec<ProductId>,
-    next: u64,
+    next_number: u64,
 }
 
 impl Shop {
     /// Creates a shard whose products have the maximum stock, external payment and the given hold duration.
-    pub(crate) fn new(hold: Span) -> Shop {
+    pub(crate) fn new(hold: LogDuration) -> Shop {
         Shop::with(limits::STOCK_MAX, hold, PaymentMode::External)
     }
 
     /// Creates a shard whose products have the given stock, hold duration and payment mode.
-    pub(crate) fn with(stock: u64, hold: Span, payment: PaymentMode) -> Shop {
+    pub(crate) fn with(stock: u64, hold: LogDuration, payment: PaymentMode) -> Shop {
         let mut shop = Shop {
             shard: Shard::new(SHARD),
             now: LogTime(START),
             outcomes: Vec::new(),
             events: Vec::new(),
             products: (0..PRODUCTS).map(|number| text(&format!("shoe-{number}.42"))).collect(),
-            next: 0,
+            next_number: 0,
         };
-        let found = Command::Found(Found { secret: [5; 16] });
+        let init = Command::InitShard(InitShard { secret: [5; 16] });
         let put = |product: &ProductId| put(product.clone(), stock, hold, payment);
-        let commands = [found].into_iter().chain(shop.products.iter().map(put)).collect::<Vec<_>>();
-        let batch = shop.batch(commands.into_iter().map(Proposal::of).collect());
+        let commands = [init].into_iter().chain(shop.products.iter().map(put)).collect::<Vec<_>>();
+        let batch = shop.batch(commands.into_iter().map(Proposal::new).collect());
         shop.apply(&batch);
         shop
     }
 
     /// Subscribes an outbox consumer that never acknowledges, so that events are retained.
-    pub(crate) fn tell_outside(&mut self) {
-        let batch = self.batch(vec![Proposal::of(Command::Subscribe(text("outside")))]);
+    pub(crate) fn subscribe(&mut self) {
+        let batch = self.batch(vec![Proposal::new(Command::Subscribe(text("outside")))]);
         self.apply_all(&batch);
     }
 
     /// Returns the number of the next reservation.
-    pub(crate) fn next(&self) -> u64 {
-        self.next
+    pub(crate) fn next_number(&self) -> u64 {
+        self.next_number
     }
 
     pub(crate) fn product(&self, number: u64) -> &ProductId {
@@ -77,14 +77,14 @@ impl Shop {
 
     /// Builds a batch of the next `count` attempts, each with an idempotency key if `keyed`.
     pub(crate) fn attempts(&mut self, count: u64, buyers: Buyers, keyed: bool) -> Batch {
-        let numbers = self.next..self.next + count;
-        self.next = numbers.end;
+        let numbers = self.next_number..self.next_number + count;
+        self.next_number = numbers.end;
         let proposals = numbers.map(|number| {
             let buyer = match buyers {
                 Buyers::New => number,
-                Buyers::Known(all) => scatter(number) % all,
+                Buyers::Known(population) => scatter(number) % population,
             };
-            Proposal { key: keyed.then(|| key(number)), ..Proposal::of(self.attempt(number, buyer)) }
+            Proposal { key: keyed.then(|| key(number)), ..Proposal::new(self.attempt(number, buyer)) }
         });
         self.batch(proposals.collect())
     }
@@ -103,29 +103,29 @@ impl Shop {
     }
 
     /// Applies `batch` and keeps its outcomes and events until the next call.
-    pub(crate) fn apply(&mut self, batch: &Batch) -> Spent {
+    pub(crate) fn apply(&mut self, batch: &Batch) -> Timing {
         self.outcomes.clear();
         self.events.clear();
         self.now = batch.now;
         let (shard, outcomes, events) = (&mut self.shard, &mut self.outcomes, &mut self.events);
-        Spent::on(|| shard.apply(batch, outcomes, events)).0
+        Timing::measure(|| shard.apply(batch, outcomes, events)).0
     }
 
     /// Applies `batch` and asserts that every command was executed.
-    pub(crate) fn apply_all(&mut self, batch: &Batch) -> Spent {
-        let spent = self.apply(batch);
+    pub(crate) fn apply_all(&mut self, batch: &Batch) -> Timing {
+        let timing = self.apply(batch);
         let refused = self.outcomes.iter().find(|outcome| !matches!(outcome, Outcome::Done(_)));
         assert!(refused.is_none(), "{refused:?}");
-        spent
+        timing
     }
 
     /// Reserves one unit per new buyer until `live` attempts have been made, advancing one millisecond per
     /// batch. Returns the time of the slowest batch.
-    pub(crate) fn fill(&mut self, live: u64, keyed: bool) -> Spent {
-        let mut slowest = Spent::default();
-        while self.next < live {
+    pub(crate) fn fill(&mut self, live: u64, keyed: bool) -> Timing {
+        let mut slowest = Timing::default();
+        while self.next_number < live {
             self.now.0 += 1;
-            let batch = self.attempts(BATCH.min(live - self.next), Buyers::New, keyed);
+            let batch = self.attempts(BATCH.min(live - self.next_number), Buyers::New, keyed);
             slowest = slowest.max(self.apply_all(&batch));
         }
         slowest
@@ -164,7 +164,7 @@ pub(crate) fn scatter(number: u64) -> u64 {
     c ^ (c >> 31)
 }
 
-fn put(product: ProductId, stock: u64, hold: Span, payment: PaymentMode) -> Command {
+fn put(product: ProductId, stock: u64, hold: LogDuration, payment: PaymentMode) -> Command {
     let description = Description {
         name: text("A shoe"),
         price: price(100),

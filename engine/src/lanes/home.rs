@@ -1,20 +1,20 @@
 //! Assignment of buyers to lanes.
 
-use crate::state::keyed;
-use crate::vocabulary::text::{BuyerId, ProductId};
+use crate::state::hashing;
+use crate::types::text::{BuyerId, ProductId};
 
 /// Returns the lane that serves `buyer` for `product`. The result must be the same on every node and never
 /// change, so it does not use a shard's secret. A buyer gains nothing by choosing an id, because units move
 /// to the lane that needs them.
-pub fn home(product: &ProductId, buyer: &BuyerId, lanes: u16) -> u16 {
-    let hash = keyed::of_text(&seed(product), buyer);
+pub fn home_lane(product: &ProductId, buyer: &BuyerId, lanes: u16) -> u16 {
+    let hash = hashing::of_text(&seed(product), buyer);
     u16::try_from(hash % u64::from(lanes.max(1))).unwrap_or(0)
 }
 
 /// Returns a per-product seed, so that buyers are distributed differently for each product.
 fn seed(product: &ProductId) -> [u8; 16] {
     let mut seed = [0; 16];
-    seed[..8].copy_from_slice(&keyed::of_text(&[0; 16], product).to_le_bytes());
+    seed[..8].copy_from_slice(&hashing::of_text(&[0; 16], product).to_le_bytes());
     seed
 }
 
@@ -25,11 +25,11 @@ mod tests {
     fn homes(product: &str, lanes: u16) -> Vec<u16> {
         let product = product.parse().expect("valid id");
         let buyer = |number: u32| format!("buyer-{number}").parse().expect("valid id");
-        (0..1_600).map(|number| home(&product, &buyer(number), lanes)).collect()
+        (0..1_600).map(|number| home_lane(&product, &buyer(number), lanes)).collect()
     }
 
     #[test]
-    fn a_home_is_for_ever() {
+    fn home_lane_is_stable() {
         assert_eq!(homes("shoe.42", 16)[..12], HOMES);
     }
 
@@ -37,10 +37,10 @@ mod tests {
     const HOMES: [u16; 12] = [2, 10, 2, 3, 3, 3, 9, 7, 4, 15, 12, 11];
 
     #[test]
-    fn buyers_spread_over_the_lanes_and_otherwise_for_another_product() {
+    fn buyers_spread_evenly_and_differently_per_product() {
         let (one, other) = (homes("shoe.42", 16), homes("shoe.43", 16));
         for lane in 0..16 {
-            let count = one.iter().filter(|home| **home == lane).count();
+            let count = one.iter().filter(|assigned| **assigned == lane).count();
             assert!((60..=150).contains(&count), "{count} of 1,600 buyers at lane {lane} of 16");
         }
         let same = one.iter().zip(&other).filter(|(one, other)| one == other).count();

@@ -4,10 +4,10 @@
 //! [`Rebalancer`] tells its caller what to read or propose next and consumes the results. The caller may
 //! crash at any point, and a new rebalancer can start from scratch.
 
-mod collect;
 mod home;
-mod seeker;
+mod rebalancer;
+mod totals;
 
-pub use collect::{Verdict, available, conserved, judge};
-pub use home::home;
-pub use seeker::{Next, Seeker};
+pub use home::home_lane;
+pub use rebalancer::{RebalanceAction, Rebalancer};
+pub use totals::{StockCheck, available_units, check_sold_out, total_units};

@@ -1,8 +1,8 @@
 //! List filters.
 
 use super::record::Record;
-use crate::snapshot::Capture;
-use crate::vocabulary::text::{BuyerId, GroupId, ProductId, Reference};
+use crate::snapshot::StateSnapshot;
+use crate::types::text::{BuyerId, GroupId, ProductId, Reference};
 
 /// Selects records for a list. `S` is the status type, and `None` matches every record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,11 +28,11 @@ impl<S> Default for Filter<S> {
 
 impl<S: Copy> Filter<S> {
     /// Returns whether `record` matches every condition except the status, which the index already covers.
-    pub(super) fn takes<T: Record>(&self, state: &Capture, record: &T) -> bool {
-        let line = record.line();
-        self.product.as_ref().is_none_or(|product| state.products.at(line.product).id == *product)
-            && self.group.as_deref().is_none_or(|group| state.products.at(line.product).id.group() == group)
+    pub(super) fn matches<T: Record>(&self, state: &StateSnapshot, record: &T) -> bool {
+        let keys = record.index_keys();
+        self.product.as_ref().is_none_or(|product| state.products.at(keys.product).id == *product)
+            && self.group.as_deref().is_none_or(|group| state.products.at(keys.product).id.group() == group)
             && self.reference.as_ref().is_none_or(|reference| record.reference() == Some(reference))
-            && self.buyer.as_ref().is_none_or(|buyer| state.buyers.at(line.buyer) == buyer)
+            && self.buyer.as_ref().is_none_or(|buyer| state.buyers.at(keys.buyer) == buyer)
     }
 }

@@ -3,96 +3,99 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use super::entry::{Entry, Group};
+use super::cursor::ListCursor;
+use super::entry::{Bucket, Entry};
 use super::filter::Filter;
-use super::place::Place;
-use super::record::{Line, Record};
+use super::record::{IndexKeys, Record};
 use super::shard_lists::ShardLists;
-use crate::snapshot::Capture;
-use crate::state::{Slot, keyed};
+use crate::snapshot::StateSnapshot;
+use crate::state::{Slot, hashing};
 
 /// Indexes each record by product, by buyer and, if it has one, by reference.
 pub(super) struct Index {
-    of_products: BTreeSet<Entry>,
-    of_buyers: BTreeSet<Entry>,
-    of_references: BTreeSet<Entry>,
+    by_product: BTreeSet<Entry>,
+    by_buyer: BTreeSet<Entry>,
+    by_reference: BTreeSet<Entry>,
 }
 
 impl Index {
-    pub(super) fn of<T: Record>(state: &Capture) -> Index {
-        let numbered = || T::all(state).numbered();
+    pub(super) fn new<T: Record>(state: &StateSnapshot) -> Index {
+        let records = || T::all(state).enumerate();
         Index {
-            of_products: numbered().map(|(slot, record)| of_product(state, slot, record)).collect(),
-            of_buyers: numbered().map(|(slot, record)| of_buyer(state, slot, record)).collect(),
-            of_references: numbered()
-                .filter_map(|(slot, record)| of_reference(state, slot, record))
+            by_product: records().map(|(slot, record)| product_entry(state, slot, record)).collect(),
+            by_buyer: records().map(|(slot, record)| buyer_entry(state, slot, record)).collect(),
+            by_reference: records()
+                .filter_map(|(slot, record)| reference_entry(state, slot, record))
                 .collect(),
         }
     }
 
     /// Updates the index from snapshot `old`, which it must currently reflect, to `new`.
-    pub(super) fn renew<T: Record>(&mut self, old: &Capture, new: &Capture) {
+    pub(super) fn update<T: Record>(&mut self, old: &StateSnapshot, new: &StateSnapshot) {
         for (slot, before, after) in T::all(new).changes(T::all(old)) {
-            let entries = |of: fn(&Capture, Slot, &T) -> Entry| {
-                (before.map(|record| of(old, slot, record)), after.map(|record| of(new, slot, record)))
+            let entries = |make_entry: fn(&StateSnapshot, Slot, &T) -> Entry| {
+                (
+                    before.map(|record| make_entry(old, slot, record)),
+                    after.map(|record| make_entry(new, slot, record)),
+                )
             };
-            replace(&mut self.of_products, entries(of_product));
-            replace(&mut self.of_buyers, entries(of_buyer));
-            let entry = |state, record: Option<&T>| of_reference(state, slot, record?);
-            replace(&mut self.of_references, (entry(old, before), entry(new, after)));
+            replace(&mut self.by_product, entries(product_entry));
+            replace(&mut self.by_buyer, entries(buyer_entry));
+            let entry = |state, record: Option<&T>| reference_entry(state, slot, record?);
+            replace(&mut self.by_reference, (entry(old, before), entry(new, after)));
         }
     }
 
     /// Returns sorted scans, each starting after `after`, that together cover all matches of `filter`. Hash
     /// collisions may add records that do not match.
-    pub(super) fn groups<'a, T: Record>(
+    pub(super) fn scans<'a, T: Record>(
         &'a self,
         lists: &ShardLists,
         filter: &Filter<T::Status>,
-        after: Option<Place>,
+        after: Option<ListCursor>,
     ) -> impl Iterator<Item = impl Iterator<Item = Entry> + use<'a, T>> + use<'a, T> {
-        let hashed = |text: &str| vec![short(keyed::of_text(&lists.state().key(), text))];
+        let hashed = |text: &str| vec![short_hash(hashing::of_text(&lists.state().hash_key(), text))];
         let (entries, owners) = match filter {
             // The buyer comes first, so that a buyer's request never scans the records of others.
-            Filter { buyer: Some(buyer), .. } => (&self.of_buyers, hashed(buyer)),
-            Filter { reference: Some(reference), .. } => (&self.of_references, hashed(reference)),
+            Filter { buyer: Some(buyer), .. } => (&self.by_buyer, hashed(buyer)),
+            Filter { reference: Some(reference), .. } => (&self.by_reference, hashed(reference)),
             Filter { product: Some(id), .. } => {
-                (&self.of_products, lists.products().get(id).copied().into_iter().collect())
+                (&self.by_product, lists.products().get(id).copied().into_iter().collect())
             }
             Filter { group: Some(group), .. } => {
-                (&self.of_products, group.members(lists.products(), None).copied().collect())
+                (&self.by_product, group.members(lists.products(), None).copied().collect())
             }
-            _ => (&self.of_products, self.products()),
+            _ => (&self.by_product, self.products()),
         };
-        let status = filter.status.map(T::code);
-        let groups = owners.into_iter().flat_map(move |owner| Group::of(owner, status));
-        groups.map(move |group| walk(entries, group, after))
+        let status = filter.status.map(T::status_code);
+        let buckets = owners.into_iter().flat_map(move |owner| Bucket::matching(owner, status));
+        buckets.map(move |bucket| scan(entries, bucket, after))
     }
 
     /// Returns the products that have records. In a large catalog most have none.
     fn products(&self) -> Vec<Slot> {
         let first_from = |product| {
-            let start = Entry { group: Group::new(product, 0), place: Place::FIRST, slot: 0 };
-            self.of_products.range(start..).next().map(|entry| entry.group.owner())
+            let start = Entry { bucket: Bucket::new(product, 0), cursor: ListCursor::FIRST, slot: 0 };
+            self.by_product.range(start..).next().map(|entry| entry.bucket.owner())
         };
         std::iter::successors(first_from(0), |product| first_from(product + 1)).collect()
     }
 }
 
-fn of_product<T: Record>(_: &Capture, slot: Slot, record: &T) -> Entry {
-    let Line { product, status, place, .. } = record.line();
-    Entry { group: Group::new(product, status), place, slot }
+fn product_entry<T: Record>(_: &StateSnapshot, slot: Slot, record: &T) -> Entry {
+    let IndexKeys { product, status, cursor, .. } = record.index_keys();
+    Entry { bucket: Bucket::new(product, status), cursor, slot }
 }
 
-fn of_buyer<T: Record>(state: &Capture, slot: Slot, record: &T) -> Entry {
-    let Line { buyer, status, place, .. } = record.line();
-    Entry { group: Group::new(short(state.buyer_hash(buyer)), status), place, slot }
+fn buyer_entry<T: Record>(state: &StateSnapshot, slot: Slot, record: &T) -> Entry {
+    let IndexKeys { buyer, status, cursor, .. } = record.index_keys();
+    Entry { bucket: Bucket::new(short_hash(state.buyer_hash(buyer)), status), cursor, slot }
 }
 
-fn of_reference<T: Record>(state: &Capture, slot: Slot, record: &T) -> Option<Entry> {
-    let hash = keyed::of_text(&state.key(), record.reference()?);
-    let Line { status, place, .. } = record.line();
-    Some(Entry { group: Group::new(short(hash), status), place, slot })
+fn reference_entry<T: Record>(state: &StateSnapshot, slot: Slot, record: &T) -> Option<Entry> {
+    let hash = hashing::of_text(&state.hash_key(), record.reference()?);
+    let IndexKeys { status, cursor, .. } = record.index_keys();
+    Some(Entry { bucket: Bucket::new(short_hash(hash), status), cursor, slot })
 }
 
 fn replace(entries: &mut BTreeSet<Entry>, (old, new): (Option<Entry>, Option<Entry>)) {
@@ -104,15 +107,15 @@ fn replace(entries: &mut BTreeSet<Entry>, (old, new): (Option<Entry>, Option<Ent
     }
 }
 
-fn walk(entries: &BTreeSet<Entry>, group: Group, after: Option<Place>) -> impl Iterator<Item = Entry> {
+fn scan(entries: &BTreeSet<Entry>, bucket: Bucket, after: Option<ListCursor>) -> impl Iterator<Item = Entry> {
     let from = match after {
-        Some(place) => Bound::Excluded(Entry { group, place, slot: Slot::MAX }),
-        None => Bound::Included(Entry { group, place: Place::FIRST, slot: 0 }),
+        Some(cursor) => Bound::Excluded(Entry { bucket, cursor, slot: Slot::MAX }),
+        None => Bound::Included(Entry { bucket, cursor: ListCursor::FIRST, slot: 0 }),
     };
-    entries.range((from, Bound::Unbounded)).copied().take_while(move |entry| entry.group == group)
+    entries.range((from, Bound::Unbounded)).copied().take_while(move |entry| entry.bucket == bucket)
 }
 
 /// Truncates a hash to 32 bits.
-fn short(hash: u64) -> u32 {
+fn short_hash(hash: u64) -> u32 {
     (hash >> 32) as u32
 }

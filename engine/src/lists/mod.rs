@@ -3,15 +3,15 @@
 //! The shard maintains no list indexes during apply. A reader takes a snapshot and indexes it: all records
 //! the first time, and afterwards only the pages that changed (ADR 22).
 
+mod cursor;
 mod entry;
 mod filter;
 mod index;
 mod page;
-mod place;
 mod record;
 mod shard_lists;
 
+pub use cursor::ListCursor;
 pub use filter::Filter;
 pub use page::{Page, orders, reservations};
-pub use place::Place;
 pub use shard_lists::ShardLists;

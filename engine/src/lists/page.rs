@@ -2,13 +2,13 @@
 
 use itertools::Itertools;
 
+use super::cursor::ListCursor;
 use super::filter::Filter;
-use super::place::Place;
 use super::record::Record;
 use super::shard_lists::ShardLists;
 use crate::state::order::Order;
 use crate::state::reservation::Reservation;
-use crate::vocabulary::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
+use crate::types::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 
 /// A page of a list, newest first.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct Page<T> {
 pub fn reservations<'a>(
     shards: impl IntoIterator<Item = &'a ShardLists>,
     filter: &Filter<ReservationStatus>,
-    after: Option<Place>,
+    after: Option<ListCursor>,
     limit: usize,
 ) -> Page<ReservationView> {
     read::<Reservation>(shards, filter, after, limit)
@@ -39,7 +39,7 @@ pub fn reservations<'a>(
 pub fn orders<'a>(
     shards: impl IntoIterator<Item = &'a ShardLists>,
     filter: &Filter<OrderStatus>,
-    after: Option<Place>,
+    after: Option<ListCursor>,
     limit: usize,
 ) -> Page<OrderView> {
     read::<Order>(shards, filter, after, limit)
@@ -48,16 +48,16 @@ pub fn orders<'a>(
 fn read<'a, T: Record + 'a>(
     shards: impl IntoIterator<Item = &'a ShardLists>,
     filter: &Filter<T::Status>,
-    after: Option<Place>,
+    after: Option<ListCursor>,
     limit: usize,
 ) -> Page<T::View> {
-    let groups = shards.into_iter().flat_map(|lists| {
-        let groups = T::index(lists).groups::<T>(lists, filter, after);
-        groups.map(move |group| group.map(move |entry| (entry, lists)))
+    let scans = shards.into_iter().flat_map(|lists| {
+        let scans = T::index(lists).scans::<T>(lists, filter, after);
+        scans.map(move |scan| scan.map(move |entry| (entry, lists)))
     });
-    let rows = groups.kmerge_by(|(one, _), (other, _)| one.place < other.place);
+    let rows = scans.kmerge_by(|(a, _), (b, _)| a.cursor < b.cursor);
     let rows = rows.map(|(entry, lists)| (lists, T::all(lists.state()).at(entry.slot)));
-    let mut rows = rows.filter(|(lists, record)| filter.takes(lists.state(), *record));
+    let mut rows = rows.filter(|(lists, record)| filter.matches(lists.state(), *record));
     let items = rows.by_ref().take(limit).map(|(lists, record)| record.view(lists)).collect();
     Page { items, has_more: rows.next().is_some() }
 }

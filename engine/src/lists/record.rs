@@ -1,23 +1,23 @@
 //! The interface that lists need from reservations and orders.
 
+use super::cursor::ListCursor;
 use super::index::Index;
-use super::place::Place;
 use super::shard_lists::ShardLists;
-use crate::snapshot::Capture;
+use crate::snapshot::StateSnapshot;
 use crate::state::Slot;
 use crate::state::order::Order;
-use crate::state::pages::Frozen;
+use crate::state::pages::PagesSnapshot;
 use crate::state::reservation::Reservation;
-use crate::vocabulary::text::Reference;
-use crate::vocabulary::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
+use crate::types::text::Reference;
+use crate::types::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 
 /// The fields by which a record is indexed.
-pub(super) struct Line {
+pub(super) struct IndexKeys {
     pub(super) product: Slot,
     pub(super) buyer: Slot,
     /// The status discriminant.
     pub(super) status: u8,
-    pub(super) place: Place,
+    pub(super) cursor: ListCursor,
 }
 
 /// A record that can be listed.
@@ -28,11 +28,11 @@ pub(super) trait Record: Clone {
     type View;
 
     /// Returns all records of this kind in a snapshot.
-    fn all(state: &Capture) -> &Frozen<Self>;
+    fn all(state: &StateSnapshot) -> &PagesSnapshot<Self>;
     /// Returns the index over records of this kind.
     fn index(lists: &ShardLists) -> &Index;
-    fn code(status: Self::Status) -> u8;
-    fn line(&self) -> Line;
+    fn status_code(status: Self::Status) -> u8;
+    fn index_keys(&self) -> IndexKeys;
     fn reference(&self) -> Option<&Reference>;
     fn view(&self, lists: &ShardLists) -> Self::View;
 }
@@ -41,7 +41,7 @@ impl Record for Reservation {
     type Status = ReservationStatus;
     type View = ReservationView;
 
-    fn all(state: &Capture) -> &Frozen<Reservation> {
+    fn all(state: &StateSnapshot) -> &PagesSnapshot<Reservation> {
         &state.reservations
     }
 
@@ -49,7 +49,7 @@ impl Record for Reservation {
         &lists.reservations
     }
 
-    fn code(status: ReservationStatus) -> u8 {
+    fn status_code(status: ReservationStatus) -> u8 {
         status as u8
     }
 
@@ -57,9 +57,9 @@ impl Record for Reservation {
         self.annotations.reference()
     }
 
-    fn line(&self) -> Line {
-        let place = Place::new(self.created_at, self.id.random());
-        Line { product: self.product, buyer: self.buyer, status: Self::code(self.status), place }
+    fn index_keys(&self) -> IndexKeys {
+        let cursor = ListCursor::new(self.created_at, self.id.random());
+        IndexKeys { product: self.product, buyer: self.buyer, status: Self::status_code(self.status), cursor }
     }
 
     fn view(&self, lists: &ShardLists) -> ReservationView {
@@ -71,7 +71,7 @@ impl Record for Order {
     type Status = OrderStatus;
     type View = OrderView;
 
-    fn all(state: &Capture) -> &Frozen<Order> {
+    fn all(state: &StateSnapshot) -> &PagesSnapshot<Order> {
         &state.orders
     }
 
@@ -79,7 +79,7 @@ impl Record for Order {
         &lists.orders
     }
 
-    fn code(status: OrderStatus) -> u8 {
+    fn status_code(status: OrderStatus) -> u8 {
         status as u8
     }
 
@@ -87,9 +87,9 @@ impl Record for Order {
         self.annotations.reference()
     }
 
-    fn line(&self) -> Line {
-        let place = Place::new(self.created_at, self.id.random());
-        Line { product: self.product, buyer: self.buyer, status: Self::code(self.status), place }
+    fn index_keys(&self) -> IndexKeys {
+        let cursor = ListCursor::new(self.created_at, self.id.random());
+        IndexKeys { product: self.product, buyer: self.buyer, status: Self::status_code(self.status), cursor }
     }
 
     fn view(&self, lists: &ShardLists) -> OrderView {

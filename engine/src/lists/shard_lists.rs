@@ -3,18 +3,18 @@
 use std::collections::BTreeMap;
 
 use super::index::Index;
-use crate::snapshot::Capture;
+use crate::snapshot::StateSnapshot;
 use crate::state::Slot;
 use crate::state::order::Order;
-use crate::state::pages::Frozen;
+use crate::state::pages::PagesSnapshot;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
-use crate::vocabulary::id::ReservationId;
-use crate::vocabulary::text::ProductId;
+use crate::types::id::ReservationId;
+use crate::types::text::ProductId;
 
 /// A snapshot of one shard's reservations and orders, with list indexes.
 pub struct ShardLists {
-    state: Capture,
+    state: StateSnapshot,
     pub(super) reservations: Index,
     pub(super) orders: Index,
     products: BTreeMap<ProductId, Slot>,
@@ -24,26 +24,26 @@ pub struct ShardLists {
 impl ShardLists {
     /// Indexes a snapshot. Cost: up to a microsecond and 50 to 100 bytes per reservation or order. Until the
     /// lists are updated or dropped, the shard also copies each page once when it first changes it.
-    pub fn of(state: Capture) -> ShardLists {
+    pub fn new(state: StateSnapshot) -> ShardLists {
         let state = state.for_lists();
-        let reservations = Index::of::<Reservation>(&state);
-        let orders = Index::of::<Order>(&state);
-        let products = state.products.numbered().map(|(slot, product)| (product.id.clone(), slot)).collect();
-        let sagas = state.sagas.numbered().map(|(slot, saga)| (saga.reservation, slot)).collect();
+        let reservations = Index::new::<Reservation>(&state);
+        let orders = Index::new::<Order>(&state);
+        let products = state.products.enumerate().map(|(slot, product)| (product.id.clone(), slot)).collect();
+        let sagas = state.sagas.enumerate().map(|(slot, saga)| (saga.reservation, slot)).collect();
         ShardLists { state, reservations, orders, products, sagas }
     }
 
     /// Updates the lists to a later snapshot. Cost: a few microseconds per changed record.
-    pub fn renew(&mut self, state: Capture) {
+    pub fn update(&mut self, state: StateSnapshot) {
         let (old, new) = (&self.state, state.for_lists());
-        self.reservations.renew::<Reservation>(old, &new);
-        self.orders.renew::<Order>(old, &new);
-        renew(&mut self.products, &old.products, &new.products, |product| &product.id);
-        renew(&mut self.sagas, &old.sagas, &new.sagas, |saga| &saga.reservation);
+        self.reservations.update::<Reservation>(old, &new);
+        self.orders.update::<Order>(old, &new);
+        update_slots(&mut self.products, &old.products, &new.products, |product| &product.id);
+        update_slots(&mut self.sagas, &old.sagas, &new.sagas, |saga| &saga.reservation);
         self.state = new;
     }
 
-    pub(super) fn state(&self) -> &Capture {
+    pub(super) fn state(&self) -> &StateSnapshot {
         &self.state
     }
 
@@ -57,10 +57,10 @@ impl ShardLists {
 }
 
 /// Updates an id-to-slot map. An id that left its slot is removed unless it already maps to another.
-fn renew<K: Ord + Clone, T>(
-    places: &mut BTreeMap<K, Slot>,
-    old: &Frozen<T>,
-    new: &Frozen<T>,
+fn update_slots<K: Ord + Clone, T>(
+    slots: &mut BTreeMap<K, Slot>,
+    old: &PagesSnapshot<T>,
+    new: &PagesSnapshot<T>,
     id: fn(&T) -> &K,
 ) {
     for (slot, before, after) in new.changes(old) {
@@ -68,9 +68,9 @@ fn renew<K: Ord + Clone, T>(
         if before == after {
             continue;
         }
-        if let Some(gone) = before.filter(|&id| places.get(id) == Some(&slot)) {
-            places.remove(gone);
+        if let Some(removed) = before.filter(|&id| slots.get(id) == Some(&slot)) {
+            slots.remove(removed);
         }
-        places.extend(after.map(|id| (id.clone(), slot)));
+        slots.extend(after.map(|id| (id.clone(), slot)));
     }
 }

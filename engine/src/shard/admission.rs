@@ -1,25 +1,25 @@
 //! Read-only checks that the leader runs before proposing. They share their rules with apply.
 
 use super::Shard;
+use super::availability::Availability;
 use super::commands::attempt;
-use super::room::Room;
 use crate::state::Slot;
-use crate::state::memory::{Act, Record};
-use crate::vocabulary::command::Attempt;
-use crate::vocabulary::idempotency::Fingerprint;
-use crate::vocabulary::limits::KEYS_PER_BUYER;
-use crate::vocabulary::outcome::Done;
-use crate::vocabulary::refusal::Refusal;
-use crate::vocabulary::time::LogTime;
+use crate::state::idempotency::{IdempotencyRecord, ResultKind};
+use crate::types::command::Attempt;
+use crate::types::idempotency::Fingerprint;
+use crate::types::limits::KEYS_PER_BUYER;
+use crate::types::outcome::Done;
+use crate::types::refusal::Refusal;
+use crate::types::time::LogTime;
 
 impl Shard {
     /// Looks up an idempotency key. Returns the original result, or [`Refusal::KeyReused`] if the key was
     /// used for a different request. In apply, that refusal ranks below invalid fields and unknown objects.
     /// The leader may return it immediately, because it is equally valid.
-    pub fn recall(&self, key: &Fingerprint) -> Option<Result<Done, Refusal>> {
-        let record = self.memory.find(&key.scope)?;
-        let same = record.key.request == key.request;
-        Some(if same { Ok(self.done_again(record)) } else { Err(Refusal::KeyReused) })
+    pub fn lookup_key(&self, key: &Fingerprint) -> Option<Result<Done, Refusal>> {
+        let record = self.idempotency.find(&key.scope)?;
+        let is_same_request = record.key.request == key.request;
+        Some(if is_same_request { Ok(self.replay(record)) } else { Err(Refusal::KeyReused) })
     }
 
     /// Checks a reservation attempt against the applied state and returns the remaining stock and quota.
@@ -27,57 +27,65 @@ impl Shard {
     ///
     /// # Errors
     /// Returns the refusal that the attempt would get even if all in-flight proposals failed.
-    pub fn consider<'a>(&self, attempt: impl Into<Attempt<'a>>, has_key: bool) -> Result<Room, Refusal> {
+    pub fn check_attempt<'a>(
+        &self,
+        attempt: impl Into<Attempt<'a>>,
+        has_key: bool,
+    ) -> Result<Availability, Refusal> {
         let attempt = attempt.into();
         let secret = self.secret.as_ref().ok_or(Refusal::NotReady)?;
         let buyer = attempt::find_buyer(self, secret, attempt.reserve, None);
-        self.key_fits_buyer(has_key, buyer.slot)?;
+        self.check_buyer_key_limit(has_key, buyer.slot)?;
         let product = attempt::find_product(self, secret, &attempt)?;
         attempt::admit(self, &attempt, product, buyer)
     }
 
     /// Refuses a new key if the buyer has reached the limit on idempotency records.
-    pub(super) fn key_fits_buyer(&self, has_key: bool, buyer: Option<Slot>) -> Result<(), Refusal> {
-        let keys = buyer.map_or(0, |buyer| self.buyers.keys(buyer));
+    pub(super) fn check_buyer_key_limit(&self, has_key: bool, buyer: Option<Slot>) -> Result<(), Refusal> {
+        let keys = buyer.map_or(0, |buyer| self.buyers.key_count(buyer));
         if has_key && keys >= KEYS_PER_BUYER { Err(Refusal::TooManyKeys) } else { Ok(()) }
     }
 
     /// Returns the next time at which a hold or payment times out, or a sale opens or closes. Retention sets
     /// no deadline, so an idle shard has none: expired records are purged by the next batch.
     pub fn next_deadline(&self) -> Option<LogTime> {
-        let (hold, window) = (self.timers.first(), self.products.next_window());
-        hold.into_iter().chain(window).min()
+        let (timer, window) = (self.timers.first(), self.products.next_window());
+        timer.into_iter().chain(window).min()
     }
 
     /// Returns the latest time up to `now` to which the shard can advance while about `max` timers of each
     /// kind fire. At least one instant is always included. Cost: O(max), or O(1) if nothing is due.
-    pub fn due_cap(&self, now: LogTime, max: usize) -> LogTime {
+    pub fn capped_time(&self, now: LogTime, max: usize) -> LogTime {
         let is_due = |&(at, _): &(LogTime, usize)| at <= now;
         let holds = cap(self.timers.instants().take_while(is_due), max);
         let windows = cap(self.products.windows().map(|at| (at, 1)).take_while(is_due), max);
-        let retained = self.timers.retained().map(|slot| (self.reservations.at(slot).kept_until(), 1));
+        let retained = self.timers.retained().map(|slot| (self.reservations.at(slot).retained_until(), 1));
         let retained = cap(retained.take_while(is_due), max);
-        let records = self.memory.end_of_nth(max.saturating_sub(1));
-        let rechecks = cap(self.agenda.ends().map(|at| (at, 1)).take_while(is_due), max);
+        let records = self.idempotency.nth_expiry(max.saturating_sub(1));
+        let rechecks = cap(self.pending_tasks.expiries().map(|at| (at, 1)).take_while(is_due), max);
         [holds, windows, retained, records, rechecks].into_iter().flatten().fold(now, LogTime::min)
     }
 
-    fn done_again(&self, record: &Record) -> Done {
+    fn replay(&self, record: &IdempotencyRecord) -> Done {
         let reservation = || self.reservations.at(record.subject);
-        match record.act {
-            Act::Reserved => Done::Reserved(reservation().id),
-            Act::Ordered => Done::Ordered(reservation().id),
-            Act::Cancelled => Done::Cancelled(reservation().id),
-            Act::CheckedOut => {
+        match record.kind {
+            ResultKind::Reserved => Done::Reserved(reservation().id),
+            ResultKind::Ordered => Done::Ordered(reservation().id),
+            ResultKind::Cancelled => Done::Cancelled(reservation().id),
+            ResultKind::CheckedOut => {
                 Done::CheckedOut { reservation: reservation().id, pay_by: reservation().release_by() }
             }
-            Act::Confirmed => Done::Confirmed(reservation().id),
-            Act::Released => Done::Released(reservation().id),
-            Act::ReleasedToExpired => Done::ReleasedToExpired(reservation().id),
-            Act::Refunded => Done::Refunded(self.refunds.at(record.subject).id),
-            Act::PaymentBegun(attempt) => Done::PaymentBegun { reservation: reservation().id, attempt },
-            Act::RefundBegun => Done::RefundBegun(self.refunds.at(record.subject).id),
-            Act::Kept => self.memory.kept(record.subject).cloned().unwrap_or(Done::Internal),
+            ResultKind::Confirmed => Done::Confirmed(reservation().id),
+            ResultKind::Released => Done::Released(reservation().id),
+            ResultKind::ReleasedToExpired => Done::ReleasedToExpired(reservation().id),
+            ResultKind::Refunded => Done::Refunded(self.refunds.at(record.subject).id),
+            ResultKind::PaymentStarted(attempt) => {
+                Done::PaymentStarted { reservation: reservation().id, attempt }
+            }
+            ResultKind::RefundStarted => Done::RefundStarted(self.refunds.at(record.subject).id),
+            ResultKind::Stored => {
+                self.idempotency.stored_result(record.subject).cloned().unwrap_or(Done::Internal)
+            }
         }
     }
 }

@@ -2,13 +2,13 @@
 
 use super::Shard;
 use super::commands;
-use super::step::Step;
-use super::warm::AHEAD;
-use crate::vocabulary::batch::{Batch, Proposal};
-use crate::vocabulary::command::Command;
-use crate::vocabulary::event::Event;
-use crate::vocabulary::outcome::Outcome;
-use crate::vocabulary::refusal::Refusal;
+use super::context::ApplyContext;
+use super::prefetch::PREFETCH_WINDOW;
+use crate::types::batch::{Batch, Proposal};
+use crate::types::command::Command;
+use crate::types::event::Event;
+use crate::types::outcome::Outcome;
+use crate::types::refusal::Refusal;
 
 impl Shard {
     /// Applies a batch: fires all timers due at its time, then executes the proposals in order.
@@ -19,15 +19,15 @@ impl Shard {
     /// The caller must not pass a batch that [activates](Batch::activated_rules) a rules version that this
     /// build does not support. The replica would refuse a command that the others execute, and diverge.
     pub fn apply(&mut self, batch: &Batch, outcomes: &mut Vec<Outcome>, events: &mut Vec<Event>) {
-        self.apply_telling(batch, outcomes, Some(events));
+        self.apply_batch(batch, outcomes, Some(events));
     }
 
     /// Like [`Shard::apply`], without returning events. The outbox still receives them if it has consumers.
-    pub fn apply_quietly(&mut self, batch: &Batch, outcomes: &mut Vec<Outcome>) {
-        self.apply_telling(batch, outcomes, None);
+    pub fn apply_without_events(&mut self, batch: &Batch, outcomes: &mut Vec<Outcome>) {
+        self.apply_batch(batch, outcomes, None);
     }
 
-    fn apply_telling(
+    fn apply_batch(
         &mut self,
         batch: &Batch,
         outcomes: &mut Vec<Outcome>,
@@ -35,16 +35,16 @@ impl Shard {
     ) {
         self.advance(batch.now, events.as_deref_mut());
         outcomes.reserve(batch.proposals.len());
-        for proposals in batch.proposals.chunks(AHEAD) {
+        for proposals in batch.proposals.chunks(PREFETCH_WINDOW) {
             let commands = proposals.iter().map(|proposal| (&proposal.command, proposal.key.as_ref()));
-            let hashes = self.warm_commands(commands);
-            let outcome = |(proposal, hash)| self.outcome(proposal, hash, batch.rules, events.as_deref_mut());
-            outcomes.extend(proposals.iter().zip(hashes).map(outcome));
+            let hashes = self.prefetch_commands(commands);
+            let execute = |(proposal, hash)| self.execute(proposal, hash, batch.rules, events.as_deref_mut());
+            outcomes.extend(proposals.iter().zip(hashes).map(execute));
         }
-        self.products.settle(&mut self.digest);
+        self.products.flush_digests(&mut self.digest);
     }
 
-    fn outcome(
+    fn execute(
         &mut self,
         proposal: &Proposal,
         buyer_hash: Option<u64>,
@@ -54,18 +54,19 @@ impl Shard {
         if !self.is_ready(&proposal.command, rules) {
             return Outcome::Refused(Refusal::NotReady);
         }
-        let remembered = proposal.key.as_ref().and_then(|key| self.recall(key));
-        if let Some(Ok(done)) = remembered {
+        let recorded = proposal.key.as_ref().and_then(|key| self.lookup_key(key));
+        if let Some(Ok(done)) = recorded {
             return Outcome::Replayed(done);
         }
         if proposal.not_after < self.now {
             return Outcome::Refused(Refusal::TooLate);
         }
-        let key_is_taken = remembered.is_some();
-        let mut step = Step { key: proposal.key, key_is_taken, buyer_hash, ..Step::new(self, events) };
-        match commands::run(&mut step, &proposal.command) {
-            Ok((done, about)) => {
-                step.remember(&done, about);
+        let is_key_reused = recorded.is_some();
+        let mut ctx =
+            ApplyContext { key: proposal.key, is_key_reused, buyer_hash, ..ApplyContext::new(self, events) };
+        match commands::run(&mut ctx, &proposal.command) {
+            Ok((done, target)) => {
+                ctx.record_result(&done, target);
                 Outcome::Done(done)
             }
             Err(refusal) => Outcome::Refused(refusal),
@@ -73,7 +74,7 @@ impl Shard {
     }
 
     fn is_ready(&self, command: &Command, rules: u16) -> bool {
-        let founded = self.secret.is_some() || matches!(command, Command::Found(_));
-        founded && (command.rules()..=self.rules).contains(&rules)
+        let is_initialized = self.secret.is_some() || matches!(command, Command::InitShard(_));
+        is_initialized && (command.rules()..=self.rules).contains(&rules)
     }
 }

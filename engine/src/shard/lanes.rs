@@ -2,8 +2,8 @@
 
 use super::Shard;
 use crate::state::product::Product;
-use crate::vocabulary::lane::{LaneView, Transfer};
-use crate::vocabulary::text::ProductId;
+use crate::types::lane::{LaneView, Transfer};
+use crate::types::text::ProductId;
 
 impl Shard {
     /// Returns this shard's lane of a product in O(lanes), or `None` if it is unknown or has no lanes.
@@ -16,19 +16,19 @@ impl Shard {
     /// Returns the unsettled transfers from this shard's lanes, so that a new leader can complete them.
     /// Receiving a transfer twice has no effect. Cost: O(products).
     pub fn transfers(&self) -> Vec<Transfer> {
-        self.products.in_order().flat_map(under_way).collect()
+        self.products.in_order().flat_map(pending_transfers).collect()
     }
 }
 
-fn under_way(product: &Product) -> Vec<Transfer> {
+fn pending_transfers(product: &Product) -> Vec<Transfer> {
     let Some(lane) = &product.lane else { return Vec::new() };
-    let sent = (0..).zip(&lane.neighbours).filter(|(_, neighbour)| neighbour.on_the_way > 0);
+    let sent = (0..).zip(&lane.neighbours).filter(|(_, neighbour)| neighbour.in_transit > 0);
     sent.map(|(to, neighbour)| Transfer {
         product: product.id.clone(),
         from: lane.index,
         to,
         number: neighbour.sent,
-        units: neighbour.on_the_way,
+        units: neighbour.in_transit,
     })
     .collect()
 }

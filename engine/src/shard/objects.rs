@@ -1,27 +1,27 @@
 //! Adds, updates and removes objects while keeping the state hash, statistics and task index in sync.
 
 use super::Shard;
-use crate::state::memory::{Act, Record, Subject, digest_of_kept};
+use crate::state::idempotency::{IdempotencyRecord, ResultKind, Subject, digest_of_result};
 use crate::state::order::Order;
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
-use crate::state::saga::{Saga, Try};
-use crate::state::seen::Seen;
-use crate::state::shares::Place;
-use crate::state::{NONE, Slot, digest};
-use crate::vocabulary::id::ReservationId;
-use crate::vocabulary::time::LogTime;
+use crate::state::saga::{PaymentAttempt, Saga};
+use crate::state::seen_events::SeenEvents;
+use crate::state::usage::UsageKey;
+use crate::state::{NO_SLOT, Slot, digest};
+use crate::types::id::ReservationId;
+use crate::types::time::LogTime;
 
 impl Shard {
     /// Returns the key under which a buyer's usage of `product` is counted.
-    pub(crate) fn place(&self, product: Slot) -> Place {
-        Place { group: self.products.at(product).group, product }
+    pub(crate) fn usage_key(&self, product: Slot) -> UsageKey {
+        UsageKey { group: self.products.at(product).group, product }
     }
 
     pub(crate) fn add_reservation(&mut self, reservation: Reservation) -> Slot {
-        self.buyers.name(reservation.buyer);
+        self.buyers.add_ref(reservation.buyer);
         self.digest.add(self.reservation_digest(&reservation));
-        self.tallies.move_reservation(reservation.product, None, Some(reservation.status));
+        self.stats.move_reservation(reservation.product, None, Some(reservation.status));
         self.reservations.add(reservation)
     }
 
@@ -31,18 +31,18 @@ impl Shard {
         change(self.reservations.at_mut(slot));
         let after = self.reservations.at(slot);
         self.digest.replace(old, self.reservation_digest(after));
-        self.tallies.move_reservation(after.product, Some(status), Some(after.status));
+        self.stats.move_reservation(after.product, Some(status), Some(after.status));
     }
 
     /// Adds a payment attempt to a held reservation and returns its number.
-    pub(crate) fn add_try(&mut self, slot: Slot, one: Try) -> u8 {
+    pub(crate) fn add_payment_attempt(&mut self, slot: Slot, payment: PaymentAttempt) -> u8 {
         let reservation = self.reservations.at(slot).id;
         if self.sagas.find(reservation).is_some() {
-            self.change_saga(slot, |saga| saga.tries.push(one));
+            self.change_saga(slot, |saga| saga.attempts.push(payment));
         } else {
-            self.add_saga(Saga { reservation, tries: vec![one], seen: Seen::default() });
+            self.add_saga(Saga { reservation, attempts: vec![payment], seen_events: SeenEvents::default() });
         }
-        self.sagas.find(reservation).map_or(0, Saga::last)
+        self.sagas.find(reservation).map_or(0, Saga::last_attempt)
     }
 
     pub(crate) fn add_saga(&mut self, saga: Saga) {
@@ -54,44 +54,44 @@ impl Shard {
 
     /// Updates a reservation's saga, and re-arms the reservation's timer if its deadline changed.
     pub(crate) fn change_saga(&mut self, slot: Slot, change: impl FnOnce(&mut Saga)) {
-        let (id, timer) = (self.reservations.at(slot).id, self.ends_at(slot));
+        let (id, old_deadline) = (self.reservations.at(slot).id, self.reservation_deadline(slot));
         let Some(before) = self.sagas.change(id, change) else { return };
         if let Some(saga) = self.sagas.find(id) {
             self.digest.replace(before.digest(), saga.digest());
         }
         self.schedule_saga(id);
-        let due = self.ends_at(slot);
-        if due != timer {
-            timer.into_iter().for_each(|at| self.timers.disarm(at, slot));
-            due.into_iter().for_each(|at| self.timers.arm(at, slot));
+        let new_deadline = self.reservation_deadline(slot);
+        if new_deadline != old_deadline {
+            old_deadline.into_iter().for_each(|at| self.timers.disarm(at, slot));
+            new_deadline.into_iter().for_each(|at| self.timers.arm(at, slot));
         }
     }
 
     /// Updates the pending task index for a saga, including the times at which its rechecks expire.
     fn schedule_saga(&mut self, reservation: ReservationId) {
         let Some(saga) = self.sagas.find(reservation) else { return };
-        self.agenda.note_saga(reservation, saga.is_open(self.now));
-        let ends = saga.open_until().filter(|until| *until != LogTime::NEVER);
-        ends.for_each(|until| self.agenda.note_end(reservation, until));
+        self.pending_tasks.update_saga(reservation, saga.is_open(self.now));
+        let expiries = saga.open_until().filter(|until| *until != LogTime::NEVER);
+        expiries.for_each(|until| self.pending_tasks.add_expiry(reservation, until));
     }
 
     fn schedule_refund(&mut self, slot: Slot) {
         let refund = self.refunds.at(slot);
         let reservation = self.orders.at(refund.order).reservation;
-        self.agenda.note_refund(reservation, slot, refund.is_open(self.now));
-        let end = refund.open_until().filter(|until| *until != LogTime::NEVER);
-        end.into_iter().for_each(|until| self.agenda.note_end(reservation, until));
+        self.pending_tasks.update_refund(reservation, slot, refund.is_open(self.now));
+        let expiry = refund.open_until().filter(|until| *until != LogTime::NEVER);
+        expiry.into_iter().for_each(|until| self.pending_tasks.add_expiry(reservation, until));
     }
 
     /// Returns the timer deadline of a live reservation.
-    pub(crate) fn ends_at(&self, slot: Slot) -> Option<LogTime> {
-        self.end_of(self.reservations.at(slot))
+    pub(crate) fn reservation_deadline(&self, slot: Slot) -> Option<LogTime> {
+        self.deadline_of(self.reservations.at(slot))
     }
 
     /// Like [`Shard::reservation_deadline`], for a reservation that may not be stored yet.
-    pub(crate) fn end_of(&self, reservation: &Reservation) -> Option<LogTime> {
+    pub(crate) fn deadline_of(&self, reservation: &Reservation) -> Option<LogTime> {
         let release_by = reservation.release_by();
-        reservation.ends_at(|| self.sagas.find(reservation.id).map(|saga| saga.ends_at(release_by)))
+        reservation.deadline(|| self.sagas.find(reservation.id).map(|saga| saga.deadline(release_by)))
     }
 
     /// Removes a reservation and its saga.
@@ -99,26 +99,26 @@ impl Shard {
         if let Some(reservation) = self.reservations.remove(slot) {
             if let Some(saga) = self.sagas.remove(reservation.id) {
                 self.digest.subtract(saga.digest());
-                self.agenda.note_saga(reservation.id, false);
+                self.pending_tasks.update_saga(reservation.id, false);
             }
             self.digest.subtract(self.reservation_digest(&reservation));
-            self.tallies.move_reservation(reservation.product, Some(reservation.status), None);
-            self.buyers.unname(reservation.buyer);
+            self.stats.move_reservation(reservation.product, Some(reservation.status), None);
+            self.buyers.remove_ref(reservation.buyer);
         }
     }
 
     pub(crate) fn add_order(&mut self, order: Order) -> Slot {
-        self.buyers.name(order.buyer);
+        self.buyers.add_ref(order.buyer);
         self.digest.add(self.order_digest(&order));
-        self.tallies.add_order(&order);
+        self.stats.add_order(&order);
         self.orders.add(order)
     }
 
     pub(crate) fn change_order(&mut self, slot: Slot, change: impl FnOnce(&mut Order)) {
         let old = self.order_digest(self.orders.at(slot));
-        self.tallies.take_order(self.orders.at(slot));
+        self.stats.remove_order(self.orders.at(slot));
         self.orders.change(slot, change);
-        self.tallies.add_order(self.orders.at(slot));
+        self.stats.add_order(self.orders.at(slot));
         let new = self.order_digest(self.orders.at(slot));
         self.digest.replace(old, new);
     }
@@ -126,7 +126,7 @@ impl Shard {
     pub(crate) fn add_refund(&mut self, refund: Refund) -> Slot {
         let order = self.orders.at(refund.order);
         self.digest.add(refund.digest(order.id));
-        let is_by_provider = refund.payout.is_some();
+        let is_by_provider = refund.provider.is_some();
         let slot = self.refunds.add(refund);
         if is_by_provider {
             self.schedule_refund(slot);
@@ -142,32 +142,32 @@ impl Shard {
         self.schedule_refund(slot);
     }
 
-    pub(crate) fn add_record(&mut self, record: Record) {
+    pub(crate) fn add_idempotency_record(&mut self, record: IdempotencyRecord) {
         self.digest.add(self.record_digest(&record));
-        if record.owner != NONE {
+        if record.owner != NO_SLOT {
             self.buyers.add_key(record.owner);
         }
-        self.memory.add(record);
+        self.idempotency.add(record);
     }
 
     /// Releases the references of an expired idempotency record that was just removed from the store.
-    pub(crate) fn forget(&mut self, record: &Record) {
+    pub(crate) fn release_idempotency_record(&mut self, record: &IdempotencyRecord) {
         self.digest.subtract(self.record_digest(record));
-        if record.act == Act::Kept {
-            self.memory.drop_kept(record.subject);
+        if record.kind == ResultKind::Stored {
+            self.idempotency.remove_result(record.subject);
         }
-        if record.owner != NONE {
+        if record.owner != NO_SLOT {
             self.buyers.remove_key(record.owner);
         }
     }
 
-    pub(crate) fn record_digest(&self, record: &Record) -> u64 {
-        let subject = match record.act.subject() {
-            Subject::Kept => self.memory.kept(record.subject).map_or(0, digest_of_kept),
+    pub(crate) fn record_digest(&self, record: &IdempotencyRecord) -> u64 {
+        let subject = match record.kind.subject() {
+            Subject::Stored => self.idempotency.stored_result(record.subject).map_or(0, digest_of_result),
             Subject::Refund => digest::of_id(self.refunds.at(record.subject).id.0),
             Subject::Reservation => digest::of_id(self.reservations.at(record.subject).id.0),
         };
-        let owner = if record.owner == NONE { 0 } else { self.buyers.hash(record.owner) };
+        let owner = if record.owner == NO_SLOT { 0 } else { self.buyers.hash(record.owner) };
         record.digest(subject, owner)
     }
 

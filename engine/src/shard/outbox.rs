@@ -1,24 +1,24 @@
 //! Access to the outbox: unacknowledged events and consumer cursors.
 
 use super::Shard;
-use crate::vocabulary::event::Event;
-use crate::vocabulary::text::ConsumerName;
+use crate::types::event::Event;
+use crate::types::text::ConsumerName;
 
 /// An error reading the outbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotTold {
+pub enum OutboxReadError {
     /// The consumer never subscribed, or has unsubscribed.
     #[error("no consumer of that name: subscribe first")]
-    Unknown,
+    UnknownConsumer,
     /// Some events after the cursor were dropped. The consumer must resynchronize from the state and
     /// acknowledge that state's sequence.
     #[error("the cursor is older than the retained events; resynchronize from the current state")]
-    Behind,
+    Lagged,
 }
 
 impl Shard {
     /// Returns the sequence of the last event that `consumer` acknowledged.
-    pub fn cursor(&self, consumer: &ConsumerName) -> Option<u64> {
+    pub fn consumer_cursor(&self, consumer: &ConsumerName) -> Option<u64> {
         self.outbox.consumers().get(consumer).copied()
     }
 
@@ -32,22 +32,26 @@ impl Shard {
     ///
     /// # Errors
     /// Returns [`OutboxReadError`] if the consumer is unknown or lags behind the retained events.
-    pub fn untold(&self, consumer: &ConsumerName, most: usize) -> Result<Vec<Event>, NotTold> {
-        let cursor = self.cursor(consumer).ok_or(NotTold::Unknown)?;
-        self.outbox.behind(cursor, most).map_err(|_| NotTold::Behind)
+    pub fn unacknowledged_events(
+        &self,
+        consumer: &ConsumerName,
+        limit: usize,
+    ) -> Result<Vec<Event>, OutboxReadError> {
+        let cursor = self.consumer_cursor(consumer).ok_or(OutboxReadError::UnknownConsumer)?;
+        self.outbox.events_after(cursor, limit).map_err(|_| OutboxReadError::Lagged)
     }
 
     /// Returns the oldest cursor that is still readable, or the newest sequence if the outbox is empty.
-    pub fn kept_behind(&self) -> u64 {
-        self.outbox.first().map_or(self.sequence, |first| first.saturating_sub(1))
+    pub fn oldest_cursor(&self) -> u64 {
+        self.outbox.oldest().map_or(self.sequence, |first| first.saturating_sub(1))
     }
 
     /// Returns the starting cursor for a reader that wants the whole history. If the outbox is nearly full,
     /// it skips the oldest events, which would be dropped before the reader's next request.
-    pub fn readable_behind(&self) -> u64 {
-        let kept = self.kept_behind();
-        let going = if self.outbox.is_nearly_full() { (self.sequence - kept) / 8 } else { 0 };
-        kept + going
+    pub fn earliest_safe_cursor(&self) -> u64 {
+        let oldest = self.oldest_cursor();
+        let margin = if self.outbox.is_nearly_full() { (self.sequence - oldest) / 8 } else { 0 };
+        oldest + margin
     }
 
     /// Returns up to `limit` events after `sequence`, oldest first, for readers that track their own cursor.
@@ -55,29 +59,29 @@ impl Shard {
     ///
     /// # Errors
     /// Returns [`OutboxReadError::Lagged`] if some of those events are no longer retained.
-    pub fn events_behind(&self, sequence: u64, most: usize) -> Result<Vec<Event>, NotTold> {
-        if sequence < self.kept_behind() {
-            return Err(NotTold::Behind);
+    pub fn events_after(&self, sequence: u64, limit: usize) -> Result<Vec<Event>, OutboxReadError> {
+        if sequence < self.oldest_cursor() {
+            return Err(OutboxReadError::Lagged);
         }
-        self.outbox.behind(sequence, most).map_err(|_| NotTold::Behind)
+        self.outbox.events_after(sequence, limit).map_err(|_| OutboxReadError::Lagged)
     }
 
-    pub(crate) fn keep_event(&mut self, event: &Event) {
-        let (gained, lost) = self.outbox.keep(event);
-        self.digest.add(gained);
-        self.digest.subtract(lost);
+    pub(crate) fn append_to_outbox(&mut self, event: &Event) {
+        let (added, removed) = self.outbox.append(event);
+        self.digest.add(added);
+        self.digest.subtract(removed);
     }
 
     /// Adds a consumer or moves its cursor.
     pub(crate) fn set_cursor(&mut self, consumer: &ConsumerName, sequence: u64) {
-        let (gained, lost) = self.outbox.place(consumer, sequence);
-        self.digest.add(gained);
-        self.digest.subtract(lost);
+        let (added, removed) = self.outbox.set_cursor(consumer, sequence);
+        self.digest.add(added);
+        self.digest.subtract(removed);
     }
 
     pub(crate) fn remove_consumer(&mut self, consumer: &ConsumerName) {
-        if let Some(lost) = self.outbox.remove(consumer) {
-            self.digest.subtract(lost);
+        if let Some(removed) = self.outbox.remove(consumer) {
+            self.digest.subtract(removed);
         }
     }
 }

@@ -2,19 +2,23 @@
 
 use super::Shard;
 use crate::state::Slot;
-use crate::vocabulary::money::Money;
-use crate::vocabulary::view::{OrderView, PaymentView, RefundView, ReservationStatus, ReservationView};
+use crate::types::money::Money;
+use crate::types::view::{OrderView, PaymentView, RefundView, ReservationStatus, ReservationView};
 
 impl Shard {
     pub(crate) fn reservation_view(&self, slot: Slot) -> ReservationView {
         let reservation = self.reservations.at(slot);
         let status = reservation.status;
         let saga = self.sagas.find(reservation.id);
-        self.reservation_as(slot, status, saga.and_then(|saga| saga.view(reservation.release_by(), status)))
+        self.reservation_view_with(
+            slot,
+            status,
+            saga.and_then(|saga| saga.view(reservation.release_by(), status)),
+        )
     }
 
     /// Returns a view of a reservation with an earlier `status` and `payment`. Its other fields never change.
-    pub(crate) fn reservation_as(
+    pub(crate) fn reservation_view_with(
         &self,
         slot: Slot,
         status: ReservationStatus,
@@ -40,7 +44,7 @@ impl Shard {
             price: Money { amount: refund.amount, currency: order.currency },
             restock: refund.restock,
             status: refund.status(),
-            error: refund.payout.as_ref().and_then(|payout| payout.error.clone()),
+            error: refund.provider.as_ref().and_then(|provider_refund| provider_refund.error.clone()),
             created_at: refund.created_at,
         }
     }

@@ -1,7 +1,7 @@
 //! Snapshot loading errors.
 
 use crate::codec;
-use crate::vocabulary::id::ShardId;
+use crate::types::id::ShardId;
 
 /// An error loading a snapshot.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub enum Error {
     OutOfOrder,
     /// The snapshot belongs to another shard.
     #[error("the snapshot belongs to shard {found}, expected shard {expected}")]
-    OtherShard {
+    WrongShard {
         /// The snapshot's shard.
         found: ShardId,
         /// The shard being loaded.
@@ -42,10 +42,10 @@ pub enum Error {
     Unordered,
     /// The record counts differ from those in the end section.
     #[error("the snapshot has missing or extra records")]
-    Counts,
+    CountMismatch,
     /// The hash of the loaded state differs from the recorded one.
     #[error("the snapshot's state hash is {found:016x}, expected {expected:016x}")]
-    Hash {
+    HashMismatch {
         /// The hash of the loaded state.
         found: u64,
         /// The recorded hash.

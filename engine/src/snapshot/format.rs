@@ -8,21 +8,21 @@
 use bincode::{Decode, Encode};
 
 use crate::codec::Extension;
+use crate::state::idempotency::ResultKind;
 use crate::state::lane::Lane;
-use crate::state::memory::Act;
 use crate::state::order::Charge;
 use crate::state::outbox::Page;
-use crate::state::refund::Payout;
+use crate::state::refund::ProviderRefund;
 use crate::state::saga::Saga;
-use crate::vocabulary::id::{OrderId, RefundId, ReservationId, ShardId};
-use crate::vocabulary::idempotency::Fingerprint;
-use crate::vocabulary::metadata::Metadata;
-use crate::vocabulary::money::Money;
-use crate::vocabulary::outcome::Done;
-use crate::vocabulary::product::{Description, Details, Stock};
-use crate::vocabulary::text::{BuyerId, ConsumerName, PaymentReference, ProductId, Reference, Sku};
-use crate::vocabulary::time::LogTime;
-use crate::vocabulary::view::{OrderStatus, ReservationStatus};
+use crate::types::id::{OrderId, RefundId, ReservationId, ShardId};
+use crate::types::idempotency::Fingerprint;
+use crate::types::metadata::Metadata;
+use crate::types::money::Money;
+use crate::types::outcome::Done;
+use crate::types::product::{Description, Details, Stock};
+use crate::types::text::{BuyerId, ConsumerName, PaymentReference, ProductId, Reference, Sku};
+use crate::types::time::LogTime;
+use crate::types::view::{OrderStatus, ReservationStatus};
 
 /// One chunk. [`Section::position`] defines the write order, which puts referenced records first. Add new
 /// kinds at the end of the enum and write them only if non-empty, so that a shard without them keeps its
@@ -35,12 +35,12 @@ pub(super) enum Section {
     Reservations(Vec<ReservationRow>),
     Orders(Vec<OrderRow>),
     Refunds(Vec<RefundRow>),
-    Kept(Vec<Done>),
-    Memory(Vec<MemoryRow>),
+    StoredResults(Vec<Done>),
+    IdempotencyRecords(Vec<IdempotencyRow>),
     End(End),
     Sagas(Vec<Saga>),
     Charges(Vec<ChargeRow>),
-    Payouts(Vec<PayoutRow>),
+    ProviderRefunds(Vec<ProviderRefundRow>),
     Lanes(Vec<LaneRow>),
     Consumers(Vec<(ConsumerName, u64)>),
     Outbox(Vec<Page>),
@@ -79,7 +79,7 @@ pub(super) struct LaneRow {
 #[derive(Encode, Decode)]
 pub(super) struct ReservationRow {
     pub(super) id: ReservationId,
-    pub(super) mark: u64,
+    pub(super) sequence_or_expiry: u64,
     pub(super) created_at: LogTime,
     pub(super) price: Money,
     pub(super) metadata: Extension<Metadata>,
@@ -127,19 +127,19 @@ pub(super) struct RefundRow {
 
 /// The provider-side state of the refund with rank `refund`.
 #[derive(Encode, Decode)]
-pub(super) struct PayoutRow {
+pub(super) struct ProviderRefundRow {
     pub(super) refund: u32,
-    pub(super) payout: Payout,
+    pub(super) provider: ProviderRefund,
 }
 
 #[derive(Encode, Decode)]
-pub(super) struct MemoryRow {
+pub(super) struct IdempotencyRow {
     pub(super) key: Fingerprint,
     pub(super) at: LogTime,
     pub(super) subject: u32,
     /// The buyer, or `None` for operators.
     pub(super) owner: Option<u32>,
-    pub(super) act: Act,
+    pub(super) kind: ResultKind,
 }
 
 /// The record counts and the state hash. Kinds added later are covered only by the hash.
@@ -156,13 +156,13 @@ pub(super) struct Counts {
     pub(super) reservations: u64,
     pub(super) orders: u64,
     pub(super) refunds: u64,
-    pub(super) kept: u64,
-    pub(super) memory: u64,
+    pub(super) stored_results: u64,
+    pub(super) idempotency_records: u64,
 }
 
 impl Section {
     /// Returns the position of this kind of section in a snapshot.
-    pub(super) fn stage(&self) -> u8 {
+    pub(super) fn position(&self) -> u8 {
         match self {
             Section::Header(_) => 0,
             Section::Products(_) => 1,
@@ -173,9 +173,9 @@ impl Section {
             Section::Orders(_) => 6,
             Section::Charges(_) => 7,
             Section::Refunds(_) => 8,
-            Section::Payouts(_) => 9,
-            Section::Kept(_) => 10,
-            Section::Memory(_) => 11,
+            Section::ProviderRefunds(_) => 9,
+            Section::StoredResults(_) => 10,
+            Section::IdempotencyRecords(_) => 11,
             Section::Consumers(_) => 12,
             Section::Outbox(_) => 13,
             Section::End(_) => 14,

@@ -4,18 +4,19 @@
 //! keeps running. Loading rebuilds all derived data and verifies the state hash.
 
 mod audit;
-mod capture;
-mod chunks;
+mod encode;
 mod error;
 mod format;
 mod load;
 mod restore;
 mod rows;
+mod state_snapshot;
 mod views;
 
 pub use audit::{
-    FIRST_MAX, Fault, First, Mismatch, OpenAlarm, OpenAlarms, PaymentAudit, Payments, ProductAudit, Takings,
+    CAPPED_LIST_MAX, CappedList, Mismatch, MismatchKind, OpenAlarm, OpenAlarms, PaymentAudit, PaymentStats,
+    PaymentTotals, ProductAudit,
 };
-pub use capture::Capture;
 pub use error::Error;
 pub use load::Loader;
+pub use state_snapshot::StateSnapshot;

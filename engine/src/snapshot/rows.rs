@@ -1,9 +1,9 @@
 //! Converts records to snapshot rows, replacing slots with ranks.
 
-use super::format::{MemoryRow, OrderRow, ProductRow, RefundRow, ReservationRow};
+use super::format::{IdempotencyRow, OrderRow, ProductRow, RefundRow, ReservationRow};
 use crate::codec::Extension;
-use crate::state::NONE;
-use crate::state::memory::{Record, Subject};
+use crate::state::NO_SLOT;
+use crate::state::idempotency::{IdempotencyRecord, Subject};
 use crate::state::order::Order;
 use crate::state::pages::Ranks;
 use crate::state::product::Product;
@@ -11,20 +11,20 @@ use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 
 /// Slot-to-rank maps for every kind of record that others refer to.
-pub(super) struct Places {
+pub(super) struct RankMaps {
     pub(super) products: Ranks,
     pub(super) buyers: Ranks,
     pub(super) reservations: Ranks,
     pub(super) orders: Ranks,
     pub(super) refunds: Ranks,
-    pub(super) kept: Ranks,
+    pub(super) stored_results: Ranks,
 }
 
-impl Places {
+impl RankMaps {
     pub(super) fn reservation(&self, record: &Reservation) -> ReservationRow {
         ReservationRow {
             id: record.id,
-            mark: record.mark,
+            sequence_or_expiry: record.sequence_or_expiry,
             created_at: record.created_at,
             price: record.price(),
             metadata: Extension(record.annotations.metadata()),
@@ -66,18 +66,18 @@ impl Places {
         }
     }
 
-    pub(super) fn memory(&self, record: &Record) -> MemoryRow {
-        let places = match record.act.subject() {
-            Subject::Kept => &self.kept,
+    pub(super) fn idempotency_record(&self, record: &IdempotencyRecord) -> IdempotencyRow {
+        let ranks = match record.kind.subject() {
+            Subject::Stored => &self.stored_results,
             Subject::Refund => &self.refunds,
             Subject::Reservation => &self.reservations,
         };
-        MemoryRow {
+        IdempotencyRow {
             key: record.key,
             at: record.at,
-            subject: places.of(record.subject),
-            owner: (record.owner != NONE).then(|| self.buyers.of(record.owner)),
-            act: record.act,
+            subject: ranks.of(record.subject),
+            owner: (record.owner != NO_SLOT).then(|| self.buyers.of(record.owner)),
+            kind: record.kind,
         }
     }
 }

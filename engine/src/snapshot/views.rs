@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::capture::Capture;
+use super::state_snapshot::StateSnapshot;
 use crate::state::order::Order;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
-use crate::vocabulary::id::ReservationId;
-use crate::vocabulary::view::{OrderView, ReservationStatus, ReservationView};
+use crate::types::id::ReservationId;
+use crate::types::view::{OrderView, ReservationStatus, ReservationView};
 
-impl Capture {
+impl StateSnapshot {
     pub(crate) fn reservation_view(&self, reservation: &Reservation, saga: Option<&Saga>) -> ReservationView {
         let status = reservation.status;
         let payment = saga.and_then(|saga| saga.view(reservation.release_by(), status));
@@ -28,7 +28,7 @@ impl Capture {
     }
 
     /// Iterates over the reservations that have a saga.
-    pub(super) fn paid_by_provider(&self) -> impl Iterator<Item = (&Reservation, &Saga)> {
+    pub(super) fn reservations_with_saga(&self) -> impl Iterator<Item = (&Reservation, &Saga)> {
         let sagas = self.sagas_by_reservation();
         // Skip the scan on a shard without provider payments.
         let reservations = (!sagas.is_empty()).then(|| self.reservations.iter());

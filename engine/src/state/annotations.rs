@@ -1,8 +1,8 @@
 //! Compact storage for the reference and metadata of a reservation or an order.
 
-use super::digest::Mix;
-use crate::vocabulary::metadata::Metadata;
-use crate::vocabulary::text::Reference;
+use super::digest::Mixer;
+use crate::types::metadata::Metadata;
+use crate::types::text::Reference;
 
 /// One pointer wide, so that a record pays only for the annotations it has.
 #[derive(Clone, Default)]
@@ -41,7 +41,7 @@ impl Annotations {
     }
 
     /// Empty metadata adds nothing, which keeps the hashes of format 1.
-    pub(crate) fn digest(&self, mix: Mix) -> Mix {
+    pub(crate) fn digest(&self, mix: Mixer) -> Mixer {
         let mix = mix.text(self.reference().map(|reference| &**reference));
         let Some(Stored::WithMetadata(both)) = self.0.as_deref() else { return mix };
         both.1.iter().fold(mix, |mix, (key, value)| mix.text(Some(key)).text(Some(value)))

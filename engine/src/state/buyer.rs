@@ -2,167 +2,167 @@
 
 use std::hint::black_box;
 
-use super::chain::Chain;
-use super::chunks::Chunks;
-use super::pages::{Frozen, Pages};
-use super::shares::{Place, Shares};
-use super::table::Table;
-use super::{NONE, Slot};
-use crate::vocabulary::text::BuyerId;
+use super::chunked_vec::ChunkedVec;
+use super::hash_index::HashIndex;
+use super::pages::{Pages, PagesSnapshot};
+use super::slot_lists::SlotLists;
+use super::usage::{BuyerUsage, UsageKey};
+use super::{NO_SLOT, Slot};
+use crate::types::text::BuyerId;
 
 /// A buyer's counters, derived from the records that refer to the buyer.
 #[derive(Default)]
-struct Counts {
+struct Counters {
     hash: u64,
     /// The number of records that refer to the buyer. At zero, the buyer is removed.
-    uses: u32,
+    ref_count: u32,
     /// The number of idempotency records.
-    keys: u32,
-    shares: Shares,
+    key_count: u32,
+    usage: BuyerUsage,
 }
 
 /// All buyers that at least one record refers to.
 #[derive(Default)]
 pub(crate) struct Buyers {
-    names: Pages<BuyerId>,
-    counts: Chunks<Counts>,
-    index: Table,
-    live: Chain,
+    ids: Pages<BuyerId>,
+    counters: ChunkedVec<Counters>,
+    index: HashIndex,
+    live: SlotLists,
 }
 
 impl Buyers {
     pub(crate) fn find(&self, hash: u64, id: &str) -> Option<Slot> {
-        self.index.find(hash, |slot| &**self.names.at(slot) == id)
+        self.index.find(hash, |slot| &**self.ids.at(slot) == id)
     }
 
-    pub(crate) fn warm(&self, hashes: impl Iterator<Item = u64>) {
-        self.index.warm(hashes);
+    pub(crate) fn prefetch(&self, hashes: impl Iterator<Item = u64>) {
+        self.index.prefetch(hashes);
     }
 
     /// Prefetches the record that most likely has this hash, and returns its slot.
-    pub(crate) fn warm_record(&self, hash: u64) -> Option<Slot> {
-        let slot = self.index.likely(hash)?;
-        black_box((self.names.get(slot).is_some(), self.keys(slot)));
+    pub(crate) fn prefetch_record(&self, hash: u64) -> Option<Slot> {
+        let slot = self.index.find_unverified(hash)?;
+        black_box((self.ids.get(slot).is_some(), self.key_count(slot)));
         Some(slot)
     }
 
-    pub(crate) fn warm_counts(&self, slot: Slot) {
-        black_box(self.keys(slot));
+    pub(crate) fn prefetch_counters(&self, slot: Slot) {
+        black_box(self.key_count(slot));
     }
 
     /// Prefetches the buyer's id string and first live reservation.
-    pub(crate) fn warm_rest(&self, slot: Slot) {
-        black_box(self.names.at(slot).as_bytes().first());
-        if let Some(Shares::One(share)) = self.shares(slot) {
-            self.live.warm(share.live);
+    pub(crate) fn prefetch_referenced(&self, slot: Slot) {
+        black_box(self.ids.at(slot).as_bytes().first());
+        if let Some(BuyerUsage::One(product)) = self.usage(slot) {
+            self.live.prefetch(product.live);
         }
     }
 
     /// Adds a new buyer. A call to [`Buyers::add_ref`] must follow, or the buyer leaks.
     pub(crate) fn add(&mut self, hash: u64, id: &BuyerId) -> Slot {
-        let slot = self.names.insert(id.clone());
-        *self.counts.at_mut(slot) = Counts { hash, ..Counts::default() };
+        let slot = self.ids.insert(id.clone());
+        *self.counters.at_mut(slot) = Counters { hash, ..Counters::default() };
         self.index.insert(hash, slot);
         slot
     }
 
     pub(crate) fn id(&self, slot: Slot) -> &BuyerId {
-        self.names.at(slot)
+        self.ids.at(slot)
     }
 
     pub(crate) fn hash(&self, slot: Slot) -> u64 {
-        self.counts.get(slot).map_or(0, |counts| counts.hash)
+        self.counters.get(slot).map_or(0, |counters| counters.hash)
     }
 
-    pub(crate) fn name(&mut self, slot: Slot) {
-        self.counts.at_mut(slot).uses += 1;
+    pub(crate) fn add_ref(&mut self, slot: Slot) {
+        self.counters.at_mut(slot).ref_count += 1;
     }
 
     /// Drops one reference, and removes the buyer if it was the last.
-    pub(crate) fn unname(&mut self, slot: Slot) {
-        let counts = self.counts.at_mut(slot);
-        counts.uses = counts.uses.saturating_sub(1);
-        if counts.uses == 0 {
-            let hash = counts.hash;
-            *counts = Counts::default();
+    pub(crate) fn remove_ref(&mut self, slot: Slot) {
+        let counters = self.counters.at_mut(slot);
+        counters.ref_count = counters.ref_count.saturating_sub(1);
+        if counters.ref_count == 0 {
+            let hash = counters.hash;
+            *counters = Counters::default();
             self.index.remove(hash, slot);
-            self.names.remove(slot);
+            self.ids.remove(slot);
         }
     }
 
-    pub(crate) fn keys(&self, slot: Slot) -> u32 {
-        self.counts.get(slot).map_or(0, |counts| counts.keys)
+    pub(crate) fn key_count(&self, slot: Slot) -> u32 {
+        self.counters.get(slot).map_or(0, |counters| counters.key_count)
     }
 
     /// Counts a new idempotency record, which also references the buyer.
     pub(crate) fn add_key(&mut self, slot: Slot) {
-        let counts = self.counts.at_mut(slot);
-        counts.keys += 1;
-        counts.uses += 1;
+        let counters = self.counters.at_mut(slot);
+        counters.key_count += 1;
+        counters.ref_count += 1;
     }
 
     pub(crate) fn remove_key(&mut self, slot: Slot) {
-        let counts = self.counts.at_mut(slot);
-        counts.keys = counts.keys.saturating_sub(1);
-        self.unname(slot);
+        let counters = self.counters.at_mut(slot);
+        counters.key_count = counters.key_count.saturating_sub(1);
+        self.remove_ref(slot);
     }
 
     /// Returns the buyer's units of one product that count against the limit.
-    pub(crate) fn units(&self, slot: Slot, place: Place) -> u32 {
-        self.shares(slot).and_then(|shares| shares.get(place)).map_or(0, |share| share.units)
+    pub(crate) fn units(&self, slot: Slot, usage_key: UsageKey) -> u32 {
+        self.usage(slot).and_then(|usage| usage.get(usage_key)).map_or(0, |product| product.units)
     }
 
     /// Like [`Buyers::units`], across all products of a group.
     pub(crate) fn units_of_group(&self, slot: Slot, group: u32) -> u64 {
-        self.shares(slot).map_or(0, |shares| shares.units_of_group(group))
+        self.usage(slot).map_or(0, |usage| usage.units_of_group(group))
     }
 
-    pub(crate) fn add_units(&mut self, slot: Slot, place: Place, units: u32) {
-        self.counts.at_mut(slot).shares.add(place, units);
+    pub(crate) fn add_units(&mut self, slot: Slot, usage_key: UsageKey, units: u32) {
+        self.counters.at_mut(slot).usage.add(usage_key, units);
     }
 
-    pub(crate) fn remove_units(&mut self, slot: Slot, place: Place, units: u32) {
-        self.counts.at_mut(slot).shares.subtract(place, units);
+    pub(crate) fn remove_units(&mut self, slot: Slot, usage_key: UsageKey, units: u32) {
+        self.counters.at_mut(slot).usage.subtract(usage_key, units);
     }
 
     /// Adds a reservation to the buyer's live list. Its units must already be added.
-    pub(crate) fn list(&mut self, slot: Slot, place: Place, reservation: Slot) {
-        if let Some(share) = self.counts.at_mut(slot).shares.get_mut(place) {
-            self.live.push(&mut share.live, reservation);
+    pub(crate) fn link_live(&mut self, slot: Slot, usage_key: UsageKey, reservation: Slot) {
+        if let Some(product) = self.counters.at_mut(slot).usage.get_mut(usage_key) {
+            self.live.push(&mut product.live, reservation);
         }
     }
 
     /// Removes a reservation from the buyer's live list. Call this before removing its units.
-    pub(crate) fn unlist(&mut self, slot: Slot, place: Place, reservation: Slot) {
-        if let Some(share) = self.counts.at_mut(slot).shares.get_mut(place) {
-            self.live.remove(&mut share.live, reservation);
+    pub(crate) fn unlink_live(&mut self, slot: Slot, usage_key: UsageKey, reservation: Slot) {
+        if let Some(product) = self.counters.at_mut(slot).usage.get_mut(usage_key) {
+            self.live.remove(&mut product.live, reservation);
         }
     }
 
     /// Iterates over the buyer's live reservations of one product, newest first.
-    pub(crate) fn live(&self, slot: Slot, place: Place) -> impl Iterator<Item = Slot> {
-        let share = self.shares(slot).and_then(|shares| shares.get(place));
-        self.live.iter_back(share.map_or(NONE, |share| share.live))
+    pub(crate) fn live(&self, slot: Slot, usage_key: UsageKey) -> impl Iterator<Item = Slot> {
+        let product = self.usage(slot).and_then(|usage| usage.get(usage_key));
+        self.live.iter_back(product.map_or(NO_SLOT, |product| product.live))
     }
 
     /// Iterates over the buyer's live reservations in a group, by product age and then newest first.
     pub(crate) fn live_of_group(&self, slot: Slot, group: u32) -> impl Iterator<Item = Slot> {
         /// Bounds the scan. Holds on further products are not listed.
-        const PRODUCTS_SEEN: usize = 1_000;
-        let shares = self.shares(slot).into_iter().flat_map(move |shares| shares.of_group(group));
-        shares.take(PRODUCTS_SEEN).flat_map(|share| self.live.iter_back(share.live))
+        const PRODUCTS_SCANNED_MAX: usize = 1_000;
+        let products = self.usage(slot).into_iter().flat_map(move |products| products.of_group(group));
+        products.take(PRODUCTS_SCANNED_MAX).flat_map(|product| self.live.iter_back(product.live))
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.names.len()
+        self.ids.len()
     }
 
-    pub(crate) fn frozen(&self) -> Frozen<BuyerId> {
-        self.names.frozen()
+    pub(crate) fn snapshot(&self) -> PagesSnapshot<BuyerId> {
+        self.ids.snapshot()
     }
 
-    fn shares(&self, slot: Slot) -> Option<&Shares> {
-        self.counts.get(slot).map(|counts| &counts.shares)
+    fn usage(&self, slot: Slot) -> Option<&BuyerUsage> {
+        self.counters.get(slot).map(|counters| &counters.usage)
     }
 }
 
@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_counted_for_a_buyer_takes_40_bytes() {
-        assert_eq!(size_of::<Counts>(), 40);
+    fn counters_are_40_bytes() {
+        assert_eq!(size_of::<Counters>(), 40);
     }
 }

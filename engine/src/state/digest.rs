@@ -19,39 +19,39 @@ pub(crate) enum Kind {
     Reservation,
     Order,
     Refund,
-    Memory,
+    Idempotency,
     Text,
     Saga,
-    Payout,
+    ProviderRefund,
     Outbox,
     Consumer,
 }
 
 /// Computes the digest of one object.
 #[derive(Clone, Copy)]
-pub(crate) struct Mix(u64);
+pub(crate) struct Mixer(u64);
 
-impl Mix {
-    pub(crate) fn new(kind: Kind) -> Mix {
-        Mix(0x243f_6a88_85a3_08d3).word(kind as u64)
+impl Mixer {
+    pub(crate) fn new(kind: Kind) -> Mixer {
+        Mixer(0x243f_6a88_85a3_08d3).word(kind as u64)
     }
 
-    pub(crate) fn word(self, word: u64) -> Mix {
-        Mix(fold(self.0 ^ word, MULTIPLIER).wrapping_add(0x1319_8a2e_0370_7344))
+    pub(crate) fn word(self, word: u64) -> Mixer {
+        Mixer(fold(self.0 ^ word, MULTIPLIER).wrapping_add(0x1319_8a2e_0370_7344))
     }
 
     /// Mixes in two 32-bit numbers as one word.
-    pub(crate) fn pair(self, high: u32, low: u32) -> Mix {
+    pub(crate) fn pair(self, high: u32, low: u32) -> Mixer {
         self.word((u64::from(high) << 32) | u64::from(low))
     }
 
-    pub(crate) fn id(self, id: [u8; 16]) -> Mix {
+    pub(crate) fn id(self, id: [u8; 16]) -> Mixer {
         let [a, b, c, d, e, f, g, h, rest @ ..] = id;
         self.word(u64::from_le_bytes([a, b, c, d, e, f, g, h])).word(u64::from_le_bytes(rest))
     }
 
     /// Mixes in a length-prefixed byte string.
-    pub(crate) fn bytes(self, bytes: &[u8]) -> Mix {
+    pub(crate) fn bytes(self, bytes: &[u8]) -> Mixer {
         let (words, rest) = bytes.as_chunks();
         let mix = self.word(bytes.len() as u64);
         let mix = words.iter().fold(mix, |mix, word| mix.word(u64::from_le_bytes(*word)));
@@ -62,21 +62,21 @@ impl Mix {
     }
 
     /// Mixes in an optional string. `None` differs from the empty string.
-    pub(crate) fn text(self, text: Option<&str>) -> Mix {
+    pub(crate) fn text(self, text: Option<&str>) -> Mixer {
         match text {
             None => self.word(u64::MAX),
             Some(text) => self.bytes(text.as_bytes()),
         }
     }
 
-    pub(crate) fn end(self) -> u64 {
+    pub(crate) fn finish(self) -> u64 {
         fold(self.0 ^ 0xa409_3822_299f_31d0, 0xd6e8_feb8_6659_fd93)
     }
 }
 
 /// Returns the digest of an id.
 pub(crate) fn of_id(id: [u8; 16]) -> u64 {
-    Mix::new(Kind::Text).id(id).end()
+    Mixer::new(Kind::Text).id(id).finish()
 }
 
 /// The sum of all object digests.
@@ -107,26 +107,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_bit_of_a_word_changes_about_half_of_the_hash() {
-        let base = Mix::new(Kind::Order).word(12_345).end();
+    fn one_input_bit_flips_about_half_the_hash() {
+        let base = Mixer::new(Kind::Order).word(12_345).finish();
         for bit in 0..64 {
-            let other = Mix::new(Kind::Order).word(12_345 ^ (1 << bit)).end();
+            let other = Mixer::new(Kind::Order).word(12_345 ^ (1 << bit)).finish();
             assert!((10..=54).contains(&(base ^ other).count_ones()), "bit {bit}");
         }
     }
 
     #[test]
-    fn kinds_lengths_and_absence_are_told_apart() {
-        let mix = Mix::new(Kind::Text);
+    fn kind_length_and_absence_change_the_hash() {
+        let mix = Mixer::new(Kind::Text);
         let all = [
-            mix.text(None).end(),
-            mix.text(Some("")).end(),
-            mix.text(Some("a")).end(),
-            mix.text(Some("a\0")).end(),
-            Mix::new(Kind::Order).text(Some("a")).end(),
+            mix.text(None).finish(),
+            mix.text(Some("")).finish(),
+            mix.text(Some("a")).finish(),
+            mix.text(Some("a\0")).finish(),
+            Mixer::new(Kind::Order).text(Some("a")).finish(),
         ];
-        for (at, one) in all.iter().enumerate() {
-            assert!(!all[at + 1..].contains(one));
+        for (at, hash) in all.iter().enumerate() {
+            assert!(!all[at + 1..].contains(hash));
         }
     }
 }

@@ -8,66 +8,66 @@ use super::page::Page;
 
 /// Pages per group. Larger groups make snapshots cheaper. Smaller groups make copy-on-write cheaper, because
 /// each page's reference count is in a separate cache line.
-const GROUP: usize = 64;
+const GROUP_LEN: usize = 64;
 
 /// A sequence of pages that grows at the back and can shrink at the front.
-pub(crate) struct Directory<T> {
-    groups: VecDeque<Arc<Group<T>>>,
+pub(crate) struct PageDirectory<T> {
+    groups: VecDeque<Arc<PageGroup<T>>>,
     /// The number of pages removed from the first group.
-    gone: usize,
+    head_offset: usize,
     len: usize,
 }
 
-struct Group<T> {
-    pages: [Option<Arc<Page<T>>>; GROUP],
+struct PageGroup<T> {
+    pages: [Option<Arc<Page<T>>>; GROUP_LEN],
 }
 
 // Not derived, because that would require `T: Default` and `T: Clone`.
-impl<T> Default for Directory<T> {
-    fn default() -> Directory<T> {
-        Directory { groups: VecDeque::new(), gone: 0, len: 0 }
+impl<T> Default for PageDirectory<T> {
+    fn default() -> PageDirectory<T> {
+        PageDirectory { groups: VecDeque::new(), head_offset: 0, len: 0 }
     }
 }
 
-impl<T> Clone for Directory<T> {
-    fn clone(&self) -> Directory<T> {
-        Directory { groups: self.groups.clone(), gone: self.gone, len: self.len }
+impl<T> Clone for PageDirectory<T> {
+    fn clone(&self) -> PageDirectory<T> {
+        PageDirectory { groups: self.groups.clone(), head_offset: self.head_offset, len: self.len }
     }
 }
 
-impl<T> Clone for Group<T> {
-    fn clone(&self) -> Group<T> {
-        Group { pages: self.pages.clone() }
+impl<T> Clone for PageGroup<T> {
+    fn clone(&self) -> PageGroup<T> {
+        PageGroup { pages: self.pages.clone() }
     }
 }
 
-impl<T> Directory<T> {
+impl<T> PageDirectory<T> {
     pub(crate) fn len(&self) -> usize {
         self.len
     }
 
     pub(crate) fn get(&self, number: usize) -> Option<&Page<T>> {
-        let place = number + self.gone;
-        self.groups.get(place / GROUP)?.pages[place % GROUP].as_deref()
+        let index = number + self.head_offset;
+        self.groups.get(index / GROUP_LEN)?.pages[index % GROUP_LEN].as_deref()
     }
 
     pub(crate) fn push(&mut self, page: Page<T>) {
-        let place = self.len + self.gone;
-        if place / GROUP == self.groups.len() {
-            self.groups.push_back(Arc::new(Group { pages: [const { None }; GROUP] }));
+        let index = self.len + self.head_offset;
+        if index / GROUP_LEN == self.groups.len() {
+            self.groups.push_back(Arc::new(PageGroup { pages: [const { None }; GROUP_LEN] }));
         }
-        Arc::make_mut(&mut self.groups[place / GROUP]).pages[place % GROUP] = Some(Arc::new(page));
+        Arc::make_mut(&mut self.groups[index / GROUP_LEN]).pages[index % GROUP_LEN] = Some(Arc::new(page));
         self.len += 1;
     }
 
     pub(crate) fn pop_front(&mut self) {
         let Some(first) = self.groups.front_mut().filter(|_| self.len > 0) else { return };
-        Arc::make_mut(first).pages[self.gone] = None;
+        Arc::make_mut(first).pages[self.head_offset] = None;
         self.len -= 1;
-        self.gone += 1;
-        if self.gone == GROUP {
+        self.head_offset += 1;
+        if self.head_offset == GROUP_LEN {
             self.groups.pop_front();
-            self.gone = 0;
+            self.head_offset = 0;
         }
     }
 
@@ -80,15 +80,18 @@ impl<T> Directory<T> {
     /// that differ.
     pub(crate) fn changes<'a>(
         &'a self,
-        old: &'a Directory<T>,
+        old: &'a PageDirectory<T>,
     ) -> impl Iterator<Item = (usize, Option<&'a Page<T>>, Option<&'a Page<T>>)> {
-        debug_assert!(self.gone == 0 && old.gone == 0, "cannot diff directories after pages were removed");
+        debug_assert!(
+            self.head_offset == 0 && old.head_offset == 0,
+            "cannot diff directories after pages were removed"
+        );
         let groups = (0..self.groups.len().max(old.groups.len()))
             .map(move |number| (number, [old, self].map(|directory| directory.groups.get(number))));
-        let differ = groups.filter(|(_, groups)| !is_shared(*groups));
-        differ.flat_map(|(number, groups)| {
-            let pages = (0..GROUP).map(move |place| groups.map(|group| group?.pages[place].as_ref()));
-            let numbered = (number * GROUP..).zip(pages).filter(|(_, pages)| !is_shared(*pages));
+        let changed = groups.filter(|(_, groups)| !is_shared(*groups));
+        changed.flat_map(|(number, groups)| {
+            let pages = (0..GROUP_LEN).map(move |index| groups.map(|group| group?.pages[index].as_ref()));
+            let numbered = (number * GROUP_LEN..).zip(pages).filter(|(_, pages)| !is_shared(*pages));
             numbered.map(|(number, [old, new])| (number, old.map(|page| &**page), new.map(|page| &**page)))
         })
     }
@@ -106,12 +109,12 @@ fn is_shared<T>([old, new]: [Option<&Arc<T>>; 2]) -> bool {
     }
 }
 
-impl<T: Clone> Directory<T> {
+impl<T: Clone> PageDirectory<T> {
     /// Returns a page for writing. Copies the page and its group's pointers if a snapshot shares them.
     pub(crate) fn get_mut(&mut self, number: usize) -> Option<&mut Page<T>> {
-        let place = number + self.gone;
-        let group = Arc::make_mut(self.groups.get_mut(place / GROUP)?);
-        group.pages[place % GROUP].as_mut().map(Arc::make_mut)
+        let index = number + self.head_offset;
+        let group = Arc::make_mut(self.groups.get_mut(index / GROUP_LEN)?);
+        group.pages[index % GROUP_LEN].as_mut().map(Arc::make_mut)
     }
 }
 
@@ -125,13 +128,13 @@ mod tests {
         page
     }
 
-    fn all(directory: &Directory<usize>) -> Vec<usize> {
+    fn all(directory: &PageDirectory<usize>) -> Vec<usize> {
         directory.iter().flat_map(Page::iter).copied().collect()
     }
 
     #[test]
-    fn pages_come_at_one_end_and_go_at_the_other() {
-        let mut directory = Directory::default();
+    fn pushes_at_back_and_pops_at_front() {
+        let mut directory = PageDirectory::default();
         directory.pop_front();
         for number in 0..1_000 {
             directory.push(page(number));
@@ -144,25 +147,25 @@ mod tests {
             assert!(directory.get(directory.len()).is_none());
         }
         assert_eq!(all(&directory), (334..1_000).collect::<Vec<_>>());
-        assert_eq!(directory.groups.len(), 1_000_usize.div_ceil(GROUP) - 334 / GROUP);
+        assert_eq!(directory.groups.len(), 1_000_usize.div_ceil(GROUP_LEN) - 334 / GROUP_LEN);
         (0..700).for_each(|_| directory.pop_front());
         assert!(directory.len() == 0 && all(&directory).is_empty() && directory.groups.len() <= 1);
     }
 
     #[test]
-    fn only_what_changes_is_copied_and_a_frozen_view_stays_as_it_was() {
-        let mut directory = Directory::default();
+    fn copies_only_changed_pages_and_keeps_snapshot() {
+        let mut directory = PageDirectory::default();
         (0..200).for_each(|number| directory.push(page(number)));
-        let frozen = directory.clone();
+        let snapshot = directory.clone();
         directory.get_mut(70).expect("the page exists").put(0, 7_000);
         directory.push(page(200));
-        let shared = directory.groups.iter().zip(&frozen.groups).map(|(a, b)| Arc::ptr_eq(a, b));
+        let shared = directory.groups.iter().zip(&snapshot.groups).map(|(a, b)| Arc::ptr_eq(a, b));
         assert_eq!(shared.collect::<Vec<_>>(), [true, false, true, false]);
-        let (new, old) = (&directory.groups[1].pages, &frozen.groups[1].pages);
+        let (new, old) = (&directory.groups[1].pages, &snapshot.groups[1].pages);
         let copied = new.iter().flatten().zip(old.iter().flatten()).filter(|(a, b)| !Arc::ptr_eq(a, b));
         assert_eq!(copied.count(), 1);
         directory.pop_front();
-        assert_eq!(all(&frozen), (0..200).collect::<Vec<_>>());
-        assert_eq!(frozen.into_pages().count(), 200);
+        assert_eq!(all(&snapshot), (0..200).collect::<Vec<_>>());
+        assert_eq!(snapshot.into_pages().count(), 200);
     }
 }

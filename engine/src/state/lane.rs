@@ -2,9 +2,9 @@
 
 use bincode::{Decode, Encode};
 
-use super::digest::Mix;
-use crate::vocabulary::lane::{LaneView, Neighbour};
-use crate::vocabulary::product::Stock;
+use super::digest::Mixer;
+use crate::types::lane::{LaneView, Neighbour};
+use crate::types::product::Stock;
 
 /// A lane's state, in addition to the product's stock.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -12,14 +12,14 @@ pub(crate) struct Lane {
     /// The zero-based lane index.
     pub(crate) index: u16,
     /// The number of times that units became available here.
-    pub(crate) gained: u64,
+    pub(crate) gain_count: u64,
     /// The transfer state per lane. The lane's own entry is unused.
     pub(crate) neighbours: Vec<Neighbour>,
 }
 
 impl Lane {
     pub(crate) fn new(index: u16, lanes: u16) -> Lane {
-        Lane { index, gained: 0, neighbours: vec![Neighbour::default(); usize::from(lanes)] }
+        Lane { index, gain_count: 0, neighbours: vec![Neighbour::default(); usize::from(lanes)] }
     }
 
     /// Returns the transfer state for lane `other`, or `None` if that is this lane or out of range.
@@ -32,13 +32,13 @@ impl Lane {
     }
 
     pub(crate) fn view(&self, stock: Stock) -> LaneView {
-        LaneView { lane: self.index, stock, gained: self.gained, neighbours: self.neighbours.clone() }
+        LaneView { lane: self.index, stock, gain_count: self.gain_count, neighbours: self.neighbours.clone() }
     }
 
-    pub(crate) fn digest(&self, mix: Mix) -> Mix {
-        let mix = mix.word(u64::from(self.index)).word(self.gained);
-        self.neighbours.iter().fold(mix, |mix, Neighbour { sent, on_the_way, received }| {
-            mix.word(*sent).word(*on_the_way).word(*received)
+    pub(crate) fn digest(&self, mix: Mixer) -> Mixer {
+        let mix = mix.word(u64::from(self.index)).word(self.gain_count);
+        self.neighbours.iter().fold(mix, |mix, Neighbour { sent, in_transit, received }| {
+            mix.word(*sent).word(*in_transit).word(*received)
         })
     }
 }

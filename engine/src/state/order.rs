@@ -3,17 +3,17 @@
 use bincode::{Decode, Encode};
 
 use super::annotations::Annotations;
-use super::digest::{Kind, Mix};
-use super::pages::{Frozen, Pages};
+use super::digest::{Kind, Mixer};
+use super::hash_index::HashIndex;
+use super::pages::{Pages, PagesSnapshot};
 use super::product::Product;
-use super::table::Table;
-use super::{Slot, keyed};
+use super::{Slot, hashing};
 use crate::codec::Extension;
-use crate::vocabulary::id::{OrderId, ReservationId};
-use crate::vocabulary::money::{Currency, Money};
-use crate::vocabulary::text::{AccountName, BuyerId, IntentId, PaymentReference, Sku};
-use crate::vocabulary::time::LogTime;
-use crate::vocabulary::view::{Capture, OrderStatus, OrderView};
+use crate::types::id::{OrderId, ReservationId};
+use crate::types::money::{Currency, Money};
+use crate::types::text::{AccountName, BuyerId, IntentId, PaymentReference, Sku};
+use crate::types::time::LogTime;
+use crate::types::view::{CaptureStatus, OrderStatus, OrderView};
 
 /// The provider payment of an order.
 #[derive(Clone, Debug, Encode, Decode)]
@@ -22,7 +22,7 @@ pub(crate) struct Charge {
     pub(crate) intent: IntentId,
     /// The number of the payment attempt that was authorized.
     pub(crate) attempt: u8,
-    pub(crate) capture: Capture,
+    pub(crate) capture: CaptureStatus,
     /// The amount in pending refunds, in minor units.
     pub(crate) refunding: u64,
     /// Whether a succeeded refund requested a restock, which happens once the order is fully refunded.
@@ -59,20 +59,21 @@ impl Order {
     }
 
     /// Returns the amount that is neither refunded nor in a pending refund.
-    pub(crate) fn rest(&self) -> u64 {
+    pub(crate) fn refundable(&self) -> u64 {
         let refunding = self.charge.as_ref().map_or(0, |charge| charge.refunding);
         self.amount.saturating_sub(self.refunded).saturating_sub(refunding)
     }
 
     /// Returns whether the units were restocked but the bank later returned a refund. The buyer then has
     /// neither the goods nor the money.
-    pub(crate) fn refund_returned(&self) -> bool {
-        let is_captured = self.charge.as_ref().is_some_and(|charge| charge.capture == Capture::Captured);
-        self.restocked && is_captured && self.rest() > 0
+    pub(crate) fn has_returned_refund(&self) -> bool {
+        let is_captured =
+            self.charge.as_ref().is_some_and(|charge| charge.capture == CaptureStatus::Captured);
+        self.restocked && is_captured && self.refundable() > 0
     }
 
     /// Sets the refunded total and updates the status to match.
-    pub(crate) fn refund(&mut self, refunded: u64) {
+    pub(crate) fn set_refunded(&mut self, refunded: u64) {
         self.refunded = refunded;
         self.status = match refunded {
             _ if refunded >= self.amount => OrderStatus::Refunded,
@@ -97,7 +98,7 @@ impl Order {
                 None => self.payment.clone(),
             },
             status: self.status,
-            capture: self.charge.as_ref().map_or(Capture::External, |charge| charge.capture),
+            capture: self.charge.as_ref().map_or(CaptureStatus::External, |charge| charge.capture),
             refunded: self.refunded,
             created_at: self.created_at,
         }
@@ -107,7 +108,7 @@ impl Order {
     pub(crate) fn digest(&self, product: u64, buyer: u64) -> u64 {
         let [a, b, c] = *self.currency.as_bytes();
         let flags = (self.status as u32) << 1 | u32::from(self.restocked);
-        let mix = Mix::new(Kind::Order)
+        let mix = Mixer::new(Kind::Order)
             .id(self.id.0)
             .id(self.reservation.0)
             .word(self.created_at.0)
@@ -120,14 +121,14 @@ impl Order {
         let mix = self.annotations.digest(mix).text(self.payment.as_deref());
         let mix = self.sku.as_deref().map_or(mix, |sku| mix.text(Some(sku)));
         match &self.charge {
-            None => mix.end(),
+            None => mix.finish(),
             Some(charge) => mix
                 .text(Some(&charge.account))
                 .text(Some(&charge.intent))
                 .pair(u32::from(charge.attempt), charge.capture as u32)
                 .pair(0, u32::from(charge.restock))
                 .word(charge.refunding)
-                .end(),
+                .finish(),
         }
     }
 }
@@ -135,13 +136,13 @@ impl Order {
 #[derive(Default)]
 pub(crate) struct Orders {
     pages: Pages<Order>,
-    index: Table,
+    index: HashIndex,
     refunds_returned: u64,
 }
 
 impl Orders {
     pub(crate) fn find(&self, id: OrderId) -> Option<Slot> {
-        self.index.find(keyed::of_random(id.random()), |slot| self.pages.at(slot).id == id)
+        self.index.find(hashing::of_random(id.random()), |slot| self.pages.at(slot).id == id)
     }
 
     pub(crate) fn at(&self, slot: Slot) -> &Order {
@@ -150,9 +151,9 @@ impl Orders {
 
     pub(crate) fn change(&mut self, slot: Slot, change: impl FnOnce(&mut Order)) {
         let order = self.pages.at_mut(slot);
-        let before = u64::from(order.refund_returned());
+        let before = u64::from(order.has_returned_refund());
         change(order);
-        self.refunds_returned = self.refunds_returned + u64::from(order.refund_returned()) - before;
+        self.refunds_returned = self.refunds_returned + u64::from(order.has_returned_refund()) - before;
     }
 
     pub(crate) fn get(&self, slot: Slot) -> Option<&Order> {
@@ -161,8 +162,8 @@ impl Orders {
 
     /// Adds an order. Its id must be unused.
     pub(crate) fn add(&mut self, order: Order) -> Slot {
-        let hash = keyed::of_random(order.id.random());
-        self.refunds_returned += u64::from(order.refund_returned());
+        let hash = hashing::of_random(order.id.random());
+        self.refunds_returned += u64::from(order.has_returned_refund());
         let slot = self.pages.insert(order);
         self.index.insert(hash, slot);
         slot
@@ -176,7 +177,7 @@ impl Orders {
         self.pages.len()
     }
 
-    pub(crate) fn frozen(&self) -> Frozen<Order> {
-        self.pages.frozen()
+    pub(crate) fn snapshot(&self) -> PagesSnapshot<Order> {
+        self.pages.snapshot()
     }
 }

@@ -9,18 +9,18 @@ use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 
-use super::digest::{Kind, Mix};
+use super::digest::{Kind, Mixer};
 use crate::codec;
-use crate::vocabulary::event::Event;
-use crate::vocabulary::limits::OUTBOX_BYTES_MAX;
-use crate::vocabulary::text::ConsumerName;
+use crate::types::event::Event;
+use crate::types::limits::OUTBOX_BYTES_MAX;
+use crate::types::text::ConsumerName;
 
 /// The capacity of a page. Page boundaries are replicated state, so changing this or the next constant needs
 /// a new rules version.
 const PAGE_BYTES: usize = 32 << 10;
 /// Space reserved for a page's last event. Few events are longer, and an overflow reallocates the page at
 /// twice the size.
-const LAST_EVENT: usize = 1 << 10;
+const LAST_EVENT_BYTES: usize = 1 << 10;
 
 /// A run of consecutive encoded events.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -44,8 +44,8 @@ impl Page {
 
     /// Iterates over the sequences and bytes of the events. Out-of-range offsets yield empty slices.
     fn events(&self) -> impl Iterator<Item = (u64, &[u8])> {
-        let begins = std::iter::once(0).chain(self.ends.iter().copied());
-        let spans = begins.zip(&self.ends).map(|(begin, &end)| self.bytes.get(begin as usize..end as usize));
+        let starts = std::iter::once(0).chain(self.ends.iter().copied());
+        let spans = starts.zip(&self.ends).map(|(start, &end)| self.bytes.get(start as usize..end as usize));
         (self.first..).zip(spans.map(Option::unwrap_or_default))
     }
 
@@ -56,29 +56,31 @@ impl Page {
     }
 
     /// Returns whether the page holds only consecutive, decodable events, as [`Outbox::append`] writes them.
-    pub(crate) fn is_sound(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         let fits = self.first.checked_add(self.ends.len() as u64).is_some();
-        let is_whole = fits && self.ends.last().is_some_and(|&last| last as usize == self.bytes.len());
-        let is_its =
+        let is_complete = fits && self.ends.last().is_some_and(|&last| last as usize == self.bytes.len());
+        let has_sequence =
             |sequence, bytes| codec::decode(bytes).is_ok_and(|event: Event| event.sequence == sequence);
-        is_whole && self.ends.is_sorted() && self.events().all(|(sequence, bytes)| is_its(sequence, bytes))
+        is_complete
+            && self.ends.is_sorted()
+            && self.events().all(|(sequence, bytes)| has_sequence(sequence, bytes))
     }
 }
 
 /// A cursor is older than the retained events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Behind;
+pub(crate) struct Lagged;
 
 /// A page with its contribution to the state hash.
 #[derive(Clone, Debug)]
-struct Kept {
+struct HashedPage {
     page: Arc<Page>,
     digest: u64,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outbox {
-    pages: VecDeque<Kept>,
+    pages: VecDeque<HashedPage>,
     bytes: usize,
     /// The last sequence that each consumer acknowledged.
     consumers: BTreeMap<ConsumerName, u64>,
@@ -94,68 +96,68 @@ impl Outbox {
     }
 
     pub(crate) fn pages(&self) -> impl Iterator<Item = &Arc<Page>> {
-        self.pages.iter().map(|kept| &kept.page)
+        self.pages.iter().map(|entry| &entry.page)
     }
 
     /// Adds a consumer or moves its cursor. Returns the digests to add to and subtract from the state hash.
-    pub(crate) fn place(&mut self, consumer: &ConsumerName, sequence: u64) -> (u64, u64) {
+    pub(crate) fn set_cursor(&mut self, consumer: &ConsumerName, sequence: u64) -> (u64, u64) {
         let before = self.consumers.insert(consumer.clone(), sequence);
-        let lost = before.map_or(0, |before| digest_of_consumer(consumer, before));
-        (digest_of_consumer(consumer, sequence), lost.wrapping_add(self.drop_what_all_have()))
+        let removed = before.map_or(0, |before| digest_of_consumer(consumer, before));
+        (digest_of_consumer(consumer, sequence), removed.wrapping_add(self.drop_acknowledged()))
     }
 
     /// Removes a consumer, if it exists. Returns the digest to subtract from the state hash.
     pub(crate) fn remove(&mut self, consumer: &ConsumerName) -> Option<u64> {
         let sequence = self.consumers.remove(consumer)?;
-        Some(digest_of_consumer(consumer, sequence).wrapping_add(self.drop_what_all_have()))
+        Some(digest_of_consumer(consumer, sequence).wrapping_add(self.drop_acknowledged()))
     }
 
     /// Appends an event. Returns the digests to add to and subtract from the state hash.
-    pub(crate) fn keep(&mut self, event: &Event) -> (u64, u64) {
-        let is_full = |kept: &Kept| kept.page.bytes.len() > PAGE_BYTES - LAST_EVENT;
+    pub(crate) fn append(&mut self, event: &Event) -> (u64, u64) {
+        let is_full = |entry: &HashedPage| entry.page.bytes.len() > PAGE_BYTES - LAST_EVENT_BYTES;
         if self.pages.back().is_none_or(is_full) {
-            self.pages.push_back(Kept { page: Arc::new(Page::new(event.sequence)), digest: 0 });
+            self.pages.push_back(HashedPage { page: Arc::new(Page::new(event.sequence)), digest: 0 });
         }
-        let Some(Kept { page, digest }) = self.pages.back_mut() else { return (0, 0) };
+        let Some(HashedPage { page, digest }) = self.pages.back_mut() else { return (0, 0) };
         let page = Arc::make_mut(page);
-        let begin = page.bytes.len();
+        let start = page.bytes.len();
         page.bytes.push(codec::FORMAT);
         codec::encode_into(event, &mut page.bytes);
         page.ends.push(u32::try_from(page.bytes.len()).unwrap_or(u32::MAX));
-        self.bytes += page.bytes.len() - begin;
-        let gained = digest_of_event(event.sequence, &page.bytes[begin..]);
-        *digest = digest.wrapping_add(gained);
-        let mut lost = 0_u64;
+        self.bytes += page.bytes.len() - start;
+        let added = digest_of_event(event.sequence, &page.bytes[start..]);
+        *digest = digest.wrapping_add(added);
+        let mut removed = 0_u64;
         while self.bytes > OUTBOX_BYTES_MAX && self.pages.len() > 1 {
-            lost = lost.wrapping_add(self.drop_first());
+            removed = removed.wrapping_add(self.drop_first());
         }
-        (gained, lost)
+        (added, removed)
     }
 
     /// Returns up to `limit` events after `cursor`, oldest first.
     ///
     /// # Errors
     /// Returns [`Lagged`] if some of those events were dropped.
-    pub(crate) fn behind(&self, cursor: u64, most: usize) -> Result<Vec<Event>, Behind> {
-        let Some(first) = self.first() else { return Ok(Vec::new()) };
+    pub(crate) fn events_after(&self, cursor: u64, limit: usize) -> Result<Vec<Event>, Lagged> {
+        let Some(first) = self.oldest() else { return Ok(Vec::new()) };
         if cursor.saturating_add(1) < first {
-            return Err(Behind);
+            return Err(Lagged);
         }
-        let skipped = self.pages.partition_point(|kept| kept.page.end() <= cursor.saturating_add(1));
+        let skipped = self.pages.partition_point(|entry| entry.page.end() <= cursor.saturating_add(1));
         let events = self.pages().skip(skipped).flat_map(|page| page.events());
-        let wanted = events.filter(|(sequence, _)| *sequence > cursor).take(most);
-        Ok(wanted.map(|(_, bytes)| decoded(bytes)).collect())
+        let wanted = events.filter(|(sequence, _)| *sequence > cursor).take(limit);
+        Ok(wanted.map(|(_, bytes)| decode_event(bytes)).collect())
     }
 
     /// Appends a page from a snapshot. Returns the digest to add to the state hash.
     pub(crate) fn restore(&mut self, page: Page) -> u64 {
         self.bytes += page.bytes.len();
         let digest = page.digest();
-        self.pages.push_back(Kept { page: Arc::new(page), digest });
+        self.pages.push_back(HashedPage { page: Arc::new(page), digest });
         digest
     }
 
-    pub(crate) fn follows(&self, page: &Page) -> bool {
+    pub(crate) fn is_next_page(&self, page: &Page) -> bool {
         self.pages.back().is_none_or(|last| last.page.end() == page.first)
     }
 
@@ -165,40 +167,40 @@ impl Outbox {
     }
 
     /// Returns the sequence of the oldest retained event.
-    pub(crate) fn first(&self) -> Option<u64> {
-        self.pages.front().map(|kept| kept.page.first)
+    pub(crate) fn oldest(&self) -> Option<u64> {
+        self.pages.front().map(|entry| entry.page.first)
     }
 
     /// Returns the sequence of the newest retained event.
     pub(crate) fn newest(&self) -> Option<u64> {
-        self.pages.back().map(|kept| kept.page.end().saturating_sub(1))
+        self.pages.back().map(|entry| entry.page.end().saturating_sub(1))
     }
 
-    fn drop_what_all_have(&mut self) -> u64 {
-        let all_have = self.consumers.values().min().copied().unwrap_or(u64::MAX);
-        let mut lost = 0_u64;
-        while self.pages.front().is_some_and(|kept| kept.page.end() <= all_have.saturating_add(1)) {
-            lost = lost.wrapping_add(self.drop_first());
+    fn drop_acknowledged(&mut self) -> u64 {
+        let min_cursor = self.consumers.values().min().copied().unwrap_or(u64::MAX);
+        let mut removed = 0_u64;
+        while self.pages.front().is_some_and(|entry| entry.page.end() <= min_cursor.saturating_add(1)) {
+            removed = removed.wrapping_add(self.drop_first());
         }
-        lost
+        removed
     }
 
     fn drop_first(&mut self) -> u64 {
-        let Some(Kept { page, digest }) = self.pages.pop_front() else { return 0 };
+        let Some(HashedPage { page, digest }) = self.pages.pop_front() else { return 0 };
         self.bytes -= page.bytes.len();
         digest
     }
 }
 
-fn decoded(bytes: &[u8]) -> Event {
+fn decode_event(bytes: &[u8]) -> Event {
     codec::decode(bytes).expect("stored events were encoded here or validated on load")
 }
 
 fn digest_of_event(sequence: u64, bytes: &[u8]) -> u64 {
-    Mix::new(Kind::Outbox).word(sequence).bytes(bytes).end()
+    Mixer::new(Kind::Outbox).word(sequence).bytes(bytes).finish()
 }
 
 /// Returns a consumer's contribution to the state hash.
 pub(crate) fn digest_of_consumer(consumer: &ConsumerName, sequence: u64) -> u64 {
-    Mix::new(Kind::Consumer).text(Some(consumer)).word(sequence).end()
+    Mixer::new(Kind::Consumer).text(Some(consumer)).word(sequence).finish()
 }

@@ -4,12 +4,12 @@ use super::Slot;
 
 /// Records per page, one for each bit of the occupancy mask. Larger pages make snapshots cheaper, and smaller
 /// pages make copy-on-write cheaper.
-pub(crate) const PAGE: usize = 32;
+pub(crate) const PAGE_LEN: usize = 32;
 
 #[derive(Clone)]
 pub(crate) struct Page<T> {
     occupied: u32,
-    slots: [Option<T>; PAGE],
+    slots: [Option<T>; PAGE_LEN],
 }
 
 impl<T> Page<T> {
@@ -49,19 +49,19 @@ impl<T> Page<T> {
     }
 
     /// Iterates over the records with their offsets.
-    pub(crate) fn numbered(&self) -> impl Iterator<Item = (Slot, &T)> {
+    pub(crate) fn enumerate(&self) -> impl Iterator<Item = (Slot, &T)> {
         (0..).zip(&self.slots).filter_map(|(offset, slot)| Some((offset, slot.as_ref()?)))
     }
 
     /// Returns the first free offset.
     pub(super) fn vacancy(&self) -> Option<usize> {
         let offset = self.occupied.trailing_ones() as usize;
-        (offset < PAGE).then_some(offset)
+        (offset < PAGE_LEN).then_some(offset)
     }
 }
 
 /// Splits `slot` into its page number and offset.
-pub(crate) fn place(slot: Slot) -> (usize, usize) {
+pub(crate) fn locate(slot: Slot) -> (usize, usize) {
     let slot = slot as usize;
-    (slot / PAGE, slot % PAGE)
+    (slot / PAGE_LEN, slot % PAGE_LEN)
 }

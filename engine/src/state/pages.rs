@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 
 use super::Slot;
-use super::directory::Directory;
-use super::page::{PAGE, Page, place};
+use super::directory::PageDirectory;
+use super::page::{PAGE_LEN, Page, locate};
 
 /// A slab of records with stable slots. Free slots are reused lowest page first, to stay dense.
 pub(crate) struct Pages<T> {
-    pages: Directory<T>,
+    pages: PageDirectory<T>,
     with_vacancy: BTreeSet<usize>,
     len: usize,
 }
 
 impl<T> Default for Pages<T> {
     fn default() -> Pages<T> {
-        Pages { pages: Directory::default(), with_vacancy: BTreeSet::new(), len: 0 }
+        Pages { pages: PageDirectory::default(), with_vacancy: BTreeSet::new(), len: 0 }
     }
 }
 
@@ -25,7 +25,7 @@ impl<T: Clone> Pages<T> {
     }
 
     pub(crate) fn get(&self, slot: Slot) -> Option<&T> {
-        let (page, offset) = place(slot);
+        let (page, offset) = locate(slot);
         self.pages.get(page)?.get(offset)
     }
 
@@ -37,7 +37,7 @@ impl<T: Clone> Pages<T> {
 
     /// Like [`Pages::at`], for writing. Copies the page if a snapshot shares it.
     pub(crate) fn at_mut(&mut self, slot: Slot) -> &mut T {
-        let (page, offset) = place(slot);
+        let (page, offset) = locate(slot);
         let record = self.pages.get_mut(page).and_then(|page| page.get_mut(offset));
         record.expect("a referenced slot is occupied")
     }
@@ -57,7 +57,7 @@ impl<T: Clone> Pages<T> {
 
     pub(crate) fn remove(&mut self, slot: Slot) -> Option<T> {
         self.get(slot)?;
-        let (number, offset) = place(slot);
+        let (number, offset) = locate(slot);
         let page = self.pages.get_mut(number)?;
         if page.vacancy().is_none() {
             self.with_vacancy.insert(number);
@@ -67,8 +67,8 @@ impl<T: Clone> Pages<T> {
     }
 
     /// Takes a snapshot that can be sent to another thread. Cost: one pointer per page group.
-    pub(crate) fn frozen(&self) -> Frozen<T> {
-        Frozen { pages: self.pages.clone() }
+    pub(crate) fn snapshot(&self) -> PagesSnapshot<T> {
+        PagesSnapshot { pages: self.pages.clone() }
     }
 
     fn page_with_vacancy(&mut self) -> usize {
@@ -82,33 +82,33 @@ impl<T: Clone> Pages<T> {
 }
 
 fn slot_of(page: usize, offset: usize) -> Slot {
-    Slot::try_from(page * PAGE + offset).expect("fewer than 2^32 records fit in memory")
+    Slot::try_from(page * PAGE_LEN + offset).expect("fewer than 2^32 records fit in memory")
 }
 
 /// An immutable point-in-time view of pages.
-pub(crate) struct Frozen<T> {
-    pub(crate) pages: Directory<T>,
+pub(crate) struct PagesSnapshot<T> {
+    pub(crate) pages: PageDirectory<T>,
 }
 
-impl<T> Default for Frozen<T> {
-    fn default() -> Frozen<T> {
-        Frozen { pages: Directory::default() }
+impl<T> Default for PagesSnapshot<T> {
+    fn default() -> PagesSnapshot<T> {
+        PagesSnapshot { pages: PageDirectory::default() }
     }
 }
 
-impl<T> Clone for Frozen<T> {
-    fn clone(&self) -> Frozen<T> {
-        Frozen { pages: self.pages.clone() }
+impl<T> Clone for PagesSnapshot<T> {
+    fn clone(&self) -> PagesSnapshot<T> {
+        PagesSnapshot { pages: self.pages.clone() }
     }
 }
 
-impl<T> Frozen<T> {
+impl<T> PagesSnapshot<T> {
     pub(crate) fn len(&self) -> u64 {
         self.pages.iter().map(|page| u64::from(page.len())).sum()
     }
 
     pub(crate) fn at(&self, slot: Slot) -> &T {
-        let (page, offset) = place(slot);
+        let (page, offset) = locate(slot);
         let record = self.pages.get(page).and_then(|page| page.get(offset));
         record.expect("a referenced slot is occupied")
     }
@@ -118,18 +118,18 @@ impl<T> Frozen<T> {
     }
 
     /// Iterates over the records with their slots.
-    pub(crate) fn numbered(&self) -> impl Iterator<Item = (Slot, &T)> {
-        let pages = (0..).step_by(PAGE).zip(self.pages.iter());
-        pages.flat_map(|(first, page)| page.numbered().map(move |(offset, record)| (first + offset, record)))
+    pub(crate) fn enumerate(&self) -> impl Iterator<Item = (Slot, &T)> {
+        let pages = (0..).step_by(PAGE_LEN).zip(self.pages.iter());
+        pages.flat_map(|(first, page)| page.enumerate().map(move |(offset, record)| (first + offset, record)))
     }
 
     /// Iterates over all records in pages that are not shared with `old`, as (slot, old, new).
     pub(crate) fn changes<'a>(
         &'a self,
-        old: &'a Frozen<T>,
+        old: &'a PagesSnapshot<T>,
     ) -> impl Iterator<Item = (Slot, Option<&'a T>, Option<&'a T>)> {
         self.pages.changes(&old.pages).flat_map(|(number, old, new)| {
-            (0..PAGE).filter_map(move |offset| {
+            (0..PAGE_LEN).filter_map(move |offset| {
                 let [old, new] = [old, new].map(|page| page?.get(offset));
                 (old.is_some() || new.is_some()).then_some((slot_of(number, offset), old, new))
             })
@@ -154,7 +154,7 @@ pub(crate) struct Ranks {
 
 impl Ranks {
     pub(crate) fn of(&self, slot: Slot) -> u32 {
-        let (page, offset) = place(slot);
+        let (page, offset) = locate(slot);
         let (start, occupied) = self.starts[page];
         start + (occupied & ((1 << offset) - 1)).count_ones()
     }
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn vacated_slots_are_used_again_lowest_page_first() {
+    fn reuses_free_slots_lowest_page_first() {
         let mut pages = Pages::default();
         (0..200).for_each(|number| assert_eq!(pages.insert(number), number));
         for slot in [150, 70, 75] {
@@ -178,32 +178,32 @@ mod tests {
     }
 
     #[test]
-    fn a_frozen_view_stays_as_it_was() {
+    fn snapshot_ignores_later_changes() {
         let mut pages = Pages::default();
         (0..130).for_each(|number| {
             pages.insert(number);
         });
-        let frozen = pages.frozen();
+        let snapshot = pages.snapshot();
         *pages.at_mut(3) = 1_000;
         pages.remove(31);
         pages.insert(2_000);
         pages.insert(3_000);
-        assert_eq!(frozen.iter().copied().collect::<Vec<_>>(), (0..130).collect::<Vec<_>>());
-        assert_eq!((frozen.len(), *frozen.at(3), *pages.at_mut(3)), (130, 3, 1_000));
+        assert_eq!(snapshot.iter().copied().collect::<Vec<_>>(), (0..130).collect::<Vec<_>>());
+        assert_eq!((snapshot.len(), *snapshot.at(3), *pages.at_mut(3)), (130, 3, 1_000));
     }
 
     #[test]
-    fn changes_are_those_of_the_pages_that_differ() {
+    fn changes_cover_only_modified_pages() {
         let mut pages = Pages::default();
         for number in 0..100_000 {
             pages.insert(number);
         }
-        let old = pages.frozen();
+        let old = pages.snapshot();
         *pages.at_mut(70_000) = 7;
         pages.remove(99_999);
         pages.insert(100_000);
         pages.insert(100_001);
-        let new = pages.frozen();
+        let new = pages.snapshot();
         let changed = new.changes(&old).filter(|(_, old, new)| old != new).collect::<Vec<_>>();
         let expected = [
             (70_000, Some(&70_000), Some(&7)),
@@ -211,13 +211,13 @@ mod tests {
             (100_000, None, Some(&100_001)),
         ];
         assert_eq!(changed, expected);
-        assert_eq!(new.changes(&old).count(), 2 * PAGE + 1);
+        assert_eq!(new.changes(&old).count(), 2 * PAGE_LEN + 1);
         assert_eq!(new.changes(&new).count(), 0);
-        assert!(new.numbered().all(|(slot, &number)| slot == number || slot == 70_000 || slot > 99_998));
+        assert!(new.enumerate().all(|(slot, &number)| slot == number || slot == 70_000 || slot > 99_998));
     }
 
     #[test]
-    fn ranks_count_without_gaps() {
+    fn ranks_are_dense() {
         let mut pages = Pages::default();
         (0..300).for_each(|number| {
             pages.insert(number);
@@ -225,7 +225,7 @@ mod tests {
         (0..300).filter(|slot| slot % 3 != 0).for_each(|slot| {
             pages.remove(slot);
         });
-        let ranks = pages.frozen().ranks();
+        let ranks = pages.snapshot().ranks();
         (0..100).for_each(|rank| assert_eq!(ranks.of(rank * 3), rank));
     }
 }

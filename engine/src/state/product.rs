@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::digest::{Digest, Kind, Mix};
+use super::digest::{Digest, Kind, Mixer};
+use super::hash_index::HashIndex;
 use super::lane::{self, Lane};
-use super::pages::{Frozen, Pages};
-use super::table::Table;
-use super::{Slot, keyed};
+use super::pages::{Pages, PagesSnapshot};
+use super::{Slot, hashing};
 use crate::codec::{self, Extension};
-use crate::vocabulary::product::{Description, Details, ProductStatus, Stock};
-use crate::vocabulary::text::{GroupId, ProductId};
-use crate::vocabulary::time::LogTime;
-use crate::vocabulary::view::ProductView;
+use crate::types::product::{Description, Details, ProductStatus, Stock};
+use crate::types::text::{GroupId, ProductId};
+use crate::types::time::LogTime;
+use crate::types::view::ProductView;
 
 #[derive(Clone)]
 pub(crate) struct Product {
@@ -29,21 +29,21 @@ pub(crate) struct Product {
     /// The keyed hash of the id.
     pub(crate) hash: u64,
     /// The cached digest of the id, description and details, which rarely change.
-    pub(crate) described: u64,
+    pub(crate) description_digest: u64,
     /// The lane state of a multi-lane product. Boxed because most products have none.
     pub(crate) lane: Option<Box<Lane>>,
-    pub(crate) marks: Marks,
+    pub(crate) changes: ChangeState,
 }
 
 /// Change tracking for a product. Not replicated.
 #[derive(Clone, Default)]
-pub(crate) struct Marks {
+pub(crate) struct ChangeState {
     /// The product's current contribution to the state hash, or 0 before the first flush.
-    settled: u64,
+    flushed_digest: u64,
     /// Whether the product changed since the last flush.
     dirty: bool,
     /// Whether the product changed since the last [`Products::take_changed`].
-    touched: bool,
+    unreported: bool,
 }
 
 impl Product {
@@ -51,7 +51,7 @@ impl Product {
         let units = description.stock;
         Product {
             stock: Stock { total: units, available: units, held: 0, sold: 0, version: 1 },
-            described: describe(&id, &description, &Extension::default()),
+            description_digest: digest_of_description(&id, &description, &Extension::default()),
             details: Extension::default(),
             id,
             description,
@@ -63,7 +63,7 @@ impl Product {
             archived: false,
             group: 0,
             hash: 0,
-            marks: Marks::default(),
+            changes: ChangeState::default(),
         }
     }
 
@@ -80,24 +80,28 @@ impl Product {
 
     pub(crate) fn with_details(self, details: Details) -> Product {
         let details = Extension(details);
-        Product { described: describe(&self.id, &self.description, &details), details, ..self }
+        Product {
+            description_digest: digest_of_description(&self.id, &self.description, &details),
+            details,
+            ..self
+        }
     }
 
-    pub(crate) fn redescribe(&mut self, description: Description, details: Details) {
+    pub(crate) fn revise(&mut self, description: Description, details: Details) {
         self.details = Extension(details);
-        self.described = describe(&self.id, &description, &self.details);
+        self.description_digest = digest_of_description(&self.id, &description, &self.details);
         self.description = description;
         self.revision += 1;
     }
 
     /// Replaces the stock counters. Keeps the version, which [`Products::change`] has already incremented.
-    pub(crate) fn keep(&mut self, books: Stock) {
+    pub(crate) fn set_stock(&mut self, stock: Stock) {
         if let Some(lane) = &mut self.lane
-            && books.available > self.stock.available
+            && stock.available > self.stock.available
         {
-            lane.gained = lane.gained.saturating_add(1);
+            lane.gain_count = lane.gain_count.saturating_add(1);
         }
-        self.stock = Stock { version: self.stock.version, ..books };
+        self.stock = Stock { version: self.stock.version, ..stock };
     }
 
     pub(crate) fn status(&self, now: LogTime) -> ProductStatus {
@@ -133,29 +137,42 @@ impl Product {
     pub(crate) fn digest(&self) -> u64 {
         let Stock { total, available, held, sold, version } = self.stock;
         let flags = u64::from(self.paused) | u64::from(self.frozen) << 1 | u64::from(self.archived) << 2;
-        let numbers =
-            [self.described, self.revision, total, available, held, sold, version, self.created_at.0, flags];
-        let mix = numbers.into_iter().fold(Mix::new(Kind::Product), Mix::word);
-        self.lane.as_ref().map_or(mix, |lane| lane.digest(mix)).end()
+        let numbers = [
+            self.description_digest,
+            self.revision,
+            total,
+            available,
+            held,
+            sold,
+            version,
+            self.created_at.0,
+            flags,
+        ];
+        let mix = numbers.into_iter().fold(Mixer::new(Kind::Product), Mixer::word);
+        self.lane.as_ref().map_or(mix, |lane| lane.digest(mix)).finish()
     }
 }
 
-pub(crate) fn describe(id: &ProductId, description: &Description, details: &Extension<Details>) -> u64 {
+pub(crate) fn digest_of_description(
+    id: &ProductId,
+    description: &Description,
+    details: &Extension<Details>,
+) -> u64 {
     let mut bytes = Vec::with_capacity(256);
     codec::encode_into(&(description, details), &mut bytes);
-    Mix::new(Kind::Text).text(Some(id)).bytes(&bytes).end()
+    Mixer::new(Kind::Text).text(Some(id)).bytes(&bytes).finish()
 }
 
 /// All products of a shard. They are never removed, so slots are in creation order.
 #[derive(Default)]
 pub(crate) struct Products {
     pages: Pages<Product>,
-    index: Table,
+    index: HashIndex,
     by_id: BTreeMap<ProductId, Slot>,
     groups: BTreeMap<String, u32>,
     windows: BTreeSet<(LogTime, ProductId)>,
     dirty: Vec<Slot>,
-    touched: Vec<Slot>,
+    unreported: Vec<Slot>,
     /// The product that changed last. During a flash sale, most lookups are for it.
     latest: Option<Slot>,
 }
@@ -167,8 +184,10 @@ impl Products {
 
     /// Finds a product by id. Skips hashing and lookup for the product that changed last.
     pub(crate) fn find(&self, secret: &[u8; 16], id: &str) -> Option<Slot> {
-        let is_it = |slot| &*self.pages.at(slot).id == id;
-        self.latest.filter(|&slot| is_it(slot)).or_else(|| self.index.find(keyed::of_text(secret, id), is_it))
+        let is_match = |slot| &*self.pages.at(slot).id == id;
+        self.latest
+            .filter(|&slot| is_match(slot))
+            .or_else(|| self.index.find(hashing::of_text(secret, id), is_match))
     }
 
     pub(crate) fn at(&self, slot: Slot) -> &Product {
@@ -180,26 +199,26 @@ impl Products {
         self.latest = Some(slot);
         let product = self.pages.at_mut(slot);
         product.stock.version = product.stock.version.saturating_add(1);
-        if !std::mem::replace(&mut product.marks.dirty, true) {
+        if !std::mem::replace(&mut product.changes.dirty, true) {
             self.dirty.push(slot);
         }
-        if !std::mem::replace(&mut product.marks.touched, true) {
-            self.touched.push(slot);
+        if !std::mem::replace(&mut product.changes.unreported, true) {
+            self.unreported.push(slot);
         }
         product
     }
 
     /// Adds a product. Its id must be unused.
     pub(crate) fn add(&mut self, secret: &[u8; 16], mut product: Product) -> Slot {
-        product.hash = keyed::of_text(secret, &product.id);
-        product.group = self.group(product.id.group());
-        product.marks = Marks { dirty: true, touched: true, settled: 0 };
+        product.hash = hashing::of_text(secret, &product.id);
+        product.group = self.group_number(product.id.group());
+        product.changes = ChangeState { dirty: true, unreported: true, flushed_digest: 0 };
         let (id, hash) = (product.id.clone(), product.hash);
         let slot = self.pages.insert(product);
         self.index.insert(hash, slot);
         self.by_id.insert(id, slot);
         self.dirty.push(slot);
-        self.touched.push(slot);
+        self.unreported.push(slot);
         slot
     }
 
@@ -214,7 +233,7 @@ impl Products {
         if product.archived {
             return;
         }
-        for at in moments(&product.description).filter(|&at| at > now) {
+        for at in window_times(&product.description).filter(|&at| at > now) {
             self.windows.insert((at, product.id.clone()));
         }
     }
@@ -222,7 +241,7 @@ impl Products {
     /// Removes the timers set by [`Products::schedule`].
     pub(crate) fn unschedule(&mut self, slot: Slot) {
         let product = self.pages.at(slot);
-        for at in moments(&product.description) {
+        for at in window_times(&product.description) {
             self.windows.remove(&(at, product.id.clone()));
         }
     }
@@ -238,7 +257,7 @@ impl Products {
     }
 
     /// Removes the earliest window timer if it is due at `at`, and returns its product.
-    pub(crate) fn take_window(&mut self, at: LogTime) -> Option<Slot> {
+    pub(crate) fn pop_window(&mut self, at: LogTime) -> Option<Slot> {
         if self.next_window() != Some(at) {
             return None;
         }
@@ -247,20 +266,20 @@ impl Products {
     }
 
     /// Updates the state hash for the products that changed.
-    pub(crate) fn settle(&mut self, digest: &mut Digest) {
+    pub(crate) fn flush_digests(&mut self, digest: &mut Digest) {
         for slot in self.dirty.drain(..) {
             let product = self.pages.at_mut(slot);
-            let now = product.digest();
-            digest.replace(product.marks.settled, now);
-            product.marks = Marks { settled: now, dirty: false, ..product.marks };
+            let new_digest = product.digest();
+            digest.replace(product.changes.flushed_digest, new_digest);
+            product.changes = ChangeState { flushed_digest: new_digest, dirty: false, ..product.changes };
         }
     }
 
     /// Returns the products that changed since the last call.
-    pub(crate) fn take_touched(&mut self) -> Vec<Slot> {
-        let touched = std::mem::take(&mut self.touched);
-        touched.iter().for_each(|&slot| self.pages.at_mut(slot).marks.touched = false);
-        touched
+    pub(crate) fn take_changed(&mut self) -> Vec<Slot> {
+        let unreported = std::mem::take(&mut self.unreported);
+        unreported.iter().for_each(|&slot| self.pages.at_mut(slot).changes.unreported = false);
+        unreported
     }
 
     /// Iterates over all products in id order.
@@ -273,11 +292,11 @@ impl Products {
         group.members(&self.by_id, None).copied().collect()
     }
 
-    pub(crate) fn frozen(&self) -> Frozen<Product> {
-        self.pages.frozen()
+    pub(crate) fn snapshot(&self) -> PagesSnapshot<Product> {
+        self.pages.snapshot()
     }
 
-    fn group(&mut self, name: &str) -> u32 {
+    fn group_number(&mut self, name: &str) -> u32 {
         if let Some(&group) = self.groups.get(name) {
             return group;
         }
@@ -287,6 +306,6 @@ impl Products {
     }
 }
 
-fn moments(description: &Description) -> impl Iterator<Item = LogTime> + use<> {
+fn window_times(description: &Description) -> impl Iterator<Item = LogTime> + use<> {
     [Some(description.opens_at), description.closes_at].into_iter().flatten()
 }

@@ -1,25 +1,25 @@
 //! A FIFO queue in copy-on-write pages.
 
 use super::Slot;
-use super::directory::Directory;
-use super::page::{self, PAGE, Page};
-use super::pages::Frozen;
+use super::directory::PageDirectory;
+use super::page::{self, PAGE_LEN, Page};
+use super::pages::PagesSnapshot;
 
 /// Records in insertion order. A record's slot is its insertion index modulo 2^32.
-pub(crate) struct Queue<T> {
-    pages: Directory<T>,
+pub(crate) struct PagedQueue<T> {
+    pages: PageDirectory<T>,
     /// The slot of the oldest record, which is in the first page.
     first: Slot,
     len: u32,
 }
 
-impl<T> Default for Queue<T> {
-    fn default() -> Queue<T> {
-        Queue { pages: Directory::default(), first: 0, len: 0 }
+impl<T> Default for PagedQueue<T> {
+    fn default() -> PagedQueue<T> {
+        PagedQueue { pages: PageDirectory::default(), first: 0, len: 0 }
     }
 }
 
-impl<T: Clone> Queue<T> {
+impl<T: Clone> PagedQueue<T> {
     pub(crate) fn len(&self) -> u32 {
         self.len
     }
@@ -27,7 +27,7 @@ impl<T: Clone> Queue<T> {
     /// Appends a record. Cost: O(1), plus one page copy if a snapshot shares it.
     pub(crate) fn push(&mut self, value: T) -> Slot {
         let slot = self.first.wrapping_add(self.len);
-        let (page, offset) = self.place(slot);
+        let (page, offset) = self.locate(slot);
         if page == self.pages.len() {
             self.pages.push(Page::new());
         }
@@ -38,34 +38,34 @@ impl<T: Clone> Queue<T> {
 
     pub(crate) fn pop(&mut self) -> Option<(Slot, T)> {
         let slot = self.first;
-        let (page, offset) = self.place(slot);
+        let (page, offset) = self.locate(slot);
         let value = self.pages.get_mut(page)?.take(offset)?;
         self.first = slot.wrapping_add(1);
         self.len -= 1;
-        if offset + 1 == PAGE {
+        if offset + 1 == PAGE_LEN {
             self.pages.pop_front();
         }
         Some((slot, value))
     }
 
     pub(crate) fn get(&self, slot: Slot) -> Option<&T> {
-        let (page, offset) = self.place(slot);
+        let (page, offset) = self.locate(slot);
         self.pages.get(page)?.get(offset)
     }
 
     /// Returns the `n`th oldest record, counting from 0.
-    pub(crate) fn nth(&self, places: u32) -> Option<&T> {
-        self.get(self.first.wrapping_add(places))
+    pub(crate) fn nth(&self, n: u32) -> Option<&T> {
+        self.get(self.first.wrapping_add(n))
     }
 
-    pub(crate) fn frozen(&self) -> Frozen<T> {
-        Frozen { pages: self.pages.clone() }
+    pub(crate) fn snapshot(&self) -> PagesSnapshot<T> {
+        PagesSnapshot { pages: self.pages.clone() }
     }
 
-    fn place(&self, slot: Slot) -> (usize, usize) {
-        let (_, before) = page::place(self.first);
-        let distance = slot.wrapping_sub(self.first) as usize + before;
-        (distance / PAGE, distance % PAGE)
+    fn locate(&self, slot: Slot) -> (usize, usize) {
+        let (_, first_offset) = page::locate(self.first);
+        let distance = slot.wrapping_sub(self.first) as usize + first_offset;
+        (distance / PAGE_LEN, distance % PAGE_LEN)
     }
 }
 
@@ -76,8 +76,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_comes_first_goes_first_also_beyond_the_end_of_the_numbers() {
-        let mut queue = Queue { first: Slot::MAX - 100, ..Queue::default() };
+    fn is_fifo_across_slot_wraparound() {
+        let mut queue = PagedQueue { first: Slot::MAX - 100, ..PagedQueue::default() };
         let mut expected = VecDeque::new();
         for number in 0..1_000_u64 {
             let slot = queue.push(number);
@@ -97,14 +97,14 @@ mod tests {
     }
 
     #[test]
-    fn a_frozen_view_does_not_see_what_comes_later() {
-        let mut queue = Queue::default();
+    fn snapshot_ignores_later_changes() {
+        let mut queue = PagedQueue::default();
         (0..100_u64).for_each(|number| {
             queue.push(number);
         });
-        let frozen = queue.frozen();
+        let snapshot = queue.snapshot();
         queue.pop();
         queue.push(100);
-        assert_eq!(frozen.iter().copied().collect::<Vec<_>>(), (0..100).collect::<Vec<_>>());
+        assert_eq!(snapshot.iter().copied().collect::<Vec<_>>(), (0..100).collect::<Vec<_>>());
     }
 }

@@ -4,50 +4,50 @@ use std::collections::BTreeSet;
 
 use bincode::{Decode, Encode};
 
-use super::digest::{Kind, Mix};
-use super::notices::Notices;
-use super::pages::{Frozen, Pages};
-use super::seen::Seen;
-use super::table::Table;
-use super::{Slot, keyed};
+use super::digest::{Kind, Mixer};
+use super::event_counter::ProviderEventCounter;
+use super::hash_index::HashIndex;
+use super::pages::{Pages, PagesSnapshot};
+use super::seen_events::SeenEvents;
+use super::{Slot, hashing};
 use crate::codec;
-use crate::vocabulary::id::{OrderId, RefundId};
-use crate::vocabulary::limits::REFUND_WATCH;
-use crate::vocabulary::text::{DeclineCode, ProviderRefundId};
-use crate::vocabulary::time::LogTime;
-use crate::vocabulary::view::RefundStatus;
+use crate::types::id::{OrderId, RefundId};
+use crate::types::limits::REFUND_RECHECK_PERIOD;
+use crate::types::text::{DeclineCode, ProviderRefundId};
+use crate::types::time::LogTime;
+use crate::types::view::RefundStatus;
 
 /// The provider-side state of a refund.
 #[derive(Clone, Debug, Encode, Decode)]
-pub(crate) struct Payout {
+pub(crate) struct ProviderRefund {
     pub(crate) status: RefundStatus,
     /// The provider's refund id, once the refund exists there.
-    pub(crate) made: Option<ProviderRefundId>,
+    pub(crate) id: Option<ProviderRefundId>,
     pub(crate) error: Option<DeclineCode>,
-    pub(crate) notices: Notices,
-    pub(crate) seen: Seen,
+    pub(crate) event_counter: ProviderEventCounter,
+    pub(crate) seen_events: SeenEvents,
 }
 
-impl Payout {
-    pub(crate) fn new() -> Payout {
-        Payout {
+impl ProviderRefund {
+    pub(crate) fn new() -> ProviderRefund {
+        ProviderRefund {
             status: RefundStatus::Pending,
-            made: None,
+            id: None,
             error: None,
-            notices: Notices::default(),
-            seen: Seen::default(),
+            event_counter: ProviderEventCounter::default(),
+            seen_events: SeenEvents::default(),
         }
     }
 
     /// Returns whether a provider event has arrived since the last poll.
-    pub(crate) fn has_news(&self) -> bool {
-        self.notices.open().is_some() && self.made.is_some()
+    pub(crate) fn needs_poll(&self) -> bool {
+        self.event_counter.pending().is_some() && self.id.is_some()
     }
 
     fn digest(&self) -> u64 {
         let mut bytes = Vec::with_capacity(256);
         codec::encode_into(self, &mut bytes);
-        Mix::new(Kind::Payout).bytes(&bytes).end()
+        Mixer::new(Kind::ProviderRefund).bytes(&bytes).finish()
     }
 }
 
@@ -60,22 +60,24 @@ pub(crate) struct Refund {
     pub(crate) order: Slot,
     pub(crate) restock: bool,
     /// `None` for an external refund, which is complete when it is recorded.
-    pub(crate) payout: Option<Box<Payout>>,
+    pub(crate) provider: Option<Box<ProviderRefund>>,
 }
 
 impl Refund {
     pub(crate) fn status(&self) -> RefundStatus {
-        self.payout.as_ref().map_or(RefundStatus::Succeeded, |payout| payout.status)
+        self.provider.as_ref().map_or(RefundStatus::Succeeded, |provider| provider.status)
     }
 
     /// Returns the time until which the refund has a task, given that the payment is captured. Only the
     /// recheck of a succeeded refund has a finite end.
     pub(crate) fn open_until(&self) -> Option<LogTime> {
-        let payout = self.payout.as_ref()?;
-        match payout.status {
-            _ if payout.has_news() => Some(LogTime::NEVER),
+        let provider = self.provider.as_ref()?;
+        match provider.status {
+            _ if provider.needs_poll() => Some(LogTime::NEVER),
             RefundStatus::Pending => Some(LogTime::NEVER),
-            RefundStatus::Succeeded => payout.made.as_ref().map(|_| self.created_at.after(REFUND_WATCH)),
+            RefundStatus::Succeeded => {
+                provider.id.as_ref().map(|_| self.created_at.after(REFUND_RECHECK_PERIOD))
+            }
             RefundStatus::Failed => None,
         }
     }
@@ -85,27 +87,27 @@ impl Refund {
     }
 
     pub(crate) fn digest(&self, order: OrderId) -> u64 {
-        let mix = Mix::new(Kind::Refund)
+        let mix = Mixer::new(Kind::Refund)
             .id(self.id.0)
             .id(order.0)
             .word(self.created_at.0)
             .word(self.amount)
             .word(u64::from(self.restock));
-        self.payout.as_ref().map_or(mix, |payout| mix.word(payout.digest())).end()
+        self.provider.as_ref().map_or(mix, |provider| mix.word(provider.digest())).finish()
     }
 }
 
 #[derive(Default)]
 pub(crate) struct Refunds {
     pages: Pages<Refund>,
-    index: Table,
+    index: HashIndex,
     /// Pairs of order and refund. Refunds are never removed, so their slots are in creation order on every replica.
     by_order: BTreeSet<(Slot, Slot)>,
 }
 
 impl Refunds {
     pub(crate) fn find(&self, id: RefundId) -> Option<Slot> {
-        self.index.find(keyed::of_random(id.random()), |slot| self.pages.at(slot).id == id)
+        self.index.find(hashing::of_random(id.random()), |slot| self.pages.at(slot).id == id)
     }
 
     pub(crate) fn at(&self, slot: Slot) -> &Refund {
@@ -118,7 +120,7 @@ impl Refunds {
 
     /// Adds a refund. Its id must be unused.
     pub(crate) fn add(&mut self, refund: Refund) -> Slot {
-        let hash = keyed::of_random(refund.id.random());
+        let hash = hashing::of_random(refund.id.random());
         let order = refund.order;
         let slot = self.pages.insert(refund);
         self.by_order.insert((order, slot));
@@ -135,7 +137,7 @@ impl Refunds {
         self.pages.len()
     }
 
-    pub(crate) fn frozen(&self) -> Frozen<Refund> {
-        self.pages.frozen()
+    pub(crate) fn snapshot(&self) -> PagesSnapshot<Refund> {
+        self.pages.snapshot()
     }
 }

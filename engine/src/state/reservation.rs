@@ -1,24 +1,24 @@
 //! Reservation records and their index.
 
 use super::annotations::Annotations;
-use super::digest::{Kind, Mix};
-use super::pages::{Frozen, Pages};
-use super::table::Table;
-use super::{Slot, keyed};
+use super::digest::{Kind, Mixer};
+use super::hash_index::HashIndex;
+use super::pages::{Pages, PagesSnapshot};
+use super::{Slot, hashing};
 use crate::codec::Extension;
-use crate::vocabulary::id::{OrderId, ReservationId};
-use crate::vocabulary::limits::EXTERNAL_GRACE;
-use crate::vocabulary::money::{Currency, Money};
-use crate::vocabulary::text::{BuyerId, ProductId};
-use crate::vocabulary::time::{LogTime, Span};
-use crate::vocabulary::view::{PaymentView, ReservationStatus, ReservationView};
+use crate::types::id::{OrderId, ReservationId};
+use crate::types::limits::EXTERNAL_GRACE;
+use crate::types::money::{Currency, Money};
+use crate::types::text::{BuyerId, ProductId};
+use crate::types::time::{LogDuration, LogTime};
+use crate::types::view::{PaymentView, ReservationStatus, ReservationView};
 
 #[derive(Clone)]
 pub(crate) struct Reservation {
     pub(crate) id: ReservationId,
     /// While the reservation is live: the sequence of its creation event, which orders reservations of the
     /// same instant. Once it is final: the end of its retention.
-    pub(crate) mark: u64,
+    pub(crate) sequence_or_expiry: u64,
     pub(crate) created_at: LogTime,
     /// The total price, in minor units.
     pub(crate) amount: u64,
@@ -36,7 +36,7 @@ pub(crate) struct Reservation {
 
 impl Reservation {
     pub(crate) fn expires_at(&self) -> LogTime {
-        self.created_at.after(Span(u64::from(self.hold)))
+        self.created_at.after(LogDuration(u64::from(self.hold)))
     }
 
     /// Returns the final deadline of any payment, whatever its mode or start time.
@@ -73,15 +73,15 @@ impl Reservation {
     }
 
     /// Returns the end of a final reservation's retention.
-    pub(crate) fn kept_until(&self) -> LogTime {
-        LogTime(self.mark)
+    pub(crate) fn retained_until(&self) -> LogTime {
+        LogTime(self.sequence_or_expiry)
     }
 
     /// Returns the timer deadline for the current status, or `None` if the reservation is final.
-    pub(crate) fn ends_at(&self, saga: impl FnOnce() -> Option<LogTime>) -> Option<LogTime> {
+    pub(crate) fn deadline(&self, saga_deadline: impl FnOnce() -> Option<LogTime>) -> Option<LogTime> {
         match self.status {
             ReservationStatus::Held => Some(self.expires_at()),
-            ReservationStatus::Paying => Some(saga().unwrap_or(self.release_by())),
+            ReservationStatus::Paying => Some(saga_deadline().unwrap_or(self.release_by())),
             _ => None,
         }
     }
@@ -93,16 +93,16 @@ impl Reservation {
     /// `product` and `buyer` are the keyed hashes of the ids.
     pub(crate) fn digest(&self, product: u64, buyer: u64) -> u64 {
         let [a, b, c] = *self.currency.as_bytes();
-        let mix = Mix::new(Kind::Reservation)
+        let mix = Mixer::new(Kind::Reservation)
             .id(self.id.0)
-            .word(self.mark)
+            .word(self.sequence_or_expiry)
             .word(self.created_at.0)
             .word(self.amount)
             .pair(self.quantity, self.hold)
             .pair(u32::from_le_bytes([a, b, c, 0]), self.status as u32)
             .word(product)
             .word(buyer);
-        self.annotations.digest(mix).end()
+        self.annotations.digest(mix).finish()
     }
 }
 
@@ -110,21 +110,21 @@ impl Reservation {
 #[derive(Default)]
 pub(crate) struct Reservations {
     pages: Pages<Reservation>,
-    index: Table,
+    index: HashIndex,
 }
 
 impl Reservations {
     pub(crate) fn find(&self, id: ReservationId) -> Option<Slot> {
-        self.index.find(keyed::of_random(id.random()), |slot| self.pages.at(slot).id == id)
+        self.index.find(hashing::of_random(id.random()), |slot| self.pages.at(slot).id == id)
     }
 
-    pub(crate) fn warm(&self, ids: impl Iterator<Item = ReservationId>) {
-        self.index.warm(ids.map(|id| keyed::of_random(id.random())));
+    pub(crate) fn prefetch(&self, ids: impl Iterator<Item = ReservationId>) {
+        self.index.prefetch(ids.map(|id| hashing::of_random(id.random())));
     }
 
     /// Prefetches the record that most likely has this id, and returns its slot.
-    pub(crate) fn warm_record(&self, id: ReservationId) -> Option<Slot> {
-        let slot = self.index.likely(keyed::of_random(id.random()))?;
+    pub(crate) fn prefetch_record(&self, id: ReservationId) -> Option<Slot> {
+        let slot = self.index.find_unverified(hashing::of_random(id.random()))?;
         std::hint::black_box(self.at(slot).buyer);
         Some(slot)
     }
@@ -139,7 +139,7 @@ impl Reservations {
 
     /// Adds a reservation. Its id must be unused.
     pub(crate) fn add(&mut self, reservation: Reservation) -> Slot {
-        let hash = keyed::of_random(reservation.id.random());
+        let hash = hashing::of_random(reservation.id.random());
         let slot = self.pages.insert(reservation);
         self.index.insert(hash, slot);
         slot
@@ -147,7 +147,7 @@ impl Reservations {
 
     pub(crate) fn remove(&mut self, slot: Slot) -> Option<Reservation> {
         let removed = self.pages.remove(slot)?;
-        self.index.remove(keyed::of_random(removed.id.random()), slot);
+        self.index.remove(hashing::of_random(removed.id.random()), slot);
         Some(removed)
     }
 
@@ -155,8 +155,8 @@ impl Reservations {
         self.pages.len()
     }
 
-    pub(crate) fn frozen(&self) -> Frozen<Reservation> {
-        self.pages.frozen()
+    pub(crate) fn snapshot(&self) -> PagesSnapshot<Reservation> {
+        self.pages.snapshot()
     }
 }
 
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reservation_takes_72_bytes_in_its_page() {
+    fn reservation_is_72_bytes() {
         assert_eq!(size_of::<Option<Reservation>>(), 72);
     }
 }

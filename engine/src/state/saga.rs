@@ -5,18 +5,16 @@
 
 use bincode::{Decode, Encode};
 
-use super::digest::{Kind, Mix};
-use super::notices::Notices;
-use super::seen::Seen;
+use super::digest::{Kind, Mixer};
+use super::event_counter::ProviderEventCounter;
+use super::seen_events::SeenEvents;
 use crate::codec;
-use crate::vocabulary::id::{OrderId, ReservationId};
-use crate::vocabulary::limits::{PAYMENT_WINDOW, REFUND_WATCH};
-use crate::vocabulary::saga::Means;
-use crate::vocabulary::text::{
-    AccountName, IntentId, NextAction, PaymentMethod, ProviderRefundId, ReturnUrl,
-};
-use crate::vocabulary::time::LogTime;
-use crate::vocabulary::view::{Alarms, PaymentError, PaymentStatus, PaymentView, ReservationStatus};
+use crate::types::id::{OrderId, ReservationId};
+use crate::types::limits::{PAYMENT_WINDOW, REFUND_RECHECK_PERIOD};
+use crate::types::saga::PaymentParams;
+use crate::types::text::{AccountName, IntentId, NextAction, PaymentMethod, ProviderRefundId, ReturnUrl};
+use crate::types::time::LogTime;
+use crate::types::view::{Alarms, PaymentError, PaymentStatus, PaymentView, ReservationStatus};
 
 /// The stage of a payment attempt. See `shard/saga` for the transition table.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -24,7 +22,7 @@ pub(crate) enum Stage {
     /// No request has been sent to the provider.
     Queued,
     /// The first request may have been sent, but no intent is recorded.
-    Begun,
+    Started,
     /// The intent is recorded but not known to be confirmed.
     Created,
     /// The provider is processing the payment.
@@ -49,16 +47,16 @@ pub(crate) enum Stage {
 
 /// One attempt to pay a reservation through the provider.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Try {
+pub(crate) struct PaymentAttempt {
     pub(crate) account: AccountName,
     /// The payment method, kept until the intent is confirmed.
     pub(crate) method: Option<PaymentMethod>,
     pub(crate) return_url: Option<ReturnUrl>,
     /// The id of the order to create.
     pub(crate) order: OrderId,
-    pub(crate) asked_at: LogTime,
+    pub(crate) requested_at: LogTime,
     /// The time just before the first request.
-    pub(crate) begun_at: Option<LogTime>,
+    pub(crate) started_at: Option<LogTime>,
     /// The earliest time at which the provider may have seen the current operation. After a compensation, the
     /// time at which it succeeded.
     pub(crate) since: LogTime,
@@ -68,31 +66,31 @@ pub(crate) struct Try {
     /// The provider's id of the compensating refund. It is kept after the refund succeeds.
     pub(crate) compensation: Option<ProviderRefundId>,
     pub(crate) error: Option<PaymentError>,
-    pub(crate) notices: Notices,
+    pub(crate) event_counter: ProviderEventCounter,
 }
 
-impl Try {
-    pub(crate) fn new(order: OrderId, means: &Means, now: LogTime) -> Try {
-        Try {
-            account: means.account.clone(),
-            method: Some(means.method.clone()),
-            return_url: means.return_url.clone(),
+impl PaymentAttempt {
+    pub(crate) fn new(order: OrderId, params: &PaymentParams, now: LogTime) -> PaymentAttempt {
+        PaymentAttempt {
+            account: params.account.clone(),
+            method: Some(params.method.clone()),
+            return_url: params.return_url.clone(),
             order,
-            asked_at: now,
-            begun_at: None,
+            requested_at: now,
+            started_at: None,
             since: now,
             stage: Stage::Queued,
             intent: None,
             capture_before: None,
             compensation: None,
             error: None,
-            notices: Notices::default(),
+            event_counter: ProviderEventCounter::default(),
         }
     }
 
     /// Moves to `stage`, and drops the payment method and return URL once they are no longer needed.
-    pub(crate) fn go(&mut self, stage: Stage) {
-        if !matches!(stage, Stage::Queued | Stage::Begun | Stage::Created) {
+    pub(crate) fn set_stage(&mut self, stage: Stage) {
+        if !matches!(stage, Stage::Queued | Stage::Started | Stage::Created) {
             (self.method, self.return_url) = (None, None);
         }
         self.stage = stage;
@@ -101,44 +99,44 @@ impl Try {
     /// Moves to a failure stage. Only the first error is kept.
     pub(crate) fn fail(&mut self, stage: Stage, error: PaymentError) {
         self.error.get_or_insert(error);
-        self.go(stage);
+        self.set_stage(stage);
     }
 
     /// Returns whether the attempt can still be authorized.
     pub(crate) fn is_active(&self) -> bool {
-        use Stage::{Begun, Created, Processing, Queued, RequiresAction};
-        matches!(self.stage, Queued | Begun | Created | Processing | RequiresAction(_))
+        use Stage::{Created, Processing, Queued, RequiresAction, Started};
+        matches!(self.stage, Queued | Started | Created | Processing | RequiresAction(_))
     }
 
     /// Returns the time until which the attempt has a task. It is finite only for a recheck.
     pub(crate) fn open_until(&self) -> Option<LogTime> {
         match self.stage {
             Stage::Captured => None,
-            Stage::Dead if self.has_news() => Some(LogTime::NEVER),
-            Stage::Dead => self.compensation.as_ref().map(|_| self.since.after(REFUND_WATCH)),
+            Stage::Dead if self.needs_poll() => Some(LogTime::NEVER),
+            Stage::Dead => self.compensation.as_ref().map(|_| self.since.after(REFUND_RECHECK_PERIOD)),
             _ => Some(LogTime::NEVER),
         }
     }
 
     /// Returns whether a provider event has arrived since the last poll.
-    pub(crate) fn has_news(&self) -> bool {
-        self.notices.open().is_some() && self.intent.is_some()
+    pub(crate) fn needs_poll(&self) -> bool {
+        self.event_counter.pending().is_some() && self.intent.is_some()
     }
 
     /// Returns the authorization deadline: [`PAYMENT_WINDOW`] after the first request, capped at
     /// `release_by`. For a queued attempt it is `release_by`.
     pub(crate) fn pay_by(&self, release_by: LogTime) -> LogTime {
-        self.begun_at.map_or(release_by, |begun| begun.after(PAYMENT_WINDOW).min(release_by))
+        self.started_at.map_or(release_by, |started_at| started_at.after(PAYMENT_WINDOW).min(release_by))
     }
 
     /// Returns the attempt's alarms, each 0 or 1. Refunding a late capture clears `capture_failed`.
     pub(crate) fn alarms(&self) -> Alarms {
         let capture_failed = matches!(self.error, Some(PaymentError::CaptureFailed(_)));
-        let is_back = self.stage == Stage::Dead && self.compensation.is_some();
+        let is_refunded = self.stage == Stage::Dead && self.compensation.is_some();
         Alarms {
             unsettled: u64::from(self.stage == Stage::Unsettled),
             compensating: u64::from(self.stage == Stage::Compensating),
-            capture_failed: u64::from(capture_failed && !is_back),
+            capture_failed: u64::from(capture_failed && !is_refunded),
             refund_returned: 0,
         }
     }
@@ -155,7 +153,7 @@ impl Try {
     fn status(&self, is_paying: bool) -> PaymentStatus {
         match self.stage {
             Stage::Queued => PaymentStatus::Queued,
-            Stage::Begun | Stage::Created | Stage::Processing => PaymentStatus::Processing,
+            Stage::Started | Stage::Created | Stage::Processing => PaymentStatus::Processing,
             Stage::RequiresAction(_) => PaymentStatus::RequiresAction,
             Stage::Authorized | Stage::Captured => PaymentStatus::Authorized,
             Stage::Cancelling => PaymentStatus::Cancelling,
@@ -171,33 +169,33 @@ impl Try {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Saga {
     pub(crate) reservation: ReservationId,
-    pub(crate) tries: Vec<Try>,
-    pub(crate) seen: Seen,
+    pub(crate) attempts: Vec<PaymentAttempt>,
+    pub(crate) seen_events: SeenEvents,
 }
 
 impl Saga {
     /// Returns the number of the last attempt.
-    pub(crate) fn last(&self) -> u8 {
-        u8::try_from(self.tries.len()).unwrap_or(u8::MAX)
+    pub(crate) fn last_attempt(&self) -> u8 {
+        u8::try_from(self.attempts.len()).unwrap_or(u8::MAX)
     }
 
     /// Returns the attempt with this number, starting at 1.
-    pub(crate) fn get(&self, attempt: u8) -> Option<&Try> {
-        self.tries.get(usize::from(attempt).checked_sub(1)?)
+    pub(crate) fn get(&self, attempt: u8) -> Option<&PaymentAttempt> {
+        self.attempts.get(usize::from(attempt).checked_sub(1)?)
     }
 
-    pub(crate) fn get_mut(&mut self, attempt: u8) -> Option<&mut Try> {
-        self.tries.get_mut(usize::from(attempt).checked_sub(1)?)
+    pub(crate) fn get_mut(&mut self, attempt: u8) -> Option<&mut PaymentAttempt> {
+        self.attempts.get_mut(usize::from(attempt).checked_sub(1)?)
     }
 
     /// Iterates over the attempts with their numbers.
-    pub(crate) fn numbered(&self) -> impl Iterator<Item = (u8, &Try)> {
-        (1..).zip(&self.tries)
+    pub(crate) fn enumerate(&self) -> impl Iterator<Item = (u8, &PaymentAttempt)> {
+        (1..).zip(&self.attempts)
     }
 
     /// Iterates over [`PaymentAttempt::open_until`] for each attempt that has a task.
     pub(crate) fn open_until(&self) -> impl Iterator<Item = LogTime> {
-        self.tries.iter().filter_map(Try::open_until)
+        self.attempts.iter().filter_map(PaymentAttempt::open_until)
     }
 
     /// Returns whether any attempt has a task at `now`.
@@ -206,35 +204,38 @@ impl Saga {
     }
 
     /// Returns the timer deadline of a reservation that is `Paying` through this saga.
-    pub(crate) fn ends_at(&self, release_by: LogTime) -> LogTime {
-        self.tries.last().filter(|last| last.is_active()).map_or(release_by, |last| last.pay_by(release_by))
+    pub(crate) fn deadline(&self, release_by: LogTime) -> LogTime {
+        self.attempts
+            .last()
+            .filter(|last| last.is_active())
+            .map_or(release_by, |last| last.pay_by(release_by))
     }
 
     /// Returns a view of the last attempt.
     pub(crate) fn view(&self, release_by: LogTime, status: ReservationStatus) -> Option<PaymentView> {
         let is_paying = status == ReservationStatus::Paying;
-        Some(self.tries.last()?.view(self.last(), release_by, is_paying))
+        Some(self.attempts.last()?.view(self.last_attempt(), release_by, is_paying))
     }
 
     /// Returns a view of the last attempt as it was when the reservation left payment, ignoring later stages.
-    pub(crate) fn view_when_over(&self, release_by: LogTime) -> Option<PaymentView> {
+    pub(crate) fn view_after_failure(&self, release_by: LogTime) -> Option<PaymentView> {
         let view = self.view(release_by, ReservationStatus::Held)?;
         Some(PaymentView { status: PaymentStatus::Declined, ..view })
     }
 
     /// Returns a view of an attempt as it was when requested.
-    pub(crate) fn view_when_asked(attempt: u8, release_by: LogTime) -> PaymentView {
+    pub(crate) fn initial_view(attempt: u8, release_by: LogTime) -> PaymentView {
         let status = PaymentStatus::Queued;
         PaymentView { status, attempt, pay_by: release_by, next_action: None, error: None }
     }
 
     pub(crate) fn alarms(&self) -> Alarms {
-        self.tries.iter().map(Try::alarms).fold(Alarms::default(), Alarms::and)
+        self.attempts.iter().map(PaymentAttempt::alarms).fold(Alarms::default(), Alarms::saturating_add)
     }
 
     pub(crate) fn digest(&self) -> u64 {
         let mut bytes = Vec::with_capacity(512);
         codec::encode_into(self, &mut bytes);
-        Mix::new(Kind::Saga).bytes(&bytes).end()
+        Mixer::new(Kind::Saga).bytes(&bytes).finish()
     }
 }

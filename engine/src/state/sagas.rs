@@ -1,18 +1,18 @@
 //! The sagas of a shard, indexed by reservation, with their alarm counts.
 
 use super::Slot;
-use super::keyed;
-use super::pages::{Frozen, Pages};
+use super::hash_index::HashIndex;
+use super::hashing;
+use super::pages::{Pages, PagesSnapshot};
 use super::saga::Saga;
-use super::table::Table;
-use crate::vocabulary::id::ReservationId;
-use crate::vocabulary::view::Alarms;
+use crate::types::id::ReservationId;
+use crate::types::view::Alarms;
 
 /// All sagas. Each is retained as long as its reservation.
 #[derive(Default)]
 pub(crate) struct Sagas {
     pages: Pages<Saga>,
-    index: Table,
+    index: HashIndex,
     alarms: Alarms,
 }
 
@@ -24,8 +24,8 @@ impl Sagas {
 
     /// Adds a saga. Its reservation must not have one yet.
     pub(crate) fn add(&mut self, saga: Saga) {
-        self.count(&Alarms::default(), &saga.alarms());
-        let hash = keyed::of_random(saga.reservation.random());
+        self.update_alarms(&Alarms::default(), &saga.alarms());
+        let hash = hashing::of_random(saga.reservation.random());
         let slot = self.pages.insert(saga);
         self.index.insert(hash, slot);
     }
@@ -41,15 +41,15 @@ impl Sagas {
         let before = saga.clone();
         change(saga);
         let alarms = saga.alarms();
-        self.count(&before.alarms(), &alarms);
+        self.update_alarms(&before.alarms(), &alarms);
         Some(before)
     }
 
     pub(crate) fn remove(&mut self, reservation: ReservationId) -> Option<Saga> {
         let slot = self.slot(reservation)?;
         let removed = self.pages.remove(slot)?;
-        self.index.remove(keyed::of_random(reservation.random()), slot);
-        self.count(&removed.alarms(), &Alarms::default());
+        self.index.remove(hashing::of_random(reservation.random()), slot);
+        self.update_alarms(&removed.alarms(), &Alarms::default());
         Some(removed)
     }
 
@@ -61,19 +61,19 @@ impl Sagas {
         self.pages.len()
     }
 
-    pub(crate) fn frozen(&self) -> Frozen<Saga> {
-        self.pages.frozen()
+    pub(crate) fn snapshot(&self) -> PagesSnapshot<Saga> {
+        self.pages.snapshot()
     }
 
     fn slot(&self, reservation: ReservationId) -> Option<Slot> {
         if self.pages.len() == 0 {
             return None;
         }
-        let hash = keyed::of_random(reservation.random());
+        let hash = hashing::of_random(reservation.random());
         self.index.find(hash, |slot| self.pages.at(slot).reservation == reservation)
     }
 
-    fn count(&mut self, before: &Alarms, after: &Alarms) {
+    fn update_alarms(&mut self, before: &Alarms, after: &Alarms) {
         let all = &mut self.alarms;
         all.unsettled = all.unsettled + after.unsettled - before.unsettled;
         all.compensating = all.compensating + after.compensating - before.compensating;

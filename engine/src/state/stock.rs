@@ -1,8 +1,8 @@
 //! Moves units between available, held and sold. Each move checks the stock invariant first and preserves it.
 
-use super::Broken;
-use crate::vocabulary::limits::STOCK_MAX;
-use crate::vocabulary::product::Stock;
+use super::InvariantViolation;
+use crate::types::limits::STOCK_MAX;
+use crate::types::product::Stock;
 
 /// One of the counters that make up the total stock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,9 +13,9 @@ pub(crate) enum Pool {
 }
 
 /// Checks that the counters add up to the total and that the total is within the limit.
-pub(crate) fn check(stock: &Stock) -> Result<(), Broken> {
+pub(crate) fn check(stock: &Stock) -> Result<(), InvariantViolation> {
     let sum = stock.available.checked_add(stock.held).and_then(|sum| sum.checked_add(stock.sold));
-    if sum == Some(stock.total) && stock.total <= STOCK_MAX { Ok(()) } else { Err(Broken) }
+    if sum == Some(stock.total) && stock.total <= STOCK_MAX { Ok(()) } else { Err(InvariantViolation) }
 }
 
 /// Moves `units` from one pool to another.
@@ -23,13 +23,18 @@ pub(crate) fn check(stock: &Stock) -> Result<(), Broken> {
 /// # Errors
 /// Returns [`InvariantViolation`] without changing anything if the counters do not add up or `from` has too
 /// few units.
-pub(crate) fn shift(stock: &mut Stock, from: Pool, to: Pool, units: u32) -> Result<(), Broken> {
+pub(crate) fn move_units(
+    stock: &mut Stock,
+    from: Pool,
+    to: Pool,
+    units: u32,
+) -> Result<(), InvariantViolation> {
     check(stock)?;
     let mut moved = *stock;
     let source = pool(&mut moved, from);
-    *source = source.checked_sub(u64::from(units)).ok_or(Broken)?;
+    *source = source.checked_sub(u64::from(units)).ok_or(InvariantViolation)?;
     let target = pool(&mut moved, to);
-    *target = target.checked_add(u64::from(units)).ok_or(Broken)?;
+    *target = target.checked_add(u64::from(units)).ok_or(InvariantViolation)?;
     *stock = moved;
     Ok(())
 }
@@ -51,27 +56,27 @@ mod tests {
     }
 
     #[test]
-    fn units_move_and_none_is_lost() {
-        let mut books = stock(10, 7, 2, 1);
-        assert_eq!(shift(&mut books, Pool::Available, Pool::Held, 7), Ok(()));
-        assert_eq!(books, stock(10, 0, 9, 1));
-        assert_eq!(shift(&mut books, Pool::Held, Pool::Sold, 9), Ok(()));
-        assert_eq!(books, stock(10, 0, 0, 10));
+    fn move_preserves_total() {
+        let mut counters = stock(10, 7, 2, 1);
+        assert_eq!(move_units(&mut counters, Pool::Available, Pool::Held, 7), Ok(()));
+        assert_eq!(counters, stock(10, 0, 9, 1));
+        assert_eq!(move_units(&mut counters, Pool::Held, Pool::Sold, 9), Ok(()));
+        assert_eq!(counters, stock(10, 0, 0, 10));
     }
 
     #[test]
-    fn what_does_not_add_up_is_left_alone() {
-        for mut books in [stock(10, 7, 2, 2), stock(2, u64::MAX, 2, 1), stock(u64::MAX, u64::MAX, 0, 0)] {
-            let before = books;
-            assert_eq!(shift(&mut books, Pool::Available, Pool::Held, 1), Err(Broken));
-            assert_eq!(books, before);
+    fn inconsistent_stock_is_unchanged() {
+        for mut counters in [stock(10, 7, 2, 2), stock(2, u64::MAX, 2, 1), stock(u64::MAX, u64::MAX, 0, 0)] {
+            let before = counters;
+            assert_eq!(move_units(&mut counters, Pool::Available, Pool::Held, 1), Err(InvariantViolation));
+            assert_eq!(counters, before);
         }
     }
 
     #[test]
-    fn more_than_there_is_cannot_be_moved() {
-        let mut books = stock(10, 7, 2, 1);
-        assert_eq!(shift(&mut books, Pool::Held, Pool::Sold, 3), Err(Broken));
-        assert_eq!(books, stock(10, 7, 2, 1));
+    fn overdraw_is_rejected() {
+        let mut counters = stock(10, 7, 2, 1);
+        assert_eq!(move_units(&mut counters, Pool::Held, Pool::Sold, 3), Err(InvariantViolation));
+        assert_eq!(counters, stock(10, 7, 2, 1));
     }
 }

@@ -2,27 +2,27 @@
 
 use std::collections::BTreeMap;
 
-use super::world::{Move, Setting, World};
+use super::world::{Move, Scenario, World};
 
 /// Statistics of one exploration.
 #[derive(Debug, Default)]
-pub(crate) struct Found {
-    pub(crate) moments: usize,
-    pub(crate) ends: usize,
+pub(crate) struct Stats {
+    pub(crate) states: usize,
+    pub(crate) final_states: usize,
     /// The largest number of transfers in any final state.
     pub(crate) transfers: u64,
     /// The largest numbers of granted and of refused buyers, each over all final states.
-    pub(crate) most_granted: usize,
-    pub(crate) most_refused: usize,
+    pub(crate) max_granted: usize,
+    pub(crate) max_refused: usize,
 }
 
-impl Found {
+impl Stats {
     /// Asserts the maximum granted and refused counts, and that the search covered transfers and over 1,000
     /// states.
     #[track_caller]
-    pub(crate) fn shows(&self, most_granted: usize, most_refused: usize) {
-        assert_eq!((self.most_granted, self.most_refused), (most_granted, most_refused), "{self:?}");
-        assert!(self.transfers > 0 && self.moments > 1_000, "{self:?}");
+    pub(crate) fn assert_outcomes(&self, max_granted: usize, max_refused: usize) {
+        assert_eq!((self.max_granted, self.max_refused), (max_granted, max_refused), "{self:?}");
+        assert!(self.transfers > 0 && self.states > 1_000, "{self:?}");
     }
 }
 
@@ -31,44 +31,44 @@ impl Found {
 /// # Panics
 /// Panics if an invariant is violated or a state cannot reach a final state. The message lists the moves that
 /// lead there.
-pub(crate) fn explore(setting: &Setting) -> Found {
-    let mut found = Found::default();
+pub(crate) fn explore(scenario: &Scenario) -> Stats {
+    let mut stats = Stats::default();
     let mut graph = Graph::default();
-    let beginning = World::new(setting.clone());
-    graph.add(beginning.key(), None);
-    let mut open = vec![(0, beginning)];
-    while let Some((at, world)) = open.pop() {
-        found.note(&world);
-        if world.is_over() || world.is_cut() {
-            graph.ends.push(at);
+    let initial = World::new(scenario.clone());
+    graph.add(initial.key(), None);
+    let mut stack = vec![(0, initial)];
+    while let Some((index, world)) = stack.pop() {
+        stats.record(&world);
+        if world.is_final() || world.is_at_transfer_limit() {
+            graph.final_states.push(index);
         }
-        for one in world.moves() {
+        for step in world.moves() {
             let mut next = world.clone();
-            let wrong = next.go(one).err();
-            let (to, is_new) = graph.add(next.key(), Some((at, one)));
-            if let Some(wrong) = wrong {
-                panic!("{wrong}\nin {setting:?}\nafter {:?}", graph.way(to));
+            let violation = next.apply_move(step).err();
+            let (to, is_new) = graph.add(next.key(), Some((index, step)));
+            if let Some(violation) = violation {
+                panic!("{violation}\nin {scenario:?}\nafter {:?}", graph.path(to));
             }
             if is_new {
-                open.push((to, next));
+                stack.push((to, next));
             }
         }
     }
-    if let Some(stuck) = graph.stuck() {
-        panic!("no final state is reachable\nin {setting:?}\nafter {:?}", graph.way(stuck));
+    if let Some(stuck) = graph.find_stuck() {
+        panic!("no final state is reachable\nin {scenario:?}\nafter {:?}", graph.path(stuck));
     }
-    found
+    stats
 }
 
-impl Found {
-    fn note(&mut self, world: &World) {
-        self.moments += 1;
-        if world.is_over() {
-            self.ends += 1;
+impl Stats {
+    fn record(&mut self, world: &World) {
+        self.states += 1;
+        if world.is_final() {
+            self.final_states += 1;
             let (granted, refused) = world.outcome();
             self.transfers = self.transfers.max(world.transfers());
-            self.most_granted = self.most_granted.max(granted);
-            self.most_refused = self.most_refused.max(refused);
+            self.max_granted = self.max_granted.max(granted);
+            self.max_refused = self.max_refused.max(refused);
         }
     }
 }
@@ -76,44 +76,44 @@ impl Found {
 /// The state graph, with states numbered in order of discovery.
 #[derive(Default)]
 struct Graph {
-    numbers: BTreeMap<String, usize>,
+    indexes: BTreeMap<String, usize>,
     /// The state and move from which each state was first reached.
-    first: Vec<Option<(usize, Move)>>,
-    before: Vec<Vec<usize>>,
-    ends: Vec<usize>,
+    parents: Vec<Option<(usize, Move)>>,
+    predecessors: Vec<Vec<usize>>,
+    final_states: Vec<usize>,
 }
 
 impl Graph {
     /// Records a state and the edge to it. Returns the state's index and whether it is new.
     fn add(&mut self, key: String, from: Option<(usize, Move)>) -> (usize, bool) {
-        let next = self.first.len();
-        let at = *self.numbers.entry(key).or_insert(next);
-        if at == next {
-            self.first.push(from);
-            self.before.push(Vec::new());
+        let next = self.parents.len();
+        let index = *self.indexes.entry(key).or_insert(next);
+        if index == next {
+            self.parents.push(from);
+            self.predecessors.push(Vec::new());
         }
-        self.before[at].extend(from.map(|(before, _)| before));
-        (at, at == next)
+        self.predecessors[index].extend(from.map(|(previous, _)| previous));
+        (index, index == next)
     }
 
     /// Returns the moves that lead to a state.
-    fn way(&self, mut at: usize) -> Vec<Move> {
-        let mut way = Vec::new();
-        while let Some((before, one)) = self.first[at] {
-            way.push(one);
-            at = before;
+    fn path(&self, mut index: usize) -> Vec<Move> {
+        let mut path = Vec::new();
+        while let Some((previous, step)) = self.parents[index] {
+            path.push(step);
+            index = previous;
         }
-        way.reverse();
-        way
+        path.reverse();
+        path
     }
 
     /// Returns a state that cannot reach a final state, if there is one.
-    fn stuck(&self) -> Option<usize> {
-        let mut reaches = vec![false; self.first.len()];
-        let mut open = self.ends.clone();
-        while let Some(at) = open.pop() {
-            if !std::mem::replace(&mut reaches[at], true) {
-                open.extend(&self.before[at]);
+    fn find_stuck(&self) -> Option<usize> {
+        let mut reaches = vec![false; self.parents.len()];
+        let mut stack = self.final_states.clone();
+        while let Some(index) = stack.pop() {
+            if !std::mem::replace(&mut reaches[index], true) {
+                stack.extend(&self.predecessors[index]);
             }
         }
         reaches.iter().position(|reaches| !reaches)

@@ -3,12 +3,12 @@
 
 use std::rc::Rc;
 
-use engine::command::{Cancel, Found, PutLane, PutProduct, Reserve};
+use engine::command::{Cancel, InitShard, PutLane, PutProduct, Reserve};
 use engine::lane::LaneView;
-use engine::lanes::{Next, Seeker, available, conserved};
+use engine::lanes::{RebalanceAction, Rebalancer, available_units, total_units};
 use engine::{
-    Batch, Command, Description, INITIAL_RULES, LogTime, OrderId, Outcome, PaymentMode, ProductId, Proposal,
-    Refusal, ReservationId, Shard, ShardId, Span,
+    Batch, Command, Description, INITIAL_RULES, LogDuration, LogTime, OrderId, Outcome, PaymentMode,
+    ProductId, Proposal, Refusal, ReservationId, Shard, ShardId,
 };
 
 const NOW: LogTime = LogTime(1_795_737_600_000);
@@ -16,22 +16,22 @@ const PRODUCT: &str = "shoe";
 
 /// The stock, lanes, buyers and fault budget of one exploration.
 #[derive(Clone, Debug)]
-pub(crate) struct Setting {
+pub(crate) struct Scenario {
     pub(crate) stock: u64,
     pub(crate) lanes: u16,
-    pub(crate) buyers: Vec<Plan>,
+    pub(crate) buyers: Vec<BuyerPlan>,
     /// The total number of proposal responses that may be lost.
-    pub(crate) losses: u8,
+    pub(crate) lost_responses: u8,
     /// The total number of times that a rebalancer may crash and restart.
-    pub(crate) deaths: u8,
+    pub(crate) crashes: u8,
     /// The maximum number of transfers on one path. Concurrent rebalancers can take units from each other
     /// forever.
-    pub(crate) transfers: u64,
+    pub(crate) max_transfers: u64,
 }
 
 /// A buyer's request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Plan {
+pub(crate) struct BuyerPlan {
     pub(crate) home: u16,
     pub(crate) quantity: u32,
     /// Whether the buyer cancels the hold afterwards.
@@ -40,16 +40,16 @@ pub(crate) struct Plan {
 
 /// A buyer's progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Stand {
-    Comes,
+pub(crate) enum BuyerState {
+    New,
     /// The home lane had too few units. `min_available` is the lowest total over all lanes at any instant
     /// since.
-    Seeks {
-        seeker: Seeker,
-        least: u64,
+    Rebalancing {
+        rebalancer: Rebalancer,
+        min_available: u64,
     },
-    Holds,
-    Gone,
+    Holding,
+    Cancelled,
     Refused,
 }
 
@@ -57,44 +57,44 @@ pub(crate) enum Stand {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Move {
     /// The buyer takes its next step.
-    Goes(usize),
+    Step(usize),
     /// The buyer takes its next step, but the response to the proposal is lost.
-    Unheard(usize),
+    LoseResponse(usize),
     /// The buyer's rebalancer crashes and restarts.
-    Dies(usize),
+    Crash(usize),
 }
 
 /// One state of the system.
 #[derive(Clone)]
 pub(crate) struct World {
-    setting: Rc<Setting>,
+    scenario: Rc<Scenario>,
     /// The commands applied at each lane.
     logs: Vec<Rc<Vec<Command>>>,
     /// The current view and state hash of each lane, derived from `logs`.
     views: Vec<LaneView>,
     hashes: Vec<u64>,
-    buyers: Vec<Stand>,
-    losses: u8,
-    deaths: u8,
+    buyers: Vec<BuyerState>,
+    lost_responses: u8,
+    crashes: u8,
 }
 
 impl World {
-    pub(crate) fn new(setting: Setting) -> World {
-        let setting = Rc::new(setting);
+    pub(crate) fn new(scenario: Scenario) -> World {
+        let scenario = Rc::new(scenario);
         let mut world = World {
-            logs: (0..setting.lanes).map(|_| Rc::default()).collect(),
+            logs: (0..scenario.lanes).map(|_| Rc::default()).collect(),
             views: Vec::new(),
             hashes: Vec::new(),
-            buyers: vec![Stand::Comes; setting.buyers.len()],
-            losses: setting.losses,
-            deaths: setting.deaths,
-            setting,
+            buyers: vec![BuyerState::New; scenario.buyers.len()],
+            lost_responses: scenario.lost_responses,
+            crashes: scenario.crashes,
+            scenario,
         };
-        for lane in 0..world.setting.lanes {
-            let description = description(&world.setting);
+        for lane in 0..world.scenario.lanes {
+            let description = description(&world.scenario);
             let put = PutProduct { product: product(), description, if_revision: None };
             let log = vec![
-                Command::Found(Found { secret: [7; 16] }),
+                Command::InitShard(InitShard { secret: [7; 16] }),
                 Command::PutLane(Box::new(PutLane { put, lane })),
             ];
             let (shard, outcomes) = replay(lane, &log);
@@ -108,27 +108,32 @@ impl World {
 
     /// Returns a key that identifies this state.
     pub(crate) fn key(&self) -> String {
-        format!("{:?} {:?} {} {}", self.hashes, self.buyers, self.losses, self.deaths)
+        format!("{:?} {:?} {} {}", self.hashes, self.buyers, self.lost_responses, self.crashes)
     }
 
     pub(crate) fn moves(&self) -> Vec<Move> {
         let mut moves = Vec::new();
-        for (number, buyer) in self.buyers.iter().enumerate() {
+        for (index, buyer) in self.buyers.iter().enumerate() {
             match buyer {
-                Stand::Comes => moves.push(Move::Goes(number)),
-                Stand::Holds if self.setting.buyers[number].cancels => moves.push(Move::Goes(number)),
-                Stand::Holds | Stand::Gone | Stand::Refused => {}
-                Stand::Seeks { seeker, .. } => {
-                    let sends = matches!(seeker.next(), Next::Propose(_, Command::SendUnits(_)));
-                    if sends && self.transfers() >= self.setting.transfers {
+                BuyerState::New => moves.push(Move::Step(index)),
+                BuyerState::Holding if self.scenario.buyers[index].cancels => moves.push(Move::Step(index)),
+                BuyerState::Holding | BuyerState::Cancelled | BuyerState::Refused => {}
+                BuyerState::Rebalancing { rebalancer, .. } => {
+                    let sends = matches!(
+                        rebalancer.next_action(),
+                        RebalanceAction::Propose(_, Command::SendUnits(_))
+                    );
+                    if sends && self.transfers() >= self.scenario.max_transfers {
                         continue;
                     }
-                    moves.push(Move::Goes(number));
-                    if self.losses > 0 && matches!(seeker.next(), Next::Propose(..)) {
-                        moves.push(Move::Unheard(number));
+                    moves.push(Move::Step(index));
+                    if self.lost_responses > 0
+                        && matches!(rebalancer.next_action(), RebalanceAction::Propose(..))
+                    {
+                        moves.push(Move::LoseResponse(index));
                     }
-                    if self.deaths > 0 {
-                        moves.push(Move::Dies(number));
+                    if self.crashes > 0 {
+                        moves.push(Move::Crash(index));
                     }
                 }
             }
@@ -140,42 +145,45 @@ impl World {
     ///
     /// # Errors
     /// Returns a description of the violated invariant.
-    pub(crate) fn go(&mut self, one: Move) -> Result<(), String> {
-        match one {
-            Move::Goes(number) => self.step(number, true)?,
-            Move::Unheard(number) => {
-                self.losses -= 1;
-                self.step(number, false)?;
+    pub(crate) fn apply_move(&mut self, step: Move) -> Result<(), String> {
+        match step {
+            Move::Step(index) => self.step(index, true)?,
+            Move::LoseResponse(index) => {
+                self.lost_responses -= 1;
+                self.step(index, false)?;
             }
-            Move::Dies(number) => {
-                self.deaths -= 1;
-                if let Stand::Seeks { least, .. } = self.buyers[number] {
-                    self.buyers[number] = Stand::Seeks { seeker: self.seeker(number), least };
+            Move::Crash(index) => {
+                self.crashes -= 1;
+                if let BuyerState::Rebalancing { min_available, .. } = self.buyers[index] {
+                    self.buyers[index] =
+                        BuyerState::Rebalancing { rebalancer: self.rebalancer(index), min_available };
                 }
             }
         }
-        let now = available(&self.views);
+        let total_available = available_units(&self.views);
         for buyer in &mut self.buyers {
-            if let Stand::Seeks { least, .. } = buyer {
-                *least = now.min(*least);
+            if let BuyerState::Rebalancing { min_available, .. } = buyer {
+                *min_available = total_available.min(*min_available);
             }
         }
         self.check()
     }
 
     /// Returns whether every buyer has been granted or refused.
-    pub(crate) fn is_over(&self) -> bool {
-        self.buyers.iter().all(|buyer| matches!(buyer, Stand::Holds | Stand::Gone | Stand::Refused))
+    pub(crate) fn is_final(&self) -> bool {
+        self.buyers
+            .iter()
+            .all(|buyer| matches!(buyer, BuyerState::Holding | BuyerState::Cancelled | BuyerState::Refused))
     }
 
     pub(crate) fn outcome(&self) -> (usize, usize) {
-        let count = |stand: Stand| self.buyers.iter().filter(|buyer| **buyer == stand).count();
-        (count(Stand::Holds) + count(Stand::Gone), count(Stand::Refused))
+        let count = |state: BuyerState| self.buyers.iter().filter(|buyer| **buyer == state).count();
+        (count(BuyerState::Holding) + count(BuyerState::Cancelled), count(BuyerState::Refused))
     }
 
     /// Returns whether the transfer limit is reached, which cuts the search short.
-    pub(crate) fn is_cut(&self) -> bool {
-        self.transfers() >= self.setting.transfers
+    pub(crate) fn is_at_transfer_limit(&self) -> bool {
+        self.transfers() >= self.scenario.max_transfers
     }
 
     /// Returns the number of transfers sent.
@@ -183,68 +191,68 @@ impl World {
         self.views.iter().flat_map(|view| &view.neighbours).map(|neighbour| neighbour.sent).sum()
     }
 
-    fn step(&mut self, number: usize, is_heard: bool) -> Result<(), String> {
-        let plan = self.setting.buyers[number];
-        match self.buyers[number].clone() {
-            Stand::Comes => self.attempt(number, plan),
-            Stand::Holds => {
-                let reservation = reservation(number);
+    fn step(&mut self, index: usize, gets_response: bool) -> Result<(), String> {
+        let plan = self.scenario.buyers[index];
+        match self.buyers[index].clone() {
+            BuyerState::New => self.attempt(index, plan),
+            BuyerState::Holding => {
+                let reservation = reservation(index);
                 self.apply(plan.home, Command::Cancel(Cancel { reservation, buyer: None }));
-                self.buyers[number] = Stand::Gone;
+                self.buyers[index] = BuyerState::Cancelled;
             }
-            Stand::Gone | Stand::Refused => {}
-            Stand::Seeks { mut seeker, least } => match seeker.next() {
-                Next::Read(lane) => {
-                    seeker.read(self.views[usize::from(lane)].clone());
-                    self.buyers[number] = Stand::Seeks { seeker, least };
+            BuyerState::Cancelled | BuyerState::Refused => {}
+            BuyerState::Rebalancing { mut rebalancer, min_available } => match rebalancer.next_action() {
+                RebalanceAction::Read(lane) => {
+                    rebalancer.on_read(self.views[usize::from(lane)].clone());
+                    self.buyers[index] = BuyerState::Rebalancing { rebalancer, min_available };
                 }
-                Next::Propose(lane, command) => {
+                RebalanceAction::Propose(lane, command) => {
                     let outcome = self.apply(lane, command);
-                    if is_heard {
-                        seeker.done(&outcome);
+                    if gets_response {
+                        rebalancer.on_outcome(&outcome);
                     }
-                    self.buyers[number] = Stand::Seeks { seeker, least };
+                    self.buyers[index] = BuyerState::Rebalancing { rebalancer, min_available };
                 }
-                Next::Room => self.attempt(number, plan),
-                Next::SoldOut { available, .. } => {
-                    if least >= u64::from(plan.quantity) {
+                RebalanceAction::Available => self.attempt(index, plan),
+                RebalanceAction::SoldOut { available, .. } => {
+                    if min_available >= u64::from(plan.quantity) {
                         return Err(format!(
-                            "buyer {number} was refused with {available} available, but at least {least} \
+                            "buyer {index} was refused with {available} available, but at least {min_available} \
                              were always available"
                         ));
                     }
-                    self.buyers[number] = Stand::Refused;
+                    self.buyers[index] = BuyerState::Refused;
                 }
             },
         }
         Ok(())
     }
 
-    fn attempt(&mut self, number: usize, plan: Plan) {
+    fn attempt(&mut self, index: usize, plan: BuyerPlan) {
         let reserve = Reserve {
-            reservation: reservation(number),
+            reservation: reservation(index),
             order: OrderId([0; 16]),
             product: product(),
-            buyer: format!("buyer-{number}").parse().expect("an id"),
+            buyer: format!("buyer-{index}").parse().expect("an id"),
             quantity: plan.quantity,
             metadata: Default::default(),
             reference: None,
             purchase: false,
         };
-        self.buyers[number] = match self.apply(plan.home, Command::Reserve(reserve)) {
-            Outcome::Done(_) => Stand::Holds,
+        self.buyers[index] = match self.apply(plan.home, Command::Reserve(reserve)) {
+            Outcome::Done(_) => BuyerState::Holding,
             Outcome::Refused(Refusal::SoldOut { .. }) => {
                 // The request is still in progress, so the current availability counts.
-                let least = available(&self.views);
-                Stand::Seeks { seeker: self.seeker(number), least }
+                let min_available = available_units(&self.views);
+                BuyerState::Rebalancing { rebalancer: self.rebalancer(index), min_available }
             }
             other => panic!("expected a hold or a sold-out refusal, got {other:?}"),
         };
     }
 
-    fn seeker(&self, number: usize) -> Seeker {
-        let Plan { home, quantity, .. } = self.setting.buyers[number];
-        Seeker::new(product(), self.setting.lanes, home, quantity)
+    fn rebalancer(&self, index: usize) -> Rebalancer {
+        let BuyerPlan { home, quantity, .. } = self.scenario.buyers[index];
+        Rebalancer::new(product(), self.scenario.lanes, home, quantity)
     }
 
     fn apply(&mut self, lane: u16, command: Command) -> Outcome {
@@ -262,37 +270,37 @@ impl World {
 
     /// Checks that units are conserved across the lanes and not oversold.
     fn check(&self) -> Result<(), String> {
-        let (all, stock) = (conserved(&self.views), self.setting.stock);
-        if all != stock {
-            return Err(format!("lanes have {all} units, expected {stock}: {:#?}", self.views));
+        let (total, stock) = (total_units(&self.views), self.scenario.stock);
+        if total != stock {
+            return Err(format!("lanes have {total} units, expected {stock}: {:#?}", self.views));
         }
-        let holding = self.buyers.iter().zip(&self.setting.buyers);
+        let holding = self.buyers.iter().zip(&self.scenario.buyers);
         let held: u64 = holding
-            .filter(|(buyer, _)| **buyer == Stand::Holds)
+            .filter(|(buyer, _)| **buyer == BuyerState::Holding)
             .map(|(_, plan)| u64::from(plan.quantity))
             .sum();
-        let by_lanes: u64 = self.views.iter().map(|view| view.stock.held).sum();
-        if held != by_lanes || held > stock {
+        let held_in_lanes: u64 = self.views.iter().map(|view| view.stock.held).sum();
+        if held != held_in_lanes || held > stock {
             return Err(format!(
-                "buyers hold {held} of {stock} units, but the lanes count {by_lanes} as held"
+                "buyers hold {held} of {stock} units, but the lanes count {held_in_lanes} as held"
             ));
         }
         Ok(())
     }
 }
 
-fn description(setting: &Setting) -> Description {
+fn description(scenario: &Scenario) -> Description {
     Description {
         name: "Shoe".parse().expect("a name"),
         price: engine::Money { amount: 100, currency: "usd".parse().expect("a currency") },
-        stock: setting.stock,
+        stock: scenario.stock,
         max_per_buyer: 100,
         max_per_buyer_in_group: None,
-        hold: Span::from_secs(600),
+        hold: LogDuration::from_secs(600),
         opens_at: LogTime(0),
         closes_at: None,
         payment: PaymentMode::External,
-        lanes: setting.lanes,
+        lanes: scenario.lanes,
     }
 }
 
@@ -300,8 +308,8 @@ fn product() -> ProductId {
     PRODUCT.parse().expect("an id")
 }
 
-fn reservation(number: usize) -> ReservationId {
-    ReservationId::new(ShardId(0), NOW.0, number as u64 + 1)
+fn reservation(index: usize) -> ReservationId {
+    ReservationId::new(ShardId(0), NOW.0, index as u64 + 1)
 }
 
 fn view(shard: &Shard) -> LaneView {
@@ -312,7 +320,7 @@ fn replay(lane: u16, log: &[Command]) -> (Shard, Vec<Outcome>) {
     let mut shard = Shard::new(ShardId(lane));
     let (mut outcomes, mut events) = (Vec::new(), Vec::new());
     for command in log {
-        let proposals = vec![Proposal::of(command.clone())];
+        let proposals = vec![Proposal::new(command.clone())];
         shard.apply(&Batch { now: NOW, rules: INITIAL_RULES, proposals }, &mut outcomes, &mut events);
     }
     (shard, outcomes)

@@ -4,30 +4,35 @@ use std::collections::BTreeMap;
 
 use engine::view::{OrderView, ProductView, RefundView, ReservationView};
 use engine::{
-    Answer, Done, Event, Fact, OrderId, Outcome, ProductId, Query, RefundId, Refusal, ReservationId, Shard,
+    Done, Event, EventPayload, OrderId, Outcome, ProductId, Query, RefundId, Refusal, ReservationId, Shard,
+    ShardResponse,
 };
 
 use super::reference::Shop;
-use super::replicas::{Verdict, equal};
+use super::replicas::{CheckResult, check_eq};
 
 /// The maximum number of live reservations listed in a refusal.
-const NAMED_MOST: usize = 20;
+const LIVE_LISTED_MAX: usize = 20;
 
 /// The views after the previous step.
 #[derive(Default)]
-pub(crate) struct Seen {
+pub(crate) struct PreviousViews {
     products: BTreeMap<ProductId, ProductView>,
     reservations: BTreeMap<ReservationId, ReservationView>,
     orders: BTreeMap<OrderId, OrderView>,
     refunds: BTreeMap<RefundId, RefundView>,
 }
 
-impl Seen {
+impl PreviousViews {
     /// Compares all views and checks that changed reservations, orders and refunds produced events.
-    pub(crate) fn compare(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> Verdict {
-        equal("log time", &shop.now, &shard.now())?;
-        let ends = shop.next_end().map(|(at, _)| at);
-        equal("next deadline", &ends.into_iter().chain(shop.windows()).min(), &shard.next_deadline())?;
+    pub(crate) fn compare(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
+        check_eq("log time", &shop.now, &shard.now())?;
+        let timeout = shop.next_timeout().map(|(at, _)| at);
+        check_eq(
+            "next deadline",
+            &timeout.into_iter().chain(shop.window_times()).min(),
+            &shard.next_deadline(),
+        )?;
         self.products(shop, shard)?;
         self.reservations(shop, shard, events)?;
         self.orders(shop, shard, events)?;
@@ -35,12 +40,12 @@ impl Seen {
     }
 
     /// Compares the products and checks that every change increases the stock version.
-    fn products(&mut self, shop: &Shop, shard: &Shard) -> Verdict {
+    fn products(&mut self, shop: &Shop, shard: &Shard) -> CheckResult {
         let views = shard.products().map(|view| (view.id.clone(), view)).collect::<BTreeMap<_, _>>();
-        equal("product ids", &shop.products.keys().collect(), &views.keys().collect::<Vec<_>>())?;
+        check_eq("product ids", &shop.products.keys().collect(), &views.keys().collect::<Vec<_>>())?;
         for (id, view) in &views {
             let expected = shop.product_view(id);
-            equal("product", &expected, &without_version(view))?;
+            check_eq("product", &expected, &without_version(view))?;
             let Some(before) = self.products.get(id) else { continue };
             let is_newer = view.stock.version > before.stock.version;
             let has_changed = without_version(before) != expected;
@@ -54,59 +59,63 @@ impl Seen {
         Ok(())
     }
 
-    fn reservations(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> Verdict {
+    fn reservations(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
         let views = shop.reservations.keys().map(|&id| (id, shop.reservation_view(id)));
         let views = views.collect::<BTreeMap<_, _>>();
         for (&id, view) in &views {
             let query = Query::Reservation(id, None);
-            equal("reservation", &Ok(Answer::Reservation(Box::new(view.clone()))), &shard.query(&query))?;
+            check_eq(
+                "reservation",
+                &Ok(ShardResponse::Reservation(Box::new(view.clone()))),
+                &shard.query(&query),
+            )?;
             if self.reservations.get(&id) != Some(view) {
-                let mut told = events.iter().rev().filter_map(|event| match &event.fact {
-                    Fact::Reservation(told) if told.id == id => Some(&**told),
+                let mut published = events.iter().rev().filter_map(|event| match &event.payload {
+                    EventPayload::Reservation(published) if published.id == id => Some(&**published),
                     _ => None,
                 });
-                equal("last reservation event", &Some(view), &told.next())?;
+                check_eq("last reservation event", &Some(view), &published.next())?;
             }
         }
-        for &gone in self.reservations.keys().filter(|id| !views.contains_key(id)) {
-            let answer = shard.query(&Query::Reservation(gone, None));
-            equal("purged reservation", &Err(Refusal::NotFound), &answer)?;
+        for &purged in self.reservations.keys().filter(|id| !views.contains_key(id)) {
+            let response = shard.query(&Query::Reservation(purged, None));
+            check_eq("purged reservation", &Err(Refusal::NotFound), &response)?;
         }
         self.reservations = views;
         Ok(())
     }
 
-    fn orders(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> Verdict {
+    fn orders(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
         for &id in shop.orders.keys() {
             let view = shop.order_view(id);
-            let answer = shard.query(&Query::Order(id, Some(view.buyer.clone())));
-            equal("order", &Ok(Answer::Order(Box::new(view.clone()))), &answer)?;
+            let response = shard.query(&Query::Order(id, Some(view.buyer.clone())));
+            check_eq("order", &Ok(ShardResponse::Order(Box::new(view.clone()))), &response)?;
             // An order without its own SKU follows the product's, which is not an order event.
             let before =
                 self.orders.get(&id).map(|before| OrderView { sku: view.sku.clone(), ..before.clone() });
             if before.as_ref() != Some(&view) {
-                let mut told = events.iter().rev().filter_map(|event| match &event.fact {
-                    Fact::Order(told) if told.id == id => Some(&**told),
+                let mut published = events.iter().rev().filter_map(|event| match &event.payload {
+                    EventPayload::Order(published) if published.id == id => Some(&**published),
                     _ => None,
                 });
-                equal("last order event", &Some(&view), &told.next())?;
+                check_eq("last order event", &Some(&view), &published.next())?;
                 self.orders.insert(id, view);
             }
         }
         Ok(())
     }
 
-    fn refunds(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> Verdict {
+    fn refunds(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
         for &id in shop.refunds.keys() {
             let view = shop.refund_view(id);
-            let answer = shard.query(&Query::Refund(id));
-            equal("refund", &Ok(Answer::Refund(Box::new(view.clone()))), &answer)?;
+            let response = shard.query(&Query::Refund(id));
+            check_eq("refund", &Ok(ShardResponse::Refund(Box::new(view.clone()))), &response)?;
             if self.refunds.get(&id) != Some(&view) {
-                let mut told = events.iter().rev().filter_map(|event| match &event.fact {
-                    Fact::Refund(told) if told.id == id => Some(&**told),
+                let mut published = events.iter().rev().filter_map(|event| match &event.payload {
+                    EventPayload::Refund(published) if published.id == id => Some(&**published),
                     _ => None,
                 });
-                equal("last refund event", &Some(&view), &told.next())?;
+                check_eq("last refund event", &Some(&view), &published.next())?;
                 self.refunds.insert(id, view);
             }
         }
@@ -116,15 +125,15 @@ impl Seen {
 
 /// Removes from an outcome the details that the model does not predict: the stock version, and the order and
 /// selection of the listed live reservations.
-pub(crate) fn outcome(is: &Outcome, expected: &Outcome) -> Outcome {
-    match is {
-        Outcome::Done(is) => Outcome::Done(done(is)),
-        Outcome::Replayed(is) => Outcome::Replayed(done(is)),
+pub(crate) fn normalize_outcome(actual: &Outcome, expected: &Outcome) -> Outcome {
+    match actual {
+        Outcome::Done(actual) => Outcome::Done(normalize_done(actual)),
+        Outcome::Replayed(actual) => Outcome::Replayed(normalize_done(actual)),
         Outcome::Refused(Refusal::LimitReached { limit, in_group, live }) => {
             let mut live = live.clone();
             live.sort_unstable();
             if let Outcome::Refused(Refusal::LimitReached { live: all, .. }) = expected
-                && live.len() == NAMED_MOST
+                && live.len() == LIVE_LISTED_MAX
                 && live.iter().all(|id| all.contains(id))
             {
                 live.clone_from(all);
@@ -136,20 +145,22 @@ pub(crate) fn outcome(is: &Outcome, expected: &Outcome) -> Outcome {
 }
 
 /// Removes the stock version from a response.
-pub(crate) fn answer(is: &Answer) -> Answer {
-    match is {
-        Answer::Product(product, created) => Answer::Product(Box::new(without_version(product)), *created),
-        Answer::Adjustment(adjustment) => {
+pub(crate) fn normalize_response(actual: &ShardResponse) -> ShardResponse {
+    match actual {
+        ShardResponse::Product(product, created) => {
+            ShardResponse::Product(Box::new(without_version(product)), *created)
+        }
+        ShardResponse::Adjustment(adjustment) => {
             let mut adjustment = adjustment.clone();
             adjustment.stock.version = 0;
-            Answer::Adjustment(adjustment)
+            ShardResponse::Adjustment(adjustment)
         }
         other => other.clone(),
     }
 }
 
-fn done(is: &Done) -> Done {
-    match is {
+fn normalize_done(actual: &Done) -> Done {
+    match actual {
         Done::Product { created, product } => {
             Done::Product { created: *created, product: Box::new(without_version(product)) }
         }

@@ -11,19 +11,19 @@
 //! sequence. `required_coverage.rs` lists the situations that a full run must reach.
 
 mod compare;
-mod expected;
+mod coverage;
+mod fixtures;
 mod moves;
-mod names;
 mod pick;
 mod provider;
 mod reference;
 mod replicas;
+mod required_coverage;
 mod resolve;
+mod runner;
 mod scopes;
-mod shorten;
-mod tally;
-mod trial;
-mod words;
+mod shrink;
+mod trace;
 
 use std::cell::RefCell;
 use std::io::Write;
@@ -35,91 +35,93 @@ use std::thread;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner};
 
+use coverage::Coverage;
 use moves::Pace;
-use tally::Tally;
-use trial::{Before, Case, Trial};
+use runner::{Case, Runner, Setup};
 
 /// The default number of sequences per run, and their average length.
 const CASES: u64 = 1_300;
 const MOVES: usize = 200;
 /// The minimum number of random commands in a full run.
-const COMMANDS_LEAST: u64 = 200_000;
+const COMMANDS_MIN: u64 = 200_000;
 
 #[test]
-fn the_engine_does_what_the_model_says() {
-    let first = setting("MODEL_SEED");
-    let cases = setting("MODEL_CASES").unwrap_or(if first.is_some() { 1 } else { CASES });
+fn engine_matches_reference_model() {
+    let first = env_number("MODEL_SEED");
+    let cases = env_number("MODEL_CASES").unwrap_or(if first.is_some() { 1 } else { CASES });
     let seeds = first.unwrap_or(0)..first.unwrap_or(0) + cases;
-    say(&format!("model: seeds {} to {}", seeds.start, seeds.end - 1));
-    let tally = play_all(seeds);
-    say(&format!("model: {} commands", tally.commands));
+    log(&format!("model: seeds {} to {}", seeds.start, seeds.end - 1));
+    let coverage = run_seeds(seeds);
+    log(&format!("model: {} commands", coverage.commands));
     if cases >= CASES {
-        assert!(tally.commands >= COMMANDS_LEAST, "only {} commands were run", tally.commands);
-        let missed = tally.missed();
+        assert!(coverage.commands >= COMMANDS_MIN, "only {} commands were run", coverage.commands);
+        let missed = coverage.missed();
         assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
     }
 }
 
 /// Runs the sequences for `seeds` on one thread per core.
-fn play_all(seeds: Range<u64>) -> Tally {
+fn run_seeds(seeds: Range<u64>) -> Coverage {
     let next = AtomicU64::new(seeds.start);
-    let player = || {
-        let tally = RefCell::new(Tally::default());
-        let take = || Some(next.fetch_add(1, Ordering::Relaxed)).filter(|seed| seeds.contains(seed));
-        std::iter::from_fn(take).for_each(|seed| play(seed, &tally));
-        tally.into_inner()
+    let worker = || {
+        let coverage = RefCell::new(Coverage::default());
+        let next_seed = || Some(next.fetch_add(1, Ordering::Relaxed)).filter(|seed| seeds.contains(seed));
+        std::iter::from_fn(next_seed).for_each(|seed| run_seed(seed, &coverage));
+        coverage.into_inner()
     };
     let cores = thread::available_parallelism().map_or(1, usize::from);
     thread::scope(|scope| {
-        let players: Vec<_> = (0..cores).map(|_| scope.spawn(player)).collect();
-        players.into_iter().map(|player| player.join().unwrap_or_else(|panic| resume_unwind(panic))).sum()
+        let workers: Vec<_> = (0..cores).map(|_| scope.spawn(worker)).collect();
+        workers.into_iter().map(|worker| worker.join().unwrap_or_else(|panic| resume_unwind(panic))).sum()
     })
 }
 
 /// Runs the sequence for one seed. On failure, panics with a trace of the shrunk sequence.
-fn play(seed: u64, tally: &RefCell<Tally>) {
+fn run_seed(seed: u64, coverage: &RefCell<Coverage>) {
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&seed.to_le_bytes());
     let config = ProptestConfig { cases: 1, max_shrink_iters: 4_000, ..ProptestConfig::default() };
     let config = ProptestConfig { failure_persistence: None, ..config };
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &bytes);
     let result = TestRunner::new_with_rng(config, rng)
-        .run(&cases(), |case| Trial::new(tally).play(&case).map_err(TestCaseError::fail));
+        .run(&cases(), |case| Runner::new(coverage).run(&case).map_err(TestCaseError::fail));
     match result {
         Ok(()) => {}
-        Err(TestError::Fail(_, case)) => panic!("seed {seed} fails:\n{}", story(&shorten::shorten(case))),
+        Err(TestError::Fail(_, case)) => {
+            panic!("seed {seed} fails:\n{}", failure_trace(&shrink::shrink(case)))
+        }
         Err(error) => panic!("seed {seed}: {error}"),
     }
 }
 
 fn cases() -> impl Strategy<Value = Case> {
-    let before = prop_oneof![
-            1 => Just(Before::Nothing),
-            15 => Just(Before::Sale),
-    30 => Just(Before::Upgraded),
-            5 => Just(Before::Crowd),
-            5 => Just(Before::Wide),
+    let setup = prop_oneof![
+            1 => Just(Setup::Uninitialized),
+            15 => Just(Setup::Sale),
+    30 => Just(Setup::Upgraded),
+            5 => Just(Setup::NearKeyLimit),
+            5 => Just(Setup::LargeGroup),
         ];
-    let moves = prop_oneof![moves::moves(MOVES, Pace::Brisk), moves::moves(MOVES, Pace::Calm)];
-    (before, moves).prop_map(|(before, moves)| Case { before, moves })
+    let moves = prop_oneof![moves::moves(MOVES, Pace::Fast), moves::moves(MOVES, Pace::Slow)];
+    (setup, moves).prop_map(|(setup, moves)| Case { setup, moves })
 }
 
 /// Returns a step-by-step trace of a case, up to its failure.
-fn story(case: &Case) -> String {
-    let tally = RefCell::default();
-    let mut trial = Trial::new(&tally);
-    trial.story = Some(Vec::new());
-    let played = catch_unwind(AssertUnwindSafe(|| trial.play(case)));
-    let end = match played {
-        Ok(played) => played.err().unwrap_or_default(),
+fn failure_trace(case: &Case) -> String {
+    let coverage = RefCell::default();
+    let mut runner = Runner::new(&coverage);
+    runner.trace = Some(Vec::new());
+    let result = catch_unwind(AssertUnwindSafe(|| runner.run(case)));
+    let failure = match result {
+        Ok(result) => result.err().unwrap_or_default(),
         Err(_) => "panicked (see the message above)".into(),
     };
-    let mut story = trial.story.unwrap_or_default();
-    story.push(end);
-    story.join("\n")
+    let mut trace = runner.trace.unwrap_or_default();
+    trace.push(failure);
+    trace.join("\n")
 }
 
-fn setting(name: &str) -> Option<u64> {
+fn env_number(name: &str) -> Option<u64> {
     let value = std::env::var_os(name)?;
     Some(
         value
@@ -130,6 +132,6 @@ fn setting(name: &str) -> Option<u64> {
 }
 
 /// Writes directly to stderr, bypassing output capture, so that passing runs print their seeds too.
-fn say(line: &str) {
+fn log(line: &str) {
     writeln!(std::io::stderr(), "{line}").expect("failed to write to stderr");
 }

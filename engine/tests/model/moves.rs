@@ -6,16 +6,16 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::names;
+use super::fixtures;
 
 /// An optional change of time, followed by one command.
 #[derive(Clone, Debug)]
 pub(crate) struct Move {
     pub(crate) wait: Wait,
-    pub(crate) deed: Deed,
+    pub(crate) action: Action,
     pub(crate) key: Option<Key>,
     /// The command's deadline in milliseconds, relative to the batch time.
-    pub(crate) patience: Option<i64>,
+    pub(crate) deadline_ms: Option<i64>,
     /// The batch's rules version, if not the active one.
     pub(crate) rules: Option<u16>,
     /// Whether the second replica's batch ends after this move.
@@ -26,7 +26,7 @@ pub(crate) struct Move {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Wait {
-    Not,
+    None,
     Millis(u64),
     /// Advances to the n-th deadline of this kind, plus an offset in milliseconds.
     Until(Due, u8, i64),
@@ -37,13 +37,13 @@ pub(crate) enum Wait {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Due {
     /// A hold or payment times out.
-    End,
+    Timeout,
     /// A sale opens or closes.
     Window,
     /// An idempotency record expires.
-    Answer,
+    KeyExpiry,
     /// A final reservation is purged.
-    Kept,
+    Purge,
 }
 
 /// An idempotency key in the command's own scope, or in a scope shared by all commands.
@@ -72,14 +72,14 @@ pub(crate) enum Id {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Caller {
-    Nobody,
+    Service,
     Owner,
     Other,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Deed {
-    Found,
+pub(crate) enum Action {
+    InitShard,
     Activate(u16),
     /// Changes a product. The flag, if set, says whether the required revision is the current one.
     Put(u8, Change, Option<bool>),
@@ -95,26 +95,26 @@ pub(crate) enum Deed {
     Group(u8, Option<bool>, Option<i64>, Option<Option<i64>>),
     /// The flags say whether the required sold count and revision are the current ones.
     Stock(u8, StockChange, Option<bool>, Option<bool>),
-    Reserve(Wish),
+    Reserve(ReserveSpec),
     Cancel(Pick, Caller),
     Checkout(Pick, Caller),
     Release(Pick, Caller),
-    Confirm(Pick, Caller, Id, u8, Pays),
+    Confirm(Pick, Caller, Id, u8, PaidAmount),
     Pay(Pick, Caller, Id, u8),
     Refund(Pick, Id, Amount, bool),
     /// Reports on a payment attempt: the last one, or the given index modulo their count (7 selects a
     /// nonexistent attempt). The `u64` is the last provider event seen.
-    Report(Pick, Option<u8>, u64, Find),
+    Report(Pick, Option<u8>, u64, ResultChoice),
     /// Reports on a refund. The flag says whether the report names the right payment attempt.
     ReportRefund(Pick, u8, bool),
-    Notice(Pick, u8, Option<bool>),
-    NoticeRefund(Pick, u8, bool),
+    ProviderEvent(Pick, u8, Option<bool>),
+    RefundEvent(Pick, u8, bool),
     /// Resends an earlier command. The flag says whether it keeps its generated ids.
-    Again(Past, bool),
+    Resend(PastRequest, bool),
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Wish {
+pub(crate) struct ReserveSpec {
     pub(crate) product: u8,
     pub(crate) buyer: u8,
     pub(crate) quantity: u32,
@@ -145,8 +145,8 @@ pub(crate) enum Change {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Pays {
-    Right,
+pub(crate) enum PaidAmount {
+    Exact,
     TooLittle,
     OtherCurrency,
 }
@@ -154,50 +154,50 @@ pub(crate) enum Pays {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Amount {
     All,
-    Rest,
+    Remainder,
     Some(u64),
 }
 
 /// A provider result, chosen among those that advance the payment attempt or among all.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Find {
-    Apt(u8),
+pub(crate) enum ResultChoice {
+    Advancing(u8),
     Any(u8),
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Past {
+pub(crate) enum PastRequest {
     /// Any earlier request, indexed from the newest.
     Sent(u8),
     /// A request with an idempotency record, indexed from the oldest.
-    Remembered(u8),
+    Recorded(u8),
 }
 
 /// The profile of a sequence.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Pace {
     /// Frequent time jumps and a balanced mix of actions.
-    Brisk,
+    Fast,
     /// Few time jumps and more reports, so that payments can finish.
-    Calm,
+    Slow,
 }
 
 /// Generates sequences of `average_len` moves on average.
-pub(crate) fn moves(many: usize, pace: Pace) -> impl Strategy<Value = Vec<Move>> {
-    prop::collection::vec(one_move(pace), 1..2 * many)
+pub(crate) fn moves(average_len: usize, pace: Pace) -> impl Strategy<Value = Vec<Move>> {
+    prop::collection::vec(one_move(pace), 1..2 * average_len)
 }
 
 fn one_move(pace: Pace) -> impl Strategy<Value = Move> {
     let key = prop_oneof![5 => (0..4_u8).prop_map(Key::Own), 3 => (0..6_u8).prop_map(Key::Shared)];
-    let patience = option::weighted(0.06, select(vec![-1, 0, 1]));
+    let deadline_ms = option::weighted(0.06, select(vec![-1, 0, 1]));
     let rules = prop_oneof![100 => Just(None), 1 => (0..4_u16).prop_map(Some)];
-    let odds = (prop::bool::weighted(0.2), prop::bool::weighted(0.1));
-    (wait(pace), deed(pace), option::weighted(0.45, key), patience, rules, odds).prop_map(
-        |(wait, deed, key, patience, rules, (ends_batch, reloads))| Move {
+    let flags = (prop::bool::weighted(0.2), prop::bool::weighted(0.1));
+    (wait(pace), action(pace), option::weighted(0.45, key), deadline_ms, rules, flags).prop_map(
+        |(wait, action, key, deadline_ms, rules, (ends_batch, reloads))| Move {
             wait,
-            deed,
+            action,
             key,
-            patience,
+            deadline_ms,
             rules,
             ends_batch,
             reloads,
@@ -206,87 +206,88 @@ fn one_move(pace: Pace) -> impl Strategy<Value = Move> {
 }
 
 fn wait(pace: Pace) -> impl Strategy<Value = Wait> {
-    let leaps = match pace {
-        Pace::Brisk => 1,
-        Pace::Calm => 6,
+    let no_wait_weight = match pace {
+        Pace::Fast => 1,
+        Pace::Slow => 6,
     };
-    let beside = || select(vec![0, 0, -1, 1]);
+    let offset = || select(vec![0, 0, -1, 1]);
     let minutes = select(vec![1, 2, 10, 15, 25]).prop_map(|minutes| Wait::Millis(minutes * 60_000));
     let days = select(vec![86_399_999, 86_400_000, 86_400_001, 20 * 86_400_000, 31 * 86_400_000]);
     let nth = || prop_oneof![2 => Just(0), 1 => 0..4_u8];
-    let until = move |due: Due| (nth(), beside()).prop_map(move |(nth, by)| Wait::Until(due, nth, by));
+    let until =
+        move |due: Due| (nth(), offset()).prop_map(move |(nth, offset_ms)| Wait::Until(due, nth, offset_ms));
     prop_oneof![
-        1_200 * leaps => Just(Wait::Not),
+        1_200 * no_wait_weight => Just(Wait::None),
         200 => (1..2_000_u64).prop_map(Wait::Millis),
-        70 => until(Due::End),
+        70 => until(Due::Timeout),
         30 => until(Due::Window),
-        8 => until(Due::Answer),
-        5 => until(Due::Kept),
+        8 => until(Due::KeyExpiry),
+        5 => until(Due::Purge),
         10 => minutes,
         3 => days.prop_map(Wait::Millis),
         20 => (1..10_000_u64).prop_map(Wait::Back),
     ]
 }
 
-fn deed(pace: Pace) -> impl Strategy<Value = Deed> {
+fn action(pace: Pace) -> impl Strategy<Value = Action> {
     let reports = match pace {
-        Pace::Brisk => 60,
-        Pace::Calm => 160,
+        Pace::Fast => 60,
+        Pace::Slow => 160,
     };
-    let holds = prop_oneof![
-        6 => (pick(), caller()).prop_map(|(pick, by)| Deed::Cancel(pick, by)),
-        7 => (pick(), caller()).prop_map(|(pick, by)| Deed::Checkout(pick, by)),
-        5 => (pick(), caller()).prop_map(|(pick, by)| Deed::Release(pick, by)),
-        9 => (pick(), caller(), id(), 0..3_u8, pays())
-            .prop_map(|(pick, by, order, payment, pays)| Deed::Confirm(pick, by, order, payment, pays)),
-        14 => (pick(), caller(), promised(), 0..2_u8)
-            .prop_map(|(pick, by, order, card)| Deed::Pay(pick, by, order, card)),
+    let hold_actions = prop_oneof![
+        6 => (pick(), caller()).prop_map(|(pick, sender)| Action::Cancel(pick, sender)),
+        7 => (pick(), caller()).prop_map(|(pick, sender)| Action::Checkout(pick, sender)),
+        5 => (pick(), caller()).prop_map(|(pick, sender)| Action::Release(pick, sender)),
+        9 => (pick(), caller(), id(), 0..3_u8, paid_amount())
+            .prop_map(|(pick, sender, order, payment, paid_amount)| Action::Confirm(pick, sender, order, payment, paid_amount)),
+        14 => (pick(), caller(), payment_order_id(), 0..2_u8)
+            .prop_map(|(pick, sender, order, card)| Action::Pay(pick, sender, order, card)),
         12 => (pick(), id(), amount(), prop::bool::weighted(0.4))
-            .prop_map(|(pick, refund, amount, restock)| Deed::Refund(pick, refund, amount, restock)),
+            .prop_map(|(pick, refund, amount, restock)| Action::Refund(pick, refund, amount, restock)),
     ];
     let saga = prop_oneof![
-        24 => (pick(), option::weighted(0.2, 0..8_u8), prop_oneof![2 => Just(u64::MAX), 1 => 0..3_u64], find())
-            .prop_map(|(pick, attempt, noticed, find)| Deed::Report(pick, attempt, noticed, find)),
+        24 => (pick(), option::weighted(0.2, 0..8_u8), prop_oneof![2 => Just(u64::MAX), 1 => 0..3_u64], result_choice())
+            .prop_map(|(pick, attempt, last_seen_event, result)| Action::Report(pick, attempt, last_seen_event, result)),
         3 => (pick(), 0..6_u8, prop::bool::weighted(0.9))
-            .prop_map(|(pick, find, is_its)| Deed::ReportRefund(pick, find, is_its)),
+            .prop_map(|(pick, result, is_matching)| Action::ReportRefund(pick, result, is_matching)),
         1 => (pick(), 0..24_u8, option::of(any::<bool>()))
-            .prop_map(|(pick, event, intent)| Deed::Notice(pick, event, intent)),
+            .prop_map(|(pick, event, intent)| Action::ProviderEvent(pick, event, intent)),
         1 => (pick(), 0..24_u8, prop::bool::weighted(0.8))
-            .prop_map(|(pick, event, is_its)| Deed::NoticeRefund(pick, event, is_its)),
+            .prop_map(|(pick, event, is_matching)| Action::RefundEvent(pick, event, is_matching)),
     ];
-    let again = prop_oneof![
-        2 => prop_oneof![0..4_u8, any::<u8>()].prop_map(Past::Sent),
-        1 => prop_oneof![3 => Just(0), 1 => any::<u8>()].prop_map(Past::Remembered),
+    let past_request = prop_oneof![
+        2 => prop_oneof![0..4_u8, any::<u8>()].prop_map(PastRequest::Sent),
+        1 => prop_oneof![3 => Just(0), 1 => any::<u8>()].prop_map(PastRequest::Recorded),
     ];
     prop_oneof![
-        30 => wish().prop_map(Deed::Reserve),
-        53 => holds,
+        30 => reserve_spec().prop_map(Action::Reserve),
+        53 => hold_actions,
         reports => saga,
-        9 => operation(),
+        9 => admin_action(),
         5 => catalog_edit(),
-        16 => (again, any::<bool>()).prop_map(|(past, is_same)| Deed::Again(past, is_same)),
+        16 => (past_request, any::<bool>()).prop_map(|(past, keeps_ids)| Action::Resend(past, keeps_ids)),
     ]
 }
 
-fn operation() -> impl Strategy<Value = Deed> {
+fn admin_action() -> impl Strategy<Value = Action> {
     let delta = prop_oneof![
         8 => -4..12_i64,
         1 => select(vec![i64::MIN, i64::MAX, 999_999_999, 1_000_000_001, -1_000_000_000]),
     ];
     prop_oneof![
         12 => (product(), change(), option::weighted(0.2, prop::bool::weighted(0.6)))
-            .prop_map(|(product, change, revision)| Deed::Put(product, change, revision)),
-        3 => product().prop_map(Deed::Pause),
-        9 => product().prop_map(Deed::Resume),
-        1 => product().prop_map(Deed::Archive),
-        9 => (product(), delta).prop_map(|(product, delta)| Deed::Adjust(product, delta)),
-        1 => Just(Deed::Found),
-        1 => (0..4_u16).prop_map(Deed::Activate),
+            .prop_map(|(product, change, revision)| Action::Put(product, change, revision)),
+        3 => product().prop_map(Action::Pause),
+        9 => product().prop_map(Action::Resume),
+        1 => product().prop_map(Action::Archive),
+        9 => (product(), delta).prop_map(|(product, delta)| Action::Adjust(product, delta)),
+        1 => Just(Action::InitShard),
+        1 => (0..4_u16).prop_map(Action::Activate),
     ]
 }
 
-fn catalog_edit() -> impl Strategy<Value = Deed> {
-    let holds = || option::weighted(0.4, prop::bool::weighted(0.7));
+fn catalog_edit() -> impl Strategy<Value = Action> {
+    let precondition = || option::weighted(0.4, prop::bool::weighted(0.7));
     let paused = || option::of(prop::bool::weighted(0.15));
     let status = prop_oneof![2 => Just(StatusChange::Pause), 9 => Just(StatusChange::Resume), 1 => Just(StatusChange::Archive)];
     let units = || prop_oneof![8 => 0..20_u64, 1 => select(vec![1_000_000_000, 1_000_000_001, u64::MAX])];
@@ -297,36 +298,36 @@ fn catalog_edit() -> impl Strategy<Value = Deed> {
     ];
     let closes = option::of(option::weighted(0.3, -9_000..60_000_i64));
     prop_oneof![
-        3 => (product(), change(), holds(), 0..3_u8, paused())
-            .prop_map(|(id, change, revision, details, paused)| Deed::Save(id, change, revision, details, paused)),
-        1 => (product(), status, any::<bool>()).prop_map(|(id, change, holds)| Deed::Status(id, change, holds)),
+        3 => (product(), change(), precondition(), 0..3_u8, paused())
+            .prop_map(|(id, change, revision, details, paused)| Action::Save(id, change, revision, details, paused)),
+        1 => (product(), status, any::<bool>()).prop_map(|(id, change, is_current)| Action::Status(id, change, is_current)),
         2 => (product(), paused(), option::of(-5_000..2_000_i64), closes)
-            .prop_map(|(id, paused, opens, closes)| Deed::Group(id, paused, opens, closes)),
-        3 => (product(), stock, holds(), holds())
-            .prop_map(|(id, change, sold, revision)| Deed::Stock(id, change, sold, revision)),
+            .prop_map(|(id, paused, opens, closes)| Action::Group(id, paused, opens, closes)),
+        3 => (product(), stock, precondition(), precondition())
+            .prop_map(|(id, change, sold, revision)| Action::Stock(id, change, sold, revision)),
     ]
 }
 
-fn wish() -> impl Strategy<Value = Wish> {
+fn reserve_spec() -> impl Strategy<Value = ReserveSpec> {
     let quantity = prop_oneof![
         30 => 1..4_u32,
         1 => select(vec![0, 1_000_000, 1_000_001, u32::MAX]),
     ];
-    let pays = (prop::bool::weighted(0.15), option::weighted(0.45, 0..2_u8));
+    let payment = (prop::bool::weighted(0.15), option::weighted(0.45, 0..2_u8));
     let metadata = prop_oneof![7 => Just(0), 1 => 1..3_u8];
-    (wished(), 0..4_u8, quantity, id(), promised(), pays, prop::bool::weighted(0.2), metadata).prop_map(
-        |(product, buyer, quantity, id, order, (purchase, card), reference, metadata)| Wish {
-            product,
-            buyer,
-            quantity,
-            id,
-            order,
-            purchase,
-            card,
-            reference,
-            metadata,
-        },
+    (
+        product_to_reserve(),
+        0..4_u8,
+        quantity,
+        id(),
+        payment_order_id(),
+        payment,
+        prop::bool::weighted(0.2),
+        metadata,
     )
+        .prop_map(|(product, buyer, quantity, id, order, (purchase, card), reference, metadata)| {
+            ReserveSpec { product, buyer, quantity, id, order, purchase, card, reference, metadata }
+        })
 }
 
 /// Picks a product, usually one with provider payment and rarely one that does not exist.
@@ -335,8 +336,8 @@ fn product() -> impl Strategy<Value = u8> {
 }
 
 /// Picks a product to reserve, which may be in the large group.
-fn wished() -> impl Strategy<Value = u8> {
-    prop_oneof![3 => product(), 2 => names::WIDE]
+fn product_to_reserve() -> impl Strategy<Value = u8> {
+    prop_oneof![3 => product(), 2 => fixtures::LARGE_GROUP]
 }
 
 fn change() -> impl Strategy<Value = Change> {
@@ -365,27 +366,27 @@ fn id() -> impl Strategy<Value = Id> {
 }
 
 /// Picks a payment's order id. Reuses ids more often than `id`, so that two payments compete for one order.
-fn promised() -> impl Strategy<Value = Id> {
+fn payment_order_id() -> impl Strategy<Value = Id> {
     prop_oneof![5 => Just(Id::Fresh), 2 => (0..4_u8).prop_map(Id::Known)]
 }
 
 fn caller() -> impl Strategy<Value = Caller> {
-    prop_oneof![12 => Just(Caller::Nobody), 5 => Just(Caller::Owner), 1 => Just(Caller::Other)]
+    prop_oneof![12 => Just(Caller::Service), 5 => Just(Caller::Owner), 1 => Just(Caller::Other)]
 }
 
-fn pays() -> impl Strategy<Value = Pays> {
-    prop_oneof![20 => Just(Pays::Right), 1 => Just(Pays::TooLittle), 1 => Just(Pays::OtherCurrency)]
+fn paid_amount() -> impl Strategy<Value = PaidAmount> {
+    prop_oneof![20 => Just(PaidAmount::Exact), 1 => Just(PaidAmount::TooLittle), 1 => Just(PaidAmount::OtherCurrency)]
 }
 
 fn amount() -> impl Strategy<Value = Amount> {
     prop_oneof![
         2 => Just(Amount::All),
-        2 => Just(Amount::Rest),
+        2 => Just(Amount::Remainder),
         6 => select(vec![0, 1, 1, 50, 50, 100, 200, u64::MAX]).prop_map(Amount::Some),
     ]
 }
 
-fn find() -> impl Strategy<Value = Find> {
-    let apt = prop_oneof![4 => Just(0), 2 => 0..3_u8, 2 => any::<u8>()];
-    prop_oneof![3 => apt.prop_map(Find::Apt), 2 => any::<u8>().prop_map(Find::Any)]
+fn result_choice() -> impl Strategy<Value = ResultChoice> {
+    let advancing = prop_oneof![4 => Just(0), 2 => 0..3_u8, 2 => any::<u8>()];
+    prop_oneof![3 => advancing.prop_map(ResultChoice::Advancing), 2 => any::<u8>().prop_map(ResultChoice::Any)]
 }

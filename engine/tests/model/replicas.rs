@@ -3,104 +3,104 @@
 
 use engine::{Batch, Event, Fingerprint, Loader, Outcome, Proposal, Shard};
 
-use super::names::SHARD;
-use super::reference::Sent;
+use super::fixtures::SHARD;
+use super::reference::Request;
 use super::resolve::SECRET;
 
 /// The outcomes and events of some commands.
 #[derive(Default)]
-pub(crate) struct Came {
+pub(crate) struct Applied {
     pub(crate) outcomes: Vec<Outcome>,
     pub(crate) events: Vec<Event>,
 }
 
 /// The result of a check, with a description of the mismatch on failure.
-pub(crate) type Verdict = Result<(), String>;
+pub(crate) type CheckResult = Result<(), String>;
 
 pub(crate) struct Replicas {
     pub(crate) first: Shard,
     second: Shard,
     /// The commands that only the first replica has applied. They share one time and one rules version.
-    behind: Option<Batch>,
+    pending: Option<Batch>,
     /// The first replica's results for `pending`.
-    came: Came,
+    pending_results: Applied,
 }
 
 impl Replicas {
     pub(crate) fn new() -> Replicas {
         let shard = || Shard::new(SHARD);
-        Replicas { first: shard(), second: shard(), behind: None, came: Came::default() }
+        Replicas { first: shard(), second: shard(), pending: None, pending_results: Applied::default() }
     }
 
     /// Applies the requests to the first replica as one batch and queues them for the second. If their time
     /// or rules version differs from the queued batch, the second replica catches up first.
-    pub(crate) fn apply(&mut self, sent: &[Sent]) -> Result<Came, String> {
-        let (now, rules) = (sent[0].now, sent[0].rules);
+    pub(crate) fn apply(&mut self, requests: &[Request]) -> Result<Applied, String> {
+        let (now, rules) = (requests[0].now, requests[0].rules);
         let time = now.max(self.first.now());
-        let joins = |batch: &Batch| (batch.now, batch.rules) == (time, rules);
-        if !self.behind.as_ref().is_some_and(joins) {
+        let can_join = |batch: &Batch| (batch.now, batch.rules) == (time, rules);
+        if !self.pending.as_ref().is_some_and(can_join) {
             self.catch_up()?;
         }
-        let proposals = sent.iter().map(proposal).collect::<Vec<_>>();
-        let came = apply(&mut self.first, Batch { now, rules, proposals: proposals.clone() });
-        let behind = self.behind.get_or_insert(Batch { now: time, rules, proposals: Vec::new() });
-        behind.proposals.extend(proposals);
-        self.came.outcomes.extend(came.outcomes.iter().cloned());
-        self.came.events.extend(came.events.iter().cloned());
-        Ok(came)
+        let proposals = requests.iter().map(proposal).collect::<Vec<_>>();
+        let applied = apply(&mut self.first, Batch { now, rules, proposals: proposals.clone() });
+        let pending = self.pending.get_or_insert(Batch { now: time, rules, proposals: Vec::new() });
+        pending.proposals.extend(proposals);
+        self.pending_results.outcomes.extend(applied.outcomes.iter().cloned());
+        self.pending_results.events.extend(applied.events.iter().cloned());
+        Ok(applied)
     }
 
     /// Applies the queued batch to the second replica and checks that both replicas agree.
-    pub(crate) fn catch_up(&mut self) -> Verdict {
-        let Some(batch) = self.behind.take() else { return Ok(()) };
-        let (came, expected) = (apply(&mut self.second, batch), std::mem::take(&mut self.came));
-        equal("outcomes of separate and combined batches", &expected.outcomes, &came.outcomes)?;
-        equal("events of separate and combined batches", &expected.events, &came.events)?;
-        equal("hash after separate and combined batches", &self.first.hash(), &self.second.hash())
+    pub(crate) fn catch_up(&mut self) -> CheckResult {
+        let Some(batch) = self.pending.take() else { return Ok(()) };
+        let (applied, expected) = (apply(&mut self.second, batch), std::mem::take(&mut self.pending_results));
+        check_eq("outcomes of separate and combined batches", &expected.outcomes, &applied.outcomes)?;
+        check_eq("events of separate and combined batches", &expected.events, &applied.events)?;
+        check_eq("hash after separate and combined batches", &self.first.hash(), &self.second.hash())
     }
 
     /// Checks that the first replica survives a snapshot round trip. If `replace` is set, continues with the
     /// loaded copy.
-    pub(crate) fn reload(&mut self, goes_on: bool) -> Verdict {
-        let loaded = loaded(&self.first)?;
-        equal("hash before and after a reload", &self.first.hash(), &loaded.hash())?;
-        if goes_on {
-            equal("recomputed and incremental hash", &loaded.recomputed_hash(), &loaded.hash())?;
+    pub(crate) fn reload(&mut self, replace: bool) -> CheckResult {
+        let loaded = round_trip(&self.first)?;
+        check_eq("hash before and after a reload", &self.first.hash(), &loaded.hash())?;
+        if replace {
+            check_eq("recomputed and incremental hash", &loaded.recomputed_hash(), &loaded.hash())?;
             let (before, after) = (self.first.tasks(None), loaded.tasks(None));
             let (before, after) = (before.collect::<Vec<_>>(), after.collect::<Vec<_>>());
-            equal("tasks before and after a reload", &before, &after)?;
-            equal("alarms before and after a reload", &self.first.alarms(), &loaded.alarms())?;
+            check_eq("tasks before and after a reload", &before, &after)?;
+            check_eq("alarms before and after a reload", &self.first.alarms(), &loaded.alarms())?;
             self.first = loaded;
         }
         Ok(())
     }
 }
 
-pub(crate) fn equal<T: PartialEq + std::fmt::Debug>(what: &str, expected: &T, is: &T) -> Verdict {
-    if expected == is {
+pub(crate) fn check_eq<T: PartialEq + std::fmt::Debug>(what: &str, expected: &T, actual: &T) -> CheckResult {
+    if expected == actual {
         Ok(())
     } else {
-        Err(format!("mismatch in {what}\n  expected {expected:?}\n  actual   {is:?}"))
+        Err(format!("mismatch in {what}\n  expected {expected:?}\n  actual   {actual:?}"))
     }
 }
 
-fn loaded(shard: &Shard) -> Result<Shard, String> {
+fn round_trip(shard: &Shard) -> Result<Shard, String> {
     let mut loader = Loader::new(SHARD);
-    for chunk in shard.capture().chunks() {
+    for chunk in shard.snapshot().chunks() {
         loader.feed(&chunk).map_err(|error| format!("failed to load a snapshot chunk: {error}"))?;
     }
     loader.finish().map_err(|error| format!("failed to finish loading a snapshot: {error}"))
 }
 
-fn apply(shard: &mut Shard, batch: Batch) -> Came {
-    let mut came = Came::default();
-    shard.apply(&batch, &mut came.outcomes, &mut came.events);
+fn apply(shard: &mut Shard, batch: Batch) -> Applied {
+    let mut applied = Applied::default();
+    shard.apply(&batch, &mut applied.outcomes, &mut applied.events);
     // Drain the change lists. They are not part of the replicated state and are not checked here.
-    let _ = (shard.touched(), shard.take_changed_tasks());
-    came
+    let _ = (shard.take_changed_products(), shard.take_changed_tasks());
+    applied
 }
 
-fn proposal(sent: &Sent) -> Proposal {
-    let key = sent.key.as_ref().map(|scope| Fingerprint::of(&SECRET, scope, &sent.command));
-    Proposal { command: sent.command.clone(), key, not_after: sent.not_after }
+fn proposal(request: &Request) -> Proposal {
+    let key = request.key.as_ref().map(|scope| Fingerprint::new(&SECRET, scope, &request.command));
+    Proposal { command: request.command.clone(), key, not_after: request.not_after }
 }

@@ -1,35 +1,37 @@
 //! Idempotency scopes: the principal and route within which a key identifies one request.
 
-use engine::{BuyerId, Command, Scope};
+use engine::{BuyerId, Command, IdempotencyScope};
 
 use super::moves::Key;
 
 /// Returns the scope of `key` for `command`, or `None` for a `Key::Own` on a command that has no route here.
-pub(crate) fn scope(command: &Command, key: Key) -> Option<Scope> {
+pub(crate) fn scope(command: &Command, key: Key) -> Option<IdempotencyScope> {
     let (principal, route, key) = match key {
         Key::Own(key) => (principal(command), route(command)?, key),
         Key::Shared(key) => ("anybody".to_owned(), "POST /anything".to_owned(), key),
     };
-    Some(Scope { principal, route, key: format!("key-{key}") })
+    Some(IdempotencyScope { principal, route, key: format!("key-{key}") })
 }
 
 fn principal(command: &Command) -> String {
-    let of = |buyer: &Option<BuyerId>| buyer.as_ref().map_or("service".to_owned(), |buyer| buyer.to_string());
+    let principal_of =
+        |buyer: &Option<BuyerId>| buyer.as_ref().map_or("service".to_owned(), |buyer| buyer.to_string());
     match command {
         Command::Reserve(reserve) => reserve.buyer.to_string(),
         Command::Purchase(purchase) => purchase.reserve.buyer.to_string(),
-        Command::Cancel(cancel) => of(&cancel.buyer),
-        Command::Checkout(checkout) => of(&checkout.buyer),
-        Command::Confirm(confirm) => of(&confirm.buyer),
-        Command::Release(release) => of(&release.buyer),
-        Command::Pay(pay) => of(&pay.buyer),
+        Command::Cancel(cancel) => principal_of(&cancel.buyer),
+        Command::Checkout(checkout) => principal_of(&checkout.buyer),
+        Command::Confirm(confirm) => principal_of(&confirm.buyer),
+        Command::Release(release) => principal_of(&release.buyer),
+        Command::Pay(pay) => principal_of(&pay.buyer),
         _ => "admin".to_owned(),
     }
 }
 
 fn route(command: &Command) -> Option<String> {
-    let product = |id: &str, what: &str| format!("POST /v1/products/{id}/{what}");
-    let reservation = |id: engine::ReservationId, what: &str| format!("POST /v1/reservations/{id}/{what}");
+    let product = |id: &str, action: &str| format!("POST /v1/products/{id}/{action}");
+    let reservation =
+        |id: engine::ReservationId, action: &str| format!("POST /v1/reservations/{id}/{action}");
     let route = match command {
         Command::PutProduct(put) => format!("PUT /v1/products/{}", put.product),
         Command::PauseProduct(id) => product(id, "pause"),

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use engine::lists::{self, Filter, ShardLists};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
-use engine::{Answer, BuyerId, Event, Fact, OrderId, ProductId, Query, ReservationId, Shard};
+use engine::{BuyerId, Event, EventPayload, OrderId, ProductId, Query, ReservationId, Shard, ShardResponse};
 use proptest::prelude::*;
 
 /// Incrementally updated lists, and every id that could appear in them.
 #[derive(Default)]
-pub(crate) struct Lists {
-    shown: Option<ShardLists>,
+pub(crate) struct ListOracle {
+    index: Option<ShardLists>,
     reservations: BTreeSet<ReservationId>,
     orders: BTreeSet<OrderId>,
     products: BTreeSet<ProductId>,
@@ -18,16 +18,16 @@ pub(crate) struct Lists {
     checks: usize,
 }
 
-impl Lists {
-    pub(crate) fn note(&mut self, events: &[Event]) {
+impl ListOracle {
+    pub(crate) fn record(&mut self, events: &[Event]) {
         for event in events {
-            match &event.fact {
-                Fact::Reservation(view) => {
+            match &event.payload {
+                EventPayload::Reservation(view) => {
                     self.reservations.insert(view.id);
                     self.products.insert(view.product.clone());
                     self.buyers.insert(view.buyer.clone());
                 }
-                Fact::Order(view) => drop(self.orders.insert(view.id)),
+                EventPayload::Order(view) => drop(self.orders.insert(view.id)),
                 _ => {}
             }
         }
@@ -35,9 +35,9 @@ impl Lists {
 
     /// Updates the lists and checks them with a filter that changes on each call.
     pub(crate) fn check(&mut self, shard: &Shard) -> Result<(), TestCaseError> {
-        match &mut self.shown {
-            Some(shown) => shown.renew(shard.capture()),
-            None => self.shown = Some(ShardLists::of(shard.capture())),
+        match &mut self.index {
+            Some(index) => index.update(shard.snapshot()),
+            None => self.index = Some(ShardLists::new(shard.snapshot())),
         }
         self.checks += 1;
         let choice = self.checks;
@@ -58,17 +58,17 @@ impl Lists {
         let filter = Filter { product, buyer, status: status[self.checks % 6], ..Filter::default() };
         let mut expected: Vec<ReservationView> = Vec::new();
         for &id in &self.reservations {
-            if let Ok(Answer::Reservation(view)) = shard.query(&Query::Reservation(id, None)) {
+            if let Ok(ShardResponse::Reservation(view)) = shard.query(&Query::Reservation(id, None)) {
                 expected.push(*view);
             }
         }
-        expected.retain(|view| takes(&filter, &view.product, &view.buyer, view.status));
-        expected.sort_by_key(|view| shard.place_of_reservation(view.id));
+        expected.retain(|view| matches_filter(&filter, &view.product, &view.buyer, view.status));
+        expected.sort_by_key(|view| shard.reservation_cursor(view.id));
         prop_assert!(expected.is_sorted_by_key(|view| std::cmp::Reverse(view.created_at)));
         let mut listed = Vec::new();
         loop {
-            let after = listed.last().map(|last: &ReservationView| shard.place_of_reservation(last.id));
-            let page = lists::reservations(&self.shown, &filter, after, 3);
+            let after = listed.last().map(|last: &ReservationView| shard.reservation_cursor(last.id));
+            let page = lists::reservations(&self.index, &filter, after, 3);
             listed.extend(page.items);
             prop_assert_eq!(page.has_more, listed.len() < expected.len());
             if !page.has_more {
@@ -90,18 +90,23 @@ impl Lists {
         let filter = Filter { product, buyer, status: status[self.checks % 5], ..Filter::default() };
         let mut expected: Vec<OrderView> = Vec::new();
         for &id in &self.orders {
-            if let Ok(Answer::Order(view)) = shard.query(&Query::Order(id, None)) {
+            if let Ok(ShardResponse::Order(view)) = shard.query(&Query::Order(id, None)) {
                 expected.push(*view);
             }
         }
-        expected.retain(|view| takes(&filter, &view.product, &view.buyer, view.status));
-        expected.sort_by_key(|view| shard.place_of_order(view.id));
-        prop_assert_eq!(lists::orders(&self.shown, &filter, None, usize::MAX).items, expected);
+        expected.retain(|view| matches_filter(&filter, &view.product, &view.buyer, view.status));
+        expected.sort_by_key(|view| shard.order_cursor(view.id));
+        prop_assert_eq!(lists::orders(&self.index, &filter, None, usize::MAX).items, expected);
         Ok(())
     }
 }
 
-fn takes<S: Copy + PartialEq>(filter: &Filter<S>, product: &ProductId, buyer: &BuyerId, status: S) -> bool {
+fn matches_filter<S: Copy + PartialEq>(
+    filter: &Filter<S>,
+    product: &ProductId,
+    buyer: &BuyerId,
+    status: S,
+) -> bool {
     filter.product.as_ref().is_none_or(|wanted| wanted == product)
         && filter.buyer.as_ref().is_none_or(|wanted| wanted == buyer)
         && filter.status.is_none_or(|wanted| wanted == status)

@@ -1,18 +1,18 @@
 //! Replicas, generators and oracles for the property tests.
 
-mod answers;
-mod books;
+mod batches;
 mod lists;
 mod provider;
 mod replica;
+mod responses;
 mod shop;
-mod tallies;
-mod turns;
+mod stats;
+mod stock;
 
-pub(crate) use answers::Answers;
-pub(crate) use books::Books;
-pub(crate) use lists::Lists;
+pub(crate) use batches::{Request, TestBatch, batches};
+pub(crate) use lists::ListOracle;
 pub(crate) use replica::Replica;
-pub(crate) use shop::{Shop, deeds};
-pub(crate) use tallies::Tallies;
-pub(crate) use turns::{Sent, Turn, turns};
+pub(crate) use responses::ResponseOracle;
+pub(crate) use shop::{Shop, actions};
+pub(crate) use stats::StatsOracle;
+pub(crate) use stock::StockOracle;

@@ -2,143 +2,155 @@
 
 use std::collections::BTreeMap;
 
-use engine::saga::{Finding, Report, Step, Task};
+use engine::saga::{ProviderResult, Task, TaskReport, TaskStep};
 use engine::{IntentId, ProviderRefundId};
 
 /// The status of an intent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Intent {
+pub(crate) enum IntentStatus {
     Open,
-    Working,
-    Held,
-    Taken,
-    Dead,
+    Processing,
+    Authorized,
+    Captured,
+    Cancelled,
 }
 
 /// The provider's ledger. Requests with the same idempotency key take effect once.
 #[derive(Default)]
-pub(crate) struct Provider {
-    pub(crate) intents: BTreeMap<IntentId, (Intent, u64)>,
+pub(crate) struct FakeProvider {
+    pub(crate) intents: BTreeMap<IntentId, (IntentStatus, u64)>,
     /// Refunds by idempotency key: the intent, the amount and, once decided, whether the refund failed.
     pub(crate) refunds: BTreeMap<String, (IntentId, u64, Option<bool>)>,
 }
 
-impl Provider {
+impl FakeProvider {
     /// Executes a task and returns the executor's report. `roll` selects the result, and 0 always selects
     /// success.
-    pub(crate) fn carry_out(&mut self, task: &Task, luck: u8) -> Report {
-        let finding = match &task.step {
-            Step::Begin => Finding::Begun,
-            Step::Create { .. } => self.create(task),
-            Step::Confirm { intent, .. } => self.confirm(intent, luck),
-            Step::Watch { intent } => self.watch(intent, luck),
-            Step::Capture { intent, .. } => self.capture(intent, luck),
-            Step::Cancel { intent } => self.cancel(intent, luck),
-            Step::Compensate { intent, made } => {
+    pub(crate) fn execute(&mut self, task: &Task, roll: u8) -> TaskReport {
+        let result = match &task.step {
+            TaskStep::Start => ProviderResult::Started,
+            TaskStep::Create { .. } => self.create(task),
+            TaskStep::Confirm { intent, .. } => self.confirm(intent, roll),
+            TaskStep::Poll { intent } => self.poll(intent, roll),
+            TaskStep::Capture { intent, .. } => self.capture(intent, roll),
+            TaskStep::Cancel { intent } => self.cancel(intent, roll),
+            TaskStep::Compensate { intent, provider_refund } => {
                 let amount = task.price.amount;
-                match made {
+                match provider_refund {
                     None => {
-                        let good = self
-                            .refunds
-                            .iter()
-                            .find(|(_, (of, _, failed))| of == intent && *failed != Some(true));
-                        let key = good.map_or(format!("{intent}/{}", task.since.0), |(key, _)| key.clone());
-                        Finding::CompensationMade(self.give_back(key, intent, amount))
+                        let existing = self.refunds.iter().find(|(_, (refunded_intent, _, failed))| {
+                            refunded_intent == intent && *failed != Some(true)
+                        });
+                        let key =
+                            existing.map_or(format!("{intent}/{}", task.since.0), |(key, _)| key.clone());
+                        ProviderResult::CompensationMade(self.create_refund(key, intent, amount))
                     }
-                    Some(made) if self.fails(made, luck) => Finding::CompensationFailed(code("bad_luck")),
-                    Some(_) => Finding::Compensated,
+                    Some(provider_refund) if self.fails(provider_refund, roll) => {
+                        ProviderResult::CompensationFailed(code("bad_luck"))
+                    }
+                    Some(_) => ProviderResult::Compensated,
                 }
             }
-            Step::Refund { refund, intent, amount, made } => match made {
-                None => Finding::RefundMade(*refund, self.give_back(refund.to_string(), intent, *amount)),
-                Some(made) if self.fails(made, luck) => Finding::RefundFailed(*refund, code("bad_luck")),
-                Some(_) => Finding::RefundSucceeded(*refund),
+            TaskStep::Refund { refund, intent, amount, provider_refund } => match provider_refund {
+                None => ProviderResult::RefundMade(
+                    *refund,
+                    self.create_refund(refund.to_string(), intent, *amount),
+                ),
+                Some(provider_refund) if self.fails(provider_refund, roll) => {
+                    ProviderResult::RefundFailed(*refund, code("bad_luck"))
+                }
+                Some(_) => ProviderResult::RefundSucceeded(*refund),
             },
-            Step::Recheck { made, refund } => match (self.is_returned(made, luck), refund) {
-                (false, None) => Finding::Compensated,
-                (false, Some(refund)) => Finding::RefundSucceeded(*refund),
-                (true, None) => Finding::CompensationFailed(code("bad_luck")),
-                (true, Some(refund)) => Finding::RefundFailed(*refund, code("bad_luck")),
-            },
+            TaskStep::Recheck { provider_refund, refund } => {
+                match (self.is_returned(provider_refund, roll), refund) {
+                    (false, None) => ProviderResult::Compensated,
+                    (false, Some(refund)) => ProviderResult::RefundSucceeded(*refund),
+                    (true, None) => ProviderResult::CompensationFailed(code("bad_luck")),
+                    (true, Some(refund)) => ProviderResult::RefundFailed(*refund, code("bad_luck")),
+                }
+            }
         };
-        let Task { reservation, attempt, noticed, .. } = *task;
-        Report { reservation, attempt, noticed: noticed.unwrap_or(0), finding }
+        let Task { reservation, attempt, pending_event, .. } = *task;
+        TaskReport { reservation, attempt, last_seen_event: pending_event.unwrap_or(0), result }
     }
 
     /// Returns an intent's captured amount minus its refunds that have not failed.
     pub(crate) fn net(&self, intent: &IntentId) -> u64 {
-        let Some(&(Intent::Taken, amount)) = self.intents.get(intent) else { return 0 };
-        let back = self.refunds.values().filter(|(of, _, failed)| of == intent && *failed != Some(true));
+        let Some(&(IntentStatus::Captured, amount)) = self.intents.get(intent) else { return 0 };
+        let refunds = self
+            .refunds
+            .values()
+            .filter(|(refunded_intent, _, failed)| refunded_intent == intent && *failed != Some(true));
         amount
-            .checked_sub(back.map(|&(_, amount, _)| amount).sum())
+            .checked_sub(refunds.map(|&(_, amount, _)| amount).sum())
             .expect("refunds never exceed the captured amount")
     }
 
-    fn create(&mut self, task: &Task) -> Finding {
+    fn create(&mut self, task: &Task) -> ProviderResult {
         let id =
             format!("pi-{}-{}", task.reservation, task.attempt).parse::<IntentId>().expect("well formed");
-        self.intents.entry(id.clone()).or_insert((Intent::Open, task.price.amount));
-        Finding::Created(id)
+        self.intents.entry(id.clone()).or_insert((IntentStatus::Open, task.price.amount));
+        ProviderResult::Created(id)
     }
 
-    fn confirm(&mut self, id: &IntentId, luck: u8) -> Finding {
+    fn confirm(&mut self, id: &IntentId, roll: u8) -> ProviderResult {
         let intent = self.intent(id);
-        if *intent != Intent::Open {
-            return self.watch(id, 3);
+        if *intent != IntentStatus::Open {
+            return self.poll(id, 3);
         }
-        match luck % 6 {
-            0 | 1 => *intent = Intent::Held,
-            2 => return Finding::Declined(code("bad_luck")),
-            3 => *intent = Intent::Working,
+        match roll % 6 {
+            0 | 1 => *intent = IntentStatus::Authorized,
+            2 => return ProviderResult::Declined(code("bad_luck")),
+            3 => *intent = IntentStatus::Processing,
             4 => {
-                *intent = Intent::Working;
-                return Finding::ActionRequired("{}".parse().expect("well formed"));
+                *intent = IntentStatus::Processing;
+                return ProviderResult::ActionRequired("{}".parse().expect("well formed"));
             }
-            _ => return Finding::Rejected(code("bad_luck")),
+            _ => return ProviderResult::Rejected(code("bad_luck")),
         }
-        self.tell(id)
+        self.current_result(id)
     }
 
-    fn watch(&mut self, id: &IntentId, luck: u8) -> Finding {
+    fn poll(&mut self, id: &IntentId, roll: u8) -> ProviderResult {
         let intent = self.intent(id);
-        match (*intent, luck % 6) {
-            (Intent::Working, 0 | 1) => *intent = Intent::Held,
-            (Intent::Working, 2) => {
-                *intent = Intent::Open;
-                return Finding::Declined(code("bad_luck"));
+        match (*intent, roll % 6) {
+            (IntentStatus::Processing, 0 | 1) => *intent = IntentStatus::Authorized,
+            (IntentStatus::Processing, 2) => {
+                *intent = IntentStatus::Open;
+                return ProviderResult::Declined(code("bad_luck"));
             }
-            (Intent::Working, 4) => *intent = Intent::Dead,
+            (IntentStatus::Processing, 4) => *intent = IntentStatus::Cancelled,
             _ => {}
         }
-        self.tell(id)
+        self.current_result(id)
     }
 
-    fn capture(&mut self, id: &IntentId, luck: u8) -> Finding {
+    fn capture(&mut self, id: &IntentId, roll: u8) -> ProviderResult {
         let intent = self.intent(id);
-        match (*intent, luck % 6) {
-            (Intent::Held, 2) => *intent = Intent::Dead,
-            (Intent::Held, 3) => return Finding::CaptureFailed(code("so_it_seemed")),
-            (Intent::Held, _) => *intent = Intent::Taken,
+        match (*intent, roll % 6) {
+            (IntentStatus::Authorized, 2) => *intent = IntentStatus::Cancelled,
+            (IntentStatus::Authorized, 3) => return ProviderResult::CaptureFailed(code("so_it_seemed")),
+            (IntentStatus::Authorized, _) => *intent = IntentStatus::Captured,
             _ => {}
         }
         match *intent {
-            Intent::Dead => Finding::CaptureFailed(code("expired")),
-            _ => self.tell(id),
+            IntentStatus::Cancelled => ProviderResult::CaptureFailed(code("expired")),
+            _ => self.current_result(id),
         }
     }
 
     /// Cancels the intent, unless `roll` simulates a manual capture just before.
-    fn cancel(&mut self, id: &IntentId, luck: u8) -> Finding {
+    fn cancel(&mut self, id: &IntentId, roll: u8) -> ProviderResult {
         let intent = self.intent(id);
         *intent = match *intent {
-            Intent::Taken => Intent::Taken,
-            Intent::Held if luck % 6 == 5 => Intent::Taken,
-            _ => Intent::Dead,
+            IntentStatus::Captured => IntentStatus::Captured,
+            IntentStatus::Authorized if roll % 6 == 5 => IntentStatus::Captured,
+            _ => IntentStatus::Cancelled,
         };
-        self.tell(id)
+        self.current_result(id)
     }
 
-    fn give_back(&mut self, key: String, intent: &IntentId, amount: u64) -> ProviderRefundId {
+    fn create_refund(&mut self, key: String, intent: &IntentId, amount: u64) -> ProviderRefundId {
         let id = format!("re-{key}").parse().expect("well formed");
         if !self.refunds.contains_key(&key) {
             assert!(amount <= self.net(intent), "refund exceeds the remaining amount of {intent}");
@@ -147,33 +159,33 @@ impl Provider {
         id
     }
 
-    fn fails(&mut self, made: &ProviderRefundId, luck: u8) -> bool {
-        let key = made.strip_prefix("re-").expect("the id was issued by this provider");
+    fn fails(&mut self, provider_refund: &ProviderRefundId, roll: u8) -> bool {
+        let key = provider_refund.strip_prefix("re-").expect("the id was issued by this provider");
         let refund = self.refunds.get_mut(key).expect("the refund exists");
-        *refund.2.get_or_insert(luck % 6 == 2)
+        *refund.2.get_or_insert(roll % 6 == 2)
     }
 
     /// Returns whether the bank has returned a succeeded refund.
-    fn is_returned(&mut self, made: &ProviderRefundId, luck: u8) -> bool {
-        let key = made.strip_prefix("re-").expect("the id was issued by this provider");
+    fn is_returned(&mut self, provider_refund: &ProviderRefundId, roll: u8) -> bool {
+        let key = provider_refund.strip_prefix("re-").expect("the id was issued by this provider");
         let refund = self.refunds.get_mut(key).expect("the refund exists");
-        if luck % 6 == 2 {
+        if roll % 6 == 2 {
             refund.2 = Some(true);
         }
         refund.2 == Some(true)
     }
 
-    fn tell(&mut self, id: &IntentId) -> Finding {
+    fn current_result(&mut self, id: &IntentId) -> ProviderResult {
         match self.intent(id) {
-            Intent::Open => Finding::Unchanged,
-            Intent::Working => Finding::Processing,
-            Intent::Held => Finding::Authorized { capture_before: None },
-            Intent::Taken => Finding::Captured,
-            Intent::Dead => Finding::Cancelled,
+            IntentStatus::Open => ProviderResult::Unchanged,
+            IntentStatus::Processing => ProviderResult::Processing,
+            IntentStatus::Authorized => ProviderResult::Authorized { capture_before: None },
+            IntentStatus::Captured => ProviderResult::Captured,
+            IntentStatus::Cancelled => ProviderResult::Cancelled,
         }
     }
 
-    fn intent(&mut self, id: &IntentId) -> &mut Intent {
+    fn intent(&mut self, id: &IntentId) -> &mut IntentStatus {
         &mut self.intents.get_mut(id).expect("the intent exists").0
     }
 }

@@ -2,140 +2,151 @@
 
 use std::collections::BTreeSet;
 
-use engine::command::{Cancel, Notice, Pay, Purchase, Refund, Reserve};
+use engine::command::{Cancel, Pay, ProviderEvent, Purchase, Refund, Reserve};
 use engine::lists::{self, Filter, ShardLists};
-use engine::saga::{Means, Report, Step, Task};
-use engine::view::{Alarms, Capture, OrderStatus, OrderView};
+use engine::saga::{PaymentParams, Task, TaskReport, TaskStep};
+use engine::view::{Alarms, CaptureStatus, OrderStatus, OrderView};
 use engine::{
     Batch, Command, INITIAL_RULES, LogTime, OrderId, Outcome, Proposal, RefundId, ReservationId, Shard,
     ShardId,
 };
 use proptest::prelude::*;
 
-use super::provider::{Intent, Provider};
+use super::provider::{FakeProvider, IntentStatus};
 use super::replica;
 
 /// One step of the simulation. Indexes are taken modulo the number of existing items.
 #[derive(Clone, Debug)]
-pub(crate) enum Deed {
+pub(crate) enum Action {
     Purchase(u64, u64),
     Reserve(u64),
     Pay(u64, u64),
     Cancel(u64),
     Refund(u64, u64, Option<u64>, bool),
-    Notice(u64, u8),
+    ProviderEvent(u64, u8),
     /// Executes a pending task with the given roll. The flag says whether its report is delivered.
-    CarryOut(usize, u8, bool),
+    Execute(usize, u8, bool),
     /// Like `Execute`, but for any task that was ever pending, as a stale executor would.
-    CarryOutOld(usize, u8, bool),
+    ExecuteStale(usize, u8, bool),
     /// Delivers an earlier report, as a duplicate or late.
     Redeliver(usize),
     Wait(u64),
     Reload,
 }
 
-pub(crate) fn deeds(most: usize) -> impl Strategy<Value = Vec<Deed>> {
+pub(crate) fn actions(max_len: usize) -> impl Strategy<Value = Vec<Action>> {
     let id = || 0..24_u64;
-    let deed = prop_oneof![
-        6 => (id(), id()).prop_map(|(reservation, order)| Deed::Purchase(reservation, order)),
-        2 => id().prop_map(Deed::Reserve),
-        4 => (id(), id()).prop_map(|(reservation, order)| Deed::Pay(reservation, order)),
-        1 => id().prop_map(Deed::Cancel),
+    let action = prop_oneof![
+        6 => (id(), id()).prop_map(|(reservation, order)| Action::Purchase(reservation, order)),
+        2 => id().prop_map(Action::Reserve),
+        4 => (id(), id()).prop_map(|(reservation, order)| Action::Pay(reservation, order)),
+        1 => id().prop_map(Action::Cancel),
         3 => (id(), id(), prop::option::of(1..200_u64), any::<bool>())
-            .prop_map(|(refund, order, amount, restock)| Deed::Refund(refund, order, amount, restock)),
-        1 => (id(), any::<u8>()).prop_map(|(reservation, event)| Deed::Notice(reservation, event)),
+            .prop_map(|(refund, order, amount, restock)| Action::Refund(refund, order, amount, restock)),
+        1 => (id(), any::<u8>()).prop_map(|(reservation, event)| Action::ProviderEvent(reservation, event)),
         40 => (any::<usize>(), any::<u8>(), prop::bool::weighted(0.85))
-            .prop_map(|(task, luck, arrives)| Deed::CarryOut(task, luck, arrives)),
+            .prop_map(|(task, roll, is_delivered)| Action::Execute(task, roll, is_delivered)),
         8 => (any::<usize>(), any::<u8>(), prop::bool::weighted(0.85))
-            .prop_map(|(task, luck, arrives)| Deed::CarryOutOld(task, luck, arrives)),
-        6 => any::<usize>().prop_map(Deed::Redeliver),
-        6 => prop_oneof![0..60_000_u64, Just(120_000), Just(900_000)].prop_map(Deed::Wait),
-        1 => Just(Deed::Reload),
+            .prop_map(|(task, roll, is_delivered)| Action::ExecuteStale(task, roll, is_delivered)),
+        6 => any::<usize>().prop_map(Action::Redeliver),
+        6 => prop_oneof![0..60_000_u64, Just(120_000), Just(900_000)].prop_map(Action::Wait),
+        1 => Just(Action::Reload),
     ];
-    prop::collection::vec(deed, 1..most)
+    prop::collection::vec(action, 1..max_len)
 }
 
 /// The state of the simulation.
 pub(crate) struct Shop {
     shard: Shard,
     now: LogTime,
-    provider: Provider,
+    provider: FakeProvider,
     /// Every task and every report so far.
-    old: Vec<Task>,
-    reports: Vec<Report>,
+    past_tasks: Vec<Task>,
+    reports: Vec<TaskReport>,
 }
 
 impl Shop {
     pub(crate) fn new() -> Shop {
-        let (shard, now) = (replica::shop(), LogTime(1_795_737_600_000));
-        Shop { shard, now, provider: Provider::default(), old: Vec::new(), reports: Vec::new() }
+        let (shard, now) = (replica::initial_shard(), LogTime(1_795_737_600_000));
+        Shop { shard, now, provider: FakeProvider::default(), past_tasks: Vec::new(), reports: Vec::new() }
     }
 
-    pub(crate) fn does(&mut self, deed: &Deed) {
-        match *deed {
-            Deed::Purchase(number, other) => {
-                let purchase = Purchase { reserve: self.reserve(number, other), means: means() };
+    pub(crate) fn perform(&mut self, action: &Action) {
+        match *action {
+            Action::Purchase(number, order_number) => {
+                let purchase =
+                    Purchase { reserve: self.reserve(number, order_number), params: payment_params() };
                 self.send(Command::Purchase(Box::new(purchase)));
             }
-            Deed::Reserve(number) => self.send(Command::Reserve(self.reserve(number, number))),
-            Deed::Pay(number, other) => {
-                let pay = Pay { reservation: id(number), buyer: None, order: order(other), means: means() };
+            Action::Reserve(number) => self.send(Command::Reserve(self.reserve(number, number))),
+            Action::Pay(number, order_number) => {
+                let pay = Pay {
+                    reservation: id(number),
+                    buyer: None,
+                    order: order(order_number),
+                    params: payment_params(),
+                };
                 self.send(Command::Pay(Box::new(pay)));
             }
-            Deed::Cancel(number) => {
+            Action::Cancel(number) => {
                 self.send(Command::Cancel(Cancel { reservation: id(number), buyer: None }))
             }
-            Deed::Refund(number, of, amount, restock) => {
+            Action::Refund(number, order_number, amount, restock) => {
                 let refund = RefundId::new(ShardId(0), 0, number);
-                self.send(Command::Refund(Refund { id: refund, order: order(of), amount, restock }));
+                self.send(Command::Refund(Refund {
+                    id: refund,
+                    order: order(order_number),
+                    amount,
+                    restock,
+                }));
             }
-            Deed::Notice(number, event) => {
+            Action::ProviderEvent(number, event) => {
                 let event = format!("evt-{event}").parse().expect("well formed");
-                self.send(Command::Notice(Notice {
+                self.send(Command::ProviderEvent(ProviderEvent {
                     event,
                     reservation: id(number),
                     intent: None,
                     refund: None,
                 }));
             }
-            Deed::CarryOut(which, luck, arrives) => {
+            Action::Execute(index, roll, is_delivered) => {
                 let open = self.tasks();
-                if let Some(task) = open.get(which % open.len().max(1)) {
-                    self.carry_out(task, luck, arrives);
+                if let Some(task) = open.get(index % open.len().max(1)) {
+                    self.execute(task, roll, is_delivered);
                 }
             }
-            Deed::CarryOutOld(which, luck, arrives) => {
-                if let Some(task) = self.old.get(which % self.old.len().max(1)).cloned() {
-                    self.carry_out(&task, luck, arrives);
+            Action::ExecuteStale(index, roll, is_delivered) => {
+                if let Some(task) = self.past_tasks.get(index % self.past_tasks.len().max(1)).cloned() {
+                    self.execute(&task, roll, is_delivered);
                 }
             }
-            Deed::Redeliver(which) => {
-                if let Some(report) = self.reports.get(which % self.reports.len().max(1)).cloned() {
+            Action::Redeliver(index) => {
+                if let Some(report) = self.reports.get(index % self.reports.len().max(1)).cloned() {
                     self.send(Command::Report(report));
                 }
             }
-            Deed::Wait(millis) => {
+            Action::Wait(millis) => {
                 self.now = LogTime(self.now.0 + millis);
                 self.apply(Vec::new());
             }
-            Deed::Reload => self.shard = replica::reloaded(&self.shard),
+            Action::Reload => self.shard = replica::reloaded(&self.shard),
         }
     }
 
     /// Runs all tasks successfully while time advances, and fails if any saga does not finish.
-    pub(crate) fn comes_to_rest(&mut self) -> Result<(), TestCaseError> {
+    pub(crate) fn run_to_completion(&mut self) -> Result<(), TestCaseError> {
         for _ in 0..200 {
             let (rechecks, open): (Vec<Task>, Vec<Task>) =
-                self.tasks().into_iter().partition(|task| matches!(task.step, Step::Recheck { .. }));
+                self.tasks().into_iter().partition(|task| matches!(task.step, TaskStep::Recheck { .. }));
             if open.is_empty() && self.shard.next_deadline().is_none() {
                 let hash = self.shard.hash();
-                rechecks.iter().for_each(|task| self.carry_out(task, 0, true));
+                rechecks.iter().for_each(|task| self.execute(task, 0, true));
                 if self.shard.hash() == hash {
                     return Ok(());
                 }
             }
-            open.iter().for_each(|task| self.carry_out(task, 0, true));
-            self.does(&Deed::Wait(30_000));
+            open.iter().for_each(|task| self.execute(task, 0, true));
+            self.perform(&Action::Wait(30_000));
         }
         Err(TestCaseError::fail(format!("tasks did not finish: {:?}", self.tasks())))
     }
@@ -144,52 +155,55 @@ impl Shop {
     pub(crate) fn check(&mut self) -> Result<(), TestCaseError> {
         prop_assert_eq!(self.shard.hash(), self.shard.recomputed_hash());
         prop_assert!(self.shard.next_deadline().is_none_or(|at| at > self.shard.now()));
-        for audit in self.shard.capture().audit(None) {
-            prop_assert!(audit.is_sound(), "{:?}", audit);
+        for audit in self.shard.snapshot().audit(None) {
+            prop_assert!(audit.is_consistent(), "{:?}", audit);
         }
-        let payments = self.shard.capture().audit_payments(None);
-        prop_assert!(payments.is_sound(), "{:?}", payments.mismatches);
+        let payments = self.shard.snapshot().audit_payments(None);
+        prop_assert!(payments.is_consistent(), "{:?}", payments.mismatches);
         prop_assert_eq!(payments.alarms.counts(), self.shard.alarms());
         let mut seen = BTreeSet::new();
-        for order in self.listed() {
+        for order in self.list_orders() {
             prop_assert!(seen.insert(order.reservation), "one order for each reservation");
         }
         let tasks = self.tasks();
-        self.old.extend(tasks.into_iter().filter(|task| !self.old.contains(task)).collect::<Vec<_>>());
+        self.past_tasks
+            .extend(tasks.into_iter().filter(|task| !self.past_tasks.contains(task)).collect::<Vec<_>>());
         Ok(())
     }
 
     /// Checks the final state: the orders match the provider's ledger, no buyer is charged without an order,
     /// and no authorization is left open.
-    pub(crate) fn balances(&self) -> Result<(), TestCaseError> {
+    pub(crate) fn check_balances(&self) -> Result<(), TestCaseError> {
         let mut intents = self.provider.intents.iter();
-        let held = intents.find(|(_, (intent, _))| matches!(intent, Intent::Held | Intent::Working));
-        prop_assert_eq!(held, None);
+        let open_intent = intents
+            .find(|(_, (intent, _))| matches!(intent, IntentStatus::Authorized | IntentStatus::Processing));
+        prop_assert_eq!(open_intent, None);
         prop_assert_eq!(
             Alarms { capture_failed: 0, refund_returned: 0, ..self.shard.alarms() },
             Alarms::default()
         );
         let mut expected = self.provider.intents.keys().map(|id| (id.to_string(), 0)).collect::<Vec<_>>();
-        for view in self.listed() {
+        for view in self.list_orders() {
             let intent = view.payment.expect("every order was paid by the provider").to_string();
-            prop_assert_eq!(view.capture == Capture::Captured, view.status != OrderStatus::Cancelled);
-            let rest = if view.capture == Capture::Captured { view.price.amount - view.refunded } else { 0 };
+            prop_assert_eq!(view.capture == CaptureStatus::Captured, view.status != OrderStatus::Cancelled);
+            let net =
+                if view.capture == CaptureStatus::Captured { view.price.amount - view.refunded } else { 0 };
             expected.retain(|(id, _)| *id != intent);
-            expected.push((intent, rest));
+            expected.push((intent, net));
         }
-        for (id, rest) in expected {
+        for (id, net) in expected {
             let id = id.parse().expect("well formed");
-            prop_assert_eq!(self.provider.net(&id), rest, "{}", id);
+            prop_assert_eq!(self.provider.net(&id), net, "{}", id);
         }
         Ok(())
     }
 
-    pub(crate) fn orders(&self) -> usize {
-        self.listed().len()
+    pub(crate) fn order_count(&self) -> usize {
+        self.list_orders().len()
     }
 
-    fn listed(&self) -> Vec<OrderView> {
-        let lists = ShardLists::of(self.shard.capture());
+    fn list_orders(&self) -> Vec<OrderView> {
+        let lists = ShardLists::new(self.shard.snapshot());
         lists::orders([&lists], &Filter::default(), None, usize::MAX).items
     }
 
@@ -197,16 +211,16 @@ impl Shop {
         self.shard.tasks(None).flat_map(|saga| saga.tasks).collect()
     }
 
-    fn carry_out(&mut self, task: &Task, luck: u8, arrives: bool) {
-        let report = self.provider.carry_out(task, luck);
+    fn execute(&mut self, task: &Task, roll: u8, is_delivered: bool) {
+        let report = self.provider.execute(task, roll);
         self.reports.push(report.clone());
-        if arrives {
+        if is_delivered {
             self.send(Command::Report(report));
         }
     }
 
     fn send(&mut self, command: Command) {
-        self.apply(vec![Proposal::of(command)]);
+        self.apply(vec![Proposal::new(command)]);
     }
 
     fn apply(&mut self, proposals: Vec<Proposal>) -> Vec<Outcome> {
@@ -219,10 +233,10 @@ impl Shop {
         outcomes
     }
 
-    fn reserve(&self, number: u64, other: u64) -> Reserve {
+    fn reserve(&self, number: u64, order_number: u64) -> Reserve {
         Reserve {
             reservation: id(number),
-            order: order(other),
+            order: order(order_number),
             product: "card".parse().expect("well formed"),
             buyer: format!("buyer-{}", number % 5).parse().expect("well formed"),
             quantity: 1 + u32::try_from(number % 2).expect("the value is small"),
@@ -233,9 +247,9 @@ impl Shop {
     }
 }
 
-fn means() -> Means {
+fn payment_params() -> PaymentParams {
     let account = "main".parse().expect("well formed");
-    Means { account, method: "visa".parse().expect("well formed"), return_url: None }
+    PaymentParams { account, method: "visa".parse().expect("well formed"), return_url: None }
 }
 
 fn id(number: u64) -> ReservationId {

@@ -1,12 +1,13 @@
 //! Small sample shards that together contain every kind of record.
 
 use engine::command::{
-    AdjustStock, Cancel, Checkout, Confirm, Found, Notice, Pay, Purchase, PutProduct, Refund, Reserve,
+    AdjustStock, Cancel, Checkout, Confirm, InitShard, Pay, ProviderEvent, Purchase, PutProduct, Refund,
+    Reserve,
 };
-use engine::saga::{Finding, Means, Report};
+use engine::saga::{PaymentParams, ProviderResult, TaskReport};
 use engine::{
-    AdjustmentId, Batch, Command, Description, Fingerprint, INITIAL_RULES, LogTime, Money, OrderId, Outcome,
-    PaymentMode, Proposal, RefundId, ReservationId, Scope, Shard, ShardId, Span,
+    AdjustmentId, Batch, Command, Description, Fingerprint, INITIAL_RULES, IdempotencyScope, LogDuration,
+    LogTime, Money, OrderId, Outcome, PaymentMode, Proposal, RefundId, ReservationId, Shard, ShardId,
 };
 
 pub(crate) const SHARD: ShardId = ShardId(3);
@@ -30,13 +31,13 @@ pub(crate) fn shard() -> Shard {
 
 /// Returns [`shard`] plus provider payments in various stages: queued, requiring action, processing,
 /// unsettled and retried, authorized, and captured with refunds.
-pub(crate) fn paid_shard() -> Shard {
+pub(crate) fn shard_with_payments() -> Shard {
     let mut shard = shard();
     for (number, command) in (100..).zip(payments()) {
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
-        let is_asked_for = !matches!(command, Command::Report(_) | Command::Notice(_));
-        let key = is_asked_for.then(|| fingerprint(number, &command));
-        let proposals = vec![Proposal { key, ..Proposal::of(command) }];
+        let is_client_request = !matches!(command, Command::Report(_) | Command::ProviderEvent(_));
+        let key = is_client_request.then(|| fingerprint(number, &command));
+        let proposals = vec![Proposal { key, ..Proposal::new(command) }];
         let now = LogTime(START.0 + 30_000 + 1_000 * number as u64);
         shard.apply(&Batch { now, rules: INITIAL_RULES, proposals }, &mut outcomes, &mut events);
         assert!(matches!(outcomes[..], [Outcome::Done(_)]), "{number}: {outcomes:?}");
@@ -47,40 +48,44 @@ pub(crate) fn paid_shard() -> Shard {
 /// Returns the commands that [`shard_with_payments`] applies on top of [`shard`].
 pub(crate) fn payments() -> Vec<Command> {
     let code = || "insufficient_funds".parse().expect("well formed");
-    let made = |name: &str| name.parse::<engine::ProviderRefundId>().expect("well formed");
+    let provider_refund = |name: &str| name.parse::<engine::ProviderRefundId>().expect("well formed");
     let refund_id = |number| RefundId::new(SHARD, START.0, number);
     let mut commands = vec![put("card", PaymentMode::Provider, START)];
     commands.extend((10..16).map(|number| purchase(&format!("buyer-{number}"), number)));
-    let to_intent = |number: u64| {
+    let create_intent = |number: u64| {
         let intent = format!("pi-{number}").parse().expect("well formed");
-        [report(number, 1, Finding::Begun), report(number, 1, Finding::Created(intent))]
+        [report(number, 1, ProviderResult::Started), report(number, 1, ProviderResult::Created(intent))]
     };
-    commands.extend((11..16).flat_map(to_intent));
-    commands.push(report(11, 1, Finding::ActionRequired("{\"type\":\"redirect\"}".parse().expect("JSON"))));
-    commands.push(report(12, 1, Finding::Declined(code())));
+    commands.extend((11..16).flat_map(create_intent));
+    commands.push(report(
+        11,
+        1,
+        ProviderResult::ActionRequired("{\"type\":\"redirect\"}".parse().expect("JSON")),
+    ));
+    commands.push(report(12, 1, ProviderResult::Declined(code())));
     commands.push(pay(12));
-    commands.push(report(12, 1, Finding::Authorized { capture_before: None }));
-    commands.push(report(13, 1, Finding::Processing));
+    commands.push(report(12, 1, ProviderResult::Authorized { capture_before: None }));
+    commands.push(report(13, 1, ProviderResult::Processing));
     commands.push(report(
         14,
         1,
-        Finding::Authorized { capture_before: Some(LogTime(START.0 + 600_000_000)) },
+        ProviderResult::Authorized { capture_before: Some(LogTime(START.0 + 600_000_000)) },
     ));
-    commands.push(report(15, 1, Finding::Captured));
+    commands.push(report(15, 1, ProviderResult::Captured));
     commands.push(refund(15, 10, Some(40), false));
-    commands.push(report(15, 1, Finding::RefundMade(refund_id(10), made("re-10"))));
-    commands.push(report(15, 1, Finding::RefundSucceeded(refund_id(10))));
+    commands.push(report(15, 1, ProviderResult::RefundMade(refund_id(10), provider_refund("re-10"))));
+    commands.push(report(15, 1, ProviderResult::RefundSucceeded(refund_id(10))));
     commands.push(refund(15, 11, Some(30), false));
-    commands.push(report(15, 1, Finding::RefundFailed(refund_id(11), code())));
+    commands.push(report(15, 1, ProviderResult::RefundFailed(refund_id(11), code())));
     commands.push(refund(15, 12, None, true));
-    commands.push(notice(13));
+    commands.push(provider_event(13));
     commands
 }
 
 /// Returns the commands that build [`shard`].
 pub(crate) fn commands() -> Vec<Command> {
     vec![
-        Command::Found(Found { secret: SECRET }),
+        Command::InitShard(InitShard { secret: SECRET }),
         put("shoe.42", PaymentMode::External, START),
         put("shoe.43", PaymentMode::External, START),
         put("slot", PaymentMode::None, START),
@@ -102,12 +107,13 @@ pub(crate) fn commands() -> Vec<Command> {
 
 /// Returns the shard's encoded snapshot.
 pub(crate) fn chunks(shard: &Shard) -> Vec<Vec<u8>> {
-    shard.capture().chunks().collect()
+    shard.snapshot().chunks().collect()
 }
 
 fn fingerprint(number: usize, command: &Command) -> Fingerprint {
-    let scope = Scope { principal: "anybody".into(), route: "POST /".into(), key: number.to_string() };
-    Fingerprint::of(&SECRET, &scope, command)
+    let scope =
+        IdempotencyScope { principal: "anybody".into(), route: "POST /".into(), key: number.to_string() };
+    Fingerprint::new(&SECRET, &scope, command)
 }
 
 fn reservation(number: u64) -> ReservationId {
@@ -125,7 +131,7 @@ fn put(product: &str, payment: PaymentMode, opens_at: LogTime) -> Command {
         stock: 20,
         max_per_buyer: 4,
         max_per_buyer_in_group: Some(6),
-        hold: Span::from_secs(600),
+        hold: LogDuration::from_secs(600),
         opens_at,
         closes_at: None,
         payment,
@@ -148,9 +154,9 @@ fn reserve(product: &str, buyer: &str, number: u64) -> Command {
     })
 }
 
-fn means() -> Means {
+fn payment_params() -> PaymentParams {
     let [account, method, return_url] = ["main", "pm_card_visa", "https://shop.example/cart"];
-    Means {
+    PaymentParams {
         account: account.parse().expect("well formed"),
         method: method.parse().expect("well formed"),
         return_url: Some(return_url.parse().expect("well formed")),
@@ -161,21 +167,21 @@ fn purchase(buyer: &str, number: u64) -> Command {
     let Command::Reserve(reserve) = reserve("card", buyer, number) else {
         panic!("expected a Reserve command")
     };
-    Command::Purchase(Box::new(Purchase { reserve, means: means() }))
+    Command::Purchase(Box::new(Purchase { reserve, params: payment_params() }))
 }
 
 fn pay(number: u64) -> Command {
     let (reservation, order) = (reservation(number), OrderId::new(SHARD, START.0, number));
-    Command::Pay(Box::new(Pay { reservation, buyer: None, order, means: means() }))
+    Command::Pay(Box::new(Pay { reservation, buyer: None, order, params: payment_params() }))
 }
 
-fn report(number: u64, attempt: u8, finding: Finding) -> Command {
-    Command::Report(Report { reservation: reservation(number), attempt, noticed: 1, finding })
+fn report(number: u64, attempt: u8, result: ProviderResult) -> Command {
+    Command::Report(TaskReport { reservation: reservation(number), attempt, last_seen_event: 1, result })
 }
 
-fn notice(number: u64) -> Command {
+fn provider_event(number: u64) -> Command {
     let (event, intent) = ("evt-1".parse().expect("well formed"), format!("pi-{number}").parse().ok());
-    Command::Notice(Notice { event, reservation: reservation(number), intent, refund: None })
+    Command::ProviderEvent(ProviderEvent { event, reservation: reservation(number), intent, refund: None })
 }
 
 fn confirm(number: u64) -> Command {

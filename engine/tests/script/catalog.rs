@@ -24,7 +24,7 @@ pub(super) fn status(words: &mut Words<'_>) -> Command {
     Command::ChangeStatus(ChangeStatus { product, change, if_revision: words.parse("a number") })
 }
 
-pub(super) fn group(words: &mut Words<'_>, mut other: impl FnMut(&str, &mut Words<'_>)) -> Command {
+pub(super) fn group(words: &mut Words<'_>, mut on_other_word: impl FnMut(&str, &mut Words<'_>)) -> Command {
     let (group, mut change) = (words.parse("a group"), GroupChange::default());
     while let Some(word) = words.next() {
         match word {
@@ -32,13 +32,13 @@ pub(super) fn group(words: &mut Words<'_>, mut other: impl FnMut(&str, &mut Word
             "opens" => change.opens_at = Some(words.time()),
             "closes" => change.closes_at = Some(Some(words.time())),
             "never-closes" => change.closes_at = Some(None),
-            _ => other(word, words),
+            _ => on_other_word(word, words),
         }
     }
     Command::ChangeGroup(ChangeGroup { group, change })
 }
 
-pub(super) fn stock(words: &mut Words<'_>, mut other: impl FnMut(&str, &mut Words<'_>)) -> Command {
+pub(super) fn stock(words: &mut Words<'_>, mut on_other_word: impl FnMut(&str, &mut Words<'_>)) -> Command {
     let mut command = ChangeStock {
         id: names::adjustment("a1").expect("a name"),
         product: words.parse("a product"),
@@ -55,7 +55,7 @@ pub(super) fn stock(words: &mut Words<'_>, mut other: impl FnMut(&str, &mut Word
             "if-sold" => command.expected_sold = Some(words.parse("units")),
             "if-revision" => command.if_revision = Some(words.parse("a number")),
             "as" => command.id = words.read("a name like a1", names::adjustment),
-            _ => other(word, words),
+            _ => on_other_word(word, words),
         }
     }
     Command::ChangeStock(Box::new(command))

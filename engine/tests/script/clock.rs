@@ -1,13 +1,13 @@
 //! Time syntax: `12:00:00.000`, or `12:00:00+1d` for the next day.
 
-use engine::{LogTime, Span};
+use engine::{LogDuration, LogTime};
 
 /// Friday, 27 November 2026, midnight.
 const DAY_ZERO: u64 = 1_795_737_600_000;
 const DAY: u64 = 86_400_000;
 
 /// Parses a time of day.
-pub(crate) fn time(text: &str) -> Option<LogTime> {
+pub(crate) fn parse_time(text: &str) -> Option<LogTime> {
     let (clock, days) = match text.split_once('+') {
         Some((clock, days)) => (clock, days.strip_suffix('d')?.parse::<u64>().ok()?),
         None => (text, 0),
@@ -29,7 +29,7 @@ fn seconds_and_millis(text: &str) -> Option<(u64, u64)> {
 }
 
 /// Formats a time of day.
-pub(crate) fn show(LogTime(at): LogTime) -> String {
+pub(crate) fn format_time(LogTime(at): LogTime) -> String {
     let (days, millis) = (at.saturating_sub(DAY_ZERO) / DAY, at.saturating_sub(DAY_ZERO) % DAY);
     let (seconds, rest) = (millis / 1_000, millis % 1_000);
     let mut text = format!("{:02}:{:02}:{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60);
@@ -43,7 +43,7 @@ pub(crate) fn show(LogTime(at): LogTime) -> String {
 }
 
 /// Parses a duration such as `500ms`, `90s`, `10m`, `1h` or `2d`.
-pub(crate) fn span(text: &str) -> Option<Span> {
+pub(crate) fn parse_duration(text: &str) -> Option<LogDuration> {
     let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let number = text[..digits].parse::<u64>().ok()?;
     let unit = match &text[digits..] {
@@ -54,5 +54,5 @@ pub(crate) fn span(text: &str) -> Option<Span> {
         "d" => DAY,
         _ => return None,
     };
-    Some(Span(number * unit))
+    Some(LogDuration(number * unit))
 }

@@ -9,7 +9,7 @@ use super::words::Words;
 pub(crate) fn transfer(
     verb: &str,
     words: &mut Words<'_>,
-    mut other: impl FnMut(&str, &mut Words<'_>),
+    mut on_other_word: impl FnMut(&str, &mut Words<'_>),
 ) -> Command {
     let product = words.parse("a product");
     let mut transfer = Transfer { product, from: 0, to: 0, number: 1, units: 1 };
@@ -19,7 +19,7 @@ pub(crate) fn transfer(
             "from" => transfer.from = words.parse("a lane"),
             "to" => transfer.to = words.parse("a lane"),
             "number" => transfer.number = words.parse("a number"),
-            _ => other(word, words),
+            _ => on_other_word(word, words),
         }
     }
     match verb {
@@ -29,16 +29,16 @@ pub(crate) fn transfer(
     }
 }
 
-pub(crate) fn show(view: &LaneView) -> Vec<String> {
+pub(crate) fn format_lane(view: &LaneView) -> Vec<String> {
     let (lane, stock) = (view.lane, view.stock);
     let mut lines = vec![format!(
         "lane {lane}: {} = {} available + {} held + {} sold, gained {}",
-        stock.total, stock.available, stock.held, stock.sold, view.gained
+        stock.total, stock.available, stock.held, stock.sold, view.gain_count
     )];
     let neighbours = (0_u16..).zip(&view.neighbours);
-    lines.extend(neighbours.filter(|(other, _)| *other != lane).map(|(other, neighbour)| {
-        let Neighbour { sent, on_the_way, received } = neighbour;
-        format!("of lane {other}: {sent} sent, {on_the_way} units on the way, {received} received")
+    lines.extend(neighbours.filter(|(peer, _)| *peer != lane).map(|(peer, neighbour)| {
+        let Neighbour { sent, in_transit, received } = neighbour;
+        format!("of lane {peer}: {sent} sent, {in_transit} units on the way, {received} received")
     }));
     lines
 }

@@ -2,15 +2,15 @@
 
 mod catalog;
 mod clock;
-mod finding;
 mod lanes;
 mod names;
 mod parse;
 mod print;
+mod provider;
 mod runner;
 mod step;
 mod words;
 mod world;
 
-pub(crate) use runner::{difference, run};
+pub(crate) use runner::{diff, run};
 pub(crate) use world::World;

@@ -20,7 +20,7 @@ macro_rules! names {
     };
 }
 
-names!(reservation, of_reservation, ReservationId, 'r');
-names!(order, of_order, OrderId, 'o');
-names!(refund, of_refund, RefundId, 'f');
-names!(adjustment, of_adjustment, AdjustmentId, 'a');
+names!(reservation, reservation_name, ReservationId, 'r');
+names!(order, order_name, OrderId, 'o');
+names!(refund, refund_name, RefundId, 'f');
+names!(adjustment, adjustment_name, AdjustmentId, 'a');

@@ -1,18 +1,18 @@
 //! Parses script lines into steps.
 
 use engine::command::{
-    Acknowledge, ActivateRules, AdjustStock, Cancel, Checkout, Confirm, Found, Pay, Purchase, PutLane,
+    Acknowledge, ActivateRules, AdjustStock, Cancel, Checkout, Confirm, InitShard, Pay, Purchase, PutLane,
     PutProduct, Refund, Release, Reserve, SaveProduct,
 };
-use engine::saga::Means;
-use engine::{Command, Details, LogTime, PaymentMode, ProductId, Proposal, Query, Scope};
+use engine::saga::PaymentParams;
+use engine::{Command, Details, IdempotencyScope, LogTime, PaymentMode, ProductId, Proposal, Query};
 
 use super::lanes;
 use super::names;
-use super::step::{Sent, Step};
+use super::step::{Request, Step};
 use super::words::Words;
 use super::world::World;
-use super::{catalog, finding};
+use super::{catalog, provider};
 
 /// Parses one step. `world` supplies the current product descriptions, because a `put` lists only the changed
 /// fields.
@@ -20,15 +20,15 @@ pub(crate) fn step(line: &str, world: &mut World) -> Step {
     let mut words = Words::new(line);
     match words.next().unwrap_or_default() {
         "at" => Step::At(words.time()),
-        "after" => Step::After(words.span()),
-        "unfounded" => Step::Unfounded,
+        "after" => Step::After(words.duration()),
+        "unfounded" => Step::Uninitialized,
         "tick" => Step::Tick,
-        "together" => Step::Together,
+        "together" => Step::StartBatch,
         "show" => Step::Show(query(&mut words)),
         "consider" => {
-            let mut means = None;
-            let reserve = reserve(&mut words, &mut Extras::default(), &mut means);
-            Step::Consider(reserve, means.is_some())
+            let mut params = None;
+            let reserve = reserve(&mut words, &mut Options::default(), &mut params);
+            Step::CheckAttempt(reserve, params.is_some())
         }
         "refunds" => {
             let (order, limit) = (words.read("a name like o1", names::order), words.parse("a page size"));
@@ -42,38 +42,38 @@ pub(crate) fn step(line: &str, world: &mut World) -> Step {
         "outbox" => Step::Outbox(words.parse("a consumer")),
         "lane" => Step::Lane(words.parse("a product")),
         "transfers" => Step::Transfers,
-        "takings" => Step::Takings(words.parse("a product")),
+        "takings" => Step::PaymentTotals(words.parse("a product")),
         "payments" => Step::Payments(words.parse("a product")),
         "snapshot" => Step::Reload,
-        _ => Step::Propose(sent(line, world)),
+        _ => Step::Propose(request(line, world)),
     }
 }
 
 /// Parses a command with its idempotency key, deadline and rules version.
-pub(crate) fn sent(line: &str, world: &mut World) -> Sent {
+pub(crate) fn request(line: &str, world: &mut World) -> Request {
     let mut words = Words::new(line);
-    let mut extras = Extras::default();
+    let mut options = Options::default();
     let verb = words.next().unwrap_or_default();
-    let command = command(verb, &mut words, &mut extras, world);
-    extras.rest(&mut words);
+    let command = command(verb, &mut words, &mut options, world);
+    options.parse_rest(&mut words);
     let route = format!("{verb} {}", line.split(' ').nth(1).unwrap_or_default());
-    let principal = extras.principal.unwrap_or_else(|| "operator".into());
-    let proposal = Proposal { command, key: None, not_after: extras.not_after.unwrap_or(LogTime::NEVER) };
-    let scope = extras.key.map(|key| Scope { principal, route, key });
-    Sent { proposal, scope, rules: extras.rules.unwrap_or(world.rules()) }
+    let principal = options.principal.unwrap_or_else(|| "operator".into());
+    let proposal = Proposal { command, key: None, not_after: options.not_after.unwrap_or(LogTime::NEVER) };
+    let scope = options.key.map(|key| IdempotencyScope { principal, route, key });
+    Request { proposal, scope, rules: options.rules.unwrap_or(world.rules()) }
 }
 
 /// The options that can follow any command.
 #[derive(Default)]
-struct Extras {
+struct Options {
     principal: Option<String>,
     key: Option<String>,
     not_after: Option<LogTime>,
     rules: Option<u16>,
 }
 
-impl Extras {
-    fn take(&mut self, word: &str, words: &mut Words<'_>) {
+impl Options {
+    fn parse_option(&mut self, word: &str, words: &mut Words<'_>) {
         match word {
             "key" => self.key = Some(words.parse("a key")),
             "until" => self.not_after = Some(words.time()),
@@ -82,62 +82,66 @@ impl Extras {
         }
     }
 
-    fn rest(&mut self, words: &mut Words<'_>) {
+    fn parse_rest(&mut self, words: &mut Words<'_>) {
         while let Some(word) = words.next() {
-            self.take(word, words);
+            self.parse_option(word, words);
         }
     }
 }
 
-fn command(verb: &str, words: &mut Words<'_>, extras: &mut Extras, world: &mut World) -> Command {
+fn command(verb: &str, words: &mut Words<'_>, options: &mut Options, world: &mut World) -> Command {
     match verb {
-        "found" => Command::Found(Found { secret: [words.parse("a number"); 16] }),
+        "found" => Command::InitShard(InitShard { secret: [words.parse("a number"); 16] }),
         "activate" => Command::ActivateRules(ActivateRules { version: words.parse("a version") }),
-        "put" => put(words, extras, world),
+        "put" => put(words, options, world),
         "subscribe" => Command::Subscribe(words.parse("a consumer")),
         "unsubscribe" => Command::Unsubscribe(words.parse("a consumer")),
         "acknowledge" => Command::Acknowledge(Acknowledge {
             consumer: words.parse("a consumer"),
             sequence: words.parse("a number"),
         }),
-        "send" | "receive" | "settle" => lanes::transfer(verb, words, |word, words| extras.take(word, words)),
+        "send" | "receive" | "settle" => {
+            lanes::transfer(verb, words, |word, words| options.parse_option(word, words))
+        }
         "pause" => Command::PauseProduct(words.parse("a product")),
         "resume" => Command::ResumeProduct(words.parse("a product")),
         "archive" => Command::ArchiveProduct(words.parse("a product")),
-        "adjust" => Command::AdjustStock(adjust(words, extras)),
+        "adjust" => Command::AdjustStock(adjust(words, options)),
         "status" => catalog::status(words),
-        "group" => catalog::group(words, |word, words| extras.take(word, words)),
-        "stock" => catalog::stock(words, |word, words| extras.take(word, words)),
+        "group" => catalog::group(words, |word, words| options.parse_option(word, words)),
+        "stock" => catalog::stock(words, |word, words| options.parse_option(word, words)),
         "reserve" => {
-            let mut means = None;
-            let reserve = reserve(words, extras, &mut means);
-            match means {
+            let mut params = None;
+            let reserve = reserve(words, options, &mut params);
+            match params {
                 None => Command::Reserve(reserve),
-                Some(means) => Command::Purchase(Box::new(Purchase { reserve, means })),
+                Some(params) => Command::Purchase(Box::new(Purchase { reserve, params })),
             }
         }
-        "pay" => Command::Pay(Box::new(pay(words, extras))),
-        "report" => Command::Report(finding::report(words, |word, words| extras.take(word, words))),
-        "notice" => Command::Notice(finding::notice(words, |word, words| extras.take(word, words))),
+        "pay" => Command::Pay(Box::new(pay(words, options))),
+        "report" => Command::Report(provider::report(words, |word, words| options.parse_option(word, words))),
+        "notice" => Command::ProviderEvent(provider::provider_event(words, |word, words| {
+            options.parse_option(word, words)
+        })),
         "cancel" => {
-            let (reservation, buyer) = on_reservation(words, extras);
+            let (reservation, buyer) = reservation_and_buyer(words, options);
             Command::Cancel(Cancel { reservation, buyer })
         }
         "checkout" => {
-            let (reservation, buyer) = on_reservation(words, extras);
+            let (reservation, buyer) = reservation_and_buyer(words, options);
             Command::Checkout(Checkout { reservation, buyer })
         }
         "release" => {
-            let (reservation, buyer) = on_reservation(words, extras);
+            let (reservation, buyer) = reservation_and_buyer(words, options);
             Command::Release(Release { reservation, buyer })
         }
-        "confirm" => Command::Confirm(confirm(words, extras)),
-        "refund" => Command::Refund(refund(words, extras)),
+        "confirm" => Command::Confirm(confirm(words, options)),
+        "refund" => Command::Refund(refund(words, options)),
         _ => words.fail("a known step"),
     }
 }
 
-fn put(words: &mut Words<'_>, extras: &mut Extras, world: &mut World) -> Command {
+fn put(words: &mut Words<'_>, options: &mut Options, world: &mut World) -> Command {
     let product = words.parse::<ProductId>("a product");
     let mut description = world.description(&product);
     let (mut if_revision, mut lane) = (None, None);
@@ -149,7 +153,7 @@ fn put(words: &mut Words<'_>, extras: &mut Extras, world: &mut World) -> Command
             "price" => description.price = words.money(),
             "limit" => description.max_per_buyer = words.parse("units"),
             "group-limit" => description.max_per_buyer_in_group = Some(words.parse("units")),
-            "hold" => description.hold = words.span(),
+            "hold" => description.hold = words.duration(),
             "opens" => description.opens_at = words.time(),
             "closes" => description.closes_at = Some(words.time()),
             "free" => description.payment = PaymentMode::None,
@@ -162,7 +166,7 @@ fn put(words: &mut Words<'_>, extras: &mut Extras, world: &mut World) -> Command
             "no-details" => details = Some(Details::default()),
             "paused" => paused = Some(words.parse("true or false")),
             "if-revision" => if_revision = Some(words.parse("a number")),
-            _ => extras.take(word, words),
+            _ => options.parse_option(word, words),
         }
     }
     let put = PutProduct { product, description, if_revision };
@@ -179,7 +183,7 @@ fn put(words: &mut Words<'_>, extras: &mut Extras, world: &mut World) -> Command
     }
 }
 
-fn adjust(words: &mut Words<'_>, extras: &mut Extras) -> AdjustStock {
+fn adjust(words: &mut Words<'_>, options: &mut Options) -> AdjustStock {
     let product = words.parse("a product");
     let mut adjust = AdjustStock {
         id: names::adjustment("a1").expect("a name"),
@@ -192,14 +196,14 @@ fn adjust(words: &mut Words<'_>, extras: &mut Extras) -> AdjustStock {
             "by" => adjust.delta = words.parse("units"),
             "because" => adjust.reason = words.parse("a reason"),
             "as" => adjust.id = words.read("a name like a1", names::adjustment),
-            _ => extras.take(word, words),
+            _ => options.parse_option(word, words),
         }
     }
     adjust
 }
 
 /// Parses a reservation attempt. The order of `r7` defaults to `o7`.
-fn reserve(words: &mut Words<'_>, extras: &mut Extras, means: &mut Option<Means>) -> Reserve {
+fn reserve(words: &mut Words<'_>, options: &mut Options, params: &mut Option<PaymentParams>) -> Reserve {
     let product = words.parse("a product");
     let mut reserve = Reserve {
         reservation: names::reservation("r0").expect("a name"),
@@ -219,39 +223,39 @@ fn reserve(words: &mut Words<'_>, extras: &mut Extras, means: &mut Option<Means>
             "order" => reserve.order = words.read("a name like o1", names::order),
             "metadata" => reserve.metadata.0 = catalog::metadata(words),
             "purchase" => reserve.purchase = true,
-            "with" => *means = Some(self::means(words)),
+            "with" => *params = Some(self::payment_params(words)),
             "as" => {
                 reserve.reservation = words.read("a name like r1", names::reservation);
-                let name = names::of_reservation(reserve.reservation).replace('r', "o");
+                let name = names::reservation_name(reserve.reservation).replace('r', "o");
                 reserve.order = names::order(&name).expect("a name");
             }
-            _ => extras.take(word, words),
+            _ => options.parse_option(word, words),
         }
     }
-    extras.principal = Some(reserve.buyer.to_string());
+    options.principal = Some(reserve.buyer.to_string());
     reserve
 }
 
-fn on_reservation(
+fn reservation_and_buyer(
     words: &mut Words<'_>,
-    extras: &mut Extras,
+    options: &mut Options,
 ) -> (engine::ReservationId, Option<engine::BuyerId>) {
     let reservation = words.read("a name like r1", names::reservation);
     let mut buyer = None;
     while let Some(word) = words.next() {
         match word {
             "by" => buyer = Some(words.parse("a buyer")),
-            _ => extras.take(word, words),
+            _ => options.parse_option(word, words),
         }
     }
-    extras.principal = buyer.as_ref().map(ToString::to_string);
+    options.principal = buyer.as_ref().map(ToString::to_string);
     (reservation, buyer)
 }
 
 /// Parses a confirmation. The order of `r7` defaults to `o7`.
-fn confirm(words: &mut Words<'_>, extras: &mut Extras) -> Confirm {
+fn confirm(words: &mut Words<'_>, options: &mut Options) -> Confirm {
     let reservation = words.read("a name like r1", names::reservation);
-    let name = names::of_reservation(reservation).replace('r', "o");
+    let name = names::reservation_name(reservation).replace('r', "o");
     let mut confirm = Confirm {
         reservation,
         buyer: None,
@@ -265,37 +269,41 @@ fn confirm(words: &mut Words<'_>, extras: &mut Extras) -> Confirm {
             "order" => confirm.order = words.read("a name like o1", names::order),
             "payment" => confirm.payment = words.parse("a payment"),
             "paid" => confirm.paid = words.money(),
-            _ => extras.take(word, words),
+            _ => options.parse_option(word, words),
         }
     }
     confirm
 }
 
 /// Parses a payment. The order of `r7` defaults to `o7`.
-fn pay(words: &mut Words<'_>, extras: &mut Extras) -> Pay {
+fn pay(words: &mut Words<'_>, options: &mut Options) -> Pay {
     let reservation = words.read("a name like r1", names::reservation);
-    let name = names::of_reservation(reservation).replace('r', "o");
+    let name = names::reservation_name(reservation).replace('r', "o");
     let mut order = names::order(&name).expect("a name");
-    let (mut buyer, mut means) = (None::<engine::BuyerId>, self::means(&mut Words::new("visa")));
+    let (mut buyer, mut params) = (None::<engine::BuyerId>, self::payment_params(&mut Words::new("visa")));
     while let Some(word) = words.next() {
         match word {
             "by" => buyer = Some(words.parse("a buyer")),
             "order" => order = words.read("a name like o1", names::order),
-            "with" => means = self::means(words),
-            "at" => means.account = words.parse("an account"),
-            "back-to" => means.return_url = Some(words.parse("a URL")),
-            _ => extras.take(word, words),
+            "with" => params = self::payment_params(words),
+            "at" => params.account = words.parse("an account"),
+            "back-to" => params.return_url = Some(words.parse("a URL")),
+            _ => options.parse_option(word, words),
         }
     }
-    extras.principal = buyer.as_ref().map(ToString::to_string);
-    Pay { reservation, buyer, order, means }
+    options.principal = buyer.as_ref().map(ToString::to_string);
+    Pay { reservation, buyer, order, params }
 }
 
-fn means(words: &mut Words<'_>) -> Means {
-    Means { account: "main".parse().expect("an account"), method: words.parse("a card"), return_url: None }
+fn payment_params(words: &mut Words<'_>) -> PaymentParams {
+    PaymentParams {
+        account: "main".parse().expect("an account"),
+        method: words.parse("a card"),
+        return_url: None,
+    }
 }
 
-fn refund(words: &mut Words<'_>, extras: &mut Extras) -> Refund {
+fn refund(words: &mut Words<'_>, options: &mut Options) -> Refund {
     let order = words.read("a name like o1", names::order);
     let mut refund = Refund { id: names::refund("f1").expect("a name"), order, amount: None, restock: false };
     while let Some(word) = words.next() {
@@ -303,7 +311,7 @@ fn refund(words: &mut Words<'_>, extras: &mut Extras) -> Refund {
             "amount" => refund.amount = Some(words.amount()),
             "restock" => refund.restock = true,
             "as" => refund.id = words.read("a name like f1", names::refund),
-            _ => extras.take(word, words),
+            _ => options.parse_option(word, words),
         }
     }
     refund

@@ -1,45 +1,47 @@
 //! Formats engine values as script output.
 
 use engine::saga::{self, Task};
-use engine::snapshot::{First, OpenAlarm, OpenAlarms, Payments};
+use engine::snapshot::{CappedList, OpenAlarm, OpenAlarms, PaymentStats};
 use engine::view::{
-    Alarms, Capture, OrderView, PaymentError, PaymentView, ProductView, RefundView, ReservationStatus,
+    Alarms, CaptureStatus, OrderView, PaymentError, PaymentView, ProductView, RefundView, ReservationStatus,
     ReservationView,
 };
 use engine::{
-    Answer, Event, Fact, Field, LogTime, Money, PaymentMode, ProductAudit, Refusal, Room, Status, Stock,
-    Takings, limits,
+    Availability, ConflictState, Event, EventPayload, Field, LogTime, Money, PaymentMode, PaymentTotals,
+    ProductAudit, Refusal, ShardResponse, Stock, limits,
 };
 
 use super::{clock, names};
 
-pub(crate) fn answer(answer: &Answer) -> String {
-    match answer {
-        Answer::Nothing => "nothing to tell".into(),
-        Answer::Product(view, created) => {
+pub(crate) fn response(response: &ShardResponse) -> String {
+    match response {
+        ShardResponse::Empty => "nothing to tell".into(),
+        ShardResponse::Product(view, created) => {
             format!("{}{}", product(view), if *created { ", created" } else { "" })
         }
-        Answer::Adjustment(view) => adjustment(view),
-        Answer::Reservation(view) => reservation(view),
-        Answer::Order(view) => order(view),
-        Answer::Refund(view) => refund(view),
-        Answer::Group(group) => {
+        ShardResponse::Adjustment(view) => adjustment(view),
+        ShardResponse::Reservation(view) => reservation(view),
+        ShardResponse::Order(view) => order(view),
+        ShardResponse::Refund(view) => refund(view),
+        ShardResponse::Group(group) => {
             format!("{} products, {} changed, {} skipped", group.products, group.changed, group.skipped)
         }
-        Answer::Refunds(views) => format!("[{}]", views.iter().map(refund).collect::<Vec<_>>().join("; ")),
-        Answer::EventSequence(sequence) => format!("event {sequence}"),
+        ShardResponse::Refunds(views) => {
+            format!("[{}]", views.iter().map(refund).collect::<Vec<_>>().join("; "))
+        }
+        ShardResponse::EventSequence(sequence) => format!("event {sequence}"),
     }
 }
 
 pub(crate) fn event(event: &Event) -> String {
-    let fact = match &event.fact {
-        Fact::Product(view) => product(view),
-        Fact::Adjustment(view) => adjustment(view),
-        Fact::Reservation(view) => reservation(view),
-        Fact::Order(view) => order(view),
-        Fact::Refund(view) => refund(view),
+    let payload = match &event.payload {
+        EventPayload::Product(view) => product(view),
+        EventPayload::Adjustment(view) => adjustment(view),
+        EventPayload::Reservation(view) => reservation(view),
+        EventPayload::Order(view) => order(view),
+        EventPayload::Refund(view) => refund(view),
     };
-    format!("event {}: {fact}", event.sequence)
+    format!("event {}: {payload}", event.sequence)
 }
 
 pub(crate) fn stock(stock: &Stock) -> String {
@@ -49,7 +51,7 @@ pub(crate) fn stock(stock: &Stock) -> String {
 
 pub(crate) fn product(view: &ProductView) -> String {
     let description = &view.description;
-    let status = words(&format!("{:?}", view.status));
+    let status = to_words(&format!("{:?}", view.status));
     let mut text = format!("{} {status} at {}", view.id, money(description.price));
     text.push_str(&format!(", limit {}", description.max_per_buyer));
     if let Some(limit) = description.max_per_buyer_in_group {
@@ -65,16 +67,16 @@ pub(crate) fn product(view: &ProductView) -> String {
 }
 
 pub(crate) fn reservation(view: &ReservationView) -> String {
-    let status = words(&format!("{:?}", view.status));
+    let status = to_words(&format!("{:?}", view.status));
     let mut text =
-        format!("{} {status}: {} x {}", names::of_reservation(view.id), view.quantity, view.product);
+        format!("{} {status}: {} x {}", names::reservation_name(view.id), view.quantity, view.product);
     text.push_str(&format!(" for {} at {}", view.buyer, money(view.price)));
     match (view.status, view.pay_by, view.order) {
         (ReservationStatus::Held, _, _) => {
-            text.push_str(&format!(", until {}", clock::show(view.expires_at)))
+            text.push_str(&format!(", until {}", clock::format_time(view.expires_at)))
         }
-        (_, Some(pay_by), _) => text.push_str(&format!(", to be paid by {}", clock::show(pay_by))),
-        (_, _, Some(order)) => text.push_str(&format!(", order {}", names::of_order(order))),
+        (_, Some(pay_by), _) => text.push_str(&format!(", to be paid by {}", clock::format_time(pay_by))),
+        (_, _, Some(order)) => text.push_str(&format!(", order {}", names::order_name(order))),
         _ => {}
     }
     if let Some(reference) = &view.reference {
@@ -87,7 +89,7 @@ pub(crate) fn reservation(view: &ReservationView) -> String {
 }
 
 fn payment(view: &PaymentView) -> String {
-    let status = words(&format!("{:?}", view.status));
+    let status = to_words(&format!("{:?}", view.status));
     let mut text = format!("; payment {} {status}", view.attempt);
     if let Some(action) = &view.next_action {
         text.push_str(&format!(", the buyer has to: {}", &**action));
@@ -105,38 +107,46 @@ fn payment(view: &PaymentView) -> String {
 /// Formats a pending provider task.
 pub(crate) fn task(task: &Task) -> String {
     let step = match &task.step {
-        saga::Step::Begin => "begin".into(),
-        saga::Step::Create { method } => format!("create an intent for {method}"),
-        saga::Step::Confirm { intent, method, return_url } => {
-            let back = return_url.as_ref().map_or(String::new(), |url| format!(", then back to {url}"));
-            format!("confirm {intent} with {method}{back}")
+        saga::TaskStep::Start => "begin".into(),
+        saga::TaskStep::Create { method } => format!("create an intent for {method}"),
+        saga::TaskStep::Confirm { intent, method, return_url } => {
+            let redirect = return_url.as_ref().map_or(String::new(), |url| format!(", then back to {url}"));
+            format!("confirm {intent} with {method}{redirect}")
         }
-        saga::Step::Watch { intent } => format!("watch {intent}"),
-        saga::Step::Capture { intent, order } => format!("capture {intent} for {}", names::of_order(*order)),
-        saga::Step::Cancel { intent } => format!("cancel {intent}"),
-        saga::Step::Compensate { intent, made } => {
+        saga::TaskStep::Poll { intent } => format!("watch {intent}"),
+        saga::TaskStep::Capture { intent, order } => {
+            format!("capture {intent} for {}", names::order_name(*order))
+        }
+        saga::TaskStep::Cancel { intent } => format!("cancel {intent}"),
+        saga::TaskStep::Compensate { intent, provider_refund } => {
             format!(
                 "give back all of {intent}{}",
-                made.as_ref().map_or(String::new(), |made| format!(" by {made}"))
+                provider_refund
+                    .as_ref()
+                    .map_or(String::new(), |provider_refund| format!(" by {provider_refund}"))
             )
         }
-        saga::Step::Refund { refund, intent, amount, made } => {
-            let by = made.as_ref().map_or(String::new(), |made| format!(" by {made}"));
-            format!("refund {} of {intent} as {}{by}", self::amount(*amount), names::of_refund(*refund))
+        saga::TaskStep::Refund { refund, intent, amount, provider_refund } => {
+            let by = provider_refund
+                .as_ref()
+                .map_or(String::new(), |provider_refund| format!(" by {provider_refund}"));
+            format!("refund {} of {intent} as {}{by}", self::amount(*amount), names::refund_name(*refund))
         }
-        saga::Step::Recheck { made, refund } => {
-            let of = refund.map_or(String::new(), |refund| format!(" of {}", names::of_refund(refund)));
-            format!("recheck {made}{of} now and then")
+        saga::TaskStep::Recheck { provider_refund, refund } => {
+            let of = refund.map_or(String::new(), |refund| format!(" of {}", names::refund_name(refund)));
+            format!("recheck {provider_refund}{of} now and then")
         }
     };
-    let id = names::of_reservation(task.reservation);
+    let id = names::reservation_name(task.reservation);
     let mut text = format!("{id} try {} at {}: {step}", task.attempt, task.account);
-    text.push_str(&format!(" (since {}", clock::show(task.since)));
+    text.push_str(&format!(" (since {}", clock::format_time(task.since)));
     if task.due != LogTime::NEVER {
-        text.push_str(&format!(", due {}", clock::show(task.due)));
+        text.push_str(&format!(", due {}", clock::format_time(task.due)));
     }
     text.push_str(
-        &task.noticed.map_or(")".to_owned(), |notice| format!(", there is news: notice {notice})")),
+        &task
+            .pending_event
+            .map_or(")".to_owned(), |event_number| format!(", there is news: notice {event_number})")),
     );
     text
 }
@@ -152,8 +162,8 @@ pub(crate) fn alarms(alarms: &Alarms) -> String {
     )
 }
 
-pub(crate) fn takings(takings: &Takings) -> String {
-    let Takings { currency, pending, captured, refunded, refunding } = takings;
+pub(crate) fn totals(totals: &PaymentTotals) -> String {
+    let PaymentTotals { currency, pending, captured, refunded, refunding } = totals;
     let [pending, captured, refunded, refunding] =
         [pending, captured, refunded, refunding].map(|&sum| amount(sum));
     format!(
@@ -161,8 +171,8 @@ pub(crate) fn takings(takings: &Takings) -> String {
     )
 }
 
-pub(crate) fn payments(payments: &Payments) -> String {
-    let Payments { pending, captured, failed, paying, refunds_pending, refunds_failed, .. } = payments;
+pub(crate) fn payments(payments: &PaymentStats) -> String {
+    let PaymentStats { pending, captured, failed, paying, refunds_pending, refunds_failed, .. } = payments;
     format!(
         "{paying} paying; orders: {pending} pending, {captured} captured, {failed} failed; \
          refunds: {refunds_pending} pending, {refunds_failed} failed; alarms: {}",
@@ -171,12 +181,12 @@ pub(crate) fn payments(payments: &Payments) -> String {
 }
 
 pub(crate) fn open_alarms(open: &OpenAlarms) -> Vec<String> {
-    let line = |kind: &str, one: &OpenAlarm| {
-        let intent = one.intent.as_ref().map_or("no intent", |intent| intent);
-        format!("{kind}: {} try {}, {intent}", names::of_reservation(one.reservation), one.attempt)
+    let line = |kind: &str, alarm: &OpenAlarm| {
+        let intent = alarm.intent.as_ref().map_or("no intent", |intent| intent);
+        format!("{kind}: {} try {}, {intent}", names::reservation_name(alarm.reservation), alarm.attempt)
     };
-    let lines = |kind: &'static str, open: &First<OpenAlarm>| {
-        open.first.iter().map(|one| line(kind, one)).collect::<Vec<_>>()
+    let lines = |kind: &'static str, open: &CappedList<OpenAlarm>| {
+        open.items.iter().map(|alarm| line(kind, alarm)).collect::<Vec<_>>()
     };
     let OpenAlarms { unsettled, compensating, capture_failed, refund_returned } = open;
     [
@@ -189,17 +199,17 @@ pub(crate) fn open_alarms(open: &OpenAlarms) -> Vec<String> {
 }
 
 pub(crate) fn order(view: &OrderView) -> String {
-    let status = words(&format!("{:?}", view.status));
-    let mut text = format!("{} {status}: {} x {}", names::of_order(view.id), view.quantity, view.product);
+    let status = to_words(&format!("{:?}", view.status));
+    let mut text = format!("{} {status}: {} x {}", names::order_name(view.id), view.quantity, view.product);
     text.push_str(&format!(" for {} at {}", view.buyer, money(view.price)));
     if let Some(payment) = &view.payment {
         text.push_str(&format!(", payment {payment}"));
     }
     match view.capture {
-        Capture::External => {}
-        Capture::Pending => text.push_str(", to be captured"),
-        Capture::Captured => text.push_str(", captured"),
-        Capture::Failed => text.push_str(", not captured"),
+        CaptureStatus::External => {}
+        CaptureStatus::Pending => text.push_str(", to be captured"),
+        CaptureStatus::Captured => text.push_str(", captured"),
+        CaptureStatus::Failed => text.push_str(", not captured"),
     }
     if view.refunded > 0 {
         text.push_str(&format!(", {} refunded", amount(view.refunded)));
@@ -217,14 +227,14 @@ fn catalog_data(sku: Option<&str>, metadata: &engine::Metadata) -> String {
 
 fn refund(view: &RefundView) -> String {
     let restock = if view.restock { ", units back on sale" } else { "" };
-    let (id, order) = (names::of_refund(view.id), names::of_order(view.order));
+    let (id, order) = (names::refund_name(view.id), names::order_name(view.order));
     let error = view.error.as_ref().map_or(String::new(), |error| format!(", {error}"));
-    let status = words(&format!("{:?}", view.status));
+    let status = to_words(&format!("{:?}", view.status));
     format!("{id} {status}: {} of {order}{restock}{error}", money(view.price))
 }
 
 fn adjustment(view: &engine::view::Adjustment) -> String {
-    format!("{}: {:+} x {} ({})", names::of_adjustment(view.id), view.delta, view.product, view.reason)
+    format!("{}: {:+} x {} ({})", names::adjustment_name(view.id), view.delta, view.product, view.reason)
 }
 
 pub(crate) fn refusal(refusal: &Refusal) -> String {
@@ -233,10 +243,10 @@ pub(crate) fn refusal(refusal: &Refusal) -> String {
         Refusal::RevisionMismatch { revision } => format!("revision mismatch, it is {revision}"),
         Refusal::SoldMismatch { sold } => format!("sold mismatch, it is {sold}"),
         Refusal::SaleNotStarted { opens_at } => {
-            format!("sale not started, opens at {}", clock::show(*opens_at))
+            format!("sale not started, opens at {}", clock::format_time(*opens_at))
         }
         Refusal::LimitReached { limit, in_group, live } => {
-            let live = live.iter().map(|&id| names::of_reservation(id)).collect::<Vec<_>>().join(" ");
+            let live = live.iter().map(|&id| names::reservation_name(id)).collect::<Vec<_>>().join(" ");
             let of = if *in_group { "of the group " } else { "" };
             format!(
                 "limit {of}reached, it is {limit}; live: {}",
@@ -251,43 +261,52 @@ pub(crate) fn refusal(refusal: &Refusal) -> String {
         }
         Refusal::Conflict(status) => conflict(status),
         Refusal::StockCommitted { held, sold } => format!("stock committed, {held} held and {sold} sold"),
-        other => words(&format!("{other:?}")),
+        other => to_words(&format!("{other:?}")),
     }
 }
 
-fn conflict(status: &Status) -> String {
+fn conflict(status: &ConflictState) -> String {
     match status {
-        Status::Product(status) => format!("conflict, the product is {}", words(&format!("{status:?}"))),
-        Status::Reservation(status) => format!("conflict, it is {}", words(&format!("{status:?}"))),
-        Status::Order(status) => format!("conflict, the order is {}", words(&format!("{status:?}"))),
-        Status::PaidOtherwise(_, payment) => {
-            format!("conflict, the product is paid {}", words(&format!("{payment:?}")))
+        ConflictState::Product(status) => {
+            format!("conflict, the product is {}", to_words(&format!("{status:?}")))
         }
-        Status::OtherTransfer { newest } => format!("conflict, the newest transfer is number {newest}"),
-        Status::TriesUsedUp => format!("conflict, {} payments were tried", limits::TRIES_MAX),
+        ConflictState::Reservation(status) => format!("conflict, it is {}", to_words(&format!("{status:?}"))),
+        ConflictState::Order(status) => {
+            format!("conflict, the order is {}", to_words(&format!("{status:?}")))
+        }
+        ConflictState::PaymentModeMismatch(_, payment) => {
+            format!("conflict, the product is paid {}", to_words(&format!("{payment:?}")))
+        }
+        ConflictState::TransferMismatch { newest } => {
+            format!("conflict, the newest transfer is number {newest}")
+        }
+        ConflictState::PaymentAttemptsExhausted => {
+            format!("conflict, {} payments were tried", limits::PAYMENT_ATTEMPTS_MAX)
+        }
     }
 }
 
 fn field(field: &Field) -> String {
     match field {
-        Field::Amount { takes } => format!("the amount takes {}", amount(*takes)),
+        Field::Amount { expected } => format!("the amount takes {}", amount(*expected)),
         Field::Quantity => format!("the quantity takes 1 to {}", limits::QUANTITY_MAX),
-        other => words(&format!("{other:?}")),
+        other => to_words(&format!("{other:?}")),
     }
 }
 
-pub(crate) fn room(room: &Room) -> String {
-    let mut text = format!("room: {} available, allowance {}", room.available, room.allowance);
-    if let Some(allowance) = room.in_group {
+pub(crate) fn availability(availability: &Availability) -> String {
+    let mut text =
+        format!("room: {} available, allowance {}", availability.available, availability.allowance);
+    if let Some(allowance) = availability.group_allowance {
         text.push_str(&format!(", {allowance} in its group"));
     }
     text
 }
 
 pub(crate) fn audit(audit: &ProductAudit) -> String {
-    let sound = if audit.is_sound() { "sound" } else { "NOT SOUND" };
+    let verdict = if audit.is_consistent() { "sound" } else { "NOT SOUND" };
     let ProductAudit { counted_held, counted_sold, orders, .. } = audit;
-    format!("{sound}: counted {counted_held} held and {counted_sold} sold in {orders} orders")
+    format!("{verdict}: counted {counted_held} held and {counted_sold} sold in {orders} orders")
 }
 
 fn money(money: Money) -> String {
@@ -299,7 +318,7 @@ fn amount(minor: u64) -> String {
 }
 
 /// Converts a variant name to lower-case words: `SalePaused` becomes `sale paused`.
-fn words(name: &str) -> String {
+fn to_words(name: &str) -> String {
     let mut text = String::new();
     for letter in name.chars() {
         if letter.is_uppercase() && !text.is_empty() {

@@ -3,23 +3,24 @@
 use std::path::Path;
 
 use super::parse;
-use super::step::{Sent, Step};
+use super::step::{Request, Step};
 use super::world::World;
 
 /// Runs the steps in `text` and returns the script with fresh output. The existing output (indented lines) is
 /// discarded.
 pub(crate) fn run(path: &Path, text: &str, mut world: World) -> String {
     let mut result = String::new();
-    let mut together = None::<Vec<Sent>>;
+    let mut batch = None::<Vec<Request>>;
     let lines = text.lines().filter(|line| !line.starts_with(' ')).collect::<Vec<_>>();
-    for (at, line) in lines.iter().enumerate() {
+    for (index, line) in lines.iter().enumerate() {
         result.push_str(line);
         result.push('\n');
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
-        let came = play(line, &mut world, &mut together, lines.get(at + 1).copied().unwrap_or_default());
-        came.iter().for_each(|line| {
+        let output =
+            run_line(line, &mut world, &mut batch, lines.get(index + 1).copied().unwrap_or_default());
+        output.iter().for_each(|line| {
             assert!(!line.contains('\n'), "{}: output lines must not contain newlines", path.display());
             result.push_str(&format!("    {line}\n"));
         });
@@ -28,45 +29,45 @@ pub(crate) fn run(path: &Path, text: &str, mut world: World) -> String {
 }
 
 /// Runs one line. Consecutive commands that start with a dash are collected and sent as one batch.
-fn play(line: &str, world: &mut World, together: &mut Option<Vec<Sent>>, next: &str) -> Vec<String> {
+fn run_line(line: &str, world: &mut World, batch: &mut Option<Vec<Request>>, next: &str) -> Vec<String> {
     if let Some(command) = line.strip_prefix("- ") {
-        let sent = parse::sent(command, world);
-        let collected = together.get_or_insert_default();
-        collected.push(sent);
+        let request = parse::request(command, world);
+        let collected = batch.get_or_insert_default();
+        collected.push(request);
         if next.starts_with("- ") {
             return Vec::new();
         }
-        return world.send(together.take().unwrap_or_default());
+        return world.send(batch.take().unwrap_or_default());
     }
-    if let Some((often, command)) = line.split_once(" times ") {
-        let often = often.parse().expect("expected a number before 'times'");
-        return play_often(often, command, world);
+    if let Some((times, command)) = line.split_once(" times ") {
+        let times = times.parse().expect("expected a number before 'times'");
+        return run_repeated(times, command, world);
     }
     let step = parse::step(line, world);
-    if matches!(step, Step::Together) {
-        *together = Some(Vec::new());
+    if matches!(step, Step::StartBatch) {
+        *batch = Some(Vec::new());
     }
-    world.play(step)
+    world.run(step)
 }
 
 /// Repeats a command, replacing `#` with the iteration number. Returns each distinct output line with its
 /// count.
-fn play_often(often: u32, command: &str, world: &mut World) -> Vec<String> {
-    let mut came = Vec::<(String, u32)>::new();
-    for number in 1..=often {
-        let sent = parse::sent(&command.replace('#', &number.to_string()), world);
-        for line in world.send(vec![sent]) {
-            match came.iter_mut().find(|(known, _)| *known == line) {
+fn run_repeated(times: u32, command: &str, world: &mut World) -> Vec<String> {
+    let mut output = Vec::<(String, u32)>::new();
+    for number in 1..=times {
+        let request = parse::request(&command.replace('#', &number.to_string()), world);
+        for line in world.send(vec![request]) {
+            match output.iter_mut().find(|(seen, _)| *seen == line) {
                 Some((_, count)) => *count += 1,
-                None => came.push((line, 1)),
+                None => output.push((line, 1)),
             }
         }
     }
-    came.into_iter().map(|(line, count)| format!("{count} times {line}")).collect()
+    output.into_iter().map(|(line, count)| format!("{count} times {line}")).collect()
 }
 
 /// Returns a diff of the steps whose output differs.
-pub(crate) fn difference(expected: &str, result: &str) -> String {
+pub(crate) fn diff(expected: &str, result: &str) -> String {
     let (expected, result) = (blocks(expected), blocks(result));
     let mut text = String::new();
     for (old, new) in expected.iter().zip(&result).filter(|(old, new)| old != new) {

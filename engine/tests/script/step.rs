@@ -1,26 +1,26 @@
 //! The steps of a script.
 
 use engine::command::Reserve;
-use engine::{ConsumerName, LogTime, ProductId, Proposal, Query, Scope, Span};
+use engine::{ConsumerName, IdempotencyScope, LogDuration, LogTime, ProductId, Proposal, Query};
 
 /// A parsed script line.
 pub(crate) enum Step {
     /// Sets the clock.
     At(LogTime),
     /// Advances the clock.
-    After(Span),
+    After(LogDuration),
     /// Replaces the shard with an uninitialized one.
-    Unfounded,
+    Uninitialized,
     /// Applies an empty batch.
     Tick,
     /// Applies one command in its own batch.
-    Propose(Sent),
+    Propose(Request),
     /// Starts a batch of several commands.
-    Together,
+    StartBatch,
     /// Runs a query.
     Show(Query),
     /// Runs the leader's check of an attempt. The flag says whether it has a payment method.
-    Consider(Reserve, bool),
+    CheckAttempt(Reserve, bool),
     /// Shows the next deadline.
     Deadline,
     /// Shows how far time can advance while about this many timers fire.
@@ -32,7 +32,7 @@ pub(crate) enum Step {
     /// Shows the alarm counts.
     Alarms,
     /// Shows the captured and refunded totals of a product's orders.
-    Takings(ProductId),
+    PaymentTotals(ProductId),
     /// Shows a product's payment counts and its open alarms.
     Payments(ProductId),
     /// Lists a consumer's unacknowledged events.
@@ -46,10 +46,10 @@ pub(crate) enum Step {
 }
 
 /// A parsed command and its options.
-pub(crate) struct Sent {
+pub(crate) struct Request {
     pub(crate) proposal: Proposal,
     /// The idempotency scope, if any. The fingerprint is computed when the command is sent.
-    pub(crate) scope: Option<Scope>,
+    pub(crate) scope: Option<IdempotencyScope>,
     /// The batch's rules version.
     pub(crate) rules: u16,
 }

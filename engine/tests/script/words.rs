@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use engine::{LogTime, Money, Span};
+use engine::{LogDuration, LogTime, Money};
 
 use super::clock;
 
@@ -29,22 +29,22 @@ impl<'a> Words<'a> {
     }
 
     /// Converts the next word with `read`. Panics if the word is missing or invalid.
-    pub(crate) fn read<T>(&mut self, what: &str, read: impl FnOnce(&str) -> Option<T>) -> T {
-        let word = self.next().unwrap_or_else(|| self.fail(what));
-        read(word).unwrap_or_else(|| self.fail(what))
+    pub(crate) fn read<T>(&mut self, expected: &str, read: impl FnOnce(&str) -> Option<T>) -> T {
+        let word = self.next().unwrap_or_else(|| self.fail(expected));
+        read(word).unwrap_or_else(|| self.fail(expected))
     }
 
     /// Parses the next word with `FromStr`.
-    pub(crate) fn parse<T: FromStr>(&mut self, what: &str) -> T {
-        self.read(what, |word| word.parse().ok())
+    pub(crate) fn parse<T: FromStr>(&mut self, expected: &str) -> T {
+        self.read(expected, |word| word.parse().ok())
     }
 
     pub(crate) fn time(&mut self) -> LogTime {
-        self.read("a time like 12:00:00", clock::time)
+        self.read("a time like 12:00:00", clock::parse_time)
     }
 
-    pub(crate) fn span(&mut self) -> Span {
-        self.read("a duration like 10m", clock::span)
+    pub(crate) fn duration(&mut self) -> LogDuration {
+        self.read("a duration like 10m", clock::parse_duration)
     }
 
     /// Parses an amount such as `99.00`, followed by a currency.
@@ -60,7 +60,7 @@ impl<'a> Words<'a> {
     }
 
     /// Panics with a syntax error.
-    pub(crate) fn fail(&self, needed: &str) -> ! {
-        panic!("invalid step '{}': expected {needed} at '{}'", self.step, self.rest)
+    pub(crate) fn fail(&self, expected: &str) -> ! {
+        panic!("invalid step '{}': expected {expected} at '{}'", self.step, self.rest)
     }
 }

@@ -5,20 +5,20 @@ use std::collections::BTreeMap;
 use engine::command::Attempt;
 use engine::lane::Transfer;
 use engine::{
-    Batch, Command, Description, Event, Fingerprint, INITIAL_RULES, Loader, LogTime, Outcome, PaymentMode,
-    ProductId, Proposal, ReservationId, Shard, Span, Stock,
+    Batch, Command, Description, Event, Fingerprint, INITIAL_RULES, Loader, LogDuration, LogTime, Outcome,
+    PaymentMode, ProductId, Proposal, ReservationId, Shard, Stock,
 };
 
 use super::names::SHARD;
-use super::step::{Sent, Step};
+use super::step::{Request, Step};
 use super::{clock, lanes, names, print};
 
 /// A shard, its clock, and the stock and tasks last printed, so that only changes are shown.
 pub(crate) struct World {
     shard: Shard,
     now: LogTime,
-    shown: BTreeMap<ProductId, Stock>,
-    described: BTreeMap<ProductId, Description>,
+    printed_stock: BTreeMap<ProductId, Stock>,
+    descriptions: BTreeMap<ProductId, Description>,
     tasks: BTreeMap<ReservationId, Vec<String>>,
     reloads: bool,
 }
@@ -26,22 +26,22 @@ pub(crate) struct World {
 impl World {
     /// Creates an initialized shard at 12:00:00.
     pub(crate) fn new() -> World {
-        let now = clock::time("12:00:00").expect("a time");
+        let now = clock::parse_time("12:00:00").expect("a time");
         let mut world = World {
             shard: Shard::new(SHARD),
             now,
-            shown: BTreeMap::new(),
-            described: BTreeMap::new(),
+            printed_stock: BTreeMap::new(),
+            descriptions: BTreeMap::new(),
             tasks: BTreeMap::new(),
             reloads: false,
         };
-        let found = engine::command::Found { secret: [7; 16] };
-        world.apply(vec![Proposal::of(Command::Found(found))], INITIAL_RULES);
+        let init = engine::command::InitShard { secret: [7; 16] };
+        world.apply(vec![Proposal::new(Command::InitShard(init))], INITIAL_RULES);
         world
     }
 
     /// Creates a world that reloads its shard from a snapshot before every step.
-    pub(crate) fn that_reloads() -> World {
+    pub(crate) fn with_reloads() -> World {
         World { reloads: true, ..World::new() }
     }
 
@@ -52,52 +52,61 @@ impl World {
 
     /// Returns a product's current description, or the defaults for a new product.
     pub(crate) fn description(&self, product: &ProductId) -> Description {
-        let of_new = || Description {
+        let defaults = || Description {
             name: "A thing".parse().expect("a name"),
             price: engine::Money { amount: 10_000, currency: "usd".parse().expect("a currency") },
             stock: 10,
             max_per_buyer: 1,
             max_per_buyer_in_group: None,
-            hold: Span::from_secs(600),
+            hold: LogDuration::from_secs(600),
             opens_at: self.now,
             closes_at: None,
             payment: PaymentMode::External,
             lanes: 1,
         };
-        self.described.get(product).cloned().unwrap_or_else(of_new)
+        self.descriptions.get(product).cloned().unwrap_or_else(defaults)
     }
 
     /// Runs a step and returns its output lines.
-    pub(crate) fn play(&mut self, step: Step) -> Vec<String> {
+    pub(crate) fn run(&mut self, step: Step) -> Vec<String> {
         if self.reloads {
             self.reload();
         }
         match step {
             Step::At(time) => self.now = time,
-            Step::After(span) => self.now = self.now.after(span),
-            Step::Unfounded => self.shard = Shard::new(SHARD),
+            Step::After(duration) => self.now = self.now.after(duration),
+            Step::Uninitialized => self.shard = Shard::new(SHARD),
             Step::Tick => return self.apply(Vec::new(), INITIAL_RULES),
-            Step::Propose(sent) => return self.send(vec![sent]),
-            Step::Together => {}
+            Step::Propose(request) => return self.send(vec![request]),
+            Step::StartBatch => {}
             Step::Show(query) => return vec![self.show(&query)],
-            Step::Consider(reserve, has_means) => {
-                let room = self.shard.consider(Attempt { reserve: &reserve, has_means }, false);
-                return vec![room.map_or_else(|refusal| refused(&refusal), |room| print::room(&room))];
+            Step::CheckAttempt(reserve, has_payment_params) => {
+                let availability =
+                    self.shard.check_attempt(Attempt { reserve: &reserve, has_payment_params }, false);
+                return vec![availability.map_or_else(
+                    |refusal| refused(&refusal),
+                    |availability| print::availability(&availability),
+                )];
             }
-            Step::Deadline => return vec![self.shard.next_deadline().map_or("none".into(), clock::show)],
-            Step::Cap(max) => return vec![clock::show(self.shard.due_cap(self.now, max))],
+            Step::Deadline => {
+                return vec![self.shard.next_deadline().map_or("none".into(), clock::format_time)];
+            }
+            Step::Cap(max) => return vec![clock::format_time(self.shard.capped_time(self.now, max))],
             Step::Audit(product) => {
-                return self.shard.capture().audit(Some(&product)).iter().map(print::audit).collect();
+                return self.shard.snapshot().audit(Some(&product)).iter().map(print::audit).collect();
             }
             Step::Outbox(consumer) => {
-                return match self.shard.untold(&consumer, 100) {
+                return match self.shard.unacknowledged_events(&consumer, 100) {
                     Err(error) => vec![error.to_string()],
                     Ok(events) if events.is_empty() => vec!["nothing to tell".into()],
                     Ok(events) => events.iter().map(print::event).collect(),
                 };
             }
             Step::Lane(product) => {
-                return self.shard.lane(&product).map_or(vec!["no lane".into()], |view| lanes::show(&view));
+                return self
+                    .shard
+                    .lane(&product)
+                    .map_or(vec!["no lane".into()], |view| lanes::format_lane(&view));
             }
             Step::Transfers => {
                 let transfers = self.shard.transfers();
@@ -110,9 +119,9 @@ impl World {
             Step::Tasks => return self.tasks(),
             Step::Alarms => return vec![print::alarms(&self.shard.alarms())],
             Step::Payments(product) => return self.payments(&product),
-            Step::Takings(product) => {
-                let audits = self.shard.capture().audit(Some(&product));
-                return audits.iter().flat_map(|audit| &audit.payments.takings).map(print::takings).collect();
+            Step::PaymentTotals(product) => {
+                let audits = self.shard.snapshot().audit(Some(&product));
+                return audits.iter().flat_map(|audit| &audit.payments.totals).map(print::totals).collect();
             }
             Step::Reload => {
                 self.reload();
@@ -123,11 +132,11 @@ impl World {
     }
 
     /// Sends commands as one batch.
-    pub(crate) fn send(&mut self, sent: Vec<Sent>) -> Vec<String> {
-        let rules = sent.iter().map(|sent| sent.rules).max().unwrap_or(INITIAL_RULES);
+    pub(crate) fn send(&mut self, requests: Vec<Request>) -> Vec<String> {
+        let rules = requests.iter().map(|request| request.rules).max().unwrap_or(INITIAL_RULES);
         let secret = self.shard.secret().copied().unwrap_or_default();
-        let proposals = sent.into_iter().map(|Sent { mut proposal, scope, .. }| {
-            proposal.key = scope.map(|scope| Fingerprint::of(&secret, &scope, &proposal.command));
+        let proposals = requests.into_iter().map(|Request { mut proposal, scope, .. }| {
+            proposal.key = scope.map(|scope| Fingerprint::new(&secret, &scope, &proposal.command));
             proposal
         });
         let proposals = proposals.collect();
@@ -145,27 +154,27 @@ impl World {
             "the incremental hash should match the recomputed one"
         );
         self.check_payments();
-        self.note_descriptions();
+        self.refresh_descriptions();
         let outcomes = outcomes.iter().map(|outcome| self.outcome(outcome));
         let mut lines = outcomes.collect::<Vec<_>>();
         lines.extend(events.iter().map(|event: &Event| print::event(event)));
-        lines.extend(self.stocks_that_changed());
-        lines.extend(self.tasks_that_changed());
+        lines.extend(self.changed_stocks());
+        lines.extend(self.changed_tasks());
         lines
     }
 
     fn check_payments(&self) {
-        let payments = self.shard.capture().audit_payments(None);
-        assert!(payments.is_sound(), "orders and charges disagree: {:?}", payments.mismatches);
+        let payments = self.shard.snapshot().audit_payments(None);
+        assert!(payments.is_consistent(), "orders and charges disagree: {:?}", payments.mismatches);
         assert_eq!(payments.alarms.counts(), self.shard.alarms(), "every alarm is listed");
     }
 
     /// Formats a product's payment counts and open alarms.
     fn payments(&self, product: &ProductId) -> Vec<String> {
-        let capture = self.shard.capture();
+        let snapshot = self.shard.snapshot();
         let mut lines: Vec<String> =
-            capture.audit(Some(product)).iter().map(|audit| print::payments(&audit.payments)).collect();
-        lines.extend(print::open_alarms(&capture.audit_payments(Some(product)).alarms));
+            snapshot.audit(Some(product)).iter().map(|audit| print::payments(&audit.payments)).collect();
+        lines.extend(print::open_alarms(&snapshot.audit_payments(Some(product)).alarms));
         lines
     }
 
@@ -189,16 +198,16 @@ impl World {
     }
 
     /// Formats the task changes that the shard reports, and asserts that they account for all pending tasks.
-    fn tasks_that_changed(&mut self) -> Vec<String> {
+    fn changed_tasks(&mut self) -> Vec<String> {
         let mut lines = Vec::new();
         for saga in self.shard.take_changed_tasks() {
             let tasks = saga.tasks.iter().map(print::task).collect::<Vec<_>>();
-            let known = self.tasks.insert(saga.reservation, tasks.clone()).unwrap_or_default();
+            let previous = self.tasks.insert(saga.reservation, tasks.clone()).unwrap_or_default();
             lines.extend(
-                tasks.iter().filter(|task| !known.contains(task)).map(|task| format!("to do: {task}")),
+                tasks.iter().filter(|task| !previous.contains(task)).map(|task| format!("to do: {task}")),
             );
-            if tasks.is_empty() && !known.is_empty() {
-                lines.push(format!("nothing more to do for {}", names::of_reservation(saga.reservation)));
+            if tasks.is_empty() && !previous.is_empty() {
+                lines.push(format!("nothing more to do for {}", names::reservation_name(saga.reservation)));
             }
         }
         self.tasks.retain(|_, tasks| !tasks.is_empty());
@@ -213,27 +222,27 @@ impl World {
 
     fn outcome(&self, outcome: &Outcome) -> String {
         match outcome {
-            Outcome::Done(done) => format!("done: {}", print::answer(&self.shard.answer(done))),
-            Outcome::Replayed(done) => format!("again: {}", print::answer(&self.shard.answer(done))),
+            Outcome::Done(done) => format!("done: {}", print::response(&self.shard.response(done))),
+            Outcome::Replayed(done) => format!("again: {}", print::response(&self.shard.response(done))),
             Outcome::Refused(refusal) => refused(refusal),
         }
     }
 
     fn show(&self, query: &engine::Query) -> String {
-        let answer = self.shard.query(query);
-        answer.map_or_else(|refusal| refused(&refusal), |answer| print::answer(&answer))
+        let response = self.shard.query(query);
+        response.map_or_else(|refusal| refused(&refusal), |response| print::response(&response))
     }
 
-    fn note_descriptions(&mut self) {
-        self.described = self.shard.products().map(|view| (view.id, view.description)).collect();
+    fn refresh_descriptions(&mut self) {
+        self.descriptions = self.shard.products().map(|view| (view.id, view.description)).collect();
     }
 
-    fn stocks_that_changed(&mut self) -> Vec<String> {
+    fn changed_stocks(&mut self) -> Vec<String> {
         let mut lines = Vec::new();
         for view in self.shard.products() {
-            if self.shown.get(&view.id) != Some(&view.stock) {
+            if self.printed_stock.get(&view.id) != Some(&view.stock) {
                 lines.push(format!("stock of {}: {}", view.id, print::stock(&view.stock)));
-                self.shown.insert(view.id, view.stock);
+                self.printed_stock.insert(view.id, view.stock);
             }
         }
         lines
@@ -241,7 +250,7 @@ impl World {
 
     fn reload(&mut self) {
         let mut loader = Loader::new(SHARD);
-        for chunk in self.shard.capture().chunks() {
+        for chunk in self.shard.snapshot().chunks() {
             loader.feed(&chunk).expect("a fresh snapshot should load");
         }
         let loaded = loader.finish().expect("a fresh snapshot should load");

@@ -6,8 +6,8 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::form::{Field, Form, LINE};
-use super::whole::whole_or_null;
-use crate::openapi::text;
+use super::integer::integer_or_null;
+use crate::openapi::schemas;
 use crate::problem::Problem;
 
 /// A stock change. Provide exactly one of `delta`, `total` and `on_hand`.
@@ -15,7 +15,7 @@ use crate::problem::Problem;
 #[schema(as = StockAdjustment)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AdjustmentForm {
-    #[schema(schema_with = text::delta)]
+    #[schema(schema_with = schemas::delta)]
     #[serde(default, deserialize_with = "integer_or_null")]
     delta: Option<i64>,
     #[schema(maximum = 1_000_000_000)]
@@ -26,7 +26,7 @@ pub(crate) struct AdjustmentForm {
     on_hand: Option<u64>,
     #[serde(default, deserialize_with = "integer_or_null")]
     expected_sold: Option<u64>,
-    #[schema(schema_with = text::line)]
+    #[schema(schema_with = schemas::line)]
     reason: String,
 }
 
@@ -42,7 +42,7 @@ impl Form for AdjustmentForm {
 
 impl AdjustmentForm {
     /// Validates the fields and returns the change, the expected number of sold units and the reason.
-    pub(crate) fn read(self) -> Result<(StockChange, Option<u64>, Reason), Problem> {
+    pub(crate) fn validate(self) -> Result<(StockChange, Option<u64>, Reason), Problem> {
         let change = match (self.delta, self.total, self.on_hand) {
             (Some(delta), None, None) => {
                 Self::check("delta", delta != 0 && delta.unsigned_abs() <= limits::STOCK_MAX)?;
@@ -64,6 +64,6 @@ impl AdjustmentForm {
             }
             _ => return Err(Problem::invalid("provide exactly one of `delta`, `total` and `on_hand`")),
         };
-        Ok((change, self.expected_sold, Self::text("reason", &self.reason)?))
+        Ok((change, self.expected_sold, Self::parse_field("reason", &self.reason)?))
     }
 }

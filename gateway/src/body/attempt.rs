@@ -6,9 +6,9 @@ use utoipa::ToSchema;
 
 use super::card::{Card, RETURN_URL};
 use super::form::{Field, Form};
+use super::integer::integer;
 use super::metadata::{self, METADATA, MetadataForm};
-use super::whole::whole;
-use crate::openapi::text;
+use crate::openapi::schemas;
 use crate::problem::Problem;
 
 const QUANTITY: Field = ("quantity", "an integer from 1 to 1000000");
@@ -22,9 +22,9 @@ pub(crate) struct ReservationForm {
     #[schema(minimum = 1, maximum = 1_000_000)]
     #[serde(deserialize_with = "integer")]
     quantity: u32,
-    #[schema(schema_with = text::reference_or_null)]
+    #[schema(schema_with = schemas::reference_or_null)]
     reference: Option<String>,
-    #[schema(schema_with = text::metadata_input)]
+    #[schema(schema_with = schemas::metadata_input)]
     metadata: Option<MetadataForm>,
 }
 
@@ -33,9 +33,10 @@ impl Form for ReservationForm {
 }
 
 impl ReservationForm {
-    pub(crate) fn read(self) -> Result<(u32, Option<Reference>, Metadata), Problem> {
-        let (quantity, reference) = read::<ReservationForm>(self.quantity, self.reference.as_deref())?;
-        Ok((quantity, reference, metadata::read(self.metadata)?))
+    pub(crate) fn validate(self) -> Result<(u32, Option<Reference>, Metadata), Problem> {
+        let (quantity, reference) =
+            validate_shared_fields::<ReservationForm>(self.quantity, self.reference.as_deref())?;
+        Ok((quantity, reference, metadata::validate(self.metadata)?))
     }
 }
 
@@ -47,13 +48,13 @@ pub(crate) struct PurchaseForm {
     #[schema(minimum = 1, maximum = 1_000_000)]
     #[serde(deserialize_with = "integer")]
     quantity: u32,
-    #[schema(schema_with = text::reference_or_null)]
+    #[schema(schema_with = schemas::reference_or_null)]
     reference: Option<String>,
-    #[schema(schema_with = text::metadata_input)]
+    #[schema(schema_with = schemas::metadata_input)]
     metadata: Option<MetadataForm>,
-    #[schema(schema_with = text::card_or_null)]
+    #[schema(schema_with = schemas::payment_method_or_null)]
     payment_method: Option<String>,
-    #[schema(schema_with = text::url_or_null)]
+    #[schema(schema_with = schemas::url_or_null)]
     return_url: Option<String>,
 }
 
@@ -76,16 +77,20 @@ pub(crate) struct PurchaseFields {
 }
 
 impl PurchaseForm {
-    pub(crate) fn read(self) -> Result<PurchaseFields, Problem> {
-        let (quantity, reference) = read::<PurchaseForm>(self.quantity, self.reference.as_deref())?;
-        let card = |method: String| Card::read::<PurchaseForm>(&method, self.return_url.as_deref());
-        let metadata = metadata::read(self.metadata)?;
+    pub(crate) fn validate(self) -> Result<PurchaseFields, Problem> {
+        let (quantity, reference) =
+            validate_shared_fields::<PurchaseForm>(self.quantity, self.reference.as_deref())?;
+        let card = |method: String| Card::validate::<PurchaseForm>(&method, self.return_url.as_deref());
+        let metadata = metadata::validate(self.metadata)?;
         Ok(PurchaseFields { quantity, reference, metadata, card: self.payment_method.map(card).transpose()? })
     }
 }
 
-fn read<F: Form>(quantity: u32, reference: Option<&str>) -> Result<(u32, Option<Reference>), Problem> {
+fn validate_shared_fields<F: Form>(
+    quantity: u32,
+    reference: Option<&str>,
+) -> Result<(u32, Option<Reference>), Problem> {
     F::check("quantity", (1..=limits::QUANTITY_MAX).contains(&quantity))?;
-    let reference = reference.map(|reference| F::text("reference", reference)).transpose()?;
+    let reference = reference.map(|reference| F::parse_field("reference", reference)).transpose()?;
     Ok((quantity, reference))
 }

@@ -15,52 +15,52 @@ use crate::problem::Problem;
 
 /// Size limit and deadline for reading a body.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Bounds {
+pub(crate) struct BodyLimits {
     pub(crate) bytes_max: usize,
     pub(crate) deadline: Instant,
 }
 
 /// Reads a body to its end.
-pub(crate) async fn read(body: Body, bounds: Bounds) -> Result<Bytes, Problem> {
-    if body.size_hint().lower() > bounds.bytes_max as u64 {
-        return Err(too_long(bounds.bytes_max));
+pub(crate) async fn read(body: Body, limits: BodyLimits) -> Result<Bytes, Problem> {
+    if body.size_hint().lower() > limits.bytes_max as u64 {
+        return Err(too_large(limits.bytes_max));
     }
-    let mut collecting = pin!(collect(body, bounds.bytes_max));
+    let mut collecting = pin!(collect(body, limits.bytes_max));
     // The body usually arrives with the headers, so poll once before setting a timer.
-    if let Poll::Ready(whole) = poll_fn(|context| Poll::Ready(collecting.as_mut().poll(context))).await {
-        return whole;
+    if let Poll::Ready(bytes) = poll_fn(|context| Poll::Ready(collecting.as_mut().poll(context))).await {
+        return bytes;
     }
-    tokio::time::timeout_at(bounds.deadline.into(), collecting).await.map_err(|_| {
+    tokio::time::timeout_at(limits.deadline.into(), collecting).await.map_err(|_| {
         Problem::invalid("timed out while reading the request body").status(StatusCode::REQUEST_TIMEOUT)
     })?
 }
 
 /// Concatenates the body's frames. The usual single-frame body is not copied.
 async fn collect(mut body: Body, bytes_max: usize) -> Result<Bytes, Problem> {
-    let mut whole = Bytes::new();
+    let mut bytes = Bytes::new();
     while let Some(frame) = body.frame().await {
         let frame =
             frame.map_err(|error| Problem::invalid(format!("failed to read the request body: {error}")))?;
         let Ok(data) = frame.into_data() else { continue };
-        if whole.len() + data.len() > bytes_max {
-            return Err(too_long(bytes_max));
+        if bytes.len() + data.len() > bytes_max {
+            return Err(too_large(bytes_max));
         }
-        whole = if whole.is_empty() { data } else { joined(whole, &data) };
+        bytes = if bytes.is_empty() { data } else { concat(bytes, &data) };
         // This is false while trailers or an error can still follow.
         if body.is_end_stream() {
             break;
         }
     }
-    Ok(whole)
+    Ok(bytes)
 }
 
-fn joined(front: Bytes, back: &[u8]) -> Bytes {
-    let mut both = BytesMut::from(front);
-    both.extend_from_slice(back);
-    both.freeze()
+fn concat(front: Bytes, back: &[u8]) -> Bytes {
+    let mut buffer = BytesMut::from(front);
+    buffer.extend_from_slice(back);
+    buffer.freeze()
 }
 
-fn too_long(bytes_max: usize) -> Problem {
+fn too_large(bytes_max: usize) -> Problem {
     Problem::invalid(format!("the request body must not exceed {bytes_max} bytes"))
         .status(StatusCode::PAYLOAD_TOO_LARGE)
 }
@@ -68,28 +68,28 @@ fn too_long(bytes_max: usize) -> Problem {
 /// Checks that there is exactly one JSON `Content-Type` and no content encoding. A compressed body would
 /// otherwise be misread as plain JSON.
 pub(crate) fn expect_json(headers: &HeaderMap) -> Result<(), Problem> {
-    if !is_plain(headers) {
-        return Err(unsupported(
+    if !is_identity_encoded(headers) {
+        return Err(unsupported_media_type(
             "compressed request bodies are not supported; omit `Content-Encoding` or set it to identity",
         ));
     }
     let mut types = headers.get_all(header::CONTENT_TYPE).iter();
     match (types.next().and_then(|value| value.to_str().ok()), types.next()) {
         (Some(value), None) if is_json(value) => Ok(()),
-        _ => Err(unsupported(
+        _ => Err(unsupported_media_type(
             "the `Content-Type` header must be sent once, as application/json with UTF-8 encoding",
         )),
     }
 }
 
-fn is_plain(headers: &HeaderMap) -> bool {
+fn is_identity_encoded(headers: &HeaderMap) -> bool {
     headers
         .get_all(header::CONTENT_ENCODING)
         .iter()
         .all(|coding| coding.as_bytes().eq_ignore_ascii_case(b"identity"))
 }
 
-fn unsupported(detail: &'static str) -> Problem {
+fn unsupported_media_type(detail: &'static str) -> Problem {
     Problem::invalid(detail).status(StatusCode::UNSUPPORTED_MEDIA_TYPE)
 }
 
@@ -100,11 +100,11 @@ fn is_json(content_type: &str) -> bool {
     let mut parts = content_type.split(';').map(str::trim);
     let essence = parts.next().unwrap_or_default();
     ["application/json", "application/merge-patch+json"].iter().any(|json| essence.eq_ignore_ascii_case(json))
-        && parts.all(is_utf_8_or_other)
+        && parts.all(is_supported_parameter)
 }
 
 /// Rejects any charset other than UTF-8. Other parameters have no meaning for JSON (RFC 8259, section 11).
-fn is_utf_8_or_other(parameter: &str) -> bool {
+fn is_supported_parameter(parameter: &str) -> bool {
     match parameter.split_once('=') {
         Some((name, value)) if name.trim().eq_ignore_ascii_case("charset") => {
             value.trim().trim_matches('"').eq_ignore_ascii_case("utf-8")
@@ -118,18 +118,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_in_utf_8_is_taken_and_nothing_else() {
-        for good in [
+    fn accepts_only_utf8_json() {
+        for valid in [
             "application/json",
             "Application/JSON",
             "application/json; charset=utf-8",
             "application/json;charset=\"UTF-8\"",
             "application/json; profile=x",
         ] {
-            assert!(is_json(good), "{good}");
+            assert!(is_json(valid), "{valid}");
         }
-        for wrong in ["", "text/plain", "application/jsonp", "application/json; charset=latin1", "json"] {
-            assert!(!is_json(wrong), "{wrong}");
+        for invalid in ["", "text/plain", "application/jsonp", "application/json; charset=latin1", "json"] {
+            assert!(!is_json(invalid), "{invalid}");
         }
     }
 }

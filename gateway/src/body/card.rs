@@ -6,7 +6,7 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::form::{Field, Form};
-use crate::openapi::text;
+use crate::openapi::schemas;
 use crate::problem::Problem;
 
 pub(super) const RETURN_URL: Field =
@@ -20,23 +20,23 @@ pub(crate) struct Card {
 
 impl Card {
     /// Validates the fields, using the error messages of form `F`.
-    pub(super) fn read<F: Form>(method: &str, return_url: Option<&str>) -> Result<Card, Problem> {
-        let method = F::text("payment_method", method)?;
-        let url = return_url.map(|url| F::text::<ReturnUrl>(RETURN_URL.0, url)).transpose()?;
-        F::check(RETURN_URL.0, url.as_ref().is_none_or(|url| is_web(url)))?;
+    pub(super) fn validate<F: Form>(method: &str, return_url: Option<&str>) -> Result<Card, Problem> {
+        let method = F::parse_field("payment_method", method)?;
+        let url = return_url.map(|url| F::parse_field::<ReturnUrl>(RETURN_URL.0, url)).transpose()?;
+        F::check(RETURN_URL.0, url.as_ref().is_none_or(|url| is_http_url(url)))?;
         Ok(Card { method, return_url: url })
     }
 }
 
 /// Returns whether `url` is an HTTP or HTTPS URL with a host and, if it has one, a valid port. URLs with
 /// credentials are rejected so that these never reach the payment provider.
-pub(super) fn is_web(url: &str) -> bool {
+pub(super) fn is_http_url(url: &str) -> bool {
     let Ok(uri) = url.parse::<Uri>() else { return false };
     let (Some(scheme), Some(authority)) = (uri.scheme_str(), uri.authority()) else { return false };
     let is_http = ["http", "https"].iter().any(|http| scheme.eq_ignore_ascii_case(http));
     let host = authority.host();
-    let is_port_good = authority.as_str().len() == host.len() || authority.port_u16().is_some();
-    is_http && !host.is_empty() && !authority.as_str().contains('@') && is_port_good
+    let is_port_valid = authority.as_str().len() == host.len() || authority.port_u16().is_some();
+    is_http && !host.is_empty() && !authority.as_str().contains('@') && is_port_valid
 }
 
 /// Parameters for paying for a reservation.
@@ -44,19 +44,19 @@ pub(super) fn is_web(url: &str) -> bool {
 #[schema(as = Card)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct CardForm {
-    #[schema(schema_with = text::card)]
+    #[schema(schema_with = schemas::payment_method)]
     payment_method: String,
-    #[schema(schema_with = text::url_or_null)]
+    #[schema(schema_with = schemas::url_or_null)]
     return_url: Option<String>,
 }
 
 impl Form for CardForm {
-    const FIELDS: &'static [Field] = &[("payment_method", PaymentMethod::TAKES), RETURN_URL];
+    const FIELDS: &'static [Field] = &[("payment_method", PaymentMethod::EXPECTED), RETURN_URL];
 }
 
 impl CardForm {
-    pub(crate) fn read(self) -> Result<Card, Problem> {
-        Card::read::<CardForm>(&self.payment_method, self.return_url.as_deref())
+    pub(crate) fn validate(self) -> Result<Card, Problem> {
+        Card::validate::<CardForm>(&self.payment_method, self.return_url.as_deref())
     }
 }
 
@@ -64,12 +64,12 @@ impl CardForm {
 mod tests {
     use super::*;
 
-    fn is_taken(url: &str) -> bool {
-        ReturnUrl::new(url).is_ok_and(|url| is_web(&url))
+    fn is_accepted(url: &str) -> bool {
+        ReturnUrl::new(url).is_ok_and(|url| is_http_url(&url))
     }
 
     #[test]
-    fn a_buyer_is_sent_to_a_host_on_the_web_alone() {
+    fn return_url_must_be_http_with_host() {
         for url in [
             "https://shop.example",
             "HTTPS://shop.example/back?cart=7#paid",
@@ -78,7 +78,7 @@ mod tests {
             "https://[::1]:8443/?a=b&c=%20",
             "https://xn--bcher-kva.example/",
         ] {
-            assert!(is_taken(url), "{url}");
+            assert!(is_accepted(url), "{url}");
         }
         for url in [
             "",
@@ -100,9 +100,9 @@ mod tests {
             "https:shop.example",
             "https://shop example/",
         ] {
-            assert!(!is_taken(url), "{url}");
+            assert!(!is_accepted(url), "{url}");
         }
-        assert!(is_taken(&format!("https://shop.example/{}", "x".repeat(2_027))));
-        assert!(!is_taken(&format!("https://shop.example/{}", "x".repeat(2_028))));
+        assert!(is_accepted(&format!("https://shop.example/{}", "x".repeat(2_027))));
+        assert!(!is_accepted(&format!("https://shop.example/{}", "x".repeat(2_028))));
     }
 }

@@ -20,24 +20,27 @@ pub(crate) trait Form: DeserializeOwned {
     const FIELDS: &'static [Field];
 
     /// Returns the description of a field's valid values.
-    fn takes(name: &str) -> &'static str {
+    fn expected(name: &str) -> &'static str {
         let name = if name.starts_with("metadata.") { "metadata" } else { name };
-        Self::FIELDS.iter().find(|(field, _)| *field == name).map_or("a valid value", |(_, takes)| takes)
+        Self::FIELDS
+            .iter()
+            .find(|(field, _)| *field == name)
+            .map_or("a valid value", |(_, expected)| expected)
     }
 
     /// Returns the problem for an invalid value in field `name`.
-    fn wrong(name: &str) -> Problem {
-        Problem::field(name, Self::takes(name))
+    fn invalid_field(name: &str) -> Problem {
+        Problem::invalid_field(name, Self::expected(name))
     }
 
     /// Fails with the field's problem unless `is_valid` is true.
-    fn check(name: &str, holds: bool) -> Result<(), Problem> {
-        if holds { Ok(()) } else { Err(Self::wrong(name)) }
+    fn check(name: &str, is_valid: bool) -> Result<(), Problem> {
+        if is_valid { Ok(()) } else { Err(Self::invalid_field(name)) }
     }
 
     /// Parses a string field.
-    fn text<T: FromStr>(name: &str, value: &str) -> Result<T, Problem> {
-        value.parse().map_err(|_| Self::wrong(name))
+    fn parse_field<T: FromStr>(name: &str, value: &str) -> Result<T, Problem> {
+        value.parse().map_err(|_| Self::invalid_field(name))
     }
 }
 

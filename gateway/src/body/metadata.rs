@@ -13,7 +13,7 @@ pub(super) const METADATA: Field =
 /// Metadata as a client sends it. A `null` value omits its key.
 pub(super) type MetadataForm = BTreeMap<String, Option<String>>;
 
-pub(super) fn read(form: Option<MetadataForm>) -> Result<Metadata, Problem> {
+pub(super) fn validate(form: Option<MetadataForm>) -> Result<Metadata, Problem> {
     let Some(form) = form else { return Ok(Metadata::default()) };
     let entries = form.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
     Metadata::new(entries).map_err(|error| Problem::invalid(format!("`metadata`: {error}")))

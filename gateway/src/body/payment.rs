@@ -5,8 +5,8 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::form::{CURRENCY, Field, Form};
-use super::whole::{whole, whole_or_null};
-use crate::openapi::text;
+use super::integer::{integer, integer_or_null};
+use crate::openapi::schemas;
 use crate::problem::Problem;
 
 /// Parameters for confirming a payment that the shop collected itself.
@@ -14,17 +14,17 @@ use crate::problem::Problem;
 #[schema(as = Confirmation)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ConfirmationForm {
-    #[schema(schema_with = text::name_elsewhere)]
+    #[schema(schema_with = schemas::payment_reference)]
     payment_reference: String,
     #[serde(deserialize_with = "integer")]
     amount: u64,
-    #[schema(schema_with = text::currency_input)]
+    #[schema(schema_with = schemas::currency_input)]
     currency: String,
 }
 
 impl Form for ConfirmationForm {
     const FIELDS: &'static [Field] = &[
-        ("payment_reference", PaymentReference::TAKES),
+        ("payment_reference", PaymentReference::EXPECTED),
         ("amount", "an integer in the smallest currency unit, equal to the reservation's `amount`"),
         ("currency", CURRENCY),
     ];
@@ -32,9 +32,9 @@ impl Form for ConfirmationForm {
 
 impl ConfirmationForm {
     /// Validates the fields and returns the payment reference and the amount paid.
-    pub(crate) fn read(self) -> Result<(PaymentReference, Money), Problem> {
-        let payment = Self::text("payment_reference", &self.payment_reference)?;
-        let currency: Currency = Self::text("currency", &self.currency)?;
+    pub(crate) fn validate(self) -> Result<(PaymentReference, Money), Problem> {
+        let payment = Self::parse_field("payment_reference", &self.payment_reference)?;
+        let currency: Currency = Self::parse_field("currency", &self.currency)?;
         Ok((payment, Money { amount: self.amount, currency }))
     }
 }
@@ -63,7 +63,7 @@ impl Form for RefundForm {
 
 impl RefundForm {
     /// Validates the fields and returns the amount (`None` for the remaining amount) and whether to restock.
-    pub(crate) fn read(self) -> Result<(Option<u64>, bool), Problem> {
+    pub(crate) fn validate(self) -> Result<(Option<u64>, bool), Problem> {
         Self::check("amount", self.amount != Some(0))?;
         Ok((self.amount, self.restock))
     }

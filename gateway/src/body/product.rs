@@ -3,22 +3,22 @@
 use std::str::FromStr;
 
 use engine::{
-    Currency, Description, Details, ImageUrl, LogTime, LongText, Metadata, Money, Name, PaymentMode, Sku,
-    Span, limits,
+    Currency, Description, Details, ImageUrl, LogDuration, LogTime, LongText, Metadata, Money, Name,
+    PaymentMode, Sku, limits,
 };
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use utoipa::ToSchema;
 
-use super::card::is_web;
+use super::card::is_http_url;
 use super::form::{CURRENCY, Field, Form, LINE, present};
+use super::integer::{integer, integer_or_null};
 use super::metadata::{self, METADATA, MetadataForm};
 use super::object::Object;
-use super::whole::{whole, whole_or_null};
-use crate::openapi::text;
+use crate::openapi::schemas;
 use crate::problem::Problem;
 use crate::time;
-use crate::view::Word;
+use crate::view::ApiEnum;
 
 const HOLD_SECONDS_DEFAULT: u64 = 600;
 const HOLD_SECONDS_MAX: u64 = limits::HOLD_MAX.0 / 1_000;
@@ -34,7 +34,7 @@ pub(super) const CLOSES_AT: Field =
 #[schema(as = ProductDescription)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ProductForm {
-    #[schema(schema_with = text::line)]
+    #[schema(schema_with = schemas::line)]
     name: String,
     #[schema(value_type = PriceForm)]
     price: Object<PriceForm>,
@@ -50,25 +50,25 @@ pub(crate) struct ProductForm {
     #[schema(minimum = 1, maximum = 86_400)]
     #[serde(default, deserialize_with = "integer_or_null")]
     hold_seconds: Option<u64>,
-    #[schema(schema_with = text::opens_at)]
+    #[schema(schema_with = schemas::opens_at)]
     opens_at: Option<String>,
-    #[schema(schema_with = text::closes_at)]
+    #[schema(schema_with = schemas::closes_at)]
     closes_at: Option<String>,
-    #[schema(schema_with = text::word_or_null::<PaymentMode>)]
+    #[schema(schema_with = schemas::enum_or_null::<PaymentMode>)]
     payment: Option<String>,
     #[schema(minimum = 1, maximum = 1)]
     #[serde(default, deserialize_with = "integer_or_null")]
     lanes: Option<u64>,
-    #[schema(schema_with = text::sku_or_null)]
+    #[schema(schema_with = schemas::sku_or_null)]
     #[serde(default, deserialize_with = "present")]
     sku: Option<Option<String>>,
-    #[schema(schema_with = text::long_text_or_null)]
+    #[schema(schema_with = schemas::long_text_or_null)]
     #[serde(default, deserialize_with = "present")]
     description: Option<Option<String>>,
-    #[schema(schema_with = text::image_url_or_null)]
+    #[schema(schema_with = schemas::image_url_or_null)]
     #[serde(default, deserialize_with = "present")]
     image_url: Option<Option<String>>,
-    #[schema(schema_with = text::metadata_input)]
+    #[schema(schema_with = schemas::metadata_input)]
     #[serde(default, deserialize_with = "present")]
     metadata: Option<Option<MetadataForm>>,
     paused: Option<bool>,
@@ -126,7 +126,7 @@ pub(super) struct PriceForm {
     #[schema(maximum = 5_000_000_000_u64)]
     #[serde(deserialize_with = "integer")]
     amount: u64,
-    #[schema(schema_with = text::currency_input)]
+    #[schema(schema_with = schemas::currency_input)]
     currency: String,
 }
 
@@ -144,26 +144,26 @@ impl Form for ProductForm {
         CLOSES_AT,
         ("payment", "one of \"provider\", \"external\", \"none\", or null for the default of \"provider\""),
         ("lanes", "1 in this version, which does not support multiple lanes"),
-        ("sku", Sku::TAKES),
-        ("description", LongText::TAKES),
-        ("image_url", ImageUrl::TAKES),
+        ("sku", Sku::EXPECTED),
+        ("description", LongText::EXPECTED),
+        ("image_url", ImageUrl::EXPECTED),
         METADATA,
         ("paused", "true to pause the sale or false to resume it"),
     ];
 }
 
 impl ProductForm {
-    pub(crate) fn read(self) -> Result<ProductInput, Problem> {
+    pub(crate) fn validate(self) -> Result<ProductInput, Problem> {
         self.check_read_only()?;
-        let image_url = clearable::<ImageUrl>("image_url", &self.image_url)?;
+        let image_url = parse_clearable::<ImageUrl>("image_url", &self.image_url)?;
         Self::check("image_url", image_url.iter().flatten().all(is_image_url))?;
         Ok(ProductInput {
             description: self.terms()?,
             paused: self.paused,
-            sku: clearable("sku", &self.sku)?,
-            text: clearable("description", &self.description)?,
+            sku: parse_clearable("sku", &self.sku)?,
+            text: parse_clearable("description", &self.description)?,
             image_url,
-            metadata: self.metadata.map(metadata::read).transpose()?,
+            metadata: self.metadata.map(metadata::validate).transpose()?,
         })
     }
 
@@ -178,21 +178,21 @@ impl ProductForm {
             ("created_at", self.created_at),
         ];
         let written = fields.into_iter().find(|(_, value)| value.is_some() && self.id.is_none());
-        written.and_then(|(name, _)| read_only(name)).map_or(Ok(()), Err)
+        written.and_then(|(name, _)| read_only_error(name)).map_or(Ok(()), Err)
     }
 
     fn terms(&self) -> Result<Description, Problem> {
         let max_per_buyer = self.max_per_buyer.unwrap_or(1);
-        let name: Name = Self::text("name", &self.name)?;
-        let price = price(&self.price.0)?;
+        let name: Name = Self::parse_field("name", &self.name)?;
+        let price = parse_price(&self.price.0)?;
         Self::check("stock", self.stock <= limits::STOCK_MAX)?;
         Self::check("max_per_buyer", max_per_buyer > 0)?;
         Self::check("max_per_buyer_in_group", self.max_per_buyer_in_group != Some(0))?;
-        let hold = hold(self.hold_seconds)?;
-        let (opens_at, closes_at) = window(self.opens_at.as_deref(), self.closes_at.as_deref())?;
+        let hold = parse_hold(self.hold_seconds)?;
+        let (opens_at, closes_at) = parse_window(self.opens_at.as_deref(), self.closes_at.as_deref())?;
         let payment = match self.payment.as_deref() {
             None => PaymentMode::Provider,
-            Some(word) => PaymentMode::read(word).ok_or_else(|| Self::wrong("payment"))?,
+            Some(mode) => PaymentMode::from_api_name(mode).ok_or_else(|| Self::invalid_field("payment"))?,
         };
         Self::check("lanes", matches!(self.lanes, None | Some(1)))?;
         Ok(Description {
@@ -211,7 +211,7 @@ impl ProductForm {
 }
 
 /// Returns the error for writing field `name`, if it cannot be changed on an existing product.
-pub(super) fn read_only(name: &str) -> Option<Problem> {
+pub(super) fn read_only_error(name: &str) -> Option<Problem> {
     let remedy = match name {
         "status" => "set `paused` or `opens_at` instead",
         "stock" | "current_stock" => "use POST /v1/products/{id}/stock-adjustments",
@@ -223,39 +223,45 @@ pub(super) fn read_only(name: &str) -> Option<Problem> {
 }
 
 /// Parses an optional text field. An empty string clears it, like `null`.
-fn clearable<T: FromStr>(name: &str, field: &Option<Option<String>>) -> Result<Option<Option<T>>, Problem> {
+fn parse_clearable<T: FromStr>(
+    name: &str,
+    field: &Option<Option<String>>,
+) -> Result<Option<Option<T>>, Problem> {
     let Some(value) = field else { return Ok(None) };
     let text = value.as_deref().filter(|text| !text.is_empty());
-    text.map(|text| ProductForm::text(name, text)).transpose().map(Some)
+    text.map(|text| ProductForm::parse_field(name, text)).transpose().map(Some)
 }
 
 /// Tolerates unescaped spaces and non-ASCII file names, which shops export and browsers escape themselves.
 fn is_image_url(url: &ImageUrl) -> bool {
-    is_web(&url.replace(|c: char| !c.is_ascii_graphic(), "_"))
+    is_http_url(&url.replace(|c: char| !c.is_ascii_graphic(), "_"))
 }
 
-fn price(form: &PriceForm) -> Result<Money, Problem> {
+fn parse_price(form: &PriceForm) -> Result<Money, Problem> {
     ProductForm::check("price.amount", form.amount <= limits::AMOUNT_MAX)?;
-    let currency: Currency = ProductForm::text("price.currency", &form.currency)?;
+    let currency: Currency = ProductForm::parse_field("price.currency", &form.currency)?;
     Ok(Money { amount: form.amount, currency })
 }
 
-fn hold(seconds: Option<u64>) -> Result<Span, Problem> {
+fn parse_hold(seconds: Option<u64>) -> Result<LogDuration, Problem> {
     let seconds = seconds.unwrap_or(HOLD_SECONDS_DEFAULT);
     ProductForm::check("hold_seconds", (1..=HOLD_SECONDS_MAX).contains(&seconds))?;
-    Ok(Span::from_secs(seconds))
+    Ok(LogDuration::from_secs(seconds))
 }
 
 /// Parses the sale window. `opens_at` defaults to the epoch rather than the current time, so that the product
 /// opens immediately regardless of clock skew and a repeated `PUT` changes nothing.
-fn window(opens_at: Option<&str>, closes_at: Option<&str>) -> Result<(LogTime, Option<LogTime>), Problem> {
-    let opens_at = moment("opens_at", opens_at)?.unwrap_or_default();
-    let closes_at = moment("closes_at", closes_at)?;
+fn parse_window(
+    opens_at: Option<&str>,
+    closes_at: Option<&str>,
+) -> Result<(LogTime, Option<LogTime>), Problem> {
+    let opens_at = parse_time("opens_at", opens_at)?.unwrap_or_default();
+    let closes_at = parse_time("closes_at", closes_at)?;
     ProductForm::check("closes_at", closes_at.is_none_or(|closes_at| closes_at > opens_at))?;
     Ok((opens_at, closes_at))
 }
 
-pub(super) fn moment(name: &str, text: Option<&str>) -> Result<Option<LogTime>, Problem> {
-    let read = |text| time::parse(text).ok_or_else(|| ProductForm::wrong(name));
-    text.map(read).transpose()
+pub(super) fn parse_time(name: &str, text: Option<&str>) -> Result<Option<LogTime>, Problem> {
+    let parse = |text| time::parse(text).ok_or_else(|| ProductForm::invalid_field(name));
+    text.map(parse).transpose()
 }

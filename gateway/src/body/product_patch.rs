@@ -7,7 +7,7 @@ use utoipa::{PartialSchema, ToSchema};
 
 use super::form::{Field, Form};
 use super::json::parse;
-use super::product::{PriceForm, ProductForm, ProductInput, read_only};
+use super::product::{PriceForm, ProductForm, ProductInput, read_only_error};
 use crate::problem::Problem;
 use crate::view::ProductJson;
 
@@ -25,7 +25,7 @@ impl ProductPatch {
     pub(crate) fn apply(&self, stored: &ProductJson<'_>) -> Result<ProductInput, Problem> {
         let mut product = serde_json::to_value(stored).map_err(|_| Problem::internal())?;
         for (name, value) in &self.0 {
-            if let Some(problem) = read_only(name) {
+            if let Some(problem) = read_only_error(name) {
                 return Err(problem);
             }
             match (&mut product[name], value.clone()) {
@@ -37,7 +37,7 @@ impl ProductPatch {
                 (stored, value) => *stored = value,
             }
         }
-        parse::<ProductForm>(product.to_string().as_bytes())?.read()
+        parse::<ProductForm>(product.to_string().as_bytes())?.validate()
     }
 }
 
@@ -46,7 +46,7 @@ impl PartialSchema for ProductPatch {
         let mut patch = all_optional::<ProductForm>();
         patch.description =
             Some("The fields to change. `price` and `metadata` are merged by key.".to_owned());
-        patch.properties.retain(|name, _| read_only(name).is_none());
+        patch.properties.retain(|name, _| read_only_error(name).is_none());
         patch.properties.insert("price".to_owned(), all_optional::<PriceForm>().into());
         patch.into()
     }

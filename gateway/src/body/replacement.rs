@@ -4,8 +4,8 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::form::{Field, Form};
-use super::whole::whole;
-use crate::openapi::text;
+use super::integer::integer;
+use crate::openapi::schemas;
 use crate::problem::Problem;
 
 /// Parameters for replacing a node.
@@ -16,7 +16,7 @@ pub(crate) struct ReplacementForm {
     #[schema(minimum = 1, maximum = 4_294_967_295_u64)]
     #[serde(deserialize_with = "integer")]
     new: u64,
-    #[schema(schema_with = text::address)]
+    #[schema(schema_with = schemas::address)]
     peer: String,
 }
 
@@ -32,7 +32,7 @@ impl Form for ReplacementForm {
 
 impl ReplacementForm {
     /// Validates the fields and returns the new node's id and peer address.
-    pub(crate) fn read(self) -> Result<(u64, String), Problem> {
+    pub(crate) fn validate(self) -> Result<(u64, String), Problem> {
         Self::check("new", (1..=u64::from(u32::MAX)).contains(&self.new))?;
         Self::check("peer", is_address(&self.peer))?;
         Ok((self.new, self.peer))
@@ -53,12 +53,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_a_host_and_a_port() {
-        for good in ["127.0.0.1:9080", "node-4.example.net:1", "[::1]:65535"] {
-            assert!(is_address(good), "{good}");
+    fn address_requires_host_and_port() {
+        for valid in ["127.0.0.1:9080", "node-4.example.net:1", "[::1]:65535"] {
+            assert!(is_address(valid), "{valid}");
         }
-        for wrong in ["", "node-4", ":9080", "node-4:", "node-4:0", "node-4:65536", "node 4:1", "node-4:+1"] {
-            assert!(!is_address(wrong), "{wrong}");
+        for invalid in ["", "node-4", ":9080", "node-4:", "node-4:0", "node-4:65536", "node 4:1", "node-4:+1"]
+        {
+            assert!(!is_address(invalid), "{invalid}");
         }
     }
 }

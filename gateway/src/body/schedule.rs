@@ -5,8 +5,8 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::form::{Field, Form, present};
-use super::product::{CLOSES_AT, OPENS_AT, moment};
-use crate::openapi::text;
+use super::product::{CLOSES_AT, OPENS_AT, parse_time};
+use crate::openapi::schemas;
 use crate::problem::Problem;
 
 /// A sale window. An omitted field keeps each product's value.
@@ -14,10 +14,10 @@ use crate::problem::Problem;
 #[schema(as = Schedule)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ScheduleForm {
-    #[schema(schema_with = text::opens_at)]
+    #[schema(schema_with = schemas::opens_at)]
     #[serde(default, deserialize_with = "present")]
     opens_at: Option<Option<String>>,
-    #[schema(schema_with = text::closes_at)]
+    #[schema(schema_with = schemas::closes_at)]
     #[serde(default, deserialize_with = "present")]
     closes_at: Option<Option<String>>,
 }
@@ -27,12 +27,12 @@ impl Form for ScheduleForm {
 }
 
 impl ScheduleForm {
-    pub(crate) fn read(self) -> Result<GroupChange, Problem> {
+    pub(crate) fn validate(self) -> Result<GroupChange, Problem> {
         if self.opens_at.is_none() && self.closes_at.is_none() {
             return Err(Problem::invalid("provide `opens_at`, `closes_at` or both"));
         }
-        let opens_at = self.opens_at.map(|text| moment("opens_at", text.as_deref())).transpose()?;
-        let closes_at = self.closes_at.map(|text| moment("closes_at", text.as_deref())).transpose()?;
+        let opens_at = self.opens_at.map(|text| parse_time("opens_at", text.as_deref())).transpose()?;
+        let closes_at = self.closes_at.map(|text| parse_time("closes_at", text.as_deref())).transpose()?;
         Ok(GroupChange { paused: None, opens_at: opens_at.map(Option::unwrap_or_default), closes_at })
     }
 }

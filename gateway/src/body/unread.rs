@@ -13,54 +13,54 @@ use axum::http::Request;
 use bytes::Bytes;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 
-use super::bytes::{Bounds, read};
-use crate::echo;
+use super::bytes::{BodyLimits, read};
+use crate::wake_filter;
 
 /// Size and time limits for draining.
 const BYTES_MAX: usize = 16 * 1024;
 const WAIT_MAX: Duration = Duration::from_millis(100);
 
 /// A request body from hyper or from a test.
-pub(crate) trait Coming:
+pub(crate) trait RequestBody:
     HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + Unpin + 'static
 {
 }
 
-impl<B: HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + Unpin + 'static> Coming for B {}
+impl<B: HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + Unpin + 'static> RequestBody for B {}
 
 /// A handle for draining a request's body after the handler finishes. `None` if the request has no body.
-pub(crate) struct Unread<B>(Option<Lent<B>>);
+pub(crate) struct UnreadBody<B>(Option<SharedBody<B>>);
 
 /// A body shared between the handler and [`UnreadBody`].
-struct Lent<B>(Arc<Mutex<B>>);
+struct SharedBody<B>(Arc<Mutex<B>>);
 
-impl<B: Coming> Unread<B> {
+impl<B: RequestBody> UnreadBody<B> {
     /// Wraps the request's body and returns a second handle to it.
-    pub(crate) fn of(request: Request<B>) -> (Request<Body>, Unread<B>) {
-        let mut unread = Unread(None);
+    pub(crate) fn wrap(request: Request<B>) -> (Request<Body>, UnreadBody<B>) {
+        let mut unread = UnreadBody(None);
         let request = request.map(|body| {
             if body.is_end_stream() {
                 return Body::empty();
             }
             let body = Arc::new(Mutex::new(body));
-            unread.0 = Some(Lent(Arc::clone(&body)));
-            Body::new(Lent(body))
+            unread.0 = Some(SharedBody(Arc::clone(&body)));
+            Body::new(SharedBody(body))
         });
         (request, unread)
     }
 
     /// Discards the rest of the body, if it is short and arrives soon.
-    pub(crate) async fn take_in(self) {
+    pub(crate) async fn drain(self) {
         if let Some(body) = self.0.filter(|body| !body.is_end_stream()) {
-            let bounds = Bounds { bytes_max: BYTES_MAX, deadline: Instant::now() + WAIT_MAX };
+            let limits = BodyLimits { bytes_max: BYTES_MAX, deadline: Instant::now() + WAIT_MAX };
             // Boxed because few requests get here, and it would enlarge the future of all the others. The
             // response is the same whether or not draining succeeds.
-            let _unwanted = Box::pin(read(Body::new(body), bounds)).await;
+            let _discarded = Box::pin(read(Body::new(body), limits)).await;
         }
     }
 }
 
-impl<B: Coming> HttpBody for Lent<B> {
+impl<B: RequestBody> HttpBody for SharedBody<B> {
     type Data = Bytes;
     type Error = B::Error;
 
@@ -68,8 +68,8 @@ impl<B: Coming> HttpBody for Lent<B> {
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
-        let mut body = locked(&self.0);
-        let (frame, connection) = echo::take(|| Pin::new(&mut *body).poll_frame(context));
+        let mut body = lock(&self.0);
+        let (frame, connection) = wake_filter::read_frame(|| Pin::new(&mut *body).poll_frame(context));
         // The connection needs a wakeup only if it has more to read.
         if let Some(connection) = connection.filter(|_| !body.is_end_stream()) {
             connection.wake();
@@ -78,17 +78,17 @@ impl<B: Coming> HttpBody for Lent<B> {
     }
 
     fn is_end_stream(&self) -> bool {
-        locked(&self.0).is_end_stream()
+        lock(&self.0).is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        locked(&self.0).size_hint()
+        lock(&self.0).size_hint()
     }
 }
 
 /// Locks the body. The lock is never contended, and a body that panicked needs no special handling, so
 /// poisoning is ignored.
-fn locked<B>(body: &Mutex<B>) -> MutexGuard<'_, B> {
+fn lock<B>(body: &Mutex<B>) -> MutexGuard<'_, B> {
     body.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -105,40 +105,40 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
     use super::*;
-    use crate::echo::tests::Count;
+    use crate::wake_filter::tests::WakeCounter;
 
     /// Writes `parts` one at a time and polls the connection once after each. Returns the number of
     /// self-wakeups during each poll, and the response.
-    async fn answered(parts: &[&str]) -> (Vec<u32>, String) {
+    async fn send_in_parts(parts: &[&str]) -> (Vec<u32>, String) {
         let (mut client, server) = duplex(4_096);
         let service = service_fn(async |request: Request<hyper::body::Incoming>| {
-            let (request, _unread) = Unread::of(request);
-            let bounds = Bounds { bytes_max: 100, deadline: Instant::now() + WAIT_MAX };
-            let read = read(request.into_body(), bounds).await;
-            Ok::<_, Infallible>(Response::new(Body::from(read.unwrap_or_default())))
+            let (request, _unread) = UnreadBody::wrap(request);
+            let limits = BodyLimits { bytes_max: 100, deadline: Instant::now() + WAIT_MAX };
+            let body = read(request.into_body(), limits).await;
+            Ok::<_, Infallible>(Response::new(Body::from(body.unwrap_or_default())))
         });
         let mut connection = http1::Builder::new();
         let connection = connection.header_read_timeout(None).serve_connection(TokioIo::new(server), service);
-        let mut serving = pin!(echo::undisturbed(connection));
-        let (count, mut woken) = (Arc::new(Count::default()), Vec::new());
+        let mut future = pin!(wake_filter::wrap(connection));
+        let (count, mut wakeups) = (Arc::new(WakeCounter::default()), Vec::new());
         let waker = Waker::from(Arc::clone(&count));
         for part in parts {
             client.write_all(part.as_bytes()).await.expect("the buffer has space");
             let before = count.get();
-            assert!(serving.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
-            woken.push(count.get() - before);
+            assert!(future.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
+            wakeups.push(count.get() - before);
         }
-        let mut answer = vec![0; 4_096];
-        let length = client.read(&mut answer).await.expect("the server responds");
-        (woken, String::from_utf8_lossy(&answer[..length]).into_owned())
+        let mut response = vec![0; 4_096];
+        let length = client.read(&mut response).await.expect("the server responds");
+        (wakeups, String::from_utf8_lossy(&response[..length]).into_owned())
     }
 
     #[tokio::test]
-    async fn a_connection_wakes_itself_only_for_a_body_of_which_more_is_to_come() {
+    async fn connection_self_wakes_only_for_incomplete_body() {
         let head = "POST / HTTP/1.1\r\nhost: shop\r\ncontent-length: 4\r\n\r\n";
-        let (woken, answer) = answered(&[&format!("{head}abcd")]).await;
-        assert!(woken == [0] && answer.ends_with("\r\n\r\nabcd"), "{woken:?} {answer}");
-        let (woken, answer) = answered(&[&format!("{head}ab"), "", "cd"]).await;
-        assert!(woken[..2] == [1, 0] && answer.ends_with("\r\n\r\nabcd"), "{woken:?} {answer}");
+        let (wakeups, response) = send_in_parts(&[&format!("{head}abcd")]).await;
+        assert!(wakeups == [0] && response.ends_with("\r\n\r\nabcd"), "{wakeups:?} {response}");
+        let (wakeups, response) = send_in_parts(&[&format!("{head}ab"), "", "cd"]).await;
+        assert!(wakeups[..2] == [1, 0] && response.ends_with("\r\n\r\nabcd"), "{wakeups:?} {response}");
     }
 }

@@ -8,13 +8,13 @@
 //! An external CAPTCHA service ([`crate::port::Verifier`]) can replace the proof of work.
 
 mod challenger;
-mod passes;
-mod proof;
-mod purpose;
+mod client_challenge;
+mod proof_of_work;
+mod scope;
 mod settings;
-mod task;
+mod verified_tokens;
 
 pub(crate) use challenger::Challenger;
-pub(crate) use purpose::Purpose;
-pub use settings::Challenges;
-pub(crate) use task::Task;
+pub(crate) use client_challenge::ClientChallenge;
+pub(crate) use scope::ChallengeScope;
+pub use settings::ChallengeConfig;

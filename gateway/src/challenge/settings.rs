@@ -5,22 +5,22 @@ use std::sync::Arc;
 use engine::ProductId;
 
 use crate::limits::Rate;
-use crate::port::Verifier;
+use crate::port::CaptchaVerifier;
 
 /// Rules for which attempts require a solved challenge.
 #[derive(Clone, Debug, Default)]
-pub struct Challenges {
+pub struct ChallengeConfig {
     /// Attempt rate above which a buyer or client address is challenged.
     pub suspicious: Option<Rate>,
     /// Products that always require a challenge. A group name matches all products of the group.
     pub always: Vec<String>,
     /// External CAPTCHA service to use instead of the proof of work.
-    pub verifier: Option<Arc<dyn Verifier>>,
+    pub verifier: Option<Arc<dyn CaptchaVerifier>>,
 }
 
-impl Challenges {
+impl ChallengeConfig {
     /// Returns whether every attempt at `product` requires a challenge.
-    pub(crate) fn always(&self, product: &ProductId) -> bool {
-        self.always.iter().any(|known| **known == **product || known == product.group())
+    pub(crate) fn is_always_required(&self, product: &ProductId) -> bool {
+        self.always.iter().any(|name| **name == **product || name == product.group())
     }
 }

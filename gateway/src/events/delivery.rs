@@ -19,8 +19,8 @@ struct DeliveryJson<'a> {
 
 /// Serializes a webhook body with `events` of `shard`, oldest first, and the timestamp `at`. `missed` is the
 /// number of earlier events that the receiver will never get.
-pub fn delivery(shard: ShardId, events: &[&Event], missed: u64, at: LogTime) -> Vec<u8> {
-    let data = events.iter().map(|event| EventJson::of(shard, event)).collect();
+pub fn webhook_body(shard: ShardId, events: &[&Event], missed: u64, at: LogTime) -> Vec<u8> {
+    let data = events.iter().map(|event| EventJson::new(shard, event)).collect();
     let delivery = DeliveryJson { what: "events", timestamp: Timestamp(at), missed, data };
     serde_json::to_vec(&delivery).expect("events always serialize to JSON")
 }

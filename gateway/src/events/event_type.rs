@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use engine::Fact;
+use engine::EventPayload;
 
 /// The `type` of an event: the kind of object that changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,14 +41,14 @@ impl EventType {
     }
 }
 
-impl From<&Fact> for EventType {
-    fn from(fact: &Fact) -> EventType {
-        match fact {
-            Fact::Product(_) => EventType::Product,
-            Fact::Adjustment(_) => EventType::Adjustment,
-            Fact::Reservation(_) => EventType::Reservation,
-            Fact::Order(_) => EventType::Order,
-            Fact::Refund(_) => EventType::Refund,
+impl From<&EventPayload> for EventType {
+    fn from(payload: &EventPayload) -> EventType {
+        match payload {
+            EventPayload::Product(_) => EventType::Product,
+            EventPayload::Adjustment(_) => EventType::Adjustment,
+            EventPayload::Reservation(_) => EventType::Reservation,
+            EventPayload::Order(_) => EventType::Order,
+            EventPayload::Refund(_) => EventType::Refund,
         }
     }
 }
@@ -62,6 +62,6 @@ impl FromStr for EventType {
     type Err = UnknownEventType;
 
     fn from_str(text: &str) -> Result<EventType, UnknownEventType> {
-        EventType::ALL.into_iter().find(|known| known.as_str() == text).ok_or(UnknownEventType)
+        EventType::ALL.into_iter().find(|event_type| event_type.as_str() == text).ok_or(UnknownEventType)
     }
 }

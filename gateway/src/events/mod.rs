@@ -4,6 +4,6 @@ mod cursor;
 mod delivery;
 mod event_type;
 
-pub(crate) use cursor::{Cursor, From, History};
-pub use delivery::delivery;
+pub(crate) use cursor::{EventCursor, HistoryId, StartPosition};
+pub use delivery::webhook_body;
 pub use event_type::{EventType, UnknownEventType};

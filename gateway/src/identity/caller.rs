@@ -5,10 +5,10 @@ use std::borrow::Cow;
 use axum::http::{HeaderMap, HeaderName, header};
 use engine::BuyerId;
 
-use super::jwt::Jwt;
+use super::jwt::JwtVerifier;
 use super::role::Role;
 use super::token::Tokens;
-use crate::config::Buyers;
+use crate::config::BuyerAuth;
 use crate::header::single;
 use crate::problem::{Code, Problem};
 use crate::time;
@@ -18,8 +18,8 @@ const BUYER_ID: HeaderName = HeaderName::from_static("buyer-id");
 
 /// Authenticates requests from their headers.
 #[derive(Clone, Debug)]
-pub(crate) struct Identity {
-    buyers: Buyers,
+pub(crate) struct Authenticator {
+    buyers: BuyerAuth,
     tokens: Tokens,
 }
 
@@ -53,103 +53,109 @@ struct Caller {
     buyer: Option<BuyerId>,
 }
 
-impl Identity {
-    pub(crate) fn new(buyers: Buyers, tokens: Tokens) -> Identity {
-        Identity { buyers, tokens }
+impl Authenticator {
+    pub(crate) fn new(buyers: BuyerAuth, tokens: Tokens) -> Authenticator {
+        Authenticator { buyers, tokens }
     }
 
-    pub(crate) fn buyers(&self) -> &Buyers {
+    pub(crate) fn buyers(&self) -> &BuyerAuth {
         &self.buyers
     }
 
     /// Returns the buyer of an attempt: the caller, or the buyer that a service acts for.
-    pub(crate) fn buyer(&self, headers: &HeaderMap) -> Result<BuyerId, Problem> {
+    pub(crate) fn authorize_buyer(&self, headers: &HeaderMap) -> Result<BuyerId, Problem> {
         let caller = self.caller(headers)?;
         match (caller.role, caller.buyer) {
-            (None, None) => Err(self.nobody()),
-            (Some(role), _) if !self.may_be_a_buyer(role) => Err(forbidden(Role::Service)),
-            (Some(_), None) => Err(Problem::field("Buyer-Id", BuyerId::TAKES)),
+            (None, None) => Err(self.missing_credentials()),
+            (Some(role), _) if !self.can_act_as_buyer(role) => Err(forbidden(Role::Service)),
+            (Some(_), None) => Err(Problem::invalid_field("Buyer-Id", BuyerId::EXPECTED)),
             (_, Some(buyer)) => Ok(buyer),
         }
     }
 
     /// Authorizes a read. A buyer sees only their own records; a token without `Buyer-Id` sees all records.
-    pub(crate) fn reader(&self, headers: &HeaderMap) -> Result<Reader, Problem> {
+    pub(crate) fn authorize_reader(&self, headers: &HeaderMap) -> Result<Reader, Problem> {
         let Caller { role, buyer } = self.caller(headers)?;
-        let is_buyer = buyer.is_some() && role.is_none_or(|role| self.may_be_a_buyer(role));
+        let is_buyer = buyer.is_some() && role.is_none_or(|role| self.can_act_as_buyer(role));
         match (role, is_buyer) {
             (_, true) => Ok(Reader { buyer, audience: Audience::Buyer }),
-            (Some(_), false) => Ok(Reader { buyer, audience: Audience::Others }),
-            (None, false) => Err(self.nobody()),
+            (Some(_), false) => Ok(Reader { buyer, audience: Audience::Observer }),
+            (None, false) => Err(self.missing_credentials()),
         }
     }
 
     /// Authorizes releasing a hold. Returns the buyer that must own it, or `None` if a service may release
     /// any hold.
-    pub(crate) fn holder(&self, headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
+    pub(crate) fn authorize_release(&self, headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
         let Caller { role, buyer } = self.caller(headers)?;
         match (role, buyer) {
-            (None, None) => Err(self.nobody()),
+            (None, None) => Err(self.missing_credentials()),
             (Some(Role::Viewer), None) => Err(forbidden(Role::Service)),
-            (Some(role), Some(_)) if !self.may_be_a_buyer(role) => Err(forbidden(Role::Service)),
+            (Some(role), Some(_)) if !self.can_act_as_buyer(role) => Err(forbidden(Role::Service)),
             (_, buyer) => Ok(buyer),
         }
     }
 
     /// Authorizes reading the catalog. This requires credentials unless buyers are `open`.
-    pub(crate) fn visitor(&self, headers: &HeaderMap) -> Result<(), Problem> {
+    pub(crate) fn authorize_catalog_read(&self, headers: &HeaderMap) -> Result<(), Problem> {
         match (&self.buyers, self.caller(headers)?) {
-            (Buyers::Service | Buyers::Jwt(_), Caller { role: None, buyer: None }) => Err(self.nobody()),
+            (BuyerAuth::Service | BuyerAuth::Jwt(_), Caller { role: None, buyer: None }) => {
+                Err(self.missing_credentials())
+            }
             _ => Ok(()),
         }
     }
 
     /// Authorizes a caller whose role is at least `required`.
-    pub(crate) fn operator(&self, headers: &HeaderMap, needed: Role) -> Result<Operator, Problem> {
+    pub(crate) fn authorize_operator(
+        &self,
+        headers: &HeaderMap,
+        required: Role,
+    ) -> Result<Operator, Problem> {
         let Caller { role, buyer } = self.caller(headers)?;
         match (role, &self.buyers) {
-            (Some(role), _) if role >= needed => Ok(Operator { role, buyer }),
-            (Some(_), _) => Err(forbidden(needed)),
-            (None, Buyers::Jwt(_)) if buyer.is_some() => Err(forbidden(needed)),
+            (Some(role), _) if role >= required => Ok(Operator { role, buyer }),
+            (Some(_), _) => Err(forbidden(required)),
+            (None, BuyerAuth::Jwt(_)) if buyer.is_some() => Err(forbidden(required)),
             (None, _) => Err(unauthenticated("a token is required")),
         }
     }
 
     /// Requires any API token of this cluster. Ignores JWTs: this guards endpoints without rate limits, where
     /// even rejecting a JWT would cost a signature check.
-    pub(crate) fn viewer(&self, headers: &HeaderMap) -> Result<(), Problem> {
-        let role = self.tokens.role_in(headers);
+    pub(crate) fn authorize_viewer(&self, headers: &HeaderMap) -> Result<(), Problem> {
+        let role = self.tokens.role_from_headers(headers);
         role.map(|_| ()).ok_or_else(|| unauthenticated("a token with the viewer role is required"))
     }
 
     /// Returns whether `role` may act on behalf of a buyer. With `open` buyers, every role may.
-    fn may_be_a_buyer(&self, role: Role) -> bool {
-        matches!(self.buyers, Buyers::Open) || role >= Role::Service
+    fn can_act_as_buyer(&self, role: Role) -> bool {
+        matches!(self.buyers, BuyerAuth::Open) || role >= Role::Service
     }
 
     fn caller(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
         // Parse `Buyer-Id` first: a malformed header takes precedence over bad credentials.
-        let said = buyer_id(headers)?;
+        let claimed_buyer = buyer_id(headers)?;
         let Some(value) = single(headers, &header::AUTHORIZATION, "Bearer and one token")? else {
             // An unauthenticated `Buyer-Id` counts only with `open` buyers.
-            let buyer = said.filter(|_| matches!(self.buyers, Buyers::Open));
+            let buyer = claimed_buyer.filter(|_| matches!(self.buyers, BuyerAuth::Open));
             return Ok(Caller { role: None, buyer });
         };
         let token = bearer(value.as_bytes())
             .ok_or_else(|| unauthenticated("the Authorization header must be Bearer followed by a token"))?;
         match (self.tokens.role_of(token), &self.buyers) {
-            (role @ Some(_), _) => Ok(Caller { role, buyer: said }),
-            (None, Buyers::Jwt(jwt)) => of_jwt(jwt, token, said),
+            (role @ Some(_), _) => Ok(Caller { role, buyer: claimed_buyer }),
+            (None, BuyerAuth::Jwt(jwt)) => authenticate_jwt(jwt, token, claimed_buyer),
             (None, _) => Err(unauthenticated("unknown token")),
         }
     }
 
     /// Returns the problem for a request without credentials, naming those that this cluster accepts.
-    fn nobody(&self) -> Problem {
+    fn missing_credentials(&self) -> Problem {
         unauthenticated(match self.buyers {
-            Buyers::Open => "a Buyer-Id header or a token is required",
-            Buyers::Service => "a service token is required, with a Buyer-Id header to act for a buyer",
-            Buyers::Jwt(_) => {
+            BuyerAuth::Open => "a Buyer-Id header or a token is required",
+            BuyerAuth::Service => "a service token is required, with a Buyer-Id header to act for a buyer",
+            BuyerAuth::Jwt(_) => {
                 "the Authorization header must be Bearer followed by the buyer's JWT or a service token"
             }
         })
@@ -157,9 +163,13 @@ impl Identity {
 }
 
 /// Authenticates a buyer by JWT. A `Buyer-Id` header, if present, must match the subject.
-fn of_jwt(jwt: &Jwt, token: &[u8], said: Option<BuyerId>) -> Result<Caller, Problem> {
-    let buyer = jwt.buyer(token, time::now()).map_err(|refusal| unauthenticated(refusal.to_string()))?;
-    if said.is_some_and(|said| said != buyer) {
+fn authenticate_jwt(
+    jwt: &JwtVerifier,
+    token: &[u8],
+    claimed_buyer: Option<BuyerId>,
+) -> Result<Caller, Problem> {
+    let buyer = jwt.verify(token, time::now()).map_err(|error| unauthenticated(error.to_string()))?;
+    if claimed_buyer.is_some_and(|claimed_buyer| claimed_buyer != buyer) {
         let detail =
             "Buyer-Id does not match the JWT's `sub`; acting for another buyer requires a service token";
         return Err(Problem::new(Code::Forbidden, detail));
@@ -168,9 +178,9 @@ fn of_jwt(jwt: &Jwt, token: &[u8], said: Option<BuyerId>) -> Result<Caller, Prob
 }
 
 fn buyer_id(headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
-    let Some(value) = single(headers, &BUYER_ID, BuyerId::TAKES)? else { return Ok(None) };
+    let Some(value) = single(headers, &BUYER_ID, BuyerId::EXPECTED)? else { return Ok(None) };
     let text = value.to_str().ok().and_then(|text| BuyerId::new(text).ok());
-    text.map(Some).ok_or_else(|| Problem::field("Buyer-Id", BuyerId::TAKES))
+    text.map(Some).ok_or_else(|| Problem::invalid_field("Buyer-Id", BuyerId::EXPECTED))
 }
 
 /// Extracts the bearer token from an `Authorization` header value.
@@ -183,6 +193,6 @@ fn unauthenticated(detail: impl Into<Cow<'static, str>>) -> Problem {
     Problem::new(Code::Unauthenticated, detail)
 }
 
-fn forbidden(needed: Role) -> Problem {
-    Problem::new(Code::Forbidden, format!("a token with the {} role is required", needed.as_str()))
+fn forbidden(required: Role) -> Problem {
+    Problem::new(Code::Forbidden, format!("a token with the {} role is required", required.as_str()))
 }

@@ -5,6 +5,6 @@ pub mod jwt;
 mod role;
 mod token;
 
-pub(crate) use caller::{Identity, Operator, Reader};
+pub(crate) use caller::{Authenticator, Operator, Reader};
 pub use role::Role;
 pub use token::{TokenError, Tokens};

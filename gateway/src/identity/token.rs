@@ -17,8 +17,8 @@ const BYTES_MAX: usize = 256;
 /// Configured API tokens and their roles. A role can have several tokens, to allow rotation.
 #[derive(Clone, Debug, Default)]
 pub struct Tokens {
-    known: Vec<(Role, Token)>,
-    secret: Secret,
+    entries: Vec<(Role, TokenHash)>,
+    hash_key: TokenHashKey,
 }
 
 /// Reason for rejecting a configured token. Never contains the token.
@@ -45,23 +45,23 @@ impl Tokens {
         if self.role_of(token.as_bytes()).is_some() {
             return Err(TokenError::Duplicate);
         }
-        self.known.push((role, self.secret.token(token.as_bytes())));
+        self.entries.push((role, self.hash_key.token(token.as_bytes())));
         Ok(())
     }
 
     /// Returns the role of the request's bearer token, if the token is known.
-    pub(crate) fn role_in(&self, headers: &HeaderMap) -> Option<Role> {
+    pub(crate) fn role_from_headers(&self, headers: &HeaderMap) -> Option<Role> {
         self.role_of(bearer(headers.get(AUTHORIZATION)?.as_bytes())?)
     }
 
     /// Returns the role of `presented`. Always compares against every token, unless `presented` is too long
     /// to be valid.
     pub(crate) fn role_of(&self, presented: &[u8]) -> Option<Role> {
-        if self.known.is_empty() || presented.len() > BYTES_MAX {
+        if self.entries.is_empty() || presented.len() > BYTES_MAX {
             return None;
         }
-        let presented = self.secret.token(presented);
-        self.known.iter().fold(
+        let presented = self.hash_key.token(presented);
+        self.entries.iter().fold(
             None,
             |found, (role, token)| {
                 if bool::from(token.equals(&presented)) { Some(*role) } else { found }
@@ -74,39 +74,39 @@ impl Tokens {
 /// compare hashes reveals nothing about the tokens. This runs on every request, and comparing the tokens
 /// themselves, padded to hide their length, takes several times as long.
 #[derive(Clone)]
-struct Token([u8; 16]);
+struct TokenHash([u8; 16]);
 
 /// Random key for token hashes.
 #[derive(Clone)]
-struct Secret([u8; 16]);
+struct TokenHashKey([u8; 16]);
 
-impl Default for Secret {
-    fn default() -> Secret {
-        Secret(rand::random())
+impl Default for TokenHashKey {
+    fn default() -> TokenHashKey {
+        TokenHashKey(rand::random())
     }
 }
 
-impl Secret {
-    fn token(&self, token: &[u8]) -> Token {
+impl TokenHashKey {
+    fn token(&self, token: &[u8]) -> TokenHash {
         let mut hasher = SipHasher24::new_with_key(&self.0);
         hasher.write(token);
-        Token(hasher.finish128().as_bytes())
+        TokenHash(hasher.finish128().as_bytes())
     }
 }
 
-impl fmt::Debug for Secret {
+impl fmt::Debug for TokenHashKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("_")
     }
 }
 
-impl Token {
-    fn equals(&self, other: &Token) -> Choice {
+impl TokenHash {
+    fn equals(&self, other: &TokenHash) -> Choice {
         self.0.ct_eq(&other.0)
     }
 }
 
-impl fmt::Debug for Token {
+impl fmt::Debug for TokenHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("_")
     }
@@ -125,19 +125,19 @@ mod tests {
     }
 
     #[test]
-    fn each_token_has_its_role() {
+    fn token_maps_to_its_role() {
         let tokens = tokens();
         assert_eq!(tokens.role_of(b"see"), Some(Role::Viewer));
         assert_eq!(tokens.role_of(b"rule"), Some(Role::Admin));
         assert_eq!(tokens.role_of(b"rule-2"), Some(Role::Admin));
-        let beyond = [b"rule".as_slice(), &[0; 300]].concat();
-        for wrong in [b"".as_slice(), b"rul", b"rule-", b"rule\0", &beyond] {
+        let too_long = [b"rule".as_slice(), &[0; 300]].concat();
+        for wrong in [b"".as_slice(), b"rul", b"rule-", b"rule\0", &too_long] {
             assert_eq!(tokens.role_of(wrong), None);
         }
     }
 
     #[test]
-    fn what_is_no_token_is_not_taken() {
+    fn malformed_or_duplicate_token_is_rejected() {
         let mut tokens = tokens();
         for wrong in ["", "a b", "ä", &"a".repeat(257)] {
             assert_eq!(tokens.add(Role::Admin, wrong), Err(TokenError::Malformed));

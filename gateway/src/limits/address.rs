@@ -3,12 +3,12 @@
 use std::net::{IpAddr, Ipv6Addr};
 
 /// Mask of an IPv6 /64 prefix.
-const NETWORK: u128 = !(u64::MAX as u128);
+const IPV6_PREFIX_MASK: u128 = !(u64::MAX as u128);
 
 /// Returns the address under which a client is limited.
 pub(super) fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
-        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & NETWORK).into(),
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & IPV6_PREFIX_MASK).into(),
         v4 => v4,
     }
 }
@@ -18,7 +18,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_network_of_64_bits_is_one_client() {
+    fn ipv6_prefix_is_one_client() {
         let network = |text: &str| network(text.parse().expect("an address")).to_string();
         assert_eq!(network("203.0.113.7"), "203.0.113.7");
         assert_eq!(network("::ffff:203.0.113.7"), "203.0.113.7");

@@ -3,11 +3,11 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use super::due::Due;
+use super::periodic::PeriodicTimer;
 
 /// Maximum mean delay. With jitter, a single delay is at most 1.5 times this.
-const MOST: usize = 20;
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const DELAY_SECS_MAX: usize = 20;
+const ADJUST_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Chooses a retry delay at which most retries succeed.
 ///
@@ -15,65 +15,65 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// capacity and none would be served. The delay grows by one second while rejections are too frequent
 /// relative to served requests. It halves once there is spare capacity, so that capacity does not sit idle.
 /// This resembles TCP congestion control.
-pub(crate) struct Backoff {
+pub(crate) struct AdaptiveBackoff {
     /// Target number of served requests per rejection.
-    one_for: usize,
+    served_per_rejection: usize,
     secs: AtomicUsize,
     served: AtomicUsize,
-    turned_away: AtomicUsize,
-    look: Due,
+    rejected: AtomicUsize,
+    timer: PeriodicTimer,
 }
 
-impl Backoff {
+impl AdaptiveBackoff {
     /// Creates a backoff for limits where a rejection uses none of the scarce resource: stream slots,
     /// connections, a rate or shard time.
-    pub(crate) fn new() -> Backoff {
-        Backoff::letting_one_come_for(4)
+    pub(crate) fn new() -> AdaptiveBackoff {
+        AdaptiveBackoff::with_ratio(4)
     }
 
     /// Creates a backoff that allows fewer rejections, for when the node's CPU is scarce. Even a minimal
     /// response is costly then, because it includes the connection handling. See docs/performance.md for the
     /// effect under overload.
-    pub(crate) fn sparing() -> Backoff {
-        Backoff::letting_one_come_for(16)
+    pub(crate) fn strict() -> AdaptiveBackoff {
+        AdaptiveBackoff::with_ratio(16)
     }
 
-    fn letting_one_come_for(served: usize) -> Backoff {
-        Backoff {
-            one_for: served,
+    fn with_ratio(served: usize) -> AdaptiveBackoff {
+        AdaptiveBackoff {
+            served_per_rejection: served,
             secs: AtomicUsize::new(1),
             served: AtomicUsize::new(0),
-            turned_away: AtomicUsize::new(0),
-            look: Due::new(),
+            rejected: AtomicUsize::new(0),
+            timer: PeriodicTimer::new(),
         }
     }
 
-    pub(crate) fn serve(&self) {
+    pub(crate) fn record_served(&self) {
         self.served.fetch_add(1, Relaxed);
     }
 
     /// Records a rejection and returns the `Retry-After` delay in seconds.
-    pub(crate) fn turn_away(&self) -> u64 {
-        self.turn_away_at(self.look.now())
+    pub(crate) fn reject(&self) -> u64 {
+        self.reject_at(self.timer.now())
     }
 
-    fn turn_away_at(&self, now: Duration) -> u64 {
-        let number = self.turned_away.fetch_add(1, Relaxed);
-        if let Some(late) = self.look.is_over(now, LOOK_EVERY) {
-            self.think_over(late > LOOK_EVERY);
+    fn reject_at(&self, now: Duration) -> u64 {
+        let sequence = self.rejected.fetch_add(1, Relaxed);
+        if let Some(overdue) = self.timer.try_fire(now, ADJUST_INTERVAL) {
+            self.adjust(overdue > ADJUST_INTERVAL);
         }
         let secs = self.secs.load(Relaxed);
         // Jitter, so that clients rejected together do not retry together.
-        (secs - secs / 2 + number % (secs / 2 * 2 + 1)) as u64
+        (secs - secs / 2 + sequence % (secs / 2 * 2 + 1)) as u64
     }
 
-    fn think_over(&self, was_quiet: bool) {
-        let (served, turned_away) = (self.served.swap(0, Relaxed), self.turned_away.swap(0, Relaxed));
+    fn adjust(&self, was_idle: bool) {
+        let (served, rejected) = (self.served.swap(0, Relaxed), self.rejected.swap(0, Relaxed));
         let secs = self.secs.load(Relaxed);
-        let next = match turned_away {
-            _ if was_quiet => 1,
-            many if many > served / self.one_for => (secs + 1).min(MOST),
-            few if few < served / (2 * self.one_for) => (secs / 2).max(1),
+        let next = match rejected {
+            _ if was_idle => 1,
+            many if many > served / self.served_per_rejection => (secs + 1).min(DELAY_SECS_MAX),
+            few if few < served / (2 * self.served_per_rejection) => (secs / 2).max(1),
             _ => secs,
         };
         self.secs.store(next, Relaxed);
@@ -86,78 +86,78 @@ mod tests {
 
     /// Simulated server: requests served per millisecond, concurrency limit, and number of rejections that
     /// cost as much as one served request.
-    const SERVED: usize = 25;
-    const PLACES: usize = 3_000;
-    const TURNED_AWAY: usize = 3;
+    const SERVED_PER_MS: usize = 25;
+    const IN_FLIGHT_MAX: usize = 3_000;
+    const REJECTIONS_PER_REQUEST_COST: usize = 3;
 
     #[derive(Debug)]
-    struct Told {
+    struct Stats {
         served: usize,
-        turned_away: usize,
+        rejected: usize,
     }
 
     /// Simulates `secs` seconds in which `buyers` arrive during the first second and honor `Retry-After`.
     /// With `is_closed_loop`, a served buyer immediately sends another request.
-    fn run(backoff: &Backoff, buyers: usize, are_there_again: bool, secs: usize) -> Told {
-        let mut coming = vec![0; (secs + 3 * MOST) * 1_000];
-        (0..buyers).for_each(|buyer| coming[buyer * 1_000 / buyers] += 1);
-        let (mut told, mut places, mut work) = (Told { served: 0, turned_away: 0 }, 0, 0_usize);
+    fn simulate(backoff: &AdaptiveBackoff, buyers: usize, is_closed_loop: bool, secs: usize) -> Stats {
+        let mut arrivals = vec![0; (secs + 3 * DELAY_SECS_MAX) * 1_000];
+        (0..buyers).for_each(|buyer| arrivals[buyer * 1_000 / buyers] += 1);
+        let (mut stats, mut in_flight, mut work) = (Stats { served: 0, rejected: 0 }, 0, 0_usize);
         for millis in 0..secs * 1_000 {
-            let room = coming[millis].min(PLACES - places);
-            places += room;
-            for _ in room..coming[millis] {
+            let admitted = arrivals[millis].min(IN_FLIGHT_MAX - in_flight);
+            in_flight += admitted;
+            for _ in admitted..arrivals[millis] {
                 let now = Duration::from_secs(3_600) + Duration::from_millis(millis as u64);
-                let back = usize::try_from(backoff.turn_away_at(now)).expect("seconds");
-                coming[millis + back * 1_000] += 1;
-                told.turned_away += 1;
+                let delay_secs = usize::try_from(backoff.reject_at(now)).expect("seconds");
+                arrivals[millis + delay_secs * 1_000] += 1;
+                stats.rejected += 1;
                 work += 1;
             }
-            let served = places.min(SERVED.saturating_sub(work / TURNED_AWAY));
-            work = work.saturating_sub(SERVED * TURNED_AWAY);
-            (0..served).for_each(|_| backoff.serve());
-            places -= served;
-            told.served += served;
-            coming[millis + 1] += if are_there_again { served } else { 0 };
+            let served = in_flight.min(SERVED_PER_MS.saturating_sub(work / REJECTIONS_PER_REQUEST_COST));
+            work = work.saturating_sub(SERVED_PER_MS * REJECTIONS_PER_REQUEST_COST);
+            (0..served).for_each(|_| backoff.record_served());
+            in_flight -= served;
+            stats.served += served;
+            arrivals[millis + 1] += if is_closed_loop { served } else { 0 };
         }
-        told
+        stats
     }
 
     #[test]
-    fn a_crowd_that_would_take_everything_by_coming_back_is_served() {
-        for backoff in [Backoff::new(), Backoff::sparing()] {
-            let told = run(&backoff, 150_000, false, 25);
-            assert_eq!(told.served, 150_000, "{told:?}");
-            assert!(told.turned_away < 4 * told.served, "{told:?}");
+    fn retry_storm_is_fully_served() {
+        for backoff in [AdaptiveBackoff::new(), AdaptiveBackoff::strict()] {
+            let stats = simulate(&backoff, 150_000, false, 25);
+            assert_eq!(stats.served, 150_000, "{stats:?}");
+            assert!(stats.rejected < 4 * stats.served, "{stats:?}");
         }
     }
 
     #[test]
-    fn few_come_in_vain_where_others_take_every_place() {
-        let told = run(&Backoff::new(), 10_000, true, 60);
-        assert!(told.served > SERVED * 60_000 * 9 / 10, "{told:?}");
-        assert!(told.turned_away < told.served / 3, "{told:?}");
-        let told = run(&Backoff::sparing(), 10_000, true, 60);
-        assert!(told.served > SERVED * 60_000 * 97 / 100, "{told:?}");
-        assert!(told.turned_away < told.served / 12, "{told:?}");
+    fn rejections_stay_low_under_saturation() {
+        let stats = simulate(&AdaptiveBackoff::new(), 10_000, true, 60);
+        assert!(stats.served > SERVED_PER_MS * 60_000 * 9 / 10, "{stats:?}");
+        assert!(stats.rejected < stats.served / 3, "{stats:?}");
+        let stats = simulate(&AdaptiveBackoff::strict(), 10_000, true, 60);
+        assert!(stats.served > SERVED_PER_MS * 60_000 * 97 / 100, "{stats:?}");
+        assert!(stats.rejected < stats.served / 12, "{stats:?}");
     }
 
     #[test]
-    fn the_wait_is_halved_each_second_once_there_is_room() {
-        let backoff = Backoff::sparing();
+    fn delay_halves_each_second_with_spare_capacity() {
+        let backoff = AdaptiveBackoff::strict();
         let wait_after = |secs, served| {
-            (0..served).for_each(|_| backoff.serve());
-            backoff.turn_away_at(Duration::from_secs(secs));
+            (0..served).for_each(|_| backoff.record_served());
+            backoff.reject_at(Duration::from_secs(secs));
             backoff.secs.load(Relaxed)
         };
-        assert_eq!((0..60).map(|secs| wait_after(secs, 0)).max(), Some(MOST));
+        assert_eq!((0..60).map(|secs| wait_after(secs, 0)).max(), Some(DELAY_SECS_MAX));
         assert_eq!([60, 61, 62, 63, 64].map(|secs| wait_after(secs, 100)), [10, 5, 2, 1, 1]);
     }
 
     #[test]
-    fn who_comes_after_a_quiet_time_waits_no_longer_than_at_first() {
-        let backoff = Backoff::new();
-        let longest = (0..60).map(|secs| backoff.turn_away_at(Duration::from_secs(secs))).max();
+    fn delay_resets_after_idle_period() {
+        let backoff = AdaptiveBackoff::new();
+        let longest = (0..60).map(|secs| backoff.reject_at(Duration::from_secs(secs))).max();
         assert!(longest >= Some(10), "the delay must grow while no request is served: {longest:?}");
-        assert_eq!(backoff.turn_away_at(Duration::from_secs(600)), 1);
+        assert_eq!(backoff.reject_at(Duration::from_secs(600)), 1);
     }
 }

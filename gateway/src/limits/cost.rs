@@ -27,25 +27,25 @@ fn limiter() -> Limiter {
     Limiter::new(limits, "100/m".parse().ok(), tokens, 3, &Metrics::register(&mut Registry::default()))
 }
 
-fn ask(limiter: &Limiter, client: u32, headers: &HeaderMap) {
+fn admit(limiter: &Limiter, client: u32, headers: &HeaderMap) {
     let client = IpAddr::V4(Ipv4Addr::from_bits(client));
     // Admitting and rejecting cost about the same.
     drop(black_box(limiter.admit(Some(client), headers)));
 }
 
 #[test]
-fn a_million_clients_take_no_more_than_17_mib() {
+fn million_clients_fit_in_17_mib() {
     let headers = HeaderMap::new();
     let used = measure(|| {
         let limiter = limiter();
-        (0..MILLION).for_each(|client| ask(&limiter, client, &headers));
+        (0..MILLION).for_each(|client| admit(&limiter, client, &headers));
     });
     assert!(used.bytes_max < 17 << 20, "{used:?}");
 }
 
 #[test]
 #[ignore = "prints timings and asserts nothing"]
-fn time_of_a_check() {
+fn print_check_timings() {
     let plain = HeaderMap::new();
     let mut with_token = HeaderMap::new();
     with_token.insert("authorization", HeaderValue::from_static("Bearer service-token-1"));
@@ -56,28 +56,30 @@ fn time_of_a_check() {
         ("a shop's token", 1, &with_token),
     ] {
         let limiter = limiter();
-        let longest = (0..clients).map(|client| cpu_time_of(|| ask(&limiter, client, headers))).max();
-        let alone = run(&limiter, clients, headers);
+        let longest = (0..clients).map(|client| cpu_time_of(|| admit(&limiter, client, headers))).max();
+        let single_thread = nanos_per_check(&limiter, clients, headers);
         let threads: Vec<f64> = std::thread::scope(|scope| {
-            let both = [0, 1].map(|_| scope.spawn(|| run(&limiter, clients, headers)));
+            let both = [0, 1].map(|_| scope.spawn(|| nanos_per_check(&limiter, clients, headers)));
             both.into_iter().map(|one| one.join().expect("no panic")).collect()
         });
-        eprintln!("{name}: {alone:.0} ns; two threads {threads:.0?} ns; slowest first request {longest:?}");
+        eprintln!(
+            "{name}: {single_thread:.0} ns; two threads {threads:.0?} ns; slowest first request {longest:?}"
+        );
     }
 }
 
 /// Returns the nanoseconds per check in thread CPU time, which excludes other load on the machine.
-fn run(limiter: &Limiter, clients: u32, headers: &HeaderMap) -> f64 {
+fn nanos_per_check(limiter: &Limiter, clients: u32, headers: &HeaderMap) -> f64 {
     const CHECKS: u32 = 2_000_000;
     // A stride coprime to `clients` visits every client in an order that defeats prefetching.
     let mut client = 0;
-    let took = cpu_time_of(|| {
+    let elapsed = cpu_time_of(|| {
         for _ in 0..CHECKS {
             client = (client + 514_229) % clients;
-            ask(limiter, client, headers);
+            admit(limiter, client, headers);
         }
     });
-    took.as_secs_f64() * 1e9 / f64::from(CHECKS)
+    elapsed.as_secs_f64() * 1e9 / f64::from(CHECKS)
 }
 
 fn cpu_time_of(work: impl FnOnce()) -> Duration {
@@ -85,7 +87,7 @@ fn cpu_time_of(work: impl FnOnce()) -> Duration {
         let time = clock_gettime(ClockId::ThreadCPUTime);
         Duration::new(u64::try_from(time.tv_sec).unwrap_or(0), u32::try_from(time.tv_nsec).unwrap_or(0))
     };
-    let began = now();
+    let started_at = now();
     work();
-    now() - began
+    now() - started_at
 }

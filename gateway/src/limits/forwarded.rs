@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, HeaderName};
 /// Header in which trusted proxies report the client address. Only the configured one is read, because a
 /// proxy passes the other through unchanged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ForwardedBy {
+pub enum ForwardedHeader {
     /// `X-Forwarded-For`.
     #[default]
     XForwardedFor,
@@ -20,12 +20,12 @@ pub enum ForwardedBy {
 
 const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 
-impl ForwardedBy {
+impl ForwardedHeader {
     /// Returns the forwarded addresses from right to left, with `None` for a hidden or malformed entry.
     pub(super) fn addresses(self, headers: &HeaderMap) -> impl Iterator<Item = Option<IpAddr>> {
         let name = match self {
-            ForwardedBy::XForwardedFor => X_FORWARDED_FOR,
-            ForwardedBy::Forwarded => axum::http::header::FORWARDED,
+            ForwardedHeader::XForwardedFor => X_FORWARDED_FOR,
+            ForwardedHeader::Forwarded => axum::http::header::FORWARDED,
         };
         // Repeated header lines form one list (RFC 9110, section 5.3).
         let lines = headers.get_all(name).iter().rev();
@@ -34,10 +34,10 @@ impl ForwardedBy {
 
     fn address(self, element: &[u8]) -> Option<IpAddr> {
         let node = match self {
-            ForwardedBy::XForwardedFor => element,
-            ForwardedBy::Forwarded => parameter_for(element)?,
+            ForwardedHeader::XForwardedFor => element,
+            ForwardedHeader::Forwarded => for_parameter(element)?,
         };
-        address(str::from_utf8(node).ok()?)
+        parse_address(str::from_utf8(node).ok()?)
     }
 }
 
@@ -58,10 +58,10 @@ impl<'h> Iterator for Elements<'h> {
 /// Returns the index of the last `separator` outside a quoted string, scanning from the right.
 fn last_outside_quotes(text: &[u8], separator: u8) -> Option<usize> {
     let mut quoted = false;
-    for (place, &byte) in text.iter().enumerate().rev() {
+    for (index, &byte) in text.iter().enumerate().rev() {
         match byte {
-            b'"' if !(quoted && is_escaped(text, place)) => quoted = !quoted,
-            _ if byte == separator && !quoted => return Some(place),
+            b'"' if !(quoted && is_escaped(text, index)) => quoted = !quoted,
+            _ if byte == separator && !quoted => return Some(index),
             _ => {}
         }
     }
@@ -69,12 +69,12 @@ fn last_outside_quotes(text: &[u8], separator: u8) -> Option<usize> {
 }
 
 /// Returns whether an odd number of backslashes precedes `index`.
-fn is_escaped(text: &[u8], place: usize) -> bool {
-    text[..place].iter().rev().take_while(|&&byte| byte == b'\\').count() % 2 == 1
+fn is_escaped(text: &[u8], index: usize) -> bool {
+    text[..index].iter().rev().take_while(|&&byte| byte == b'\\').count() % 2 == 1
 }
 
 /// Returns the unquoted value of an element's `for` parameter.
-fn parameter_for(element: &[u8]) -> Option<&[u8]> {
+fn for_parameter(element: &[u8]) -> Option<&[u8]> {
     let mut rest = Some(element);
     while let Some(parameters) = rest {
         let semicolon = last_outside_quotes(parameters, b';');
@@ -91,7 +91,7 @@ fn parameter_for(element: &[u8]) -> Option<&[u8]> {
 }
 
 /// Parses an IP address with an optional port. An IPv6 address may be in brackets.
-fn address(text: &str) -> Option<IpAddr> {
+fn parse_address(text: &str) -> Option<IpAddr> {
     let bare = || text.parse().ok();
     let with_port = || text.parse().ok().map(|address: SocketAddr| address.ip());
     let bracketed = || text.strip_prefix('[')?.strip_suffix(']')?.parse().ok();
@@ -102,13 +102,13 @@ fn address(text: &str) -> Option<IpAddr> {
 mod tests {
     use super::*;
 
-    fn read(by: ForwardedBy, lines: &[&str]) -> Vec<Option<String>> {
-        let name = if by == ForwardedBy::Forwarded { "forwarded" } else { "x-forwarded-for" };
+    fn read(header: ForwardedHeader, lines: &[&str]) -> Vec<Option<String>> {
+        let name = if header == ForwardedHeader::Forwarded { "forwarded" } else { "x-forwarded-for" };
         let mut headers = HeaderMap::new();
         for line in lines {
             headers.append(name, line.parse().expect("a header value"));
         }
-        by.addresses(&headers).map(|address| address.map(|address| address.to_string())).collect()
+        header.addresses(&headers).map(|address| address.map(|address| address.to_string())).collect()
     }
 
     fn some(addresses: &[&str]) -> Vec<Option<String>> {
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn lists_are_read_from_the_right() {
-        let plain = |lines: &[&str]| read(ForwardedBy::XForwardedFor, lines);
+        let plain = |lines: &[&str]| read(ForwardedHeader::XForwardedFor, lines);
         assert_eq!(plain(&["1.1.1.1, 2.2.2.2,3.3.3.3"]), some(&["3.3.3.3", "2.2.2.2", "1.1.1.1"]));
         assert_eq!(
             plain(&["1.1.1.1", "2001:db8::1, [2001:db8::2]:80"]),
@@ -132,8 +132,8 @@ mod tests {
     }
 
     #[test]
-    fn elements_of_forwarded_are_taken_apart() {
-        let standard = |line| read(ForwardedBy::Forwarded, &[line]);
+    fn forwarded_elements_are_parsed() {
+        let standard = |line| read(ForwardedHeader::Forwarded, &[line]);
         assert_eq!(
             standard("for=192.0.2.43;proto=https, For=\"[2001:db8:cafe::17]:4711\";by=203.0.113.43"),
             some(&["2001:db8:cafe::17", "192.0.2.43"])

@@ -8,49 +8,49 @@ use engine::{BuyerId, ShardId};
 use prometheus_client::metrics::counter::Counter;
 
 use super::address::network;
-use super::announce::whole_secs;
-use super::backoff::Backoff;
-use super::buckets::{Buckets, Taken};
-use super::client::contain;
-use super::guests::{Guest, Guests};
+use super::backoff::AdaptiveBackoff;
+use super::buckets::{RemainingQuota, TokenBuckets};
+use super::headers::ceil_secs;
+use super::load_shedder::{LoadShedder, ShardPermit};
+use super::per_client::{ClientPermit, PerClientLimit};
+use super::proxies::any_contains;
 use super::rate::Rate;
 use super::settings::Limits;
-use super::suspicion::Suspicion;
-use super::valve::{Passage, Valves};
+use super::suspicion::SuspicionTracker;
 use crate::identity::{Role, Tokens};
 use crate::metrics::Metrics;
-use crate::port::Unsettled;
-use crate::problem::{Code, Member, Problem};
+use crate::port::SubmitError;
+use crate::problem::{Code, Problem, ProblemExtension};
 
 /// Name of the per-client connection limit in metrics and problems.
 const CONNECTIONS: &str = "connections";
 
 /// Maximum concurrent inbound webhooks per client. The payment provider sends from about a dozen addresses,
 /// completes each request within milliseconds and retries rejected ones.
-const EVENTS_PER_CLIENT: usize = 64;
+const WEBHOOKS_PER_CLIENT: usize = 64;
 
 /// Rate limiters, concurrency limits and load shedder of a node.
 pub(crate) struct Limiter {
     limits: Limits,
     tokens: Tokens,
-    per_ip: Option<Buckets>,
-    per_buyer: Option<Buckets>,
-    global: Option<Buckets>,
-    everybody: Backoff,
-    guests: Guests,
+    per_ip: Option<TokenBuckets>,
+    per_buyer: Option<TokenBuckets>,
+    global: Option<TokenBuckets>,
+    global_backoff: AdaptiveBackoff,
+    connections: PerClientLimit,
     /// Rate of connections that closed without a request.
-    vain: Option<Suspicion>,
-    turned_away: Counter,
-    viewers: Guests,
-    callers: Guests,
-    valves: Valves,
+    unused_connections: Option<SuspicionTracker>,
+    connections_refused: Counter,
+    streams: PerClientLimit,
+    webhooks: PerClientLimit,
+    shedder: LoadShedder,
     shed: Counter,
-    suspicion: Option<Suspicion>,
+    suspicion: Option<SuspicionTracker>,
 }
 
 /// Client address used for limits, passed to handlers as a request extension.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Client(pub(crate) IpAddr);
+pub(crate) struct ClientAddr(pub(crate) IpAddr);
 
 /// Result of admitting a request.
 #[derive(Debug, Default)]
@@ -58,37 +58,37 @@ pub(crate) struct Admitted<'l> {
     /// Client address, or `None` if the client is exempt from limits.
     pub(crate) client: Option<IpAddr>,
     /// Remaining per-address quota, if that limit applies.
-    pub(crate) taken: Option<Taken<'l>>,
+    pub(crate) quota: Option<RemainingQuota<'l>>,
     /// Whether the request carries an API token.
-    pub(crate) is_known: bool,
+    pub(crate) has_token: bool,
 }
 
 impl Limiter {
     /// Creates the limiter. Attempts above `suspicious_rate` raise the caller's suspicion level.
     pub(crate) fn new(
         limits: Limits,
-        usual: Option<Rate>,
+        suspicious_rate: Option<Rate>,
         tokens: Tokens,
         shards: u16,
         metrics: &Metrics,
     ) -> Limiter {
-        let buckets = |name, rate: Option<_>, refusal| {
-            rate.map(|rate| Buckets::new(name, rate, refusal, metrics.refused_by(name)))
+        let buckets = |name, rate: Option<_>, detail| {
+            rate.map(|rate| TokenBuckets::new(name, rate, detail, metrics.refused_by(name)))
         };
         Limiter {
             per_ip: buckets("ip", limits.per_ip, "too many requests from this address"),
             per_buyer: buckets("buyer", limits.per_buyer, "too many attempts by this buyer"),
             global: buckets("global", limits.global, "too many requests to this node"),
-            everybody: Backoff::new(),
-            guests: Guests::new(limits.connections_per_ip),
-            vain: limits.per_ip.map(Suspicion::brief),
-            turned_away: metrics.refused_by(CONNECTIONS),
+            global_backoff: AdaptiveBackoff::new(),
+            connections: PerClientLimit::new(limits.connections_per_ip),
+            unused_connections: limits.per_ip.map(SuspicionTracker::short_lived),
+            connections_refused: metrics.refused_by(CONNECTIONS),
             // Multiplexing streams on one connection must not allow more than separate connections would.
-            viewers: Guests::new(limits.connections_per_ip),
-            callers: Guests::new(EVENTS_PER_CLIENT),
-            valves: Valves::new(shards, limits.queue_delay),
+            streams: PerClientLimit::new(limits.connections_per_ip),
+            webhooks: PerClientLimit::new(WEBHOOKS_PER_CLIENT),
+            shedder: LoadShedder::new(shards, limits.queue_delay),
             shed: metrics.refused_by("queue"),
-            suspicion: usual.map(Suspicion::new),
+            suspicion: suspicious_rate.map(SuspicionTracker::new),
             tokens,
             limits,
         }
@@ -96,125 +96,129 @@ impl Limiter {
 
     /// Admits a connection, unless the client is at its connection limit or recently opened too many without
     /// sending a request. Trusted proxies are exempt because they carry many clients.
-    pub(crate) fn connect(&self, peer: IpAddr) -> Result<Guest, Problem> {
-        if self.is_many(peer) {
-            return Ok(Guest::default());
+    pub(crate) fn admit_connection(&self, peer: IpAddr) -> Result<ClientPermit, Problem> {
+        if self.is_exempt_peer(peer) {
+            return Ok(ClientPermit::default());
         }
-        if let Some(wait) = self.vain.as_ref().and_then(|vain| vain.wait(&network(peer))) {
-            let vain = "too many connections from this address sent no request";
-            return Err(self.turn_away(vain).retry_after(whole_secs(wait)));
+        if let Some(wait) = self.unused_connections.as_ref().and_then(|tracker| tracker.wait(&network(peer)))
+        {
+            let detail = "too many connections from this address sent no request";
+            return Err(self.refuse_connection(detail).retry_after(ceil_secs(wait)));
         }
-        let full = "too many open connections from this address; the request was not processed";
-        self.guests.enter(peer).ok_or_else(|| self.turn_away(full))
+        let detail = "too many open connections from this address; the request was not processed";
+        self.connections.try_acquire(peer).ok_or_else(|| self.refuse_connection(detail))
     }
 
     /// Records a connection that closed without a parseable request. Such connections still cost CPU.
-    pub(crate) fn asked_nothing(&self, peer: IpAddr) {
-        if let Some(vain) = self.vain.as_ref().filter(|_| !self.is_many(peer)) {
-            vain.note(&network(peer));
+    pub(crate) fn record_unused_connection(&self, peer: IpAddr) {
+        if let Some(tracker) = self.unused_connections.as_ref().filter(|_| !self.is_exempt_peer(peer)) {
+            tracker.record(&network(peer));
         }
     }
 
-    fn turn_away(&self, why: &'static str) -> Problem {
-        self.turned_away.inc();
-        Problem::new(Code::RateLimited, why).with(Member::Reached(CONNECTIONS)).retry_after(1)
+    fn refuse_connection(&self, detail: &'static str) -> Problem {
+        self.connections_refused.inc();
+        Problem::new(Code::RateLimited, detail)
+            .with_extension(ProblemExtension::NamedLimit(CONNECTIONS))
+            .retry_after(1)
     }
 
     /// Returns whether `peer` is a trusted proxy or an unlimited address.
-    fn is_many(&self, peer: IpAddr) -> bool {
-        self.is_unlimited(peer) || self.limits.proxies.trust(peer)
+    fn is_exempt_peer(&self, peer: IpAddr) -> bool {
+        self.is_unlimited(peer) || self.limits.proxies.is_trusted(peer)
     }
 
     /// Applies the per-address and global rate limits, before the request body is read.
     pub(crate) fn admit(&self, peer: Option<IpAddr>, headers: &HeaderMap) -> Result<Admitted<'_>, Problem> {
-        let role = self.tokens.role_in(headers);
-        let client = peer.filter(|_| role < Some(Role::Service)).and_then(|peer| self.client(peer, headers));
-        let taken = match (&self.per_ip, client) {
+        let role = self.tokens.role_from_headers(headers);
+        let client =
+            peer.filter(|_| role < Some(Role::Service)).and_then(|peer| self.client_address(peer, headers));
+        let quota = match (&self.per_ip, client) {
             (Some(buckets), Some(client)) => Some(buckets.take(&client)?),
             _ => None,
         };
         if let Some(global) = self.global.as_ref().filter(|_| role != Some(Role::Admin)) {
             // The bucket's own delay would make all rejected clients retry at the same moment.
-            global.take(&()).map_err(|refusal| refusal.not_before(self.everybody.turn_away()))?;
-            self.everybody.serve();
+            global.take(&()).map_err(|problem| problem.retry_after_at_least(self.global_backoff.reject()))?;
+            self.global_backoff.record_served();
         }
-        Ok(Admitted { client, taken, is_known: role.is_some() })
+        Ok(Admitted { client, quota, has_token: role.is_some() })
     }
 
     /// Resolves the client address without applying rate limits. Used for the payment provider's webhooks.
-    pub(crate) fn recognize(&self, peer: Option<IpAddr>, headers: &HeaderMap) -> Admitted<'_> {
-        Admitted { client: peer.and_then(|peer| self.client(peer, headers)), ..Admitted::default() }
+    pub(crate) fn admit_webhook(&self, peer: Option<IpAddr>, headers: &HeaderMap) -> Admitted<'_> {
+        Admitted { client: peer.and_then(|peer| self.client_address(peer, headers)), ..Admitted::default() }
     }
 
     /// Acquires a stream permit. A client may have as many streams as connections.
-    pub(crate) fn watch(&self, client: Option<IpAddr>) -> Option<Guest> {
-        client.map_or_else(|| Some(Guest::default()), |client| self.viewers.enter(client))
+    pub(crate) fn acquire_stream(&self, client: Option<IpAddr>) -> Option<ClientPermit> {
+        client.map_or_else(|| Some(ClientPermit::default()), |client| self.streams.try_acquire(client))
     }
 
     /// Acquires a permit for an inbound webhook. The limit is needed because the signature can only be
     /// checked after the whole body has arrived.
-    pub(crate) fn hear(&self, client: Option<IpAddr>) -> Option<Guest> {
-        client.map_or_else(|| Some(Guest::default()), |client| self.callers.enter(client))
+    pub(crate) fn acquire_webhook(&self, client: Option<IpAddr>) -> Option<ClientPermit> {
+        client.map_or_else(|| Some(ClientPermit::default()), |client| self.webhooks.try_acquire(client))
     }
 
     /// Returns the client address, or `None` if it is exempt from limits.
-    fn client(&self, peer: IpAddr, headers: &HeaderMap) -> Option<IpAddr> {
-        let client = self.limits.proxies.client(peer, headers);
+    fn client_address(&self, peer: IpAddr, headers: &HeaderMap) -> Option<IpAddr> {
+        let client = self.limits.proxies.client_address(peer, headers);
         (!self.is_unlimited(client)).then(|| network(client))
     }
 
     /// Applies the per-buyer rate limit. `buyer` must be authenticated.
-    pub(crate) fn attempt(&self, buyer: &BuyerId) -> Result<Option<Taken<'_>>, Problem> {
+    pub(crate) fn admit_attempt(&self, buyer: &BuyerId) -> Result<Option<RemainingQuota<'_>>, Problem> {
         self.per_buyer.as_ref().map(|buckets| buckets.take(buyer)).transpose()
     }
 
     /// Records an attempt and returns the higher of the buyer's and the client's suspicion levels.
-    pub(crate) fn suspect(&self, buyer: Option<&BuyerId>, client: Option<IpAddr>) -> u32 {
+    pub(crate) fn record_attempt(&self, buyer: Option<&BuyerId>, client: Option<IpAddr>) -> u32 {
         let Some(suspicion) = &self.suspicion else { return 0 };
-        let of_buyer = buyer.map_or(0, |buyer| suspicion.note(buyer));
-        of_buyer.max(client.map_or(0, |client| suspicion.note(&client)))
+        let buyer_level = buyer.map_or(0, |buyer| suspicion.record(buyer));
+        buyer_level.max(client.map_or(0, |client| suspicion.record(&client)))
     }
 
     /// Checks that `shard` would accept an attempt now, so that it can be shed before its body is read.
-    pub(crate) fn expect_room(
+    pub(crate) fn check_shard_capacity(
         &self,
         shard: ShardId,
-        waits: impl FnOnce() -> Duration,
+        queue_delay: impl FnOnce() -> Duration,
     ) -> Result<(), Problem> {
-        self.valves.look(shard, waits).map_err(|secs| self.shed(secs))
+        self.shedder.check(shard, queue_delay).map_err(|secs| self.shed(secs))
     }
 
     /// Acquires a permit to send an attempt to `shard`. `queue_delay` returns the shard's recent queue delay.
-    pub(crate) fn enter(
+    pub(crate) fn acquire_shard(
         &self,
         shard: ShardId,
-        waits: impl FnOnce() -> Duration,
-    ) -> Result<Passage<'_>, Problem> {
-        self.valves.enter(shard, waits).map_err(|secs| self.shed(secs))
+        queue_delay: impl FnOnce() -> Duration,
+    ) -> Result<ShardPermit<'_>, Problem> {
+        self.shedder.try_acquire(shard, queue_delay).map_err(|secs| self.shed(secs))
     }
 
     fn shed(&self, secs: u64) -> Problem {
         self.shed.inc();
-        Problem::from(Unsettled::Overloaded).retry_after(secs)
+        Problem::from(SubmitError::Overloaded).retry_after(secs)
     }
 
     /// Converts a shard's submit error to a problem. If the shard's inbox was full, adds an adaptive
     /// `Retry-After`.
-    pub(crate) fn unsettled(&self, shard: ShardId, unsettled: Unsettled) -> Problem {
-        let problem = Problem::from(unsettled);
-        match unsettled {
-            Unsettled::Overloaded => problem.retry_after(self.valves.turn_away(shard)),
-            Unsettled::Unavailable | Unsettled::OutcomeUnknown => problem,
+    pub(crate) fn submit_error(&self, shard: ShardId, submit_error: SubmitError) -> Problem {
+        let problem = Problem::from(submit_error);
+        match submit_error {
+            SubmitError::Overloaded => problem.retry_after(self.shedder.reject(shard)),
+            SubmitError::Unavailable | SubmitError::OutcomeUnknown => problem,
         }
     }
 
     /// Returns whether the request has a viewer or admin token. Service tokens do not count, because they
     /// carry buyer traffic.
-    pub(crate) fn knows_operator(&self, headers: &HeaderMap) -> bool {
-        matches!(self.tokens.role_in(headers), Some(Role::Viewer | Role::Admin))
+    pub(crate) fn is_operator(&self, headers: &HeaderMap) -> bool {
+        matches!(self.tokens.role_from_headers(headers), Some(Role::Viewer | Role::Admin))
     }
 
     fn is_unlimited(&self, address: IpAddr) -> bool {
-        contain(&self.limits.unlimited, address)
+        any_contains(&self.limits.unlimited, address)
     }
 }

@@ -9,29 +9,29 @@
 //! 5. Queue delay at the target shard ([`load_shedder`]).
 
 mod address;
-mod announce;
 mod backoff;
 mod buckets;
-mod client;
 #[cfg(test)]
 mod cost;
-mod due;
 mod forwarded;
-mod guests;
+mod headers;
 mod limiter;
+mod load_shedder;
+mod per_client;
+mod periodic;
+mod proxies;
 mod rate;
 mod settings;
 mod suspicion;
 mod table;
-mod valve;
 
-pub(crate) use announce::Policy;
-pub(crate) use backoff::Backoff;
-pub(crate) use buckets::Taken;
-pub use client::Proxies;
-pub use forwarded::ForwardedBy;
-pub(crate) use guests::Guest;
-pub(crate) use limiter::{Admitted, Client, Limiter};
-pub use rate::{NotARate, Rate};
+pub(crate) use backoff::AdaptiveBackoff;
+pub(crate) use buckets::RemainingQuota;
+pub use forwarded::ForwardedHeader;
+pub(crate) use headers::RateLimitPolicy;
+pub(crate) use limiter::{Admitted, ClientAddr, Limiter};
+pub(crate) use per_client::ClientPermit;
+pub use proxies::TrustedProxies;
+pub use rate::{ParseRateError, Rate};
 pub use settings::Limits;
-pub(crate) use table::{Keys, Table};
+pub(crate) use table::{KeyHasher, RateTable};

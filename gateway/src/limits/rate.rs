@@ -12,12 +12,12 @@ use governor::Quota;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
     count: NonZeroU32,
-    per: Per,
+    unit: Unit,
     burst: NonZeroU32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Per {
+enum Unit {
     Second,
     Minute,
     Hour,
@@ -25,14 +25,14 @@ enum Per {
 
 /// Error parsing a [`Rate`].
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("expected a rate {takes}", takes = Rate::TAKES)]
-pub struct NotARate;
+#[error("expected a rate {takes}", takes = Rate::FORMAT)]
+pub struct ParseRateError;
 
 impl Rate {
     /// Description of the format, for error messages.
-    pub const TAKES: &'static str =
+    pub const FORMAT: &'static str =
         "like \"10/s\", \"100/m\" or \"10/s burst 20\", each number from 1 to 1000000";
-    const MOST: u32 = 1_000_000;
+    const COUNT_MAX: u32 = 1_000_000;
 
     /// Returns the burst size.
     pub fn burst(self) -> u32 {
@@ -41,12 +41,12 @@ impl Rate {
 
     /// Returns the sustained rate as a count per duration.
     pub fn sustained(self) -> (u32, Duration) {
-        (self.count.get(), self.per.duration())
+        (self.count.get(), self.unit.duration())
     }
 
     /// Returns the time to refill one token.
     pub(super) fn period(self) -> Duration {
-        self.per.duration() / self.count.get()
+        self.unit.duration() / self.count.get()
     }
 
     pub(super) fn quota(self) -> Quota {
@@ -55,43 +55,45 @@ impl Rate {
     }
 }
 
-impl Per {
+impl Unit {
     fn duration(self) -> Duration {
         Duration::from_secs(match self {
-            Per::Second => 1,
-            Per::Minute => 60,
-            Per::Hour => 3_600,
+            Unit::Second => 1,
+            Unit::Minute => 60,
+            Unit::Hour => 3_600,
         })
     }
 
-    fn letter(self) -> &'static str {
+    fn suffix(self) -> &'static str {
         match self {
-            Per::Second => "s",
-            Per::Minute => "m",
-            Per::Hour => "h",
+            Unit::Second => "s",
+            Unit::Minute => "m",
+            Unit::Hour => "h",
         }
     }
 }
 
 impl FromStr for Rate {
-    type Err = NotARate;
+    type Err = ParseRateError;
 
-    fn from_str(text: &str) -> Result<Rate, NotARate> {
-        let number = |text: &str| text.parse().ok().filter(|number: &NonZeroU32| number.get() <= Rate::MOST);
+    fn from_str(text: &str) -> Result<Rate, ParseRateError> {
+        let number =
+            |text: &str| text.parse().ok().filter(|number: &NonZeroU32| number.get() <= Rate::COUNT_MAX);
         let (rate, burst) = match text.split_once(" burst ") {
-            Some((rate, burst)) => (rate, Some(number(burst).ok_or(NotARate)?)),
+            Some((rate, burst)) => (rate, Some(number(burst).ok_or(ParseRateError)?)),
             None => (text, None),
         };
-        let (count, per) = rate.split_once('/').ok_or(NotARate)?;
-        let count = number(count).ok_or(NotARate)?;
-        let per = [Per::Second, Per::Minute, Per::Hour].into_iter().find(|known| known.letter() == per);
-        Ok(Rate { count, per: per.ok_or(NotARate)?, burst: burst.unwrap_or(count) })
+        let (count, unit) = rate.split_once('/').ok_or(ParseRateError)?;
+        let count = number(count).ok_or(ParseRateError)?;
+        let unit =
+            [Unit::Second, Unit::Minute, Unit::Hour].into_iter().find(|candidate| candidate.suffix() == unit);
+        Ok(Rate { count, unit: unit.ok_or(ParseRateError)?, burst: burst.unwrap_or(count) })
     }
 }
 
 impl fmt::Display for Rate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{} burst {}", self.count, self.per.letter(), self.burst)
+        write!(f, "{}/{} burst {}", self.count, self.unit.suffix(), self.burst)
     }
 }
 
@@ -100,20 +102,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_is_read_as_it_is_shown() {
-        for (text, shown, period_ms) in [
+    fn parse_and_display_round_trip() {
+        for (text, displayed, period_ms) in [
             ("10/s burst 20", "10/s burst 20", 100),
             ("100/m", "100/m burst 100", 600),
             ("1/h", "1/h burst 1", 3_600_000),
         ] {
             let rate: Rate = text.parse().expect("a rate");
-            assert_eq!((rate.to_string().as_str(), rate.period()), (shown, Duration::from_millis(period_ms)));
-            assert_eq!(shown.parse(), Ok(rate));
+            assert_eq!(
+                (rate.to_string().as_str(), rate.period()),
+                (displayed, Duration::from_millis(period_ms))
+            );
+            assert_eq!(displayed.parse(), Ok(rate));
         }
     }
 
     #[test]
-    fn what_is_no_rate_is_not_taken() {
+    fn invalid_rate_is_rejected() {
         for text in [
             "",
             "10",
@@ -128,7 +133,7 @@ mod tests {
             "1000001/s",
             "10 /s",
         ] {
-            assert_eq!(text.parse::<Rate>(), Err(NotARate), "{text}");
+            assert_eq!(text.parse::<Rate>(), Err(ParseRateError), "{text}");
         }
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 
-use super::client::Proxies;
+use super::proxies::TrustedProxies;
 use super::rate::Rate;
 
 /// Rate and connection limits. `Default` disables them; the node's defaults come from its configuration
@@ -22,7 +22,7 @@ pub struct Limits {
     /// Networks that are exempt from the per-address limits.
     pub unlimited: Vec<IpNet>,
     /// Proxies trusted to report the client address.
-    pub proxies: Proxies,
+    pub proxies: TrustedProxies,
     /// Shard queue delay above which new attempts are shed.
     pub queue_delay: Duration,
 }
@@ -35,7 +35,7 @@ impl Default for Limits {
             global: None,
             connections_per_ip: usize::MAX,
             unlimited: Vec::new(),
-            proxies: Proxies::default(),
+            proxies: TrustedProxies::default(),
             queue_delay: Duration::from_millis(500),
         }
     }

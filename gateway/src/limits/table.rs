@@ -7,10 +7,10 @@ use governor::nanos::Nanos;
 use governor::state::StateStore;
 
 /// Ten tags, their timestamps and the lock fill two cache lines, which the CPU fetches together.
-const ROW: usize = 10;
+const SLOTS_PER_ROW: usize = 10;
 /// A chunk is 64 KiB and is allocated on first use, which takes a few microseconds.
-const DRAWER: usize = 512;
-const DRAWERS: usize = 256;
+const ROWS_PER_CHUNK: usize = 512;
+const CHUNKS: usize = 256;
 
 /// Set-associative map from a key to the time at which its bucket is full again.
 ///
@@ -20,80 +20,80 @@ const DRAWERS: usize = 256;
 ///
 /// Keys are distinguished by 49 bits of a keyed hash. With a million entries, the chance that a new key
 /// shares a bucket is one in hundreds of millions, and an attacker cannot search for a collision.
-pub(crate) struct Table(Box<[OnceLock<Box<[Row]>>]>);
+pub(crate) struct RateTable(Box<[OnceLock<Box<[Row]>>]>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Key(u64);
+pub(crate) struct HashedKey(u64);
 
 /// Hasher for table keys, with a random seed per instance.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Keys(RandomState);
+pub(crate) struct KeyHasher(RandomState);
 
-impl Keys {
-    pub(crate) fn of(&self, thing: &impl Hash) -> Key {
-        Key(self.0.hash_one(thing))
+impl KeyHasher {
+    pub(crate) fn hash_key(&self, value: &impl Hash) -> HashedKey {
+        HashedKey(self.0.hash_one(value))
     }
 }
 
 #[derive(Default)]
 #[repr(align(128))]
-struct Row(Mutex<Places>);
+struct Row(Mutex<Slots>);
 
 #[derive(Clone, Copy, Default)]
-struct Places {
+struct Slots {
     /// Low 32 bits of each key.
-    tags: [u32; ROW],
+    tags: [u32; SLOTS_PER_ROW],
     /// Nanoseconds on the caller's clock; 0 for an unused slot.
-    times: [u64; ROW],
+    times: [u64; SLOTS_PER_ROW],
 }
 
-impl Default for Table {
-    fn default() -> Table {
-        Table((0..DRAWERS).map(|_| OnceLock::new()).collect())
+impl Default for RateTable {
+    fn default() -> RateTable {
+        RateTable((0..CHUNKS).map(|_| OnceLock::new()).collect())
     }
 }
 
-impl Table {
+impl RateTable {
     /// Returns the time stored for `key` without modifying it.
-    pub(crate) fn get(&self, key: Key) -> Option<Nanos> {
+    pub(crate) fn get(&self, key: HashedKey) -> Option<Nanos> {
         self.measure_and_replace(&key, Err::<((), Nanos), _>).err().flatten()
     }
 
     /// Returns the row and tag of `key`, which come from disjoint bits of the hash.
     #[expect(clippy::cast_possible_truncation, reason = "truncating a hash is intended")]
-    fn row(&self, key: Key) -> (&Row, u32) {
-        let (place, tag) = ((key.0 >> 32) as usize, key.0 as u32);
-        let drawer = &self.0[place % DRAWERS];
-        let rows = drawer.get_or_init(|| (0..DRAWER).map(|_| Row::default()).collect());
-        (&rows[place / DRAWERS % DRAWER], tag)
+    fn row(&self, key: HashedKey) -> (&Row, u32) {
+        let (index, tag) = ((key.0 >> 32) as usize, key.0 as u32);
+        let chunk = &self.0[index % CHUNKS];
+        let rows = chunk.get_or_init(|| (0..ROWS_PER_CHUNK).map(|_| Row::default()).collect());
+        (&rows[index / CHUNKS % ROWS_PER_CHUNK], tag)
     }
 }
 
-impl StateStore for Table {
-    type Key = Key;
+impl StateStore for RateTable {
+    type Key = HashedKey;
 
-    fn measure_and_replace<T, F, E>(&self, key: &Key, measure: F) -> Result<T, E>
+    fn measure_and_replace<T, F, E>(&self, key: &HashedKey, measure: F) -> Result<T, E>
     where
         F: Fn(Option<Nanos>) -> Result<(T, Nanos), E>,
     {
         let (row, tag) = self.row(*key);
         // Poisoning is ignored: no code panics while holding the lock.
-        let mut places = row.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (place, known) = places.find(tag);
-        let (outcome, time) = measure(known.then(|| places.times[place].into()))?;
-        places.tags[place] = tag;
-        places.times[place] = time.into();
+        let mut slots = row.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (index, is_present) = slots.find(tag);
+        let (outcome, time) = measure(is_present.then(|| slots.times[index].into()))?;
+        slots.tags[index] = tag;
+        slots.times[index] = time.into();
         Ok(outcome)
     }
 }
 
-impl Places {
+impl Slots {
     /// Returns the slot that holds `tag` and `true`, or the slot to evict and `false`.
     fn find(&self, tag: u32) -> (usize, bool) {
-        if let Some(place) = self.tags.iter().position(|known| *known == tag) {
-            return (place, true);
+        if let Some(index) = self.tags.iter().position(|stored| *stored == tag) {
+            return (index, true);
         }
-        let earliest = (0..ROW).min_by_key(|&place| self.times[place]);
+        let earliest = (0..SLOTS_PER_ROW).min_by_key(|&index| self.times[index]);
         (earliest.unwrap_or_default(), false)
     }
 }
@@ -105,20 +105,21 @@ mod tests {
     use super::*;
 
     /// Stores `time` for `key` and returns the previous value.
-    fn swap(table: &Table, key: Key, time: u64) -> Option<u64> {
-        let known = table.measure_and_replace(&key, |known| Ok::<_, Infallible>((known, time.into())));
-        known.map_or_else(|never| match never {}, |known| known.map(u64::from))
+    fn swap(table: &RateTable, key: HashedKey, time: u64) -> Option<u64> {
+        let previous =
+            table.measure_and_replace(&key, |previous| Ok::<_, Infallible>((previous, time.into())));
+        previous.map_or_else(|never| match never {}, |previous| previous.map(u64::from))
     }
 
     #[test]
-    fn a_row_is_two_lines_of_cache() {
+    fn row_is_two_cache_lines() {
         assert_eq!(size_of::<Row>(), 128);
     }
 
     #[test]
-    fn each_key_has_its_time() {
-        let (table, keys) = (Table::default(), Keys::default());
-        let keys: Vec<Key> = (0..100_000).map(|number: u32| keys.of(&number)).collect();
+    fn stores_one_time_per_key() {
+        let (table, keys) = (RateTable::default(), KeyHasher::default());
+        let keys: Vec<HashedKey> = (0..100_000).map(|number: u32| keys.hash_key(&number)).collect();
         for (time, key) in (1..).zip(&keys) {
             assert_eq!(swap(&table, *key, time), None);
         }
@@ -129,10 +130,10 @@ mod tests {
     }
 
     #[test]
-    fn a_full_row_forgets_the_earliest() {
-        let table = Table::default();
+    fn full_row_evicts_earliest_entry() {
+        let table = RateTable::default();
         // These keys share a row and differ only in their tag.
-        let key = |tag: u64| Key(7 << 32 | tag);
+        let key = |tag: u64| HashedKey(7 << 32 | tag);
         for tag in 1..=10 {
             assert_eq!(swap(&table, key(tag), 100 + tag), None);
         }

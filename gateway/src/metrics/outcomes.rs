@@ -9,25 +9,25 @@ use crate::problem::Code;
 
 /// The `outcome` label.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub(super) struct Outcome {
+pub(super) struct OutcomeLabel {
     pub(super) outcome: &'static str,
 }
 
 /// One counter per attempt outcome.
 #[derive(Clone, Debug)]
-pub(super) struct Outcomes {
+pub(super) struct OutcomeCounters {
     pub(super) granted: Counter,
     pub(super) replayed: Counter,
     refused: [Counter; Code::ALL.len()],
 }
 
-impl Outcomes {
+impl OutcomeCounters {
     /// Creates all series of `family` up front, because `rate()` needs an initial sample.
-    pub(super) fn of(family: &Family<Outcome, Counter>) -> Outcomes {
-        let counter = |outcome| family.get_or_create_owned(&Outcome { outcome });
+    pub(super) fn new(family: &Family<OutcomeLabel, Counter>) -> OutcomeCounters {
+        let counter = |outcome| family.get_or_create_owned(&OutcomeLabel { outcome });
         let refused =
-            |code: Code| if code.is_of_request() { counter(code.as_str()) } else { Counter::default() };
-        Outcomes {
+            |code: Code| if code.is_request_error() { counter(code.as_str()) } else { Counter::default() };
+        OutcomeCounters {
             granted: counter("granted"),
             replayed: counter("replayed"),
             refused: Code::ALL.map(refused),
@@ -46,10 +46,10 @@ mod tests {
     #[test]
     fn each_code_has_its_own_counter() {
         let family = Family::default();
-        let outcomes = Outcomes::of(&family);
-        for code in Code::ALL.into_iter().filter(|code| code.is_of_request()) {
+        let outcomes = OutcomeCounters::new(&family);
+        for code in Code::ALL.into_iter().filter(|code| code.is_request_error()) {
             outcomes.refused(code).inc();
-            assert_eq!(family.get_or_create(&Outcome { outcome: code.as_str() }).get(), 1, "{code:?}");
+            assert_eq!(family.get_or_create(&OutcomeLabel { outcome: code.as_str() }).get(), 1, "{code:?}");
         }
     }
 }

@@ -10,20 +10,20 @@ use crate::view::{
 };
 
 /// An operation id and its parameters, each paired with the response field that supplies its value.
-type Next = (&'static str, &'static [(&'static str, &'static str)]);
+type LinkTarget = (&'static str, &'static [(&'static str, &'static str)]);
 
 /// An object that appears in responses.
-pub(super) trait Shown: ToSchema {
+pub(super) trait ResponseObject: ToSchema {
     /// Operations that can be called on the object.
-    const NEXT: &'static [Next] = &[];
+    const NEXT: &'static [LinkTarget] = &[];
 
     /// Returns a link to each of those operations.
     fn links() -> impl Iterator<Item = (String, Link)> {
         Self::NEXT.iter().map(|(operation, parameters)| {
             let link = LinkBuilder::new().operation_id(*operation);
-            let link = parameters.iter().fold(link, |link, (name, member)| {
-                link.parameter(*name, format!("$response.body#/{member}"))
-            });
+            let link = parameters
+                .iter()
+                .fold(link, |link, (name, field)| link.parameter(*name, format!("$response.body#/{field}")));
             ((*operation).to_owned(), link.build())
         })
     }
@@ -32,8 +32,8 @@ pub(super) trait Shown: ToSchema {
 const PRODUCT: &[(&str, &str)] = &[("id", "id")];
 const RESERVATION: &[(&str, &str)] = &[("id", "id"), ("Buyer-Id", "buyer_id")];
 
-impl Shown for ProductJson<'_> {
-    const NEXT: &'static [Next] = &[
+impl ResponseObject for ProductJson<'_> {
+    const NEXT: &'static [LinkTarget] = &[
         ("get_product", PRODUCT),
         ("update_product", PRODUCT),
         ("get_stock", PRODUCT),
@@ -48,8 +48,8 @@ impl Shown for ProductJson<'_> {
     ];
 }
 
-impl Shown for ReservationJson<'_> {
-    const NEXT: &'static [Next] = &[
+impl ResponseObject for ReservationJson<'_> {
+    const NEXT: &'static [LinkTarget] = &[
         ("get_reservation", RESERVATION),
         ("cancel_reservation", RESERVATION),
         ("pay_reservation", RESERVATION),
@@ -60,23 +60,24 @@ impl Shown for ReservationJson<'_> {
     ];
 }
 
-impl Shown for OrderJson<'_> {
-    const NEXT: &'static [Next] = &[
+impl ResponseObject for OrderJson<'_> {
+    const NEXT: &'static [LinkTarget] = &[
         ("list_refunds", &[("id", "id")]),
         ("refund_order", &[("id", "id")]),
         ("get_reservation", &[("id", "reservation_id"), ("Buyer-Id", "buyer_id")]),
     ];
 }
 
-impl Shown for RefundJson<'_> {
-    const NEXT: &'static [Next] = &[("get_refund", &[("id", "id")]), ("get_order", &[("id", "order_id")])];
+impl ResponseObject for RefundJson<'_> {
+    const NEXT: &'static [LinkTarget] =
+        &[("get_refund", &[("id", "id")]), ("get_order", &[("id", "order_id")])];
 }
 
-impl Shown for GroupJson<'_> {}
-impl Shown for StockJson {}
-impl Shown for AdjustmentJson<'_> {}
-impl Shown for EventJson<'_> {}
-impl Shown for ConfigJson<'_> {}
-impl Shown for AuditReport {}
-impl Shown for ClusterStatus {}
-impl Shown for ReplacementStatus {}
+impl ResponseObject for GroupJson<'_> {}
+impl ResponseObject for StockJson {}
+impl ResponseObject for AdjustmentJson<'_> {}
+impl ResponseObject for EventJson<'_> {}
+impl ResponseObject for ConfigJson<'_> {}
+impl ResponseObject for AuditReport {}
+impl ResponseObject for ClusterStatus {}
+impl ResponseObject for ReplacementStatus {}

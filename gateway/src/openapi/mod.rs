@@ -3,7 +3,6 @@
 //! Routes are described in [`operations`], schemas are derived from the request and response types, and error
 //! codes come from [`Code`](crate::Code). A test checks the document against the router.
 
-mod answers;
 mod caller;
 mod document;
 mod links;
@@ -11,7 +10,8 @@ mod operation;
 mod operations;
 mod page;
 mod parameters;
-pub(crate) mod text;
+mod responses;
+pub(crate) mod schemas;
 
 pub(crate) use document::document;
 pub(crate) use page::page;

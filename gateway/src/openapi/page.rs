@@ -8,7 +8,7 @@ use crate::html::{self, escape};
 pub(crate) fn page(document: &OpenApi) -> String {
     // An OpenAPI document always serializes to JSON.
     let document = serde_json::to_value(document).unwrap_or_default();
-    let tags: String = members(&document["tags"]).map(|tag| group(&document, tag)).collect();
+    let tags: String = items(&document["tags"]).map(|tag| group(&document, tag)).collect();
     let schemas: String =
         fields(&document["components"]["schemas"]).map(|(name, schema)| object(name, schema)).collect();
     let content = format!(
@@ -16,103 +16,110 @@ pub(crate) fn page(document: &OpenApi) -> String {
          document</a>.</p>\n{tags}<h2 id=\"schemas\">Objects</h2>\n{schemas}",
         text(&document["info"]["title"]),
         text(&document["info"]["version"]),
-        prose(&document["info"]["description"]),
+        markdown(&document["info"]["description"]),
     );
     html::page("API", &content)
 }
 
 fn group(document: &Value, tag: &Value) -> String {
     let operations = fields(&document["paths"]).flat_map(|(path, item)| {
-        let here = move |operation: &Value| operation["tags"][0] == tag["name"];
+        let has_tag = move |operation: &Value| operation["tags"][0] == tag["name"];
         fields(item)
-            .filter(move |(_, one)| here(one))
-            .map(move |(method, one)| operation(document, method, path, one))
+            .filter(move |(_, value)| has_tag(value))
+            .map(move |(method, value)| operation(document, method, path, value))
     });
     let operations: String = operations.collect();
-    format!("<h2>{}</h2>\n{}{operations}", text(&tag["name"]), prose(&tag["description"]))
+    format!("<h2>{}</h2>\n{}{operations}", text(&tag["name"]), markdown(&tag["description"]))
 }
 
 fn operation(document: &Value, method: &str, path: &str, operation: &Value) -> String {
-    let parameters: String = members(&operation["parameters"]).map(parameter).collect();
+    let parameters: String = items(&operation["parameters"]).map(parameter).collect();
     let parameters = table("Parameters", &parameters);
     let body = &operation["requestBody"]["content"]["application/json"]["schema"];
-    let body = if body.is_null() { String::new() } else { format!("<p>Request body: {}.</p>\n", kind(body)) };
-    let answers: String = fields(&operation["responses"])
-        .map(|(status, response)| answer(document, status, response))
+    let body = if body.is_null() {
+        String::new()
+    } else {
+        format!("<p>Request body: {}.</p>\n", type_summary(body))
+    };
+    let responses: String = fields(&operation["responses"])
+        .map(|(status, response)| response_row(document, status, response))
         .collect();
     format!(
-        "<details id=\"{id}\"><summary><code><b>{method}</b> {path}</code> {summary}</summary>\n{says}{parameters}{body}{answers}</details>\n",
+        "<details id=\"{id}\"><summary><code><b>{method}</b> {path}</code> {summary}</summary>\n{says}{parameters}{body}{responses}</details>\n",
         id = text(&operation["operationId"]),
         method = method.to_uppercase(),
         path = escape(path),
         summary = text(&operation["summary"]),
-        says = prose(&operation["description"]),
-        answers = table("Responses", &answers),
+        says = markdown(&operation["description"]),
+        responses = table("Responses", &responses),
     )
 }
 
 fn parameter(parameter: &Value) -> String {
-    let needed = if parameter["required"] == true { "" } else { ", optional" };
+    let optional = if parameter["required"] == true { "" } else { ", optional" };
     format!(
-        "<tr><td><code>{}</code></td><td>{}{needed}</td><td>{}</td><td>{}</td></tr>\n",
+        "<tr><td><code>{}</code></td><td>{}{optional}</td><td>{}</td><td>{}</td></tr>\n",
         text(&parameter["name"]),
         text(&parameter["in"]),
-        kind(&parameter["schema"]),
+        type_summary(&parameter["schema"]),
         inline(&parameter["description"]),
     )
 }
 
-fn answer(document: &Value, status: &str, response: &Value) -> String {
+fn response_row(document: &Value, status: &str, response: &Value) -> String {
     let shared = response["$ref"].as_str().and_then(|name| document.pointer(name.trim_start_matches('#')));
     let response = shared.unwrap_or(response);
-    let shown = fields(&response["content"])
+    let bodies = fields(&response["content"])
         .filter(|(content_type, _)| *content_type != "application/problem+json")
         .map(|(content_type, content)| {
-            format!("{} <small>{}</small>", kind(&content["schema"]), escape(content_type))
+            format!("{} <small>{}</small>", type_summary(&content["schema"]), escape(content_type))
         });
     let headers = fields(&response["headers"]).map(|(name, _)| format!("<code>{}</code>", escape(name)));
-    let about: Vec<String> = shown.chain(headers).collect();
+    let details: Vec<String> = bodies.chain(headers).collect();
     format!(
         "<tr><td>{status}</td><td>{}</td><td>{}</td></tr>\n",
         inline(&response["description"]),
-        about.join("<br>")
+        details.join("<br>")
     )
 }
 
 fn object(name: &str, schema: &Value) -> String {
-    let members: String = fields(&schema["properties"])
-        .map(|(name, member)| {
-            let says = inline(&member["description"]);
+    let rows: String = fields(&schema["properties"])
+        .map(|(name, property)| {
+            let description = inline(&property["description"]);
             format!(
-                "<tr><td><code>{}</code></td><td>{}</td><td>{says}</td></tr>\n",
+                "<tr><td><code>{}</code></td><td>{}</td><td>{description}</td></tr>\n",
                 escape(name),
-                kind(member)
+                type_summary(property)
             )
         })
         .collect();
-    let members = if members.is_empty() { format!("<p>{}</p>\n", kind(schema)) } else { table("", &members) };
+    let rows = if rows.is_empty() { format!("<p>{}</p>\n", type_summary(schema)) } else { table("", &rows) };
     let name = escape(name);
-    format!("<h3 id=\"schema-{name}\">{name}</h3>\n{}{members}", prose(&schema["description"]))
+    format!("<h3 id=\"schema-{name}\">{name}</h3>\n{}{rows}", markdown(&schema["description"]))
 }
 
 /// Renders a short description of a schema's type, linking to named schemas.
-fn kind(schema: &Value) -> String {
-    if let Some(name) = schema["$ref"].as_str().and_then(|place| place.rsplit('/').next()) {
+fn type_summary(schema: &Value) -> String {
+    if let Some(name) = schema["$ref"].as_str().and_then(|pointer| pointer.rsplit('/').next()) {
         let name = escape(name);
         return format!("<a href=\"#schema-{name}\">{name}</a>");
     }
-    let choices: Vec<String> =
-        ["oneOf", "anyOf", "allOf"].iter().flat_map(|of| members(&schema[*of])).map(kind).collect();
+    let choices: Vec<String> = ["oneOf", "anyOf", "allOf"]
+        .iter()
+        .flat_map(|keyword| items(&schema[*keyword]))
+        .map(type_summary)
+        .collect();
     if !choices.is_empty() {
         return choices.join(" or ");
     }
     if !schema["items"].is_null() {
-        return format!("array of {}", kind(&schema["items"]));
+        return format!("array of {}", type_summary(&schema["items"]));
     }
-    let words: Vec<String> =
-        members(&schema["enum"]).map(|word| format!("<code>{}</code>", text(word))).collect();
-    if !words.is_empty() {
-        return words.join(", ");
+    let values: Vec<String> =
+        items(&schema["enum"]).map(|value| format!("<code>{}</code>", text(value))).collect();
+    if !values.is_empty() {
+        return values.join(", ");
     }
     let types: Vec<String> = match &schema["type"] {
         Value::Array(types) => types.iter().map(text).collect(),
@@ -121,7 +128,7 @@ fn kind(schema: &Value) -> String {
     let format = schema["format"].as_str().filter(|format| !format.starts_with("int"));
     let bounds = [("minimum", "from"), ("maximum", "to")];
     let bounds = bounds.iter().filter(|(name, _)| !schema[*name].is_null());
-    let bounds: String = bounds.map(|(name, word)| format!(" {word} {}", text(&schema[*name]))).collect();
+    let bounds: String = bounds.map(|(name, label)| format!(" {label} {}", text(&schema[*name]))).collect();
     format!("{}{bounds}", format.map_or_else(|| types.join(" or "), escape))
 }
 
@@ -131,16 +138,16 @@ fn table(name: &str, rows: &str) -> String {
 }
 
 /// Renders the Markdown subset that the document uses: paragraphs, `code` and **strong**.
-fn prose(says: &Value) -> String {
-    let paragraphs = says.as_str().unwrap_or_default().split("\n\n").filter(|text| !text.is_empty());
-    paragraphs.map(|text| format!("<p>{}</p>\n", marked(text))).collect()
+fn markdown(description: &Value) -> String {
+    let paragraphs = description.as_str().unwrap_or_default().split("\n\n").filter(|text| !text.is_empty());
+    paragraphs.map(|text| format!("<p>{}</p>\n", inline_markup(text))).collect()
 }
 
-fn inline(says: &Value) -> String {
-    marked(says.as_str().unwrap_or_default())
+fn inline(description: &Value) -> String {
+    inline_markup(description.as_str().unwrap_or_default())
 }
 
-fn marked(text: &str) -> String {
+fn inline_markup(text: &str) -> String {
     let pairs = |text: &str, mark: &str, tag: &str| {
         let pieces = text.split(mark).enumerate();
         pieces
@@ -158,7 +165,7 @@ fn text(value: &Value) -> String {
     }
 }
 
-fn members(list: &Value) -> impl Iterator<Item = &Value> {
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 

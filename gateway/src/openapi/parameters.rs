@@ -4,11 +4,11 @@ use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::{ObjectBuilder, Type};
 use utoipa::openapi::{Object, Required};
 
-use super::text;
+use super::schemas;
 
-fn parameter(place: ParameterIn, name: &str, schema: Object, says: &str) -> Parameter {
-    let parameter = ParameterBuilder::new().name(name).schema(Some(schema)).description(Some(says));
-    parameter.parameter_in(place).required(Required::False).build()
+fn parameter(location: ParameterIn, name: &str, schema: Object, description: &str) -> Parameter {
+    let parameter = ParameterBuilder::new().name(name).schema(Some(schema)).description(Some(description));
+    parameter.parameter_in(location).required(Required::False).build()
 }
 
 fn required(parameter: Parameter) -> Parameter {
@@ -16,35 +16,35 @@ fn required(parameter: Parameter) -> Parameter {
 }
 
 /// Returns an optional query parameter.
-pub(super) fn query(name: &str, schema: Object, says: &str) -> Parameter {
-    parameter(ParameterIn::Query, name, schema, says)
+pub(super) fn query(name: &str, schema: Object, description: &str) -> Parameter {
+    parameter(ParameterIn::Query, name, schema, description)
 }
 
 /// Returns an optional header.
-pub(super) fn header(name: &str, schema: Object, says: &str) -> Parameter {
-    parameter(ParameterIn::Header, name, schema, says)
+pub(super) fn header(name: &str, schema: Object, description: &str) -> Parameter {
+    parameter(ParameterIn::Header, name, schema, description)
 }
 
 pub(super) const BUYER_ID: &str = "Buyer-Id";
 
-pub(super) fn buyer(is_required: bool) -> Parameter {
-    let header = header(BUYER_ID, text::buyer_id(), "The ID of the buyer that the request is made for.");
+pub(super) fn buyer_id(is_required: bool) -> Parameter {
+    let header = header(BUYER_ID, schemas::buyer_id(), "The ID of the buyer that the request is made for.");
     if is_required { required(header) } else { header }
 }
 
-pub(super) fn key(is_required: bool) -> Parameter {
-    let says = "A unique key that makes the request safe to retry. Use a new key for each operation and the same \
+pub(super) fn idempotency_key(is_required: bool) -> Parameter {
+    let description = "A unique key that makes the request safe to retry. Use a new key for each operation and the same \
          key for its retries.";
-    let header = header("Idempotency-Key", text::key(), says);
+    let header = header("Idempotency-Key", schemas::idempotency_key(), description);
     if is_required { required(header) } else { header }
 }
 
-pub(super) fn needed(name: &str, schema: Object, says: &str) -> Parameter {
-    required(header(name, schema, says))
+pub(super) fn required_header(name: &str, schema: Object, description: &str) -> Parameter {
+    required(header(name, schema, description))
 }
 
 /// Returns the pagination parameters.
-pub(super) fn list(cursor: Object) -> [Parameter; 2] {
+pub(super) fn pagination(cursor: Object) -> [Parameter; 2] {
     let limit = ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(1)).maximum(Some(100));
     let limit = limit.default(Some(20.into())).build();
     [
@@ -54,31 +54,31 @@ pub(super) fn list(cursor: Object) -> [Parameter; 2] {
 }
 
 pub(super) fn group() -> Parameter {
-    query("group", text::group(), "Only return results for products in this group.")
+    query("group", schemas::group(), "Only return results for products in this group.")
 }
 
 pub(super) fn reference() -> Parameter {
-    query("reference", text::external_id(), "Only return objects with this exact reference.")
+    query("reference", schemas::external_id(), "Only return objects with this exact reference.")
 }
 
 pub(super) fn consistent() -> Parameter {
-    let says = "Include every change acknowledged before this request. Requires the `viewer` role.";
-    query("consistent", Object::with_type(Type::Boolean), says)
+    let description = "Include every change acknowledged before this request. Requires the `viewer` role.";
+    query("consistent", Object::with_type(Type::Boolean), description)
 }
 
 /// Returns the path parameter of `path`, chosen by the segment that precedes it.
 pub(super) fn in_path(path: &str) -> Option<Parameter> {
     let (before, rest) = path.split_once("/{")?;
     let name = rest.split('}').next()?;
-    let (schema, says) = match before.rsplit('/').next()? {
-        "products" => (text::product_id(), "The ID of the product."),
-        "groups" => (text::group(), "The product group: the part of a product ID before the first dot."),
-        "reservations" => (text::id(), "The ID of the reservation."),
-        "orders" => (text::id(), "The ID of the order."),
-        "refunds" => (text::id(), "The ID of the refund."),
-        "nodes" => (text::number(1, u64::from(u32::MAX)), "The ID of the node."),
-        "shards" => (text::number(0, u64::from(u16::MAX)), "The shard number."),
-        _ => (text::code(), "The error code."),
+    let (schema, description) = match before.rsplit('/').next()? {
+        "products" => (schemas::product_id(), "The ID of the product."),
+        "groups" => (schemas::group(), "The product group: the part of a product ID before the first dot."),
+        "reservations" => (schemas::id(), "The ID of the reservation."),
+        "orders" => (schemas::id(), "The ID of the order."),
+        "refunds" => (schemas::id(), "The ID of the refund."),
+        "nodes" => (schemas::integer(1, u64::from(u32::MAX)), "The ID of the node."),
+        "shards" => (schemas::integer(0, u64::from(u16::MAX)), "The shard number."),
+        _ => (schemas::problem_code(), "The error code."),
     };
-    Some(required(parameter(ParameterIn::Path, name, schema, says)))
+    Some(required(parameter(ParameterIn::Path, name, schema, description)))
 }

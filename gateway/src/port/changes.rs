@@ -4,11 +4,11 @@ use engine::ReservationId;
 
 /// The objects that changed on this node since the previous notification.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Changed {
+pub enum StateChanges {
     /// The changes were not tracked, so anything may have changed.
-    Anything,
+    Unknown,
     /// Only these objects changed.
-    These {
+    Known {
         /// Whether any product changed.
         products: bool,
         /// The changed reservations, possibly with duplicates.

@@ -4,27 +4,27 @@ use engine::{Event, Shard};
 
 /// A position to start reading a shard's events from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum EventPosition {
     /// Before the oldest event that is not about to be evicted.
     Oldest,
     /// After the newest event. Lists read from this node afterwards include all earlier changes.
     Newest,
     /// After the event with this sequence number.
-    Behind(u64),
+    After(u64),
 }
 
 /// Consecutive events of one shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Events {
+pub struct EventPage {
     /// Sequence number that the page starts after.
-    pub behind: u64,
+    pub after: u64,
     /// The events, oldest first.
     pub events: Vec<Event>,
 }
 
 /// Error reading a shard's events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoEvents {
+pub enum ReadEventsError {
     /// Some events after the position are no longer retained.
     #[error("some events are no longer retained")]
     Missed,
@@ -33,19 +33,19 @@ pub enum NoEvents {
     Unavailable,
 }
 
-impl Events {
+impl EventPage {
     /// Reads up to `limit` events of `shard` after `position`. A position beyond the newest event yields an
     /// empty page, because this replica may be lagging.
     ///
     /// # Errors
     /// Returns [`ReadEventsError::Missed`] if some of the events are no longer retained.
-    pub fn of(shard: &Shard, place: Place, most: usize) -> Result<Events, NoEvents> {
-        let behind = match place {
-            Place::Oldest => shard.readable_behind(),
-            Place::Newest => shard.event_sequence(),
-            Place::Behind(sequence) => sequence,
+    pub fn read(shard: &Shard, position: EventPosition, limit: usize) -> Result<EventPage, ReadEventsError> {
+        let after = match position {
+            EventPosition::Oldest => shard.earliest_safe_cursor(),
+            EventPosition::Newest => shard.event_sequence(),
+            EventPosition::After(sequence) => sequence,
         };
-        let events = shard.events_behind(behind, most).map_err(|_| NoEvents::Missed)?;
-        Ok(Events { behind, events })
+        let events = shard.events_after(after, limit).map_err(|_| ReadEventsError::Missed)?;
+        Ok(EventPage { after, events })
     }
 }

@@ -13,11 +13,11 @@ mod sale;
 mod snapshot;
 mod verifier;
 
-pub use engine::{Settled, Unsettled};
+pub use engine::{CommandResult, SubmitError};
 
 pub use audit::{AuditReport, ProductAudit, ReplicaHash, ShardAudit};
-pub use changes::Changed;
-pub use events::{Events, NoEvents, Place};
+pub use changes::StateChanges;
+pub use events::{EventPage, EventPosition, ReadEventsError};
 pub use lists::{Filter, Lists, ListsUnavailable, Page};
 pub use operations::{
     ClusterStatus, MemberRole, MemberStatus, NodeStatus, Operations, ReplicaStatus, ShardStatus,
@@ -25,8 +25,10 @@ pub use operations::{
 pub use payment_audit::{
     AlarmKind, Alarms, ChargedOrders, OpenAlarm, OpenRefunds, PaymentAudit, PaymentCounts, Takings,
 };
-pub use payments::{Amounts, Heard, PaymentAccount, Payments, Unaccepted};
-pub use replacement::{NotReplaced, Replacement, ReplacementShard, ReplacementStage, ReplacementStatus};
+pub use payments::{
+    PaymentAccount, Payments, ProviderAmountLimits, ProviderWebhookError, ProviderWebhookOutcome,
+};
+pub use replacement::{Replacement, ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus};
 pub use sale::{Sale, Submission};
-pub use snapshot::{NoSnapshot, ShardSnapshot};
-pub use verifier::{Verification, Verifier};
+pub use snapshot::{ShardSnapshot, SnapshotExportError};
+pub use verifier::{CaptchaVerifier, VerifyFuture};

@@ -8,8 +8,8 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::audit::AuditReport;
-use super::replacement::{NotReplaced, Replacement, ReplacementStatus};
-use super::snapshot::{NoSnapshot, ShardSnapshot};
+use super::replacement::{Replacement, ReplacementError, ReplacementStatus};
+use super::snapshot::{ShardSnapshot, SnapshotExportError};
 
 /// Backend of the operator routes and the readiness probe.
 pub trait Operations: Send + Sync + 'static {
@@ -24,7 +24,7 @@ pub trait Operations: Send + Sync + 'static {
     fn replace(
         &self,
         replacement: Replacement,
-    ) -> impl Future<Output = Result<ReplacementStatus, NotReplaced>> + Send;
+    ) -> impl Future<Output = Result<ReplacementStatus, ReplacementError>> + Send;
 
     /// Returns a snapshot of a shard that includes every write acknowledged before the call.
     ///
@@ -34,7 +34,7 @@ pub trait Operations: Send + Sync + 'static {
         &self,
         shard: u16,
         deadline: Instant,
-    ) -> impl Future<Output = Result<ShardSnapshot, NoSnapshot>> + Send;
+    ) -> impl Future<Output = Result<ShardSnapshot, SnapshotExportError>> + Send;
 
     /// Audits one product, or all products, on every replica.
     fn audit(&self, product: Option<ProductId>) -> impl Future<Output = AuditReport> + Send;

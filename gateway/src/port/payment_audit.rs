@@ -1,6 +1,6 @@
 //! The provider payment section of the audit report.
 
-use engine::snapshot::{First, OpenAlarms, Payments};
+use engine::snapshot::{CappedList, OpenAlarms, PaymentStats};
 use engine::{snapshot, view};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -110,7 +110,7 @@ pub struct OpenAlarm {
 
 impl PaymentAudit {
     /// Builds the report section from the engine's totals and open alarms.
-    pub fn new(payments: &Payments, open: OpenAlarms) -> PaymentAudit {
+    pub fn new(payments: &PaymentStats, open: OpenAlarms) -> PaymentAudit {
         let OpenAlarms { unsettled, compensating, capture_failed, refund_returned } = open;
         let kinds = [
             (AlarmKind::Unsettled, unsettled),
@@ -123,30 +123,31 @@ impl PaymentAudit {
     }
 }
 
-impl From<&Payments> for PaymentCounts {
-    fn from(payments: &Payments) -> PaymentCounts {
-        let &Payments { pending, captured, failed, paying, refunds_pending, refunds_failed, .. } = payments;
+impl From<&PaymentStats> for PaymentCounts {
+    fn from(payments: &PaymentStats) -> PaymentCounts {
+        let &PaymentStats { pending, captured, failed, paying, refunds_pending, refunds_failed, .. } =
+            payments;
         let view::Alarms { unsettled, compensating, capture_failed, refund_returned } = payments.alarms;
         PaymentCounts {
             orders: ChargedOrders { pending, captured, failed },
             paying,
             refunds: OpenRefunds { pending: refunds_pending, failed: refunds_failed },
-            takings: payments.takings.iter().map(Takings::from).collect(),
+            takings: payments.totals.iter().map(Takings::from).collect(),
             alarms: Alarms { unsettled, compensating, capture_failed, refund_returned },
         }
     }
 }
 
-impl From<&engine::Takings> for Takings {
-    fn from(takings: &engine::Takings) -> Takings {
-        let &engine::Takings { currency, pending, captured, refunded, refunding } = takings;
+impl From<&engine::PaymentTotals> for Takings {
+    fn from(totals: &engine::PaymentTotals) -> Takings {
+        let &engine::PaymentTotals { currency, pending, captured, refunded, refunding } = totals;
         Takings { currency: currency.to_string(), pending, captured, refunded, refunding }
     }
 }
 
 impl OpenAlarm {
-    fn all(alarm: AlarmKind, open: First<snapshot::OpenAlarm>) -> impl Iterator<Item = OpenAlarm> {
-        open.first.into_iter().map(move |open| OpenAlarm {
+    fn all(alarm: AlarmKind, open: CappedList<snapshot::OpenAlarm>) -> impl Iterator<Item = OpenAlarm> {
+        open.items.into_iter().map(move |open| OpenAlarm {
             alarm,
             reservation_id: open.reservation.to_string(),
             product_id: open.product.to_string(),

@@ -13,21 +13,21 @@ pub trait Payments: Send + Sync + 'static {
 
     /// Returns the account that tokenizes this buyer's cards, or `None` if no provider is configured. A buyer
     /// always maps to the same account.
-    fn account_of(&self, buyer: &BuyerId) -> Option<PaymentAccount>;
+    fn account_for(&self, buyer: &BuyerId) -> Option<PaymentAccount>;
 
     /// Returns the provider's limits for one charge, or `None` if it does not support the currency.
-    fn amounts(&self, currency: Currency) -> Option<Amounts>;
+    fn amount_limits(&self, currency: Currency) -> Option<ProviderAmountLimits>;
 
     /// Verifies and records a webhook event. After `Ok`, the provider does not need to resend it.
     ///
     /// # Errors
     /// The [`ProviderWebhookError`] variant determines whether the provider should retry.
-    fn receive(
+    fn receive_webhook(
         &self,
         signature: &str,
         body: Bytes,
         deadline: Instant,
-    ) -> impl Future<Output = Result<Heard, Unaccepted>> + Send;
+    ) -> impl Future<Output = Result<ProviderWebhookOutcome, ProviderWebhookError>> + Send;
 }
 
 /// The public details of a payment provider account.
@@ -41,29 +41,29 @@ pub struct PaymentAccount {
 
 /// The provider's limits for one charge, in minor units of a currency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Amounts {
+pub struct ProviderAmountLimits {
     /// Minimum amount.
-    pub least: u64,
+    pub min: u64,
     /// Maximum amount.
-    pub most: u64,
+    pub max: u64,
     /// The amount must be a multiple of this value, which is at least 1.
     pub step: u64,
 }
 
 /// Outcome of an accepted provider webhook.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Heard {
+pub enum ProviderWebhookOutcome {
     /// The cluster durably recorded that a payment or refund has changed at the provider.
-    Noted,
+    Recorded,
     /// The payment does not belong to this cluster or is no longer retained.
-    Unknown,
+    UnknownPayment,
     /// The event type requires no action.
     Ignored,
 }
 
 /// Error handling a provider webhook.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unaccepted {
+pub enum ProviderWebhookError {
     /// No provider is configured.
     #[error("no payment provider is configured")]
     NotConfigured,

@@ -65,9 +65,9 @@ pub enum ReplacementStage {
 
 /// Error advancing a node replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NotReplaced {
+pub enum ReplacementError {
     /// The replacement is not allowed. Contains a human-readable reason.
     Refused(String),
     /// This node cannot coordinate the replacement. The client should use another node.
-    AskAnother,
+    WrongNode,
 }

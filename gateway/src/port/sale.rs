@@ -5,10 +5,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::view::ProductView;
-use engine::{Answer, Command, ProductFilter, ProductId, Query, Refusal, Scope, Settled, ShardId, Unsettled};
+use engine::{
+    Command, CommandResult, IdempotencyScope, ProductFilter, ProductId, Query, Refusal, ShardId,
+    ShardResponse, SubmitError,
+};
 
-use super::changes::Changed;
-use super::events::{Events, NoEvents, Place};
+use super::changes::StateChanges;
+use super::events::{EventPage, EventPosition, ReadEventsError};
 
 /// A command addressed to a shard.
 #[derive(Clone, Debug)]
@@ -18,7 +21,7 @@ pub struct Submission {
     /// The command to execute.
     pub command: Command,
     /// The scoped idempotency key, if the request has one.
-    pub scope: Option<Scope>,
+    pub scope: Option<IdempotencyScope>,
     /// Arrival time of the request.
     pub arrived: Instant,
     /// Time at which the caller stops waiting.
@@ -33,15 +36,18 @@ pub trait Sale: Send + Sync + 'static {
 
     /// Proposes a command and waits for its result. Retries with the same key after an unknown outcome, until
     /// the deadline.
-    fn submit(&self, submission: Submission) -> impl Future<Output = Result<Settled, Unsettled>> + Send;
+    fn submit(
+        &self,
+        submission: Submission,
+    ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
 
     /// Runs a linearizable query, which sees every write acknowledged before it.
-    fn ask(
+    fn query(
         &self,
         shard: ShardId,
         query: Query,
         deadline: Instant,
-    ) -> impl Future<Output = Result<Result<Answer, Refusal>, Unsettled>> + Send;
+    ) -> impl Future<Output = Result<Result<ShardResponse, Refusal>, SubmitError>> + Send;
 
     /// Returns a cluster-wide secret, so that any node can verify what another signed. Returns `None` if this
     /// node does not know it yet.
@@ -68,7 +74,7 @@ pub trait Sale: Send + Sync + 'static {
 
     /// Waits until something has changed on this node since the previous call. Supports only one consumer,
     /// because each call consumes the changes. Cancel safe.
-    fn changed(&self) -> impl Future<Output = Changed> + Send;
+    fn next_changes(&self) -> impl Future<Output = StateChanges> + Send;
 
     /// Reads up to `limit` events after `position` from this node's replica. Costs one message to the shard
     /// actor, plus copying the events.
@@ -78,9 +84,9 @@ pub trait Sale: Send + Sync + 'static {
     fn events(
         &self,
         shard: ShardId,
-        place: Place,
-        most: usize,
-    ) -> impl Future<Output = Result<Events, NoEvents>> + Send;
+        position: EventPosition,
+        limit: usize,
+    ) -> impl Future<Output = Result<EventPage, ReadEventsError>> + Send;
 
     /// Returns the key that signs a shard's stream tickets. It is the same on every node and never changes.
     /// Returns `None` if this node does not know it yet.

@@ -17,9 +17,9 @@ pub struct ShardSnapshot {
 
 /// Error exporting a shard's snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NoSnapshot {
+pub enum SnapshotExportError {
     /// The shard does not exist.
-    NoShard,
+    ShardNotFound,
     /// This node cannot produce a snapshot at the moment.
     Unavailable,
 }

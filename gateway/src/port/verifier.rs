@@ -6,14 +6,14 @@ use std::pin::Pin;
 use uuid::Uuid;
 
 /// Resolves to whether a token is valid, or to `None` if the service is unavailable.
-pub type Verification<'a> = Pin<Box<dyn Future<Output = Option<bool>> + Send + 'a>>;
+pub type VerifyFuture<'a> = Pin<Box<dyn Future<Output = Option<bool>> + Send + 'a>>;
 
 /// A service that verifies the CAPTCHA tokens that it issued to browsers.
-pub trait Verifier: fmt::Debug + Send + Sync + 'static {
+pub trait CaptchaVerifier: fmt::Debug + Send + Sync + 'static {
     /// Returns the public site key that the browser widget needs.
     fn site_key(&self) -> &str;
 
     /// Verifies `token`. The service may accept a token only once per `attempt`, an id that is the same on
     /// every node that receives this attempt with this token.
-    fn verify<'a>(&'a self, token: &'a str, attempt: Uuid) -> Verification<'a>;
+    fn verify<'a>(&'a self, token: &'a str, attempt: Uuid) -> VerifyFuture<'a>;
 }

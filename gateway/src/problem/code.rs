@@ -92,7 +92,7 @@ impl Code {
 
     /// Returns whether the code is used in error responses. The others appear only in a reservation's
     /// `payment.error`.
-    pub fn is_of_request(self) -> bool {
+    pub fn is_request_error(self) -> bool {
         self.status() != StatusCode::PAYMENT_REQUIRED
     }
 

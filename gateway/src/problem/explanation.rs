@@ -8,13 +8,13 @@ pub struct Explanation {
     /// Short summary, also used as the problem's `title`.
     pub title: &'static str,
     /// Conditions that cause the error.
-    pub when: &'static str,
+    pub cause: &'static str,
     /// Recommended client action.
-    pub advice: &'static str,
+    pub remedy: &'static str,
 }
 
-const fn explain(title: &'static str, when: &'static str, advice: &'static str) -> Explanation {
-    Explanation { title, when, advice }
+const fn explain(title: &'static str, cause: &'static str, remedy: &'static str) -> Explanation {
+    Explanation { title, cause, remedy }
 }
 
 impl Code {
@@ -35,7 +35,7 @@ impl Code {
             | Code::NotFound
             | Code::IdempotencyKeyReused
             | Code::PreconditionFailed
-            | Code::ChallengeRequired => of_the_request(self),
+            | Code::ChallengeRequired => request_error(self),
             Code::SaleNotStarted
             | Code::SalePaused
             | Code::SaleEnded
@@ -44,16 +44,16 @@ impl Code {
             | Code::Conflict
             | Code::StockCommitted
             | Code::ReservationExpired
-            | Code::EventsMissed => of_the_sale(self),
-            Code::Unavailable | Code::OutcomeUnknown | Code::InternalError => of_the_server(self),
+            | Code::EventsMissed => sale_error(self),
+            Code::Unavailable | Code::OutcomeUnknown | Code::InternalError => server_error(self),
             Code::PaymentDeclined | Code::PaymentTimedOut | Code::PaymentCancelled | Code::CaptureFailed => {
-                of_a_payment(self)
+                payment_error(self)
             }
         }
     }
 }
 
-fn of_the_request(code: Code) -> Explanation {
+fn request_error(code: Code) -> Explanation {
     match code {
         Code::RateLimited => explain(
             "Too many requests",
@@ -123,7 +123,7 @@ fn of_the_request(code: Code) -> Explanation {
     }
 }
 
-fn of_the_sale(code: Code) -> Explanation {
+fn sale_error(code: Code) -> Explanation {
     match code {
         Code::SaleNotStarted => explain(
             "Sale not started",
@@ -180,7 +180,7 @@ fn of_the_sale(code: Code) -> Explanation {
     }
 }
 
-fn of_the_server(code: Code) -> Explanation {
+fn server_error(code: Code) -> Explanation {
     match code {
         Code::Unavailable => explain(
             "Temporarily unavailable",
@@ -207,7 +207,7 @@ fn of_the_server(code: Code) -> Explanation {
 
 /// Payments complete asynchronously, so these codes appear in a reservation's `payment.error` and never in an
 /// error response.
-fn of_a_payment(code: Code) -> Explanation {
+fn payment_error(code: Code) -> Explanation {
     match code {
         Code::PaymentDeclined => explain(
             "Payment declined",

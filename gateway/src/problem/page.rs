@@ -4,7 +4,7 @@ use super::code::Code;
 use crate::html::page;
 
 /// Renders the page of one code.
-pub(crate) fn of(code: Code) -> String {
+pub(crate) fn for_code(code: Code) -> String {
     let explanation = code.explanation();
     page(
         code.as_str(),
@@ -14,8 +14,8 @@ pub(crate) fn of(code: Code) -> String {
             code.as_str(),
             explanation.title,
             statuses(code),
-            explanation.when,
-            explanation.advice
+            explanation.cause,
+            explanation.remedy
         ),
     )
 }
@@ -24,10 +24,10 @@ pub(crate) fn of(code: Code) -> String {
 fn statuses(code: Code) -> String {
     let others: Vec<String> =
         code.other_statuses().iter().map(|status| status.as_u16().to_string()).collect();
-    let usual = code.status().as_u16();
+    let default = code.status().as_u16();
     match others.as_slice() {
-        [] => usual.to_string(),
-        others => format!("{usual}; also {}", others.join(", ")),
+        [] => default.to_string(),
+        others => format!("{default}; also {}", others.join(", ")),
     }
 }
 

@@ -1,12 +1,12 @@
 //! Converts engine refusals to problems.
 
 use engine::view::ReservationStatus;
-use engine::{Field, LogTime, PaymentMode, ProductStatus, Refusal, ReservationId, Status, limits};
+use engine::{ConflictState, Field, LogTime, PaymentMode, ProductStatus, Refusal, ReservationId, limits};
 
-use super::{Code, Member, Problem};
-use crate::port::Unsettled;
+use super::{Code, Problem, ProblemExtension};
+use crate::port::SubmitError;
 use crate::time;
-use crate::view::{Timestamp, Word};
+use crate::view::{ApiEnum, Timestamp};
 
 /// A fixed value, because idempotency records expire one by one and the gateway cannot tell when the next one
 /// will.
@@ -15,11 +15,11 @@ const TOO_MANY_KEYS_RETRY_AFTER_SECS: u64 = 60;
 impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Problem {
         match refusal {
-            Refusal::NotReady => Problem::from(Unsettled::Unavailable).detail(
+            Refusal::NotReady => Problem::from(SubmitError::Unavailable).detail(
                 "the shard is starting, or this request needs a feature that becomes available once every node is \
                  upgraded and running; nothing was changed, so retry later",
             ),
-Refusal::TooLate => Unsettled::Unavailable.into(),
+Refusal::TooLate => SubmitError::Unavailable.into(),
             Refusal::TooManyKeys => too_many_keys(),
             Refusal::Invalid(field) => invalid(field),
             Refusal::NotFound => Problem::not_found(),
@@ -30,7 +30,7 @@ Refusal::TooLate => Unsettled::Unavailable.into(),
             Refusal::RevisionMismatch { revision } => revision_mismatch(revision),
 Refusal::SoldMismatch { sold } => {
 let detail = format!("`expected_sold` does not match: {sold} sold; account for the difference and retry");
-Problem::new(Code::PreconditionFailed, detail).with(Member::Sold(sold))
+Problem::new(Code::PreconditionFailed, detail).with_extension(ProblemExtension::Sold(sold))
 }
             Refusal::SaleNotStarted { opens_at } => sale_not_started(opens_at, time::now()),
             Refusal::SalePaused => Problem::new(
@@ -38,7 +38,7 @@ Problem::new(Code::PreconditionFailed, detail).with(Member::Sold(sold))
                 "the product was paused by an operator, or frozen because its stock counts are inconsistent",
             ),
             Refusal::SaleEnded => Problem::new(Code::SaleEnded, "the sale of this product has ended"),
-            Refusal::LimitReached { limit, in_group, live } => limit_reached(limit, in_group, live),
+            Refusal::LimitReached { limit, in_group, live: reservations } => limit_reached(limit, in_group, reservations),
             Refusal::SoldOut { available, may_return } => sold_out(available, may_return),
             Refusal::Conflict(status) => conflict(status),
             Refusal::StockCommitted { held, sold } => stock_committed(held, sold),
@@ -56,7 +56,7 @@ pub(crate) fn revision_mismatch(revision: u64) -> Problem {
         0 => "the product does not exist".to_owned(),
         _ => format!("the product's current revision is {revision}"),
     };
-    Problem::new(Code::PreconditionFailed, detail).with(Member::Revision(revision))
+    Problem::new(Code::PreconditionFailed, detail).with_extension(ProblemExtension::Revision(revision))
 }
 
 fn too_many_keys() -> Problem {
@@ -66,7 +66,7 @@ fn too_many_keys() -> Problem {
             "too many idempotency keys are stored for this caller; the limit is {} per buyer and {} per \
              shard for all operators combined",
             limits::KEYS_PER_BUYER,
-            limits::KEYS_PER_SHARD_OF_OPERATORS
+            limits::OPERATOR_KEYS_PER_SHARD
         ),
     )
     .retry_after(TOO_MANY_KEYS_RETRY_AFTER_SECS)
@@ -75,17 +75,17 @@ fn too_many_keys() -> Problem {
 fn sale_not_started(opens_at: LogTime, now: LogTime) -> Problem {
     let seconds = opens_at.since(now).0.div_ceil(1_000).max(1);
     Problem::new(Code::SaleNotStarted, format!("the sale opens at {}", Timestamp(opens_at)))
-        .with(Member::OpensAt(opens_at))
+        .with_extension(ProblemExtension::OpensAt(opens_at))
         .retry_after(seconds)
 }
 
 fn limit_reached(limit: u32, in_group: bool, reservations: Vec<ReservationId>) -> Problem {
-    let of = if in_group { "this product group" } else { "this product" };
+    let scope = if in_group { "this product group" } else { "this product" };
     Problem::new(
         Code::LimitReached,
-        format!("the request would exceed the limit of {limit} per buyer for {of}"),
+        format!("the request would exceed the limit of {limit} per buyer for {scope}"),
     )
-    .with(Member::Limit { limit, in_group, reservations })
+    .with_extension(ProblemExtension::Limit { limit, in_group, reservations })
 }
 
 fn sold_out(available: u64, may_return: bool) -> Problem {
@@ -94,34 +94,42 @@ fn sold_out(available: u64, may_return: bool) -> Problem {
         (0, true) => "no units are available, but some are held and may be released",
         _ => "fewer units are available than requested",
     };
-    Problem::new(Code::SoldOut, detail).with(Member::Units { available, may_return })
+    Problem::new(Code::SoldOut, detail).with_extension(ProblemExtension::Units { available, may_return })
 }
 
-fn conflict(status: Status) -> Problem {
-    let (what, word) = match status {
-        Status::Product(status) => ("product", status.word()),
-        Status::Reservation(status) => ("reservation", status.word()),
-        Status::Order(status) => ("order", status.word()),
-        Status::TriesUsedUp => return tries_used_up(),
-        Status::PaidOtherwise(status, payment) => return paid_otherwise(status, payment),
+fn conflict(status: ConflictState) -> Problem {
+    let (object, status_name) = match status {
+        ConflictState::Product(status) => ("product", status.api_name()),
+        ConflictState::Reservation(status) => ("reservation", status.api_name()),
+        ConflictState::Order(status) => ("order", status.api_name()),
+        ConflictState::PaymentAttemptsExhausted => return too_many_payment_attempts(),
+        ConflictState::PaymentModeMismatch(status, payment) => return wrong_payment_mode(status, payment),
         // Transfers between lanes are internal, so clients should never see this error.
-        Status::OtherTransfer { newest } => {
+        ConflictState::TransferMismatch { newest } => {
             let detail = format!("the latest transfer between these two lanes is number {newest}");
             return Problem::new(Code::Conflict, detail);
         }
     };
-    Problem::new(Code::Conflict, format!("this operation is not allowed while the {what} is `{word}`"))
-        .with(Member::CurrentStatus(word))
+    Problem::new(
+        Code::Conflict,
+        format!("this operation is not allowed while the {object} is `{status_name}`"),
+    )
+    .with_extension(ProblemExtension::CurrentStatus(status_name))
 }
 
-fn paid_otherwise(status: ProductStatus, payment: PaymentMode) -> Problem {
-    let detail = format!("this endpoint does not support products whose `payment` is `{}`", payment.word());
-    Problem::new(Code::Conflict, detail).with(Member::CurrentStatus(status.word()))
+fn wrong_payment_mode(status: ProductStatus, payment: PaymentMode) -> Problem {
+    let detail =
+        format!("this endpoint does not support products whose `payment` is `{}`", payment.api_name());
+    Problem::new(Code::Conflict, detail).with_extension(ProblemExtension::CurrentStatus(status.api_name()))
 }
 
-fn tries_used_up() -> Problem {
-    let detail = format!("this reservation has reached the limit of {} payment attempts", limits::TRIES_MAX);
-    Problem::new(Code::Conflict, detail).with(Member::CurrentStatus(ReservationStatus::Held.word()))
+fn too_many_payment_attempts() -> Problem {
+    let detail = format!(
+        "this reservation has reached the limit of {} payment attempts",
+        limits::PAYMENT_ATTEMPTS_MAX
+    );
+    Problem::new(Code::Conflict, detail)
+        .with_extension(ProblemExtension::CurrentStatus(ReservationStatus::Held.api_name()))
 }
 
 fn stock_committed(held: u64, sold: u64) -> Problem {
@@ -129,37 +137,39 @@ fn stock_committed(held: u64, sold: u64) -> Problem {
         Code::StockCommitted,
         format!("the stock cannot be reduced below the units already held ({held}) and sold ({sold})"),
     )
-    .with(Member::Committed { held, sold })
+    .with_extension(ProblemExtension::Committed { held, sold })
 }
 
 fn invalid(field: Field) -> Problem {
     match field {
-        Field::Quantity => Problem::field("quantity", "an integer from 1 to 1000000"),
-        Field::Stock => Problem::field("stock", "an integer from 0 to 1000000000"),
-        Field::Price => Problem::field("price.amount", "an integer from 0 to 5000000000"),
-        Field::MaxPerBuyer => Problem::field("max_per_buyer", "an integer of at least 1"),
+        Field::Quantity => Problem::invalid_field("quantity", "an integer from 1 to 1000000"),
+        Field::Stock => Problem::invalid_field("stock", "an integer from 0 to 1000000000"),
+        Field::Price => Problem::invalid_field("price.amount", "an integer from 0 to 5000000000"),
+        Field::MaxPerBuyer => Problem::invalid_field("max_per_buyer", "an integer of at least 1"),
         Field::MaxPerBuyerInGroup => {
-            Problem::field("max_per_buyer_in_group", "an integer of at least 1, or null")
+            Problem::invalid_field("max_per_buyer_in_group", "an integer of at least 1, or null")
         }
-        Field::HoldSeconds => Problem::field("hold_seconds", "an integer from 1 to 86400"),
-        Field::ClosesAt => Problem::field("closes_at", "a time after `opens_at`, or null"),
-        Field::Lanes => Problem::field("lanes", "1 in this version"),
-        Field::Delta => {
-            Problem::field("delta", "an integer other than 0 that does not raise the stock above 1000000000")
-        }
+        Field::HoldSeconds => Problem::invalid_field("hold_seconds", "an integer from 1 to 86400"),
+        Field::ClosesAt => Problem::invalid_field("closes_at", "a time after `opens_at`, or null"),
+        Field::Lanes => Problem::invalid_field("lanes", "1 in this version"),
+        Field::Delta => Problem::invalid_field(
+            "delta",
+            "an integer other than 0 that does not raise the stock above 1000000000",
+        ),
         Field::Total => Problem::invalid("the total stock, including sold units, must be at most 1000000000"),
-        Field::Amount { takes } => {
-            Problem::field("amount", &format!("{takes} for a confirmation, or at most that for a refund"))
-        }
-        Field::Currency => Problem::field("currency", "the currency of the reservation"),
-        Field::Restock => Problem::field(
+        Field::Amount { expected } => Problem::invalid_field(
+            "amount",
+            &format!("{expected} for a confirmation, or at most that for a refund"),
+        ),
+        Field::Currency => Problem::invalid_field("currency", "the currency of the reservation"),
+        Field::Restock => Problem::invalid_field(
             "restock",
             "false unless this refund completes the order's amount and the order has not been restocked",
         ),
-        Field::Consumers => Problem::field("consumer", "one of at most 16 consumers"),
-        Field::Sequence => Problem::field("sequence", "the sequence number of an existing event"),
-        Field::Rules => Problem::field("rules", "a version that every replica supports"),
-        Field::PaymentMethod => Problem::field(
+        Field::Consumers => Problem::invalid_field("consumer", "one of at most 16 consumers"),
+        Field::Sequence => Problem::invalid_field("sequence", "the sequence number of an existing event"),
+        Field::Rules => Problem::invalid_field("rules", "a version that every replica supports"),
+        Field::PaymentMethod => Problem::invalid_field(
             "payment_method",
             "the payment provider's payment method ID for the card, because this product is paid through \
              the provider",
@@ -176,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn seconds_until_opening_are_rounded_up() {
+    fn retry_after_rounds_up_until_opening() {
         let seconds = |opens_at, now| {
             let problem = sale_not_started(LogTime(opens_at), LogTime(now));
             let response = axum::response::IntoResponse::into_response(problem);

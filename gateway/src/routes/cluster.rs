@@ -4,14 +4,14 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 
+use crate::backend::Ports;
 use crate::body::ReplacementForm;
 use crate::call::Call;
-use crate::context::{Context, within};
+use crate::context::{Context, with_deadline};
 use crate::identity::Role;
-use crate::port::{NotReplaced, Operations, Replacement, Unsettled};
-use crate::ports::Ports;
+use crate::path_id::{NodeNumber, PathId};
+use crate::port::{Operations, Replacement, ReplacementError, SubmitError};
 use crate::problem::{Code, Problem};
-use crate::segment::{NodeNumber, Segment};
 use crate::view::json;
 
 /// Returns the cluster status as seen by this node.
@@ -20,30 +20,30 @@ pub(crate) async fn show<P: Ports>(
     request: Request,
 ) -> Result<Response, Problem> {
     let call = Call::new(&context, request);
-    context.identity.operator(&call.headers, Role::Viewer)?;
-    let status = within(call.deadline, context.ports.operations().cluster()).await;
-    Ok(json(StatusCode::OK, &status.ok_or(Unsettled::Unavailable)?))
+    context.identity.authorize_operator(&call.headers, Role::Viewer)?;
+    let status = with_deadline(call.deadline, context.ports.operations().cluster()).await;
+    Ok(json(StatusCode::OK, &status.ok_or(SubmitError::Unavailable)?))
 }
 
 /// Advances a node replacement. The client repeats the request until it is done.
 pub(crate) async fn replace<P: Ports>(
     State(context): State<Context<P>>,
-    Segment(NodeNumber(old)): Segment<NodeNumber>,
+    PathId(NodeNumber(old)): PathId<NodeNumber>,
     request: Request,
 ) -> Result<Response, Problem> {
     let mut call = Call::new(&context, request);
-    let form: ReplacementForm = call.form().await?;
-    let (new, peer) = form.read()?;
-    context.identity.operator(&call.headers, Role::Admin)?;
+    let form: ReplacementForm = call.parse_body().await?;
+    let (new, peer) = form.validate()?;
+    context.identity.authorize_operator(&call.headers, Role::Admin)?;
     if context.ports.operations().ready().is_err() {
-        return Err(Unsettled::Unavailable.into());
+        return Err(SubmitError::Unavailable.into());
     }
     let replacement = Replacement { old, new, peer };
-    let taken = within(call.deadline, context.ports.operations().replace(replacement)).await;
-    let status = taken.ok_or(Unsettled::OutcomeUnknown)?;
-    let status = status.map_err(|why| match why {
-        NotReplaced::Refused(why) => Problem::new(Code::Conflict, why),
-        NotReplaced::AskAnother => Problem::new(
+    let result = with_deadline(call.deadline, context.ports.operations().replace(replacement)).await;
+    let status = result.ok_or(SubmitError::OutcomeUnknown)?;
+    let status = status.map_err(|error| match error {
+        ReplacementError::Refused(reason) => Problem::new(Code::Conflict, reason),
+        ReplacementError::WrongNode => Problem::new(
             Code::Unavailable,
             "this node is being added or removed; send the request to another member",
         )

@@ -8,13 +8,13 @@ use axum::response::Response;
 use engine::{Event, ShardId};
 use futures_util::future::try_join_all;
 
+use crate::backend::Ports;
 use crate::call::Call;
-use crate::context::{Context, within};
-use crate::events::{Cursor, From, History};
+use crate::context::{Context, with_deadline};
+use crate::events::{EventCursor, HistoryId, StartPosition};
 use crate::identity::Role;
 use crate::list::ListJson;
-use crate::port::{Events, NoEvents, Place, Sale, Unsettled};
-use crate::ports::Ports;
+use crate::port::{EventPage, EventPosition, ReadEventsError, Sale, SubmitError};
 use crate::problem::{Code, Problem};
 use crate::view::{EventJson, json};
 
@@ -26,17 +26,18 @@ pub(crate) async fn list<P: Ports>(
 ) -> Result<Response, Problem> {
     let call = Call::new(&context, request);
     let query = call.query(&["limit", "after"])?;
-    let (limit, after) = (query.limit()?, query.typed("after", From::TAKES)?);
-    context.identity.operator(&call.headers, Role::Service)?;
-    context.can_sign(ShardId(0)).await;
-    let history = context.tickets.history(&context.cluster).ok_or(Unsettled::Unavailable)?;
-    let places = places(&context, history, after)?;
+    let (limit, after) = (query.limit()?, query.parse_param("after", StartPosition::EXPECTED)?);
+    context.identity.authorize_operator(&call.headers, Role::Service)?;
+    context.load_ticket_key(ShardId(0)).await;
+    let history = context.tickets.history_id(&context.cluster).ok_or(SubmitError::Unavailable)?;
+    let positions = start_positions(&context, history, after)?;
     // One extra event per shard shows whether there is another page.
-    let shards = (0..).map(ShardId).zip(places);
-    let read = shards.map(|(shard, place)| events(&context, shard, place, limit + 1, call.deadline));
-    let all = try_join_all(read).await?;
-    let mut places: Vec<u64> = all.iter().map(|(_, events)| events.behind).collect();
-    let mut page: Vec<(ShardId, Event)> = all
+    let shards = (0..).map(ShardId).zip(positions);
+    let reads =
+        shards.map(|(shard, position)| read_events(&context, shard, position, limit + 1, call.deadline));
+    let pages = try_join_all(reads).await?;
+    let mut sequences: Vec<u64> = pages.iter().map(|(_, events)| events.after).collect();
+    let mut page: Vec<(ShardId, Event)> = pages
         .into_iter()
         .flat_map(|(shard, events)| events.events.into_iter().map(move |event| (shard, event)))
         .collect();
@@ -45,45 +46,47 @@ pub(crate) async fn list<P: Ports>(
     let has_more = page.len() > limit;
     page.truncate(limit);
     for (shard, event) in &page {
-        places[usize::from(shard.0)] = event.sequence;
+        sequences[usize::from(shard.0)] = event.sequence;
     }
-    let cursor = Cursor { history, places }.to_string();
-    let data = page.iter().map(|(shard, event)| EventJson::of(*shard, event)).collect();
-    Ok(json(StatusCode::OK, &ListJson::endless(data, has_more, cursor)))
+    let cursor = EventCursor { history, sequences }.to_string();
+    let data = page.iter().map(|(shard, event)| EventJson::new(*shard, event)).collect();
+    Ok(json(StatusCode::OK, &ListJson::with_cursor(data, has_more, cursor)))
 }
 
 /// Returns the start position for each shard.
-fn places<P: Ports>(
+fn start_positions<P: Ports>(
     context: &Context<P>,
-    history: History,
-    after: Option<From>,
-) -> Result<Vec<Place>, Problem> {
+    history: HistoryId,
+    after: Option<StartPosition>,
+) -> Result<Vec<EventPosition>, Problem> {
     let shards = usize::from(context.ports.sale().shards());
     match after {
-        None => Ok(vec![Place::Oldest; shards]),
-        Some(From::Now) => Ok(vec![Place::Newest; shards]),
-        Some(From::Cursor(cursor)) if cursor.history == history && cursor.places.len() == shards => {
-            Ok(cursor.places.into_iter().map(Place::Behind).collect())
+        None => Ok(vec![EventPosition::Oldest; shards]),
+        Some(StartPosition::Now) => Ok(vec![EventPosition::Newest; shards]),
+        Some(StartPosition::Cursor(cursor))
+            if cursor.history == history && cursor.sequences.len() == shards =>
+        {
+            Ok(cursor.sequences.into_iter().map(EventPosition::After).collect())
         }
-        Some(From::Cursor(_) | From::Elsewhere) => Err(missed()),
+        Some(StartPosition::Cursor(_) | StartPosition::Foreign) => Err(events_missed()),
     }
 }
 
-async fn events<P: Ports>(
+async fn read_events<P: Ports>(
     context: &Context<P>,
     shard: ShardId,
-    place: Place,
-    most: usize,
+    position: EventPosition,
+    limit: usize,
     deadline: Instant,
-) -> Result<(ShardId, Events), Problem> {
-    match within(deadline, context.ports.sale().events(shard, place, most)).await {
+) -> Result<(ShardId, EventPage), Problem> {
+    match with_deadline(deadline, context.ports.sale().events(shard, position, limit)).await {
         Some(Ok(events)) => Ok((shard, events)),
-        Some(Err(NoEvents::Missed)) => Err(missed()),
-        Some(Err(NoEvents::Unavailable)) | None => Err(Unsettled::Unavailable.into()),
+        Some(Err(ReadEventsError::Missed)) => Err(events_missed()),
+        Some(Err(ReadEventsError::Unavailable)) | None => Err(SubmitError::Unavailable.into()),
     }
 }
 
-fn missed() -> Problem {
+fn events_missed() -> Problem {
     let detail = "events after this cursor are no longer retained, or the cursor belongs to another cluster; get a \
          new cursor with after=now, then list the current objects";
     Problem::new(Code::EventsMissed, detail)

@@ -16,10 +16,10 @@ pub(super) fn page(routes: &[(&str, &str)]) -> String {
 
 fn row(method: &str, path: &str) -> String {
     // Paths with a parameter cannot be linked, and `/v1` paths need credentials.
-    let is_for_browsers = method == "GET" && !path.contains('{') && !path.starts_with("/v1/");
-    let shown = match is_for_browsers {
+    let is_linkable = method == "GET" && !path.contains('{') && !path.starts_with("/v1/");
+    let cell = match is_linkable {
         true => format!("<a href=\"{path}\"><code>{path}</code></a>"),
         false => format!("<code>{path}</code>"),
     };
-    format!("<tr><td>{method}</td><td>{shown}</td></tr>\n")
+    format!("<tr><td>{method}</td><td>{cell}</td></tr>\n")
 }

@@ -9,34 +9,34 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
-use engine::{Answer, OrderId, ProductId, Query, Reference, ReservationId, ShardId};
+use engine::{OrderId, ProductId, Query, Reference, ReservationId, ShardId, ShardResponse};
 use futures_util::future::try_join_all;
 use serde::Serialize;
 
 use super::products;
-use crate::answer;
+use crate::backend::Ports;
 use crate::call::Call;
-use crate::context::{Context, within};
+use crate::context::{Context, with_deadline};
 use crate::identity::{Reader, Role};
 use crate::list::ListJson;
-use crate::port::{Filter, Lists, ListsUnavailable, Page, Sale, Unsettled};
-use crate::ports::Ports;
+use crate::path_id::PathId;
+use crate::port::{Filter, Lists, ListsUnavailable, Page, Sale, SubmitError};
 use crate::problem::Problem;
-use crate::segment::Segment;
-use crate::streams::Signer;
-use crate::view::{Audience, OrderJson, ReservationJson, Word, json};
+use crate::responses;
+use crate::streams::UrlSigner;
+use crate::view::{ApiEnum, Audience, OrderJson, ReservationJson, json};
 
 /// An object type that has list endpoints.
-pub(crate) trait Listed: Sized + Send + Sync + 'static {
+pub(crate) trait ListItem: Sized + Send + Sync + 'static {
     type Id: Copy + Display + FromStr + Send;
-    type Status: Word + Send;
+    type Status: ApiEnum + Send;
     type Json<'a>: Serialize;
 
     fn id(&self) -> Self::Id;
 
     fn shard(&self) -> ShardId;
 
-    fn json(&self, audience: Audience, signer: &Signer<'_>) -> Self::Json<'_>;
+    fn json(&self, audience: Audience, signer: &UrlSigner<'_>) -> Self::Json<'_>;
 
     fn page<L: Lists>(
         lists: &L,
@@ -46,7 +46,7 @@ pub(crate) trait Listed: Sized + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Page<Self>, ListsUnavailable>> + Send;
 }
 
-impl Listed for ReservationView {
+impl ListItem for ReservationView {
     type Id = ReservationId;
     type Status = ReservationStatus;
     type Json<'a> = ReservationJson<'a>;
@@ -59,8 +59,8 @@ impl Listed for ReservationView {
         self.id.shard()
     }
 
-    fn json(&self, audience: Audience, signer: &Signer<'_>) -> ReservationJson<'_> {
-        ReservationJson::of(self, audience, signer)
+    fn json(&self, audience: Audience, signer: &UrlSigner<'_>) -> ReservationJson<'_> {
+        ReservationJson::new(self, audience, signer)
     }
 
     fn page<L: Lists>(
@@ -73,7 +73,7 @@ impl Listed for ReservationView {
     }
 }
 
-impl Listed for OrderView {
+impl ListItem for OrderView {
     type Id = OrderId;
     type Status = OrderStatus;
     type Json<'a> = OrderJson<'a>;
@@ -86,7 +86,7 @@ impl Listed for OrderView {
         self.id.shard()
     }
 
-    fn json(&self, _: Audience, _: &Signer<'_>) -> OrderJson<'_> {
+    fn json(&self, _: Audience, _: &UrlSigner<'_>) -> OrderJson<'_> {
         OrderJson::from(self)
     }
 
@@ -101,16 +101,16 @@ impl Listed for OrderView {
 }
 
 /// Lists the calling buyer's objects, or those of all buyers for a role token without `Buyer-Id`.
-pub(crate) async fn of_buyer<T: Listed, P: Ports>(
+pub(crate) async fn for_buyer<T: ListItem, P: Ports>(
     State(context): State<Context<P>>,
     request: Request,
 ) -> Result<Response, Problem> {
     let call = Call::new(&context, request);
     let query = call.query(&["limit", "after", "status", "reference", "group", "consistent"])?;
     let (limit, after, status) = (query.limit()?, query.after()?, query.status()?);
-    let (reference, consistent) = (query.typed("reference", Reference::TAKES)?, query.consistent()?);
+    let (reference, consistent) = (query.parse_param("reference", Reference::EXPECTED)?, query.consistent()?);
     let group = query.group()?;
-    let Reader { buyer, audience } = context.identity.reader(&call.headers)?;
+    let Reader { buyer, audience } = context.identity.authorize_reader(&call.headers)?;
     if consistent {
         catch_up(&context, &call.headers, group.as_ref().map(ProductId::from), call.deadline).await?;
     }
@@ -119,22 +119,22 @@ pub(crate) async fn of_buyer<T: Listed, P: Ports>(
 }
 
 /// Lists a product's reservations or orders.
-pub(crate) async fn of_product<T: Listed, P: Ports>(
+pub(crate) async fn for_product<T: ListItem, P: Ports>(
     State(context): State<Context<P>>,
-    Segment(product): Segment<ProductId>,
+    PathId(product): PathId<ProductId>,
     request: Request,
 ) -> Result<Response, Problem> {
     let call = Call::new(&context, request);
     let query = call.query(&["limit", "after", "status", "buyer_id", "reference", "consistent"])?;
     let (limit, after, status, buyer) = (query.limit()?, query.after()?, query.status()?, query.buyer()?);
-    let (reference, consistent) = (query.typed("reference", Reference::TAKES)?, query.consistent()?);
-    context.identity.operator(&call.headers, Role::Viewer)?;
-    products::expect(&context, &product, call.deadline).await?;
+    let (reference, consistent) = (query.parse_param("reference", Reference::EXPECTED)?, query.consistent()?);
+    context.identity.authorize_operator(&call.headers, Role::Viewer)?;
+    products::check_exists(&context, &product, call.deadline).await?;
     if consistent {
         catch_up(&context, &call.headers, Some(product.clone()), call.deadline).await?;
     }
     let filter = Filter { product: Some(product), group: None, reference, buyer, status };
-    page::<T, P>(&context, call.deadline, filter, after, limit, Audience::Others).await
+    page::<T, P>(&context, call.deadline, filter, after, limit, Audience::Observer).await
 }
 
 /// Waits until this node has applied every change acknowledged so far, on the shard of `product` or else on all shards.
@@ -145,19 +145,21 @@ pub(super) async fn catch_up<P: Ports>(
     product: Option<ProductId>,
     deadline: Instant,
 ) -> Result<(), Problem> {
-    context.identity.operator(headers, Role::Viewer)?;
+    context.identity.authorize_operator(headers, Role::Viewer)?;
     let (sale, only) = (context.ports.sale(), product.map(|product| context.shard_of(&product)));
     let shards = only.map_or(0..sale.shards(), |shard| shard.0..shard.0 + 1);
     let barriers = shards.map(ShardId).map(|shard| async move {
-        let found = context.ask(shard, Query::EventSequence, deadline).await?;
-        let Answer::EventSequence(sequence) = found else { return Err(answer::unexpected(&found)) };
-        let reached = within(deadline, sale.catch_up(shard, sequence)).await.flatten();
-        reached.ok_or_else(|| Unsettled::Unavailable.into())
+        let result = context.query(shard, Query::EventSequence, deadline).await?;
+        let ShardResponse::EventSequence(sequence) = result else {
+            return Err(responses::unexpected(&result));
+        };
+        let reached = with_deadline(deadline, sale.catch_up(shard, sequence)).await.flatten();
+        reached.ok_or_else(|| SubmitError::Unavailable.into())
     });
     try_join_all(barriers).await.map(drop)
 }
 
-async fn page<T: Listed, P: Ports>(
+async fn page<T: ListItem, P: Ports>(
     context: &Context<P>,
     deadline: Instant,
     filter: Filter<T::Status>,
@@ -165,13 +167,13 @@ async fn page<T: Listed, P: Ports>(
     limit: usize,
     audience: Audience,
 ) -> Result<Response, Problem> {
-    let page = within(deadline, T::page(context.ports.lists(), filter, after, limit)).await;
-    let page = page.ok_or(Unsettled::Unavailable)??;
+    let page = with_deadline(deadline, T::page(context.ports.lists(), filter, after, limit)).await;
+    let page = page.ok_or(SubmitError::Unavailable)??;
     for item in &page.items {
-        context.can_sign(item.shard()).await;
+        context.load_ticket_key(item.shard()).await;
     }
     let signer = context.signer();
-    let show = |one| T::json(one, audience, &signer);
-    let list = ListJson::new(&page.items, page.has_more, |last| last.id().to_string(), show);
+    let to_json = |item| T::json(item, audience, &signer);
+    let list = ListJson::new(&page.items, page.has_more, |last| last.id().to_string(), to_json);
     Ok(json(StatusCode::OK, &list))
 }

@@ -7,9 +7,9 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use prometheus_client::encoding::text::encode;
 
+use crate::backend::Ports;
 use crate::call::Call;
 use crate::context::Context;
-use crate::ports::Ports;
 use crate::problem::Problem;
 
 const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -20,18 +20,18 @@ pub(crate) async fn show<P: Ports>(
     request: Request,
 ) -> Result<Response, Problem> {
     let call = Call::new(&context, request);
-    context.identity.viewer(&call.headers)?;
-    write(&context)
+    context.identity.authorize_viewer(&call.headers)?;
+    render(&context)
 }
 
 /// Returns the metrics without authentication.
 pub(crate) async fn show_on_admin_listener<P: Ports>(
     State(context): State<Context<P>>,
 ) -> Result<Response, Problem> {
-    write(&context)
+    render(&context)
 }
 
-fn write<P: Ports>(context: &Context<P>) -> Result<Response, Problem> {
+fn render<P: Ports>(context: &Context<P>) -> Result<Response, Problem> {
     let mut text = String::new();
     // Poisoning is harmless: a collector that panics under the lock does not modify the registry.
     let registry = context.registry.lock().unwrap_or_else(PoisonError::into_inner);

@@ -4,8 +4,8 @@ mod attempts;
 mod audit;
 mod cluster;
 mod events;
-mod express;
-mod external;
+mod external_payments;
+mod fast_path;
 mod groups;
 mod health;
 mod home;
@@ -15,11 +15,11 @@ mod orders;
 mod payments;
 mod problems;
 mod product_edits;
+mod product_status;
 mod products;
 mod purchases;
 mod refunds;
 mod reservations;
-mod sales;
 mod snapshots;
 mod stock;
 mod streams;
@@ -31,22 +31,22 @@ use axum::Router;
 use axum::http::Method;
 use engine::view::{OrderView, ReservationView};
 
+use crate::backend::Ports;
 use crate::context::Context;
-use crate::ports::Ports;
-pub(crate) use express::{Answering, Express, attempted};
+pub(crate) use fast_path::{BoxResponseFuture, FastPath, match_fast_path};
 pub(crate) use payments::ConfigJson;
-use table::Table;
-pub(crate) use webhooks::{EVENTS, EVENTS_AT_ONCE};
+use table::RouteTable;
+pub(crate) use webhooks::{CONCURRENT_WEBHOOKS_MAX, PROVIDER_WEBHOOK_PATH};
 
 /// The routes that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Audience {
+pub(crate) enum RouteSet {
     /// Buyer, shop and operator routes.
     All,
     /// Buyer and shop routes.
-    Buyers,
+    Public,
     /// Operator routes, plus the read routes shared with buyers.
-    Operators,
+    Admin,
 }
 
 const METRICS: &str = "/metrics";
@@ -54,30 +54,31 @@ const ON_ADMIN_LISTENER: &str = "this endpoint is only available on the node's a
 const ON_PUBLIC_LISTENER: &str = "this endpoint is only available on the node's http listener";
 
 /// Builds the router for a set of routes.
-pub(crate) fn router<P: Ports>(context: &Context<P>, audience: Audience) -> Router {
-    let table = probes(reads(Table::new(context.metrics.clone())));
-    let table = match audience {
-        Audience::All => operators(shops(buyers(table))).on(Method::GET, METRICS, metrics::show),
-        Audience::Buyers => operators(shops(buyers(table)).elsewhere(ON_ADMIN_LISTENER)).on(
-            Method::GET,
-            METRICS,
-            metrics::show,
-        ),
-        Audience::Operators => {
-            let table = operators(table).on(Method::GET, METRICS, metrics::show_on_admin_listener);
-            shops(buyers(table.elsewhere(ON_PUBLIC_LISTENER)))
+pub(crate) fn router<P: Ports>(context: &Context<P>, routes: RouteSet) -> Router {
+    let table = probe_routes(read_routes(RouteTable::new(context.metrics.clone())));
+    let table = match routes {
+        RouteSet::All => {
+            operator_routes(shop_routes(buyer_routes(table))).on(Method::GET, METRICS, metrics::show)
+        }
+        RouteSet::Public => operator_routes(
+            shop_routes(buyer_routes(table)).mark_not_served(ON_ADMIN_LISTENER),
+        )
+        .on(Method::GET, METRICS, metrics::show),
+        RouteSet::Admin => {
+            let table = operator_routes(table).on(Method::GET, METRICS, metrics::show_on_admin_listener);
+            shop_routes(buyer_routes(table.mark_not_served(ON_PUBLIC_LISTENER)))
         }
     };
     table.into_router(context.clone())
 }
 
 /// Builds the reservation fast path, if the set includes buyer routes.
-pub(crate) fn express<P: Ports>(context: &Context<P>, audience: Audience) -> Option<Express> {
-    let series = || context.metrics.route("POST", reservations::CREATE);
-    (audience != Audience::Operators).then(|| express::express(context.clone(), series()))
+pub(crate) fn fast_path<P: Ports>(context: &Context<P>, routes: RouteSet) -> Option<FastPath> {
+    let route_metrics = || context.metrics.route("POST", reservations::CREATE);
+    (routes != RouteSet::Admin).then(|| fast_path::handler(context.clone(), route_metrics()))
 }
 
-fn probes<P: Ports>(table: Table<P>) -> Table<P> {
+fn probe_routes<P: Ports>(table: RouteTable<P>) -> RouteTable<P> {
     table
         .on(Method::GET, "/healthz", health::alive)
         .on(Method::GET, "/readyz", health::ready)
@@ -85,47 +86,47 @@ fn probes<P: Ports>(table: Table<P>) -> Table<P> {
         .on(Method::GET, "/problems/{code}", problems::show)
 }
 
-fn reads<P: Ports>(table: Table<P>) -> Table<P> {
+fn read_routes<P: Ports>(table: RouteTable<P>) -> RouteTable<P> {
     table
         .on(Method::GET, "/v1/products", products::list)
         .on(Method::GET, "/v1/products/{id}", products::show)
         .on(Method::GET, "/v1/products/{id}/stock", stock::show)
         .on(Method::GET, "/v1/products/{id}/stock/stream", streams::stock)
-        .on(Method::GET, "/v1/reservations", lists::of_buyer::<ReservationView, P>)
+        .on(Method::GET, "/v1/reservations", lists::for_buyer::<ReservationView, P>)
         .on(Method::GET, "/v1/reservations/{id}", reservations::show)
         .on(Method::GET, "/v1/reservations/{id}/stream", streams::reservation)
-        .on(Method::GET, "/v1/orders", lists::of_buyer::<OrderView, P>)
+        .on(Method::GET, "/v1/orders", lists::for_buyer::<OrderView, P>)
         .on(Method::GET, "/v1/orders/{id}", orders::show)
 }
 
-fn buyers<P: Ports>(table: Table<P>) -> Table<P> {
+fn buyer_routes<P: Ports>(table: RouteTable<P>) -> RouteTable<P> {
     table
         .on(Method::POST, reservations::CREATE, reservations::create)
         .on(Method::DELETE, "/v1/reservations/{id}", reservations::cancel)
         .on(Method::POST, purchases::CREATE, purchases::create)
         .on(Method::GET, "/v1/payment-config", payments::config)
         .on(Method::POST, "/v1/reservations/{id}/payment", payments::pay)
-        .on(Method::POST, EVENTS, webhooks::stripe)
+        .on(Method::POST, PROVIDER_WEBHOOK_PATH, webhooks::stripe)
 }
 
-fn shops<P: Ports>(table: Table<P>) -> Table<P> {
+fn shop_routes<P: Ports>(table: RouteTable<P>) -> RouteTable<P> {
     table
-        .on(Method::POST, "/v1/reservations/{id}/checkout", external::checkout)
-        .on(Method::POST, "/v1/reservations/{id}/confirm", external::confirm)
-        .on(Method::POST, "/v1/reservations/{id}/release", external::release)
+        .on(Method::POST, "/v1/reservations/{id}/checkout", external_payments::checkout)
+        .on(Method::POST, "/v1/reservations/{id}/confirm", external_payments::confirm)
+        .on(Method::POST, "/v1/reservations/{id}/release", external_payments::release)
         .on(Method::GET, "/v1/events", events::list)
 }
 
-fn operators<P: Ports>(table: Table<P>) -> Table<P> {
+fn operator_routes<P: Ports>(table: RouteTable<P>) -> RouteTable<P> {
     table
         .on(Method::PUT, "/v1/products/{id}", product_edits::put)
         .on(Method::PATCH, "/v1/products/{id}", product_edits::patch)
-        .on(Method::POST, "/v1/products/{id}/pause", sales::pause)
-        .on(Method::POST, "/v1/products/{id}/resume", sales::resume)
-        .on(Method::POST, "/v1/products/{id}/archive", sales::archive)
+        .on(Method::POST, "/v1/products/{id}/pause", product_status::pause)
+        .on(Method::POST, "/v1/products/{id}/resume", product_status::resume)
+        .on(Method::POST, "/v1/products/{id}/archive", product_status::archive)
         .on(Method::POST, "/v1/products/{id}/stock-adjustments", stock::adjust)
-        .on(Method::GET, "/v1/products/{id}/reservations", lists::of_product::<ReservationView, P>)
-        .on(Method::GET, "/v1/products/{id}/orders", lists::of_product::<OrderView, P>)
+        .on(Method::GET, "/v1/products/{id}/reservations", lists::for_product::<ReservationView, P>)
+        .on(Method::GET, "/v1/products/{id}/orders", lists::for_product::<OrderView, P>)
         .on(Method::POST, "/v1/groups/{group}/pause", groups::pause)
         .on(Method::POST, "/v1/groups/{group}/resume", groups::resume)
         .on(Method::POST, "/v1/groups/{group}/schedule", groups::schedule)

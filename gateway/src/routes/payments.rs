@@ -4,22 +4,22 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::Pay;
-use engine::saga::Means;
+use engine::saga::PaymentParams;
 use engine::{BuyerId, Command, ReservationId};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::attempts::note;
+use super::attempts::annotate_span;
+use crate::backend::Ports;
 use crate::body::{Card, CardForm};
 use crate::call::Call;
 use crate::context::Context;
-use crate::idempotency::Key;
+use crate::idempotency::IdempotencyKey;
+use crate::path_id::PathId;
 use crate::port::{PaymentAccount, Payments};
-use crate::ports::Ports;
 use crate::problem::{Code, Problem};
-use crate::segment::Segment;
 use crate::view::{Audience, json};
-use crate::{answer, mint};
+use crate::{ids, responses};
 
 /// The provider account and publishable key that a browser uses to tokenize a buyer's card.
 #[derive(Serialize, ToSchema)]
@@ -35,43 +35,47 @@ pub(crate) async fn config<P: Ports>(
     request: Request,
 ) -> Result<Response, Problem> {
     let call = Call::new(&context, request);
-    let buyer = context.identity.buyer(&call.headers)?;
-    let account = account_of(&context, &buyer)?;
-    let shown = ConfigJson { account: &account.name, publishable_key: &account.publishable_key };
-    Ok(json(StatusCode::OK, &shown))
+    let buyer = context.identity.authorize_buyer(&call.headers)?;
+    let account = account_for(&context, &buyer)?;
+    let body = ConfigJson { account: &account.name, publishable_key: &account.publishable_key };
+    Ok(json(StatusCode::OK, &body))
 }
 
 /// Starts the payment of a reservation.
 pub(crate) async fn pay<P: Ports>(
     State(context): State<Context<P>>,
-    Segment(reservation): Segment<ReservationId>,
+    PathId(reservation): PathId<ReservationId>,
     request: Request,
 ) -> Result<Response, Problem> {
     let mut call = Call::new(&context, request);
-    let card = call.form::<CardForm>().await?.read()?;
-    let key = Key::required(&call.headers)?;
-    let buyer = context.identity.buyer(&call.headers)?;
-    let shard = context.existing(reservation.shard())?;
-    let means = means(&context, &buyer, card)?;
+    let card = call.parse_body::<CardForm>().await?.validate()?;
+    let key = IdempotencyKey::required(&call.headers)?;
+    let buyer = context.identity.authorize_buyer(&call.headers)?;
+    let shard = context.check_shard(reservation.shard())?;
+    let params = payment_params(&context, &buyer, card)?;
     let scope = key.scope(&buyer, format!("POST /v1/reservations/{reservation}/payment"));
-    let order = mint::order(shard);
-    let command = Command::Pay(Box::new(Pay { reservation, buyer: Some(buyer), order, means }));
-    let done = context.submit(shard, command, Some(scope), call.deadline).await?;
-    let reservation = answer::expect_reservation(done.answer)?;
-    note(&reservation.id);
+    let order = ids::new_order(shard);
+    let command = Command::Pay(Box::new(Pay { reservation, buyer: Some(buyer), order, params }));
+    let output = context.submit(shard, command, Some(scope), call.deadline).await?;
+    let reservation = responses::expect_reservation(output.answer)?;
+    annotate_span(&reservation.id);
     let response =
-        answer::reservation(StatusCode::ACCEPTED, &reservation, Audience::Buyer, &context.signer());
-    Ok(answer::replayed(response, done.replayed))
+        responses::reservation(StatusCode::ACCEPTED, &reservation, Audience::Buyer, &context.signer());
+    Ok(responses::replayed(response, output.replayed))
 }
 
 /// Combines the card with the buyer's provider account.
-pub(super) fn means<P: Ports>(context: &Context<P>, buyer: &BuyerId, card: Card) -> Result<Means, Problem> {
-    let account = account_of(context, buyer)?.name;
-    Ok(Means { account, method: card.method, return_url: card.return_url })
+pub(super) fn payment_params<P: Ports>(
+    context: &Context<P>,
+    buyer: &BuyerId,
+    card: Card,
+) -> Result<PaymentParams, Problem> {
+    let account = account_for(context, buyer)?.name;
+    Ok(PaymentParams { account, method: card.method, return_url: card.return_url })
 }
 
-fn account_of<P: Ports>(context: &Context<P>, buyer: &BuyerId) -> Result<PaymentAccount, Problem> {
-    context.ports.payments().account_of(buyer).ok_or_else(not_configured)
+fn account_for<P: Ports>(context: &Context<P>, buyer: &BuyerId) -> Result<PaymentAccount, Problem> {
+    context.ports.payments().account_for(buyer).ok_or_else(not_configured)
 }
 
 pub(super) fn not_configured() -> Problem {

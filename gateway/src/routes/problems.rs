@@ -12,5 +12,5 @@ pub(crate) async fn list() -> Html<String> {
 
 pub(crate) async fn show(code: Result<Path<String>, PathRejection>) -> Result<Html<String>, Problem> {
     let code = code.ok().and_then(|Path(code)| code.parse::<Code>().ok());
-    code.map(|code| Html(page::of(code))).ok_or_else(Problem::not_found)
+    code.map(|code| Html(page::for_code(code))).ok_or_else(Problem::not_found)
 }

@@ -7,19 +7,19 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{PutProduct, SaveProduct};
 use engine::view::ProductView;
-use engine::{Command, ProductId, Unsettled};
+use engine::{Command, ProductId, SubmitError};
 
 use super::products;
+use crate::backend::Ports;
 use crate::body::{ProductForm, ProductInput, ProductPatch};
 use crate::call::Call;
-use crate::context::{Context, Done};
+use crate::context::{CommandOutput, Context};
 use crate::identity::Role;
-use crate::ports::Ports;
+use crate::path_id::PathId;
 use crate::precondition::Precondition;
 use crate::problem::{Code, Problem};
-use crate::segment::Segment;
 use crate::view::ProductJson;
-use crate::{answer, payable};
+use crate::{price_limits, responses};
 
 /// Fits the largest description and metadata even if the client escapes every character.
 const PRODUCT_BODY_BYTES: usize = 512 << 10;
@@ -27,16 +27,16 @@ const PRODUCT_BODY_BYTES: usize = 512 << 10;
 /// Creates a product or replaces its sale terms. Details that the request omits are kept.
 pub(crate) async fn put<P: Ports>(
     State(context): State<Context<P>>,
-    Segment(id): Segment<ProductId>,
+    PathId(id): PathId<ProductId>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let mut call = begin(&context, request);
-    expect_addressable(&id)?;
-    let input = call.form::<ProductForm>().await?.read()?;
-    let precondition = Precondition::read(&call.headers)?;
-    context.identity.operator(&call.headers, Role::Admin)?;
-    payable::expect(context.ports.payments(), &input.description)?;
-    let done = if input.has_only_terms() || precondition == Precondition::Absent {
+    let mut call = new_call(&context, request);
+    check_addressable(&id)?;
+    let input = call.parse_body::<ProductForm>().await?.validate()?;
+    let precondition = Precondition::from_headers(&call.headers)?;
+    context.identity.authorize_operator(&call.headers, Role::Admin)?;
+    price_limits::check(context.ports.payments(), &input.description)?;
+    let result = if input.has_only_terms() || precondition == Precondition::Absent {
         let if_revision = if_revision(&context, &id, call.deadline, &precondition).await?;
         context
             .submit(context.shard_of(&id), command(&id, input, None, if_revision), None, call.deadline)
@@ -44,24 +44,24 @@ pub(crate) async fn put<P: Ports>(
     } else {
         compare_and_swap(&context, &id, &precondition, call.deadline, |_| Ok(input.clone())).await
     };
-    respond(&context, done)
+    respond(&context, result)
 }
 
 /// Changes only the given fields.
 pub(crate) async fn patch<P: Ports>(
     State(context): State<Context<P>>,
-    Segment(id): Segment<ProductId>,
+    PathId(id): PathId<ProductId>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let mut call = begin(&context, request);
-    let patch = call.form::<ProductPatch>().await?;
-    let precondition = Precondition::read(&call.headers)?;
-    context.identity.operator(&call.headers, Role::Admin)?;
+    let mut call = new_call(&context, request);
+    let patch = call.parse_body::<ProductPatch>().await?;
+    let precondition = Precondition::from_headers(&call.headers)?;
+    context.identity.authorize_operator(&call.headers, Role::Admin)?;
     let edit = |stored: Option<&ProductView>| {
         let stored = stored.ok_or_else(Problem::not_found)?;
-        let input = patch.apply(&ProductJson::of(stored, &context.signer()))?;
+        let input = patch.apply(&ProductJson::new(stored, &context.signer()))?;
         if input.description != stored.description {
-            payable::expect(context.ports.payments(), &input.description)?;
+            price_limits::check(context.ports.payments(), &input.description)?;
         }
         Ok(input)
     };
@@ -69,9 +69,9 @@ pub(crate) async fn patch<P: Ports>(
 }
 
 /// Creates the [`Call`], with the larger body limit only if the caller is an admin.
-fn begin<P: Ports>(context: &Context<P>, request: Request) -> Call {
+fn new_call<P: Ports>(context: &Context<P>, request: Request) -> Call {
     let mut call = Call::new(context, request);
-    if context.identity.operator(&call.headers, Role::Admin).is_ok() {
+    if context.identity.authorize_operator(&call.headers, Role::Admin).is_ok() {
         call.allow_body(PRODUCT_BODY_BYTES);
     }
     call
@@ -87,7 +87,7 @@ async fn compare_and_swap<P: Ports>(
     precondition: &Precondition,
     deadline: Instant,
     edit: impl Fn(Option<&ProductView>) -> Result<ProductInput, Problem>,
-) -> Result<Done, Problem> {
+) -> Result<CommandOutput, Problem> {
     while Instant::now() < deadline {
         let stored = find(context, id, deadline).await?;
         let input = edit(stored.as_deref())?;
@@ -99,7 +99,7 @@ async fn compare_and_swap<P: Ports>(
             result => return result,
         }
     }
-    Err(Unsettled::Unavailable.into())
+    Err(SubmitError::Unavailable.into())
 }
 
 /// Builds the command. Uses the one from rules version 1 if it is sufficient, so that the edit also works
@@ -120,11 +120,18 @@ fn command(
     }
 }
 
-fn respond<P: Ports>(context: &Context<P>, done: Result<Done, Problem>) -> Result<Response, Problem> {
-    let (product, created) = answer::expect_product(done.map_err(explain_conflict)?.answer)?;
+fn respond<P: Ports>(
+    context: &Context<P>,
+    result: Result<CommandOutput, Problem>,
+) -> Result<Response, Problem> {
+    let (product, created) = responses::expect_product(result.map_err(explain_conflict)?.answer)?;
     let status = if created { StatusCode::CREATED } else { StatusCode::OK };
-    let response = answer::product(status, &product, &context.signer());
-    Ok(if created { answer::located(response, &format!("/v1/products/{}", product.id)) } else { response })
+    let response = responses::product(status, &product, &context.signer());
+    Ok(if created {
+        responses::with_location(response, &format!("/v1/products/{}", product.id))
+    } else {
+        response
+    })
 }
 
 /// Reduces a precondition to the single revision that a command can require.
@@ -152,7 +159,7 @@ async fn find<P: Ports>(
     id: &ProductId,
     deadline: Instant,
 ) -> Result<Option<Box<ProductView>>, Problem> {
-    match products::current(context, id.clone(), deadline).await {
+    match products::read_from_leader(context, id.clone(), deadline).await {
         Err(problem) if problem.code() == Code::NotFound => Ok(None),
         found => found.map(Some),
     }
@@ -160,11 +167,12 @@ async fn find<P: Ports>(
 
 /// Rejects the ids `.` and `..`. Clients remove them from URL paths (RFC 3986, section 5.2.4), so such a
 /// product would be unreachable.
-fn expect_addressable(id: &ProductId) -> Result<(), Problem> {
+fn check_addressable(id: &ProductId) -> Result<(), Problem> {
     match &**id {
-        "." | ".." => {
-            Err(Problem::field("product id", &format!("{}, other than . and ..", ProductId::TAKES)))
-        }
+        "." | ".." => Err(Problem::invalid_field(
+            "product id",
+            &format!("{}, other than . and ..", ProductId::EXPECTED),
+        )),
         _ => Ok(()),
     }
 }

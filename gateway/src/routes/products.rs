@@ -10,14 +10,14 @@ use engine::view::ProductView;
 use engine::{ProductFilter, ProductId, Query, Sku};
 
 use super::lists;
-use crate::answer;
+use crate::backend::Ports;
 use crate::call::Call;
 use crate::context::Context;
 use crate::list::ListJson;
+use crate::path_id::PathId;
 use crate::port::Sale;
-use crate::ports::Ports;
 use crate::problem::Problem;
-use crate::segment::Segment;
+use crate::responses;
 use crate::view::{ProductJson, json};
 
 /// Lists products from this node's cache.
@@ -28,9 +28,9 @@ pub(crate) async fn list<P: Ports>(
     let call = Call::new(&context, request);
     let query = call.query(&["limit", "after", "sku", "group", "consistent"])?;
     let (limit, after) = (query.limit()?, query.after::<ProductId>()?);
-    let filter = ProductFilter { sku: query.typed("sku", Sku::TAKES)?, group: query.group()? };
+    let filter = ProductFilter { sku: query.parse_param("sku", Sku::EXPECTED)?, group: query.group()? };
     let consistent = query.consistent()?;
-    context.identity.visitor(&call.headers)?;
+    context.identity.authorize_catalog_read(&call.headers)?;
     if consistent {
         lists::catch_up(&context, &call.headers, filter.group.as_ref().map(ProductId::from), call.deadline)
             .await?;
@@ -41,45 +41,49 @@ pub(crate) async fn list<P: Ports>(
     let has_more = products.len() > limit;
     products.truncate(limit);
     for product in &products {
-        context.can_sign(context.shard_of(&product.id)).await;
+        context.load_ticket_key(context.shard_of(&product.id)).await;
     }
     let signer = context.signer();
-    let page =
-        ListJson::new(&products, has_more, |last| last.id.to_string(), |one| ProductJson::of(one, &signer));
+    let page = ListJson::new(
+        &products,
+        has_more,
+        |last| last.id.to_string(),
+        |product| ProductJson::new(product, &signer),
+    );
     Ok(json(StatusCode::OK, &page))
 }
 
 /// Returns a product, read linearizably.
 pub(crate) async fn show<P: Ports>(
     State(context): State<Context<P>>,
-    Segment(id): Segment<ProductId>,
+    PathId(id): PathId<ProductId>,
     request: Request,
 ) -> Result<Response, Problem> {
     let call = Call::new(&context, request);
-    context.identity.visitor(&call.headers)?;
-    let product = current(&context, id, call.deadline).await?;
-    Ok(answer::product(StatusCode::OK, &product, &context.signer()))
+    context.identity.authorize_catalog_read(&call.headers)?;
+    let product = read_from_leader(&context, id, call.deadline).await?;
+    Ok(responses::product(StatusCode::OK, &product, &context.signer()))
 }
 
 /// Reads a product from its shard's leader.
-pub(crate) async fn current<P: Ports>(
+pub(crate) async fn read_from_leader<P: Ports>(
     context: &Context<P>,
     id: ProductId,
     deadline: Instant,
 ) -> Result<Box<ProductView>, Problem> {
-    let found = context.ask(context.shard_of(&id), Query::Product(id), deadline).await?;
-    answer::expect_product(found).map(|(product, _)| product)
+    let result = context.query(context.shard_of(&id), Query::Product(id), deadline).await?;
+    responses::expect_product(result).map(|(product, _)| product)
 }
 
 /// Checks that a product exists. The cache can be a second out of date, so a miss is confirmed with the
 /// leader.
-pub(crate) async fn expect<P: Ports>(
+pub(crate) async fn check_exists<P: Ports>(
     context: &Context<P>,
     id: &ProductId,
     deadline: Instant,
 ) -> Result<(), Problem> {
     match context.ports.sale().product(id) {
         Some(_) => Ok(()),
-        None => current(context, id.clone(), deadline).await.map(|_| ()),
+        None => read_from_leader(context, id.clone(), deadline).await.map(|_| ()),
     }
 }

@@ -6,17 +6,17 @@ use axum::response::{IntoResponse, Response};
 use engine::command::Cancel;
 use engine::{BuyerId, Command, ProductId, Query, ReservationId};
 
-use super::attempts::{Aim, Attempt, counted, send};
-use crate::answer;
+use super::attempts::{Attempt, AttemptKind, record_and_respond, submit_attempt};
+use crate::admission::AdmissionGuard;
+use crate::backend::Ports;
 use crate::body::ReservationForm;
 use crate::call::Call;
-use crate::challenge::Purpose;
-use crate::context::{Context, Done};
-use crate::idempotency::Key;
-use crate::ports::Ports;
+use crate::challenge::ChallengeScope;
+use crate::context::{CommandOutput, Context};
+use crate::idempotency::IdempotencyKey;
+use crate::path_id::PathId;
 use crate::problem::Problem;
-use crate::segment::Segment;
-use crate::turn::Turn;
+use crate::responses;
 use crate::view::Audience;
 
 pub(crate) const CREATE: &str = "/v1/products/{id}/reservations";
@@ -24,28 +24,28 @@ pub(crate) const CREATE: &str = "/v1/products/{id}/reservations";
 /// Holds units for a buyer.
 pub(crate) fn create<P: Ports>(
     State(context): State<Context<P>>,
-    Segment(product): Segment<ProductId>,
+    PathId(product): PathId<ProductId>,
     request: Request,
 ) -> impl Future<Output = Response> {
     let call = Call::new(&context, request);
-    attempt(context, product, call)
+    handle_create(context, product, call)
 }
 
 /// Handles a reservation request whose path is already parsed. Shared by the router and the fast path.
 #[expect(clippy::manual_async_fn, reason = "an `async fn` would store the call twice")]
-pub(super) fn attempt<P: Ports>(
+pub(super) fn handle_create<P: Ports>(
     context: Context<P>,
     product: ProductId,
     mut call: Call,
 ) -> impl Future<Output = Response> {
     async move {
-        let buyer = context.identity.buyer(&call.headers);
-        match Turn::begin(&context, &product, &buyer, call.client) {
-            Ok(turn) => {
-                let done = reserve(&context, product, buyer, &mut call, &turn).await;
-                turn.end(counted(&context, done))
+        let buyer = context.identity.authorize_buyer(&call.headers);
+        match AdmissionGuard::admit(&context, &product, &buyer, call.client) {
+            Ok(admission) => {
+                let result = reserve(&context, product, buyer, &mut call, &admission).await;
+                admission.finish(record_and_respond(&context, result))
             }
-            Err(problem) => counted(&context, Err(problem)).into_response(),
+            Err(problem) => record_and_respond(&context, Err(problem)).into_response(),
         }
     }
 }
@@ -55,44 +55,51 @@ async fn reserve<P: Ports>(
     product: ProductId,
     buyer: Result<BuyerId, Problem>,
     call: &mut Call,
-    turn: &Turn<'_>,
-) -> Result<Done, Problem> {
-    let (quantity, reference, metadata) = call.form::<ReservationForm>().await?.read()?;
-    let key = Key::required(&call.headers)?;
+    admission: &AdmissionGuard<'_>,
+) -> Result<CommandOutput, Problem> {
+    let (quantity, reference, metadata) = call.parse_body::<ReservationForm>().await?.validate()?;
+    let key = IdempotencyKey::required(&call.headers)?;
     let buyer = buyer?;
-    let purpose = Purpose { route: CREATE, buyer: &buyer, product: &product, key: &key };
-    context.expect_solution(&call.headers, purpose, turn.too_many).await?;
-    let attempt =
-        Attempt { shard: turn.shard, product, buyer, quantity, reference, metadata, aim: Aim::Hold };
-    send(context, attempt, key, call.deadline).await
+    let purpose = ChallengeScope { route: CREATE, buyer: &buyer, product: &product, key: &key };
+    context.verify_challenge(&call.headers, purpose, admission.suspicion).await?;
+    let attempt = Attempt {
+        shard: admission.shard,
+        product,
+        buyer,
+        quantity,
+        reference,
+        metadata,
+        kind: AttemptKind::Hold,
+    };
+    submit_attempt(context, attempt, key, call.deadline).await
 }
 
 /// Returns a reservation, read linearizably.
 pub(crate) async fn show<P: Ports>(
     State(context): State<Context<P>>,
-    Segment(id): Segment<ReservationId>,
+    PathId(id): PathId<ReservationId>,
     request: Request,
 ) -> Result<Response, Problem> {
     let call = Call::new(&context, request);
-    let reader = context.identity.reader(&call.headers)?;
-    let shard = context.existing(id.shard())?;
-    let found = context.ask(shard, Query::Reservation(id, reader.buyer), call.deadline).await?;
-    let reservation = answer::expect_reservation(found)?;
-    Ok(answer::reservation(StatusCode::OK, &reservation, reader.audience, &context.signer()))
+    let reader = context.identity.authorize_reader(&call.headers)?;
+    let shard = context.check_shard(id.shard())?;
+    let result = context.query(shard, Query::Reservation(id, reader.buyer), call.deadline).await?;
+    let reservation = responses::expect_reservation(result)?;
+    Ok(responses::reservation(StatusCode::OK, &reservation, reader.audience, &context.signer()))
 }
 
 /// Cancels a reservation. The operation is idempotent, so it needs no idempotency key.
 pub(crate) async fn cancel<P: Ports>(
     State(context): State<Context<P>>,
-    Segment(id): Segment<ReservationId>,
+    PathId(id): PathId<ReservationId>,
     request: Request,
 ) -> Result<Response, Problem> {
     let call = Call::new(&context, request);
-    let buyer = context.identity.holder(&call.headers)?;
-    let shard = context.existing(id.shard())?;
-    let audience = Audience::of(buyer.as_ref());
+    let buyer = context.identity.authorize_release(&call.headers)?;
+    let shard = context.check_shard(id.shard())?;
+    let audience = Audience::for_buyer(buyer.as_ref());
     let command = Command::Cancel(Cancel { reservation: id, buyer });
-    let done = context.submit(shard, command, None, call.deadline).await?;
-    let reservation = answer::expect_reservation(done.answer)?;
-    Ok(answer::reservation(StatusCode::OK, &reservation, audience, &context.signer()))
+    let output = context.submit(shard, command, None, call.deadline).await?;
+    let reservation = responses::expect_reservation(output.answer)?;
+    Ok(responses::reservation(StatusCode::OK, &reservation, audience, &context.signer()))
 }

@@ -7,30 +7,30 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderValue, header};
 use axum::response::Response;
 
+use crate::backend::Ports;
 use crate::call::Call;
-use crate::context::{Context, within};
+use crate::context::{Context, with_deadline};
 use crate::identity::Role;
-use crate::port::{NoSnapshot, Operations, Unsettled};
-use crate::ports::Ports;
+use crate::path_id::{PathId, ShardNumber};
+use crate::port::{Operations, SnapshotExportError, SubmitError};
 use crate::problem::Problem;
-use crate::segment::{Segment, ShardNumber};
 
 /// Timeout for creating the snapshot. The file is written completely before its first byte is sent.
-const WRITTEN_WITHIN: Duration = Duration::from_secs(120);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Streams a snapshot that includes every write acknowledged before the request.
 pub(crate) async fn show<P: Ports>(
     State(context): State<Context<P>>,
-    Segment(ShardNumber(shard)): Segment<ShardNumber>,
+    PathId(ShardNumber(shard)): PathId<ShardNumber>,
     request: Request,
 ) -> Result<Response, Problem> {
     let call = Call::new(&context, request);
-    context.identity.operator(&call.headers, Role::Admin)?;
-    let deadline = Instant::now() + WRITTEN_WITHIN;
-    let snapshot = within(deadline, context.ports.operations().snapshot(shard, deadline)).await;
-    let snapshot = snapshot.ok_or(Unsettled::Unavailable)?.map_err(|why| match why {
-        NoSnapshot::NoShard => Problem::not_found(),
-        NoSnapshot::Unavailable => Unsettled::Unavailable.into(),
+    context.identity.authorize_operator(&call.headers, Role::Admin)?;
+    let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
+    let snapshot = with_deadline(deadline, context.ports.operations().snapshot(shard, deadline)).await;
+    let snapshot = snapshot.ok_or(SubmitError::Unavailable)?.map_err(|error| match error {
+        SnapshotExportError::ShardNotFound => Problem::not_found(),
+        SnapshotExportError::Unavailable => SubmitError::Unavailable.into(),
     })?;
     let mut response = Response::new(Body::from_stream(snapshot.content));
     let headers = response.headers_mut();

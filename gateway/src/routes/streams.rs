@@ -6,99 +6,107 @@ use axum::response::{IntoResponse, Response};
 use engine::{ProductId, ReservationId, ShardId};
 
 use super::products;
+use crate::backend::Ports;
 use crate::call::Call;
 use crate::context::Context;
 use crate::identity::Reader;
-use crate::port::{Sale, Unsettled};
-use crate::ports::Ports;
+use crate::path_id::PathId;
+use crate::port::{Sale, SubmitError};
 use crate::problem::{Code, Problem};
-use crate::segment::Segment;
-use crate::streams::{Kind, LAST, ReservationSource, Seat, Subject, Viewer};
+use crate::streams::{FINAL_EVENT_ID, ReservationSource, StreamKind, StreamSlot, Subscriber, TicketSubject};
 use crate::view::Audience;
 
 /// Streams a product's stock.
 pub(crate) async fn stock<P: Ports>(
     State(context): State<Context<P>>,
-    Segment(id): Segment<ProductId>,
+    PathId(id): PathId<ProductId>,
     request: Request,
 ) -> Result<Response, Problem> {
     let call = Call::new(&context, request);
-    let seat = seat(&context, &call, Kind::Stock)?;
-    let subject = Subject::Stock(&id);
-    let by_ticket = admitted(&context, tickets(&call)?, context.shard_of(&id), subject).await?;
-    if by_ticket.is_none() {
-        context.identity.visitor(&call.headers)?;
+    let slot = acquire_slot(&context, &call, StreamKind::Stock)?;
+    let subject = TicketSubject::Stock(&id);
+    let ticket_audience = verify_tickets(&context, tickets(&call)?, context.shard_of(&id), subject).await?;
+    if ticket_audience.is_none() {
+        context.identity.authorize_catalog_read(&call.headers)?;
     }
     let sale = context.ports.sale();
     let stock = match sale.product(&id) {
         Some(product) => product.stock,
-        None => products::current(&context, id.clone(), call.deadline).await?.stock,
+        None => products::read_from_leader(&context, id.clone(), call.deadline).await?.stock,
     };
     // Read the cache again while subscribing, so that no change is lost before the first broadcast.
-    let mut source =
-        context.streams.stock(id.clone(), || sale.product(&id).map_or(stock, |now| now.stock))?;
-    let again = by_ticket.and_then(|audience| context.tickets.again(subject, audience));
-    let first = source.newest();
-    Ok(Viewer::new(seat, source, &first, again.as_deref()).into_response())
+    let mut source = context
+        .streams
+        .subscribe_stock(id.clone(), || sale.product(&id).map_or(stock, |product| product.stock))?;
+    let reconnect_ticket =
+        ticket_audience.and_then(|audience| context.tickets.resume_ticket(subject, audience));
+    let first = source.latest();
+    Ok(Subscriber::new(slot, source, &first, reconnect_ticket.as_deref()).into_response())
 }
 
 /// Streams a reservation until its status is final.
 pub(crate) async fn reservation<P: Ports>(
     State(context): State<Context<P>>,
-    Segment(id): Segment<ReservationId>,
+    PathId(id): PathId<ReservationId>,
     request: Request,
 ) -> Result<Response, Problem> {
-    if last_event(request.headers()) == Some(LAST) {
+    if last_event_id(request.headers()) == Some(FINAL_EVENT_ID) {
         // A 204 tells `EventSource` not to reconnect.
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     let call = Call::new(&context, request);
-    let seat = seat(&context, &call, Kind::Reservation)?;
-    let subject = Subject::Reservation(id);
-    let by_ticket = admitted(&context, tickets(&call)?, id.shard(), subject).await?;
-    let reader = match by_ticket {
+    let slot = acquire_slot(&context, &call, StreamKind::Reservation)?;
+    let subject = TicketSubject::Reservation(id);
+    let ticket_audience = verify_tickets(&context, tickets(&call)?, id.shard(), subject).await?;
+    let reader = match ticket_audience {
         Some(audience) => Reader { buyer: None, audience },
-        None => context.identity.reader(&call.headers)?,
+        None => context.identity.authorize_reader(&call.headers)?,
     };
-    context.existing(id.shard())?;
+    context.check_shard(id.shard())?;
     let source = ReservationSource::open(&context, id, reader, call.deadline).await?;
-    let again = by_ticket.and_then(|audience| context.tickets.again(subject, audience));
-    let first = source.newest();
-    Ok(Viewer::new(seat, source, &first, again.as_deref()).into_response())
+    let reconnect_ticket =
+        ticket_audience.and_then(|audience| context.tickets.resume_ticket(subject, audience));
+    let first = source.latest();
+    Ok(Subscriber::new(slot, source, &first, reconnect_ticket.as_deref()).into_response())
 }
 
 /// Acquires a stream slot, subject to the per-client and per-node limits.
-fn seat<P: Ports>(context: &Context<P>, call: &Call, kind: Kind) -> Result<Seat, Problem> {
-    let many = "too many streams are open from this IP address; close one and retry";
-    let guest = context.limiter.watch(call.client);
-    let guest = guest.ok_or_else(|| Problem::new(Code::RateLimited, many).retry_after(1))?;
-    context.streams.seat(kind, guest)
+fn acquire_slot<P: Ports>(
+    context: &Context<P>,
+    call: &Call,
+    kind: StreamKind,
+) -> Result<StreamSlot, Problem> {
+    let detail = "too many streams are open from this IP address; close one and retry";
+    let client_permit = context.limiter.acquire_stream(call.client);
+    let client_permit =
+        client_permit.ok_or_else(|| Problem::new(Code::RateLimited, detail).retry_after(1))?;
+    context.streams.acquire_slot(kind, client_permit)
 }
 
 /// Returns the tickets in the URL and in `Last-Event-ID`. A reconnecting browser repeats the URL, whose
 /// ticket may have expired, but its last event id is a newer ticket.
 fn tickets(call: &Call) -> Result<Option<[String; 2]>, Problem> {
     let query = call.query(&["ticket"])?;
-    let newer = || last_event(&call.headers).unwrap_or_default().to_owned();
-    Ok(query.get("ticket").map(|ticket| [ticket.to_owned(), newer()]))
+    let reconnect_ticket = || last_event_id(&call.headers).unwrap_or_default().to_owned();
+    Ok(query.get("ticket").map(|ticket| [ticket.to_owned(), reconnect_ticket()]))
 }
 
 /// Verifies the tickets, if there are any, and returns the audience of the first valid one.
-async fn admitted<P: Ports>(
+async fn verify_tickets<P: Ports>(
     context: &Context<P>,
     tickets: Option<[String; 2]>,
     shard: ShardId,
-    subject: Subject<'_>,
+    subject: TicketSubject<'_>,
 ) -> Result<Option<Audience>, Problem> {
     let Some(tickets) = tickets else { return Ok(None) };
-    if !context.can_sign(context.existing(shard)?).await {
-        return Err(Unsettled::Unavailable.into());
+    if !context.load_ticket_key(context.check_shard(shard)?).await {
+        return Err(SubmitError::Unavailable.into());
     }
-    let audience = tickets.iter().find_map(|ticket| context.tickets.admits(subject, ticket));
-    let expired = "the ticket is invalid or expired; retrieve the object again to get a new `stream_url`";
-    audience.map(Some).ok_or_else(|| Problem::new(Code::Unauthenticated, expired))
+    let audience = tickets.iter().find_map(|ticket| context.tickets.verify(subject, ticket));
+    let detail = "the ticket is invalid or expired; retrieve the object again to get a new `stream_url`";
+    audience.map(Some).ok_or_else(|| Problem::new(Code::Unauthenticated, detail))
 }
 
-fn last_event(headers: &HeaderMap) -> Option<&str> {
+fn last_event_id(headers: &HeaderMap) -> Option<&str> {
     headers.get("last-event-id")?.to_str().ok()
 }

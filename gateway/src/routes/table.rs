@@ -10,10 +10,10 @@ use bytes::Bytes;
 
 use super::home;
 use super::timed::Timed;
+use crate::backend::Ports;
 use crate::context::Context;
 use crate::metrics::Metrics;
 use crate::openapi;
-use crate::ports::Ports;
 use crate::problem::{Code, Problem};
 
 /// Paths of the OpenAPI document and its HTML rendering.
@@ -21,41 +21,41 @@ const OPENAPI: &str = "/openapi.json";
 const DOCS: &str = "/docs";
 
 /// A router under construction.
-pub(crate) struct Table<P> {
+pub(crate) struct RouteTable<P> {
     router: Router<Context<P>>,
     metrics: Metrics,
     /// Method and path of each served route, in the order added.
     routes: Vec<(&'static str, &'static str)>,
     /// If set, routes added from now on return 404 with this detail.
-    elsewhere: Option<&'static str>,
+    not_served_detail: Option<&'static str>,
 }
 
-impl<P: Ports> Table<P> {
-    pub(crate) fn new(metrics: Metrics) -> Table<P> {
-        Table { router: Router::new(), metrics, routes: Vec::new(), elsewhere: None }
+impl<P: Ports> RouteTable<P> {
+    pub(crate) fn new(metrics: Metrics) -> RouteTable<P> {
+        RouteTable { router: Router::new(), metrics, routes: Vec::new(), not_served_detail: None }
     }
 
     /// Marks all routes added from now on as belonging to another listener. They return 404 with `detail`,
     /// which names that listener.
-    pub(crate) fn elsewhere(self, place: &'static str) -> Table<P> {
-        Table { elsewhere: Some(place), ..self }
+    pub(crate) fn mark_not_served(self, detail: &'static str) -> RouteTable<P> {
+        RouteTable { not_served_detail: Some(detail), ..self }
     }
 
-    pub(crate) fn on<H, T>(mut self, method: Method, path: &'static str, handler: H) -> Table<P>
+    pub(crate) fn on<H, T>(mut self, method: Method, path: &'static str, handler: H) -> RouteTable<P>
     where
         H: Handler<T, Context<P>>,
         H::Future: Unpin,
         T: 'static,
     {
         let (filter, name) = filter(&method);
-        if let Some(place) = self.elsewhere {
-            let route = on(filter, async move || Problem::new(Code::NotFound, place));
-            return Table { router: self.router.route(path, route), ..self };
+        if let Some(detail) = self.not_served_detail {
+            let route = on(filter, async move || Problem::new(Code::NotFound, detail));
+            return RouteTable { router: self.router.route(path, route), ..self };
         }
         self.routes.push((name, path));
-        let series = self.metrics.route(name, path);
-        let route = on(filter, Timed::new(handler, series));
-        Table { router: self.router.route(path, route), ..self }
+        let route_metrics = self.metrics.route(name, path);
+        let route = on(filter, Timed::new(handler, route_metrics));
+        RouteTable { router: self.router.route(path, route), ..self }
     }
 
     /// Builds the router, adding the documentation pages and the 404 and 405 fallbacks.
@@ -71,7 +71,7 @@ impl<P: Ports> Table<P> {
             .route("/", on(MethodFilter::GET, async move || Html(home)))
             .route(DOCS, on(MethodFilter::GET, async move || Html(docs)))
             .route(OPENAPI, on(MethodFilter::GET, async move || (json, document)));
-        router.method_not_allowed_fallback(wrong_method).fallback(no_route).with_state(context)
+        router.method_not_allowed_fallback(method_not_allowed).fallback(route_not_found).with_state(context)
     }
 }
 
@@ -86,11 +86,11 @@ fn filter(method: &Method) -> (MethodFilter, &'static str) {
     }
 }
 
-async fn wrong_method(request: Request) -> Problem {
+async fn method_not_allowed(request: Request) -> Problem {
     Problem::invalid(format!("the {} method is not supported for this path", request.method()))
         .status(StatusCode::METHOD_NOT_ALLOWED)
 }
 
-async fn no_route() -> Problem {
+async fn route_not_found() -> Problem {
     Problem::not_found().detail("no such route; `GET /` lists the available routes")
 }

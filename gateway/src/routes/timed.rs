@@ -9,19 +9,19 @@ use axum::extract::Request;
 use axum::handler::Handler;
 use axum::response::Response;
 
-use crate::metrics::Series;
+use crate::metrics::RouteMetrics;
 
 /// A handler that records its latency in its route's metrics. A middleware would box the future once more for
 /// every request.
 #[derive(Clone)]
 pub(super) struct Timed<H> {
     handler: H,
-    series: Arc<Series>,
+    route_metrics: Arc<RouteMetrics>,
 }
 
 impl<H> Timed<H> {
-    pub(super) fn new(handler: H, series: Arc<Series>) -> Timed<H> {
-        Timed { handler, series }
+    pub(super) fn new(handler: H, route_metrics: Arc<RouteMetrics>) -> Timed<H> {
+        Timed { handler, route_metrics }
     }
 }
 
@@ -30,27 +30,31 @@ where
     H: Handler<T, S>,
     H::Future: Unpin,
 {
-    type Future = Timing<H::Future>;
+    type Future = TimedFuture<H::Future>;
 
-    fn call(self, request: Request, state: S) -> Timing<H::Future> {
-        let began = Instant::now();
-        Timing { answering: self.handler.call(request, state), series: self.series, began }
+    fn call(self, request: Request, state: S) -> TimedFuture<H::Future> {
+        let started_at = Instant::now();
+        TimedFuture {
+            inner: self.handler.call(request, state),
+            route_metrics: self.route_metrics,
+            started_at,
+        }
     }
 }
 
 /// The future of a [`Timed`] handler.
-pub(super) struct Timing<F> {
-    answering: F,
-    series: Arc<Series>,
-    began: Instant,
+pub(super) struct TimedFuture<F> {
+    inner: F,
+    route_metrics: Arc<RouteMetrics>,
+    started_at: Instant,
 }
 
-impl<F: Future<Output = Response> + Unpin> Future for Timing<F> {
+impl<F: Future<Output = Response> + Unpin> Future for TimedFuture<F> {
     type Output = Response;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Response> {
-        let response = ready!(Pin::new(&mut self.answering).poll(cx));
-        self.series.observe(response.status(), self.began.elapsed());
+        let response = ready!(Pin::new(&mut self.inner).poll(cx));
+        self.route_metrics.observe(response.status(), self.started_at.elapsed());
         Poll::Ready(response)
     }
 }

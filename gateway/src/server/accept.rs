@@ -13,24 +13,24 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::connection::{self, Client, Settings};
+use super::connection::{self, AdmittedPeer, Http1Settings};
 use crate::app::App;
-use crate::limits::{Backoff, Guest};
-use crate::port::Unsettled;
+use crate::limits::{AdaptiveBackoff, ClientPermit};
+use crate::port::SubmitError;
 use crate::problem::Problem;
 
 /// Delay after a failed `accept`. The usual cause is file descriptor exhaustion, which clears as connections
 /// close.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Delay before restarting the stream publisher after a panic.
-const FAULT_PAUSE: Duration = Duration::from_secs(1);
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// Result of a graceful shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Drained {
+pub struct DrainReport {
     /// Number of connections that were still busy at the deadline and were aborted.
-    pub cut: usize,
+    pub aborted: usize,
 }
 
 /// Serves `app` on `listener` until `shutdown` completes, then stops accepting and lets in-flight requests
@@ -39,7 +39,7 @@ pub fn serve(
     listener: TcpListener,
     app: App,
     shutdown: impl Future<Output = ()> + Send + 'static,
-) -> impl Future<Output = Drained> + Send {
+) -> impl Future<Output = DrainReport> + Send {
     serve_boxed(listener, app, Box::pin(shutdown))
 }
 
@@ -48,44 +48,44 @@ fn serve_boxed(
     listener: TcpListener,
     app: App,
     shutdown: BoxFuture<'static, ()>,
-) -> BoxFuture<'static, Drained> {
+) -> BoxFuture<'static, DrainReport> {
     Box::pin(run(listener, app, shutdown))
 }
 
-async fn run(listener: TcpListener, app: App, shutdown: BoxFuture<'static, ()>) -> Drained {
+async fn run(listener: TcpListener, app: App, shutdown: BoxFuture<'static, ()>) -> DrainReport {
     let stop = CancellationToken::new();
-    let (mut connections, mut rounds) = (JoinSet::new(), JoinSet::new());
-    spawn(&mut rounds, app.serving().workers.first(), go_round(app.clone()));
+    let (mut connections, mut publisher) = (JoinSet::new(), JoinSet::new());
+    spawn(&mut publisher, app.connection_config().workers.first(), supervise_publisher(app.clone()));
     tokio::select! {
         () = accept(&listener, &app, &stop, &mut connections) => {}
-        () = notice(&app, shutdown) => {}
+        () = wait_for_shutdown(&app, shutdown) => {}
     }
     drop(listener);
     stop.cancel();
-    app.streams().end();
-    rounds.shutdown().await;
+    app.streams().close();
+    publisher.shutdown().await;
     drain(&app, connections).await
 }
 
 /// Waits for the shutdown signal, then gives load balancers time to see that this node is draining.
-async fn notice(app: &App, shutdown: BoxFuture<'static, ()>) {
+async fn wait_for_shutdown(app: &App, shutdown: BoxFuture<'static, ()>) {
     shutdown.await;
-    app.drain().begin();
-    tokio::time::sleep(app.serving().drain_notice).await;
+    app.drain().start();
+    tokio::time::sleep(app.connection_config().drain_notice).await;
 }
 
 /// Runs the stream publisher and restarts it after a panic.
-async fn go_round(app: App) {
-    while let Err(panic) = AssertUnwindSafe(app.streams().rounds()).catch_unwind().await {
-        app.fault(&*panic);
-        tokio::time::sleep(FAULT_PAUSE).await;
+async fn supervise_publisher(app: App) {
+    while let Err(panic) = AssertUnwindSafe(app.streams().run()).catch_unwind().await {
+        app.report_panic(&*panic);
+        tokio::time::sleep(RESTART_DELAY).await;
     }
 }
 
 async fn accept(listener: &TcpListener, app: &App, stop: &CancellationToken, connections: &mut JoinSet<()>) {
-    let settings = Settings::new(app.serving());
-    let mut workers = app.serving().workers.iter().cycle();
-    let backoff = Backoff::new();
+    let settings = Http1Settings::new(app.connection_config());
+    let mut workers = app.connection_config().workers.iter().cycle();
+    let backoff = AdaptiveBackoff::new();
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
@@ -95,35 +95,35 @@ async fn accept(listener: &TcpListener, app: &App, stop: &CancellationToken, con
         while connections.try_join_next().is_some() {}
         match accepted {
             Ok((stream, peer)) => match admit(app, connections.len(), &backoff, peer.ip()) {
-                Ok(guest) => {
-                    let client = Client { peer: peer.ip(), _guest: guest };
+                Ok(permit) => {
+                    let client = AdmittedPeer { peer: peer.ip(), _permit: permit };
                     let (settings, app, stop) = (settings.clone(), app.clone(), stop.clone());
                     let run = move |stream| connection::run(stream, client, settings, app, stop);
-                    if let Err(error) = begin(connections, workers.next(), stream, run) {
+                    if let Err(error) = spawn_connection(connections, workers.next(), stream, run) {
                         tracing::warn!(%error, "failed to move a connection to a worker thread");
                     }
                 }
                 Err(problem) => refuse(app, &stream, &problem),
             },
-            Err(error) => pause(error).await,
+            Err(error) => back_off(error).await,
         }
     }
 }
 
 /// Applies the global and per-client connection limits, given `open` existing connections.
-fn admit(app: &App, open: usize, backoff: &Backoff, peer: IpAddr) -> Result<Guest, Problem> {
-    if open >= app.serving().connections_max {
+fn admit(app: &App, open: usize, backoff: &AdaptiveBackoff, peer: IpAddr) -> Result<ClientPermit, Problem> {
+    if open >= app.connection_config().connections_max {
         app.metrics().connections_refused.inc();
-        let full = "too many open connections; the request was not processed";
-        return Err(Problem::from(Unsettled::Overloaded).detail(full).retry_after(backoff.turn_away()));
+        let detail = "too many open connections; the request was not processed";
+        return Err(Problem::from(SubmitError::Overloaded).detail(detail).retry_after(backoff.reject()));
     }
-    let guest = app.connect(peer)?;
-    backoff.serve();
-    Ok(guest)
+    let permit = app.admit_connection(peer)?;
+    backoff.record_served();
+    Ok(permit)
 }
 
 /// Spawns the connection task on `worker`, or on the current runtime if there is none.
-fn begin<F: Future<Output = ()> + Send + 'static>(
+fn spawn_connection<F: Future<Output = ()> + Send + 'static>(
     connections: &mut JoinSet<()>,
     worker: Option<&Handle>,
     stream: TcpStream,
@@ -153,28 +153,28 @@ fn spawn(tasks: &mut JoinSet<()>, worker: Option<&Handle>, task: impl Future<Out
 /// Writes `problem` to a refused connection, best effort: the connection closes immediately. Skipped with
 /// TLS, where the client could not read plaintext.
 fn refuse(app: &App, stream: &TcpStream, problem: &Problem) {
-    if app.serving().tls.is_none()
-        && let Err(error) = stream.try_write(problem.on_the_wire().as_bytes())
+    if app.connection_config().tls.is_none()
+        && let Err(error) = stream.try_write(problem.to_http1_response().as_bytes())
     {
         tracing::debug!(%error, "failed to write the response to a refused connection");
     }
 }
 
-async fn pause(error: io::Error) {
+async fn back_off(error: io::Error) {
     if matches!(error.kind(), io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset) {
         return;
     }
     tracing::warn!(%error, "failed to accept a connection");
-    tokio::time::sleep(ACCEPT_PAUSE).await;
+    tokio::time::sleep(ACCEPT_BACKOFF).await;
 }
 
-async fn drain(app: &App, mut connections: JoinSet<()>) -> Drained {
+async fn drain(app: &App, mut connections: JoinSet<()>) -> DrainReport {
     let finished = async { while connections.join_next().await.is_some() {} };
-    let in_time = tokio::time::timeout(app.serving().drain_deadline, finished).await.is_ok();
+    let in_time = tokio::time::timeout(app.connection_config().drain_deadline, finished).await.is_ok();
     let cut = if in_time { 0 } else { connections.len() };
     if cut > 0 {
         tracing::warn!(cut, "connections were still busy at the drain deadline");
         connections.shutdown().await;
     }
-    Drained { cut }
+    DrainReport { aborted: cut }
 }

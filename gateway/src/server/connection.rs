@@ -26,18 +26,18 @@ use tokio::sync::Notify;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
-use super::attentive::{Attentive, Streaming};
-use super::http2::{self, Requests};
-use super::piecemeal::Piecemeal;
-use super::stopped::stopped;
-use super::tls::{Tls, is_http2};
-use super::untaken::Untaken;
+use super::cancellation::wait_cancelled;
+use super::disconnect::{DisconnectDetector, StreamingFlag};
+use super::http2::{self, RequestExecutor};
+use super::split_body::SplitBody;
+use super::tls::{HttpsAcceptor, is_http2};
+use super::unread::UnreadResponses;
 use super::{head, socket};
 use crate::app::App;
-use crate::config::Serving;
-use crate::echo;
-use crate::limits::Guest;
+use crate::config::ConnectionConfig;
+use crate::limits::ClientPermit;
 use crate::streams::is_stream;
+use crate::wake_filter;
 
 /// Time that an unused connection gets to send its first request at shutdown. Clients open connections in
 /// advance, and these would otherwise delay shutdown until the drain deadline.
@@ -47,74 +47,75 @@ const CLOSE: HeaderValue = HeaderValue::from_static("close");
 
 /// HTTP/1 connection settings.
 #[derive(Clone)]
-pub(crate) struct Settings(http1::Builder);
+pub(crate) struct Http1Settings(http1::Builder);
 
-impl Settings {
-    pub(crate) fn new(serving: &Serving) -> Settings {
+impl Http1Settings {
+    pub(crate) fn new(serving: &ConnectionConfig) -> Http1Settings {
         let mut builder = http1::Builder::new();
         // A client may half-close after its request and still read the response.
         builder.timer(TokioTimer::new()).half_close(true);
         builder.header_read_timeout(serving.header_read_timeout).max_buf_size(serving.header_bytes_max);
         // Copying a short body after the head is cheaper than a vectored write (docs/performance.md).
         builder.writev(false);
-        Settings(builder)
+        Http1Settings(builder)
     }
 }
 
 /// Peer address and the permit that counts the connection toward its limit.
-pub(crate) struct Client {
+pub(crate) struct AdmittedPeer {
     pub(crate) peer: IpAddr,
-    pub(crate) _guest: Guest,
+    pub(crate) _permit: ClientPermit,
 }
 
 /// Serves a connection until it closes or, after `stop`, until in-flight requests complete.
 pub(crate) async fn run(
     stream: TcpStream,
-    client: Client,
-    settings: Settings,
+    client: AdmittedPeer,
+    settings: Http1Settings,
     app: App,
     stop: CancellationToken,
 ) {
-    let _open = Open::new(&app.metrics().connections);
-    if let Err(error) = socket::prepare(&stream, app.serving().answer_read_timeout) {
+    let _open = OpenConnectionGuard::new(&app.metrics().connections);
+    if let Err(error) = socket::configure(&stream, app.connection_config().response_read_timeout) {
         tracing::debug!(%error, "failed to configure an accepted socket");
         return;
     }
-    let connection = Connection { peer: client.peer, settings, app, stop, used: AtomicBool::new(false) };
-    match connection.app.serving().tls.clone() {
+    let connection =
+        Connection { peer: client.peer, settings, app, stop, has_request: AtomicBool::new(false) };
+    match connection.app.connection_config().tls.clone() {
         None => {
-            let streaming = Streaming::default();
-            let io = TokioIo::new(Attentive::new(stream, streaming.clone()));
-            connection.one_by_one(io, &streaming).await;
+            let streaming = StreamingFlag::default();
+            let io = TokioIo::new(DisconnectDetector::new(stream, streaming.clone()));
+            connection.serve_http1(io, &streaming).await;
         }
         // Boxed, so that the future of a plaintext connection does not include the TLS state.
-        Some(tls) => Box::pin(connection.encrypted(stream, &tls)).await,
+        Some(tls) => Box::pin(connection.serve_tls(stream, &tls)).await,
     }
-    if !connection.used.load(Ordering::Relaxed) {
-        connection.app.asked_nothing(connection.peer);
+    if !connection.has_request.load(Ordering::Relaxed) {
+        connection.app.record_unused_connection(connection.peer);
     }
 }
 
 /// State of one connection.
 struct Connection {
     peer: IpAddr,
-    settings: Settings,
+    settings: Http1Settings,
     app: App,
     stop: CancellationToken,
     /// Whether any request has arrived.
-    used: AtomicBool,
+    has_request: AtomicBool,
 }
 
 impl Connection {
-    async fn encrypted(&self, stream: TcpStream, tls: &Tls) {
-        let answered = tokio::select! {
-            answered = tls.answer(stream, self.app.serving().header_read_timeout) => answered,
-            () = grace(&self.stop) => return,
+    async fn serve_tls(&self, stream: TcpStream, tls: &HttpsAcceptor) {
+        let handshake = tokio::select! {
+            handshake = tls.accept(stream, self.app.connection_config().header_read_timeout) => handshake,
+            () = shutdown_grace(&self.stop) => return,
         };
-        match answered {
-            Ok(stream) if is_http2(&stream) => self.at_once(stream).await,
+        match handshake {
+            Ok(stream) if is_http2(&stream) => self.serve_http2(stream).await,
             // With TLS, a disconnected stream client is only detected by the next two heartbeats.
-            Ok(stream) => self.one_by_one(TokioIo::new(stream), &Streaming::default()).await,
+            Ok(stream) => self.serve_http1(TokioIo::new(stream), &StreamingFlag::default()).await,
             Err(error) => {
                 self.app.metrics().handshake_failed(error.reason());
                 tracing::debug!(%error, "TLS handshake failed");
@@ -123,66 +124,66 @@ impl Connection {
     }
 
     /// Serves HTTP/1.1. Sets `streaming` while the response is a stream.
-    async fn one_by_one(&self, io: impl Read + Write + Unpin + 'static, streaming: &Streaming) {
+    async fn serve_http1(&self, io: impl Read + Write + Unpin + 'static, streaming: &StreamingFlag) {
         let service = service_fn(|request: Request<Incoming>| {
-            self.used.store(true, Ordering::Relaxed);
+            self.has_request.store(true, Ordering::Relaxed);
             streaming.set(false);
             let head = head::check(&request);
-            let is_sound = head.is_ok();
-            let answering = self.app.clone().respond_to(head, Some(self.peer), request);
+            let is_valid = head.is_ok();
+            let response_future = self.app.clone().respond_checked(head, Some(self.peer), request);
             // Boxed, because hyper reserves space for this future for the lifetime of the connection, and
             // most connections are idle or streaming.
-            Box::pin(answering.map(move |mut response| {
+            Box::pin(response_future.map(move |mut response| {
                 streaming.set(is_stream(&response));
-                if !is_sound || self.app.is_crowded() {
+                if !is_valid || self.app.is_near_connection_limit() {
                     response.headers_mut().insert(CONNECTION, CLOSE);
                 }
-                Ok::<_, Infallible>(response.map(Piecemeal::new))
+                Ok::<_, Infallible>(response.map(SplitBody::new))
             }))
         });
         let connection = self.settings.0.serve_connection(io, service);
-        echo::undisturbed(self.until_the_end(connection, pending())).await;
+        wake_filter::wrap(self.drive(connection, pending())).await;
     }
 
     /// Serves HTTP/2.
     ///
     /// The connection shuts down gracefully if no request arrives within the header read timeout, or if the
     /// node is near its connection limit. It closes immediately if the client stops reading responses.
-    async fn at_once(&self, stream: TlsStream<TcpStream>) {
-        let lately = AtomicBool::new(true);
-        let (crowded, untaken) = (Arc::new(Notify::new()), Arc::new(Untaken::default()));
+    async fn serve_http2(&self, stream: TlsStream<TcpStream>) {
+        let has_recent_request = AtomicBool::new(true);
+        let (near_limit, unread) = (Arc::new(Notify::new()), Arc::new(UnreadResponses::default()));
         let service = service_fn(|request: Request<Incoming>| {
-            self.used.store(true, Ordering::Relaxed);
-            lately.store(true, Ordering::Relaxed);
+            self.has_request.store(true, Ordering::Relaxed);
+            has_recent_request.store(true, Ordering::Relaxed);
             let (app, peer) = (self.app.clone(), self.peer);
-            let (crowded, untaken) = (Arc::clone(&crowded), Arc::clone(&untaken));
+            let (near_limit, unread) = (Arc::clone(&near_limit), Arc::clone(&unread));
             async move {
                 let response = app.clone().respond(Some(peer), request).await;
-                if app.is_crowded() {
-                    crowded.notify_one();
+                if app.is_near_connection_limit() {
+                    near_limit.notify_one();
                 }
-                Ok::<_, Infallible>(untaken.count(response))
+                Ok::<_, Infallible>(unread.track(response))
             }
         });
-        let serving = self.app.serving();
-        let (requests, _ended) = Requests::new();
+        let serving = self.app.connection_config();
+        let (requests, _cancel_guard) = RequestExecutor::new();
         let connection = http2::builder(serving, requests).serve_connection(TokioIo::new(stream), service);
         let idle = async {
-            while lately.swap(false, Ordering::Relaxed) {
+            while has_recent_request.swap(false, Ordering::Relaxed) {
                 tokio::time::sleep(serving.header_read_timeout).await;
             }
-            self.asks_slowly();
+            self.record_request_timeout();
         };
-        let enough = async {
+        let should_close = async {
             tokio::select! {
                 () = idle => {}
-                () = crowded.notified() => {}
+                () = near_limit.notified() => {}
             }
         };
         tokio::select! {
-            () = self.until_the_end(connection, enough) => {}
-            () = untaken.last_longer_than(serving.answer_read_timeout) => {
-                self.app.metrics().slow("answer");
+            () = self.drive(connection, should_close) => {}
+            () = unread.wait_for_stall(serving.response_read_timeout) => {
+                self.app.metrics().slow_client("answer");
                 tracing::debug!("client did not read its responses in time");
             }
         }
@@ -190,39 +191,39 @@ impl Connection {
 
     /// Counts a request timeout. First requests are counted separately, because never sending one is how
     /// attackers hold connections open.
-    fn asks_slowly(&self) {
-        let with = if self.used.load(Ordering::Relaxed) { "next_request" } else { "first_request" };
-        self.app.metrics().slow(with);
+    fn record_request_timeout(&self) {
+        let phase = if self.has_request.load(Ordering::Relaxed) { "next_request" } else { "first_request" };
+        self.app.metrics().slow_client(phase);
     }
 
     /// Drives the connection until it closes. Starts a graceful shutdown on `stop` or when `should_close`
     /// completes.
-    async fn until_the_end<C>(&self, connection: C, enough: impl Future<Output = ()>)
+    async fn drive<C>(&self, connection: C, should_close: impl Future<Output = ()>)
     where
         C: GracefulConnection<Error = hyper::Error>,
     {
         let mut connection = pin!(connection);
-        let ended = tokio::select! {
+        let result = tokio::select! {
             biased;
-            ended = connection.as_mut() => Some(ended),
-            () = stopped(&self.stop) => None,
-            () = enough => None,
+            result = connection.as_mut() => Some(result),
+            () = wait_cancelled(&self.stop) => None,
+            () = should_close => None,
         };
-        let ended = match ended {
-            Some(ended) => ended,
+        let result = match result {
+            Some(result) => result,
             None => {
                 connection.as_mut().graceful_shutdown();
                 match tokio::time::timeout(FIRST_REQUEST_GRACE, connection.as_mut()).await {
-                    Ok(ended) => ended,
-                    Err(_) if self.used.load(Ordering::Relaxed) => connection.await,
+                    Ok(result) => result,
+                    Err(_) if self.has_request.load(Ordering::Relaxed) => connection.await,
                     Err(_) => Ok(()),
                 }
             }
         };
-        if let Err(error) = ended {
-            match blame(&error) {
-                Some(Slow::Request) => self.asks_slowly(),
-                Some(Slow::Answer) => self.app.metrics().slow("answer"),
+        if let Err(error) = result {
+            match timeout_phase(&error) {
+                Some(TimeoutPhase::Request) => self.record_request_timeout(),
+                Some(TimeoutPhase::Response) => self.app.metrics().slow_client("answer"),
                 None => {}
             }
             tracing::debug!(%error, "connection closed with an error");
@@ -231,38 +232,38 @@ impl Connection {
 }
 
 /// Phase in which a client timed out.
-enum Slow {
+enum TimeoutPhase {
     Request,
-    Answer,
+    Response,
 }
 
 /// Returns the phase in which the client timed out, if `error` is a timeout.
-fn blame(error: &hyper::Error) -> Option<Slow> {
+fn timeout_phase(error: &hyper::Error) -> Option<TimeoutPhase> {
     // The header read timeout is the only timeout without a source error.
-    let Some(reason) = error.source() else { return error.is_timeout().then_some(Slow::Request) };
+    let Some(source) = error.source() else { return error.is_timeout().then_some(TimeoutPhase::Request) };
     // An HTTP/2 ping went unanswered, or `TCP_USER_TIMEOUT` expired (see `socket`).
-    let unsent =
-        reason.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::TimedOut);
-    (error.is_timeout() || unsent).then_some(Slow::Answer)
+    let is_send_timeout =
+        source.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::TimedOut);
+    (error.is_timeout() || is_send_timeout).then_some(TimeoutPhase::Response)
 }
 
 /// Waits for `stop` plus the grace period for a first request.
-async fn grace(stop: &CancellationToken) {
+async fn shutdown_grace(stop: &CancellationToken) {
     stop.cancelled().await;
     tokio::time::sleep(FIRST_REQUEST_GRACE).await;
 }
 
 /// Guard that counts an open connection in a gauge.
-struct Open(Gauge);
+struct OpenConnectionGuard(Gauge);
 
-impl Open {
-    fn new(gauge: &Gauge) -> Open {
+impl OpenConnectionGuard {
+    fn new(gauge: &Gauge) -> OpenConnectionGuard {
         gauge.inc();
-        Open(gauge.clone())
+        OpenConnectionGuard(gauge.clone())
     }
 }
 
-impl Drop for Open {
+impl Drop for OpenConnectionGuard {
     fn drop(&mut self) {
         self.0.dec();
     }

@@ -14,7 +14,7 @@ pub(super) fn check<B>(request: &Request<B>) -> Result<(), Problem> {
     if request.version() == Version::HTTP_11 && headers.get_all(header::HOST).iter().count() != 1 {
         return Err(Problem::invalid("an HTTP/1.1 request requires exactly one `Host` header"));
     }
-    if !is_chunked_at_most(headers) {
+    if !is_supported_encoding(headers) {
         let status = StatusCode::NOT_IMPLEMENTED;
         return Err(Problem::invalid("the `Transfer-Encoding` header supports only chunked").status(status));
     }
@@ -22,7 +22,7 @@ pub(super) fn check<B>(request: &Request<B>) -> Result<(), Problem> {
 }
 
 /// Returns whether `Transfer-Encoding` is absent or a single `chunked`. hyper decodes only one layer.
-fn is_chunked_at_most(headers: &HeaderMap) -> bool {
+fn is_supported_encoding(headers: &HeaderMap) -> bool {
     let mut codings = headers.get_all(header::TRANSFER_ENCODING).iter();
     let is_chunked = |coding: &HeaderValue| coding.as_bytes().trim_ascii().eq_ignore_ascii_case(b"chunked");
     codings.next().is_none_or(is_chunked) && codings.next().is_none()

@@ -8,26 +8,29 @@ use hyper_util::rt::TokioTimer;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use crate::config::Serving;
+use crate::config::ConnectionConfig;
 
 /// Maximum concurrent requests per connection. Browsers use at most 100.
 const STREAMS_MAX: u32 = 128;
 /// Flow-control windows for request bodies, per stream and per connection.
-const BODY_WINDOW: u32 = 64 * 1024;
+const STREAM_WINDOW: u32 = 64 * 1024;
 const CONNECTION_WINDOW: u32 = 256 * 1024;
 /// Maximum buffered bytes per response.
-const ANSWER_BUFFER: usize = 64 * 1024;
+const SEND_BUFFER_BYTES: usize = 64 * 1024;
 
 /// Returns a connection builder that runs requests on `executor`.
-pub(super) fn builder(serving: &Serving, requests: Requests) -> http2::Builder<Requests> {
-    let mut builder = http2::Builder::new(requests);
+pub(super) fn builder(
+    serving: &ConnectionConfig,
+    executor: RequestExecutor,
+) -> http2::Builder<RequestExecutor> {
+    let mut builder = http2::Builder::new(executor);
     builder
         .timer(TokioTimer::new())
         .max_concurrent_streams(STREAMS_MAX)
         .max_header_list_size(u32::try_from(serving.header_bytes_max).unwrap_or(u32::MAX))
-        .initial_stream_window_size(BODY_WINDOW)
+        .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
-        .max_send_buf_size(ANSWER_BUFFER)
+        .max_send_buf_size(SEND_BUFFER_BYTES)
         // Pings detect a dead client even while requests are in flight.
         .keep_alive_interval(serving.header_read_timeout);
     builder
@@ -35,26 +38,26 @@ pub(super) fn builder(serving: &Serving, requests: Requests) -> http2::Builder<R
 
 /// Executor for the request tasks of one connection. The tasks are cancelled when the connection closes.
 #[derive(Clone)]
-pub(super) struct Requests {
+pub(super) struct RequestExecutor {
     tasks: TaskTracker,
-    ended: CancellationToken,
+    cancel: CancellationToken,
 }
 
-impl Requests {
+impl RequestExecutor {
     /// Creates an executor and a guard that cancels its tasks on drop.
-    pub(super) fn new() -> (Requests, DropGuard) {
-        let ended = CancellationToken::new();
-        (Requests { tasks: TaskTracker::new(), ended: ended.clone() }, ended.drop_guard())
+    pub(super) fn new() -> (RequestExecutor, DropGuard) {
+        let cancel = CancellationToken::new();
+        (RequestExecutor { tasks: TaskTracker::new(), cancel: cancel.clone() }, cancel.drop_guard())
     }
 }
 
-impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Requests {
+impl<F: Future<Output = ()> + Send + 'static> Executor<F> for RequestExecutor {
     fn execute(&self, request: F) {
-        let ended = self.ended.clone();
+        let cancel = self.cancel.clone();
         self.tasks.spawn(async move {
             tokio::select! {
                 biased;
-                () = ended.cancelled() => {}
+                () = cancel.cancelled() => {}
                 () = request => {}
             }
         });

@@ -1,15 +1,15 @@
 //! HTTP server: accepts, serves and drains connections.
 
 mod accept;
-mod attentive;
+mod cancellation;
 mod connection;
+mod disconnect;
 mod head;
 mod http2;
-mod piecemeal;
 mod socket;
-mod stopped;
+mod split_body;
 mod tls;
-mod untaken;
+mod unread;
 
-pub use accept::{Drained, serve};
-pub use tls::Tls;
+pub use accept::{DrainReport, serve};
+pub use tls::HttpsAcceptor;

@@ -13,16 +13,16 @@ const UNSENT_MAX: u32 = 4 << 10;
 /// Disables Nagle's algorithm and bounds unsent data. The kernel closes the connection if the client accepts
 /// no data for `send_timeout`, so no task or timer is needed for that.
 #[cfg(target_os = "linux")]
-pub(super) fn prepare(stream: &TcpStream, patience: Duration) -> io::Result<()> {
+pub(super) fn configure(stream: &TcpStream, send_timeout: Duration) -> io::Result<()> {
     let socket = socket2::SockRef::from(stream);
-    socket.set_tcp_user_timeout(Some(patience))?;
+    socket.set_tcp_user_timeout(Some(send_timeout))?;
     socket.set_tcp_notsent_lowat(UNSENT_MAX)?;
     stream.set_nodelay(true)
 }
 
 /// Disables Nagle's algorithm only. Other platforms are for development and get neither bound.
 #[cfg(not(target_os = "linux"))]
-pub(super) fn prepare(stream: &TcpStream, _: Duration) -> io::Result<()> {
+pub(super) fn configure(stream: &TcpStream, _: Duration) -> io::Result<()> {
     stream.set_nodelay(true)
 }
 
@@ -33,12 +33,12 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn little_is_on_its_way_to_somebody_who_does_not_read() {
+    async fn unsent_data_is_bounded_when_client_does_not_read() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let client = TcpStream::connect(listener.local_addr().expect("an address")).await.expect("connected");
         socket2::SockRef::from(&client).set_recv_buffer_size(1).expect("minimum receive buffer");
         let (stream, _) = listener.accept().await.expect("accepted");
-        prepare(&stream, Duration::from_secs(30)).expect("a socket");
+        configure(&stream, Duration::from_secs(30)).expect("a socket");
         let mut written = 0;
         let is_full = |error: &io::Error| error.kind() == io::ErrorKind::WouldBlock;
         // The socket stays unwritable once full, because the client never reads.

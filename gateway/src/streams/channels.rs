@@ -7,88 +7,92 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
 /// Map of watch channels, each holding the latest `V` for a `K`. Cheap to clone.
-pub(super) struct Channels<K, V>(Arc<Mutex<Option<Open<K, V>>>>);
+pub(super) struct WatchMap<K, V>(Arc<Mutex<Option<Senders<K, V>>>>);
 
-type Open<K, V> = HashMap<K, watch::Sender<V>>;
+type Senders<K, V> = HashMap<K, watch::Sender<V>>;
 
 /// Error returned after the channels have been closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Closed;
 
-impl<K, V> Default for Channels<K, V> {
-    fn default() -> Channels<K, V> {
-        Channels(Arc::new(Mutex::new(Some(HashMap::new()))))
+impl<K, V> Default for WatchMap<K, V> {
+    fn default() -> WatchMap<K, V> {
+        WatchMap(Arc::new(Mutex::new(Some(HashMap::new()))))
     }
 }
 
-impl<K, V> Clone for Channels<K, V> {
-    fn clone(&self) -> Channels<K, V> {
-        Channels(Arc::clone(&self.0))
+impl<K, V> Clone for WatchMap<K, V> {
+    fn clone(&self) -> WatchMap<K, V> {
+        WatchMap(Arc::clone(&self.0))
     }
 }
 
-impl<K, V> Channels<K, V> {
+impl<K, V> WatchMap<K, V> {
     /// Closes all channels permanently.
     pub(super) fn close(&self) {
-        *self.open() = None;
+        *self.lock() = None;
     }
 
-    fn open(&self) -> MutexGuard<'_, Option<Open<K, V>>> {
+    fn lock(&self) -> MutexGuard<'_, Option<Senders<K, V>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<K: Clone + Eq + Hash, V> Channels<K, V> {
+impl<K: Clone + Eq + Hash, V> WatchMap<K, V> {
     /// Subscribes to `key`. If the channel does not exist, creates it with the value from `initial`; any
     /// later change is published to it.
-    pub(super) fn watch(&self, key: K, first: impl FnOnce() -> V) -> Result<Watching<K, V>, Closed> {
-        let mut open = self.open();
-        let channels = open.as_mut().ok_or(Closed)?;
-        let sender = channels.entry(key.clone()).or_insert_with(|| watch::Sender::new(first()));
+    pub(super) fn subscribe(
+        &self,
+        key: K,
+        initial: impl FnOnce() -> V,
+    ) -> Result<Subscription<K, V>, Closed> {
+        let mut guard = self.lock();
+        let channels = guard.as_mut().ok_or(Closed)?;
+        let sender = channels.entry(key.clone()).or_insert_with(|| watch::Sender::new(initial()));
         let receiver = sender.subscribe();
-        Ok(Watching { channels: self.clone(), key, receiver })
+        Ok(Subscription { channels: self.clone(), key, receiver })
     }
 
     /// Publishes the value that `update` returns for each channel, if any. Sends after releasing the lock,
     /// because waking many subscribers is slow and would block subscribing and unsubscribing.
-    pub(super) fn show(&self, news: impl Fn(&K, &V) -> Option<V>) {
-        let shown: Vec<_> = match &*self.open() {
+    pub(super) fn publish(&self, update: impl Fn(&K, &V) -> Option<V>) {
+        let updates: Vec<_> = match &*self.lock() {
             None => return,
             Some(channels) => channels
                 .iter()
-                .filter_map(|(key, sender)| Some((sender.clone(), news(key, &sender.borrow())?)))
+                .filter_map(|(key, sender)| Some((sender.clone(), update(key, &sender.borrow())?)))
                 .collect(),
         };
-        shown.into_iter().for_each(|(sender, value)| drop(sender.send_replace(value)));
+        updates.into_iter().for_each(|(sender, value)| drop(sender.send_replace(value)));
     }
 
     /// Publishes `value` to the channels of `keys`.
-    pub(super) fn show_on(&self, keys: &[K], value: impl Fn() -> V) {
-        let channels = self.open();
+    pub(super) fn publish_to(&self, keys: &[K], value: impl Fn() -> V) {
+        let channels = self.lock();
         let Some(channels) = &*channels else { return };
         keys.iter().filter_map(|key| channels.get(key)).for_each(|sender| drop(sender.send_replace(value())));
     }
 
     #[cfg(test)]
     fn count(&self) -> usize {
-        self.open().as_ref().map_or(0, HashMap::len)
+        self.lock().as_ref().map_or(0, HashMap::len)
     }
 }
 
 /// Subscription to a channel. Dropping the last one removes the channel.
-pub(crate) struct Watching<K: Clone + Eq + Hash, V> {
-    channels: Channels<K, V>,
+pub(crate) struct Subscription<K: Clone + Eq + Hash, V> {
+    channels: WatchMap<K, V>,
     key: K,
     receiver: watch::Receiver<V>,
 }
 
-impl<K: Clone + Eq + Hash, V: Clone> Watching<K, V> {
+impl<K: Clone + Eq + Hash, V: Clone> Subscription<K, V> {
     pub(super) fn key(&self) -> &K {
         &self.key
     }
 
     /// Returns the latest value and marks it as seen.
-    pub(super) fn newest(&mut self) -> V {
+    pub(super) fn latest(&mut self) -> V {
         self.receiver.borrow_and_update().clone()
     }
 
@@ -102,9 +106,9 @@ impl<K: Clone + Eq + Hash, V: Clone> Watching<K, V> {
     }
 }
 
-impl<K: Clone + Eq + Hash, V> Drop for Watching<K, V> {
+impl<K: Clone + Eq + Hash, V> Drop for Subscription<K, V> {
     fn drop(&mut self) {
-        if let Some(channels) = &mut *self.channels.open()
+        if let Some(channels) = &mut *self.channels.lock()
             && channels.get(&self.key).is_some_and(|sender| sender.receiver_count() == 1)
         {
             channels.remove(&self.key);
@@ -119,16 +123,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_channel_is_there_for_as_long_as_somebody_watches() {
-        let channels = Channels::<u8, u8>::default();
-        let first = channels.watch(1, || 10);
-        let second = channels.watch(1, || 11);
+    fn channel_is_removed_with_last_subscriber() {
+        let channels = WatchMap::<u8, u8>::default();
+        let first = channels.subscribe(1, || 10);
+        let second = channels.subscribe(1, || 11);
         assert_eq!(
-            second.as_ref().map(|watching| *watching.receiver.borrow()),
+            second.as_ref().map(|subscription| *subscription.receiver.borrow()),
             Ok(10),
             "subscribers share one channel"
         );
-        let other = channels.watch(2, || 20);
+        let other = channels.subscribe(2, || 20);
         drop(first);
         assert_eq!(channels.count(), 2);
         drop((second, other));
@@ -136,19 +140,19 @@ mod tests {
     }
 
     #[test]
-    fn viewers_get_the_newest_and_then_the_end() {
-        let channels = Channels::<u8, u8>::default();
-        let mut watching = channels.watch(1, || 0).expect("open");
-        assert_eq!((watching.newest(), watching.changed().now_or_never()), (0, None));
+    fn subscriber_gets_latest_value_then_close() {
+        let channels = WatchMap::<u8, u8>::default();
+        let mut subscription = channels.subscribe(1, || 0).expect("open");
+        assert_eq!((subscription.latest(), subscription.changed().now_or_never()), (0, None));
         for _ in 0..3 {
-            channels.show(|_, before| Some(before + 1));
+            channels.publish(|_, before| Some(before + 1));
         }
-        channels.show(|_, _| None);
-        assert_eq!((watching.changed().now_or_never(), watching.newest()), (Some(Ok(())), 3));
-        channels.show_on(&[1, 2], || 9);
-        assert_eq!((watching.changed().now_or_never(), watching.newest()), (Some(Ok(())), 9));
+        channels.publish(|_, _| None);
+        assert_eq!((subscription.changed().now_or_never(), subscription.latest()), (Some(Ok(())), 3));
+        channels.publish_to(&[1, 2], || 9);
+        assert_eq!((subscription.changed().now_or_never(), subscription.latest()), (Some(Ok(())), 9));
         channels.close();
-        assert_eq!(watching.changed().now_or_never(), Some(Err(Closed)));
-        assert!(channels.watch(1, || 0).is_err());
+        assert_eq!(subscription.changed().now_or_never(), Some(Err(Closed)));
+        assert!(channels.subscribe(1, || 0).is_err());
     }
 }

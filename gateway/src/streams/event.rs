@@ -5,7 +5,7 @@ use serde::Serialize;
 
 /// Id of a stream's final event. A reconnecting browser sends it as `Last-Event-ID`, and the response stops
 /// further reconnects.
-pub(crate) const LAST: &str = "end";
+pub(crate) const FINAL_EVENT_ID: &str = "end";
 
 /// Encodes an event with a JSON payload. Compact JSON has no line breaks, so one `data` line is enough.
 pub(super) fn event(name: &str, object: &impl Serialize) -> Bytes {
@@ -20,8 +20,8 @@ pub(super) fn event(name: &str, object: &impl Serialize) -> Bytes {
 }
 
 /// Marks `event` as the final event of its stream.
-pub(super) fn last(event: &Bytes) -> Bytes {
-    [b"id: ", LAST.as_bytes(), b"\n", event].concat().into()
+pub(super) fn final_event(event: &Bytes) -> Bytes {
+    [b"id: ", FINAL_EVENT_ID.as_bytes(), b"\n", event].concat().into()
 }
 
 /// Encodes the start of a stream: the reconnect delay, the resume ticket and the first event.

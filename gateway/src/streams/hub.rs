@@ -8,64 +8,67 @@ use futures_util::future::BoxFuture;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::channels::{Channels, Closed, Watching};
-use super::metrics::{Kind, StreamMetrics};
-use super::seat::{Seat, Seats};
-use super::stock::{StockShown, StockSource};
+use super::channels::{Closed, Subscription, WatchMap};
+use super::metrics::{StreamKind, StreamMetrics};
+use super::slot::{StreamSlot, StreamSlots};
+use super::stock::{EncodedStock, StockSource};
+use crate::backend::Ports;
 use crate::context::Context;
-use crate::limits::{Backoff, Guest};
-use crate::port::{Changed, Sale, Unsettled};
-use crate::ports::Ports;
+use crate::limits::{AdaptiveBackoff, ClientPermit};
+use crate::port::{Sale, StateChanges, SubmitError};
 use crate::problem::{Code, Problem};
 
 /// Minimum time between publishes, which limits a stream to ten updates per second.
-const ROUND_EVERY: Duration = Duration::from_millis(100);
+const PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Shared state of all streams of a gateway.
-pub(crate) struct Streams {
-    stocks: Channels<ProductId, StockShown>,
-    reservations: Channels<ReservationId, ()>,
-    seats: Seats,
-    backoff: Backoff,
+pub(crate) struct StreamHub {
+    stocks: WatchMap<ProductId, EncodedStock>,
+    reservations: WatchMap<ReservationId, ()>,
+    slots: StreamSlots,
+    backoff: AdaptiveBackoff,
     /// Held by the active publisher. Each listener starts one, but only one needs to run.
-    round: Mutex<()>,
+    publisher_lock: Mutex<()>,
 }
 
-impl Streams {
+impl StreamHub {
     /// Creates a hub for at most `capacity` concurrent streams.
-    pub(crate) fn new(count: usize, metrics: StreamMetrics) -> Streams {
-        Streams {
-            stocks: Channels::default(),
-            reservations: Channels::default(),
-            seats: Seats::new(count, metrics),
-            backoff: Backoff::new(),
-            round: Mutex::default(),
+    pub(crate) fn new(capacity: usize, metrics: StreamMetrics) -> StreamHub {
+        StreamHub {
+            stocks: WatchMap::default(),
+            reservations: WatchMap::default(),
+            slots: StreamSlots::new(capacity, metrics),
+            backoff: AdaptiveBackoff::new(),
+            publisher_lock: Mutex::default(),
         }
     }
 
     /// Acquires a stream slot for a client that already holds a per-client permit.
-    pub(crate) fn seat(&self, kind: Kind, guest: Guest) -> Result<Seat, Problem> {
-        let full = "too many open streams; retry later, or read the resource without a stream";
-        let Some(seat) = self.seats.take(kind, guest) else {
-            let secs = self.backoff.turn_away();
-            return Err(Problem::from(Unsettled::Overloaded).detail(full).retry_after(secs));
+    pub(crate) fn acquire_slot(&self, kind: StreamKind, permit: ClientPermit) -> Result<StreamSlot, Problem> {
+        let detail = "too many open streams; retry later, or read the resource without a stream";
+        let Some(slot) = self.slots.try_acquire(kind, permit) else {
+            let secs = self.backoff.reject();
+            return Err(Problem::from(SubmitError::Overloaded).detail(detail).retry_after(secs));
         };
-        self.backoff.serve();
-        Ok(seat)
+        self.backoff.record_served();
+        Ok(slot)
     }
 
     /// Subscribes to a product's stock. `current` supplies the initial value.
-    pub(crate) fn stock(
+    pub(crate) fn subscribe_stock(
         &self,
         product: ProductId,
-        now: impl FnOnce() -> Stock,
+        current: impl FnOnce() -> Stock,
     ) -> Result<StockSource, Problem> {
-        Ok(StockSource(self.stocks.watch(product, || StockShown::of(now()))?))
+        Ok(StockSource(self.stocks.subscribe(product, || EncodedStock::new(current()))?))
     }
 
     /// Subscribes to change notifications for a reservation.
-    pub(super) fn reservation(&self, id: ReservationId) -> Result<Watching<ReservationId, ()>, Problem> {
-        Ok(self.reservations.watch(id, || ())?)
+    pub(super) fn subscribe_reservation(
+        &self,
+        id: ReservationId,
+    ) -> Result<Subscription<ReservationId, ()>, Problem> {
+        Ok(self.reservations.subscribe(id, || ())?)
     }
 }
 
@@ -77,50 +80,50 @@ impl From<Closed> for Problem {
 }
 
 /// Stream operations that the server drives.
-pub(crate) trait Showing: Send + Sync {
+pub(crate) trait StreamPublisher: Send + Sync {
     /// Returns a future that publishes changes until it is dropped.
-    fn rounds(&self) -> BoxFuture<'static, ()>;
+    fn run(&self) -> BoxFuture<'static, ()>;
 
     /// Closes all streams permanently.
-    fn end(&self);
+    fn close(&self);
 }
 
-impl<P: Ports> Showing for Context<P> {
-    fn rounds(&self) -> BoxFuture<'static, ()> {
+impl<P: Ports> StreamPublisher for Context<P> {
+    fn run(&self) -> BoxFuture<'static, ()> {
         let context = self.clone();
         async move {
-            let _alone = context.streams.round.lock().await;
+            let _guard = context.streams.publisher_lock.lock().await;
             loop {
-                context.streams.seats.taken().await;
-                let changed = context.ports.sale().changed().await;
-                let next = Instant::now() + ROUND_EVERY;
-                show(&context, &changed);
+                context.streams.slots.wait_until_in_use().await;
+                let changed = context.ports.sale().next_changes().await;
+                let next = Instant::now() + PUBLISH_INTERVAL;
+                publish(&context, &changed);
                 tokio::time::sleep_until(next).await;
             }
         }
         .boxed()
     }
 
-    fn end(&self) {
+    fn close(&self) {
         self.streams.stocks.close();
         self.streams.reservations.close();
     }
 }
 
-fn show<P: Ports>(context: &Context<P>, changed: &Changed) {
-    let Streams { stocks, reservations, .. } = &context.streams;
+fn publish<P: Ports>(context: &Context<P>, changed: &StateChanges) {
+    let StreamHub { stocks, reservations, .. } = &context.streams;
     let products = match changed {
-        Changed::Anything => {
-            reservations.show(|_, ()| Some(()));
+        StateChanges::Unknown => {
+            reservations.publish(|_, ()| Some(()));
             true
         }
-        Changed::These { products, reservations: changed } => {
-            reservations.show_on(changed, || ());
+        StateChanges::Known { products, reservations: changed } => {
+            reservations.publish_to(changed, || ());
             *products
         }
     };
     if products {
         let sale = context.ports.sale();
-        stocks.show(|id, shown| shown.newer(sale.product(id)?.stock));
+        stocks.publish(|id, previous| previous.encode_if_newer(sale.product(id)?.stock));
     }
 }

@@ -8,41 +8,43 @@ use prometheus_client::registry::Registry;
 
 /// Type of resource that a stream follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum StreamKind {
     /// A product's stock.
     Stock,
     /// A reservation.
     Reservation,
 }
 
-impl Kind {
+impl StreamKind {
     /// Returns the SSE event name, which is also the metric label.
     pub(super) fn as_str(self) -> &'static str {
         match self {
-            Kind::Stock => "stock",
-            Kind::Reservation => "reservation",
+            StreamKind::Stock => "stock",
+            StreamKind::Reservation => "reservation",
         }
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Stream {
+struct StreamLabel {
     stream: &'static str,
 }
 
 /// Stream metrics, labelled by kind.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StreamMetrics {
-    open: Family<Stream, Gauge>,
-    refused: Family<Stream, Counter>,
-    events: Family<Stream, Counter>,
+    open: Family<StreamLabel, Gauge>,
+    refused: Family<StreamLabel, Counter>,
+    events: Family<StreamLabel, Counter>,
 }
 
 impl StreamMetrics {
     /// Creates and registers the metrics.
     pub(crate) fn register(registry: &mut Registry) -> StreamMetrics {
         let metrics = StreamMetrics::default();
-        for stream in [Kind::Stock, Kind::Reservation].map(|kind| Stream { stream: kind.as_str() }) {
+        for stream in
+            [StreamKind::Stock, StreamKind::Reservation].map(|kind| StreamLabel { stream: kind.as_str() })
+        {
             metrics.open.get_or_create_owned(&stream);
             metrics.refused.get_or_create_owned(&stream);
             metrics.events.get_or_create_owned(&stream);
@@ -59,17 +61,17 @@ impl StreamMetrics {
     }
 
     /// Returns the gauge of open streams.
-    pub(super) fn open(&self, kind: Kind) -> Gauge {
-        self.open.get_or_create_owned(&Stream { stream: kind.as_str() })
+    pub(super) fn open(&self, kind: StreamKind) -> Gauge {
+        self.open.get_or_create_owned(&StreamLabel { stream: kind.as_str() })
     }
 
     /// Returns the counter of sent events.
-    pub(super) fn events(&self, kind: Kind) -> Counter {
-        self.events.get_or_create_owned(&Stream { stream: kind.as_str() })
+    pub(super) fn events(&self, kind: StreamKind) -> Counter {
+        self.events.get_or_create_owned(&StreamLabel { stream: kind.as_str() })
     }
 
     /// Counts a stream refused for lack of a free slot.
-    pub(super) fn refused(&self, kind: Kind) {
-        self.refused.get_or_create(&Stream { stream: kind.as_str() }).inc();
+    pub(super) fn refused(&self, kind: StreamKind) {
+        self.refused.get_or_create(&StreamLabel { stream: kind.as_str() }).inc();
     }
 }

@@ -3,43 +3,46 @@
 use bytes::Bytes;
 use engine::{ProductId, Stock};
 
-use super::channels::Watching;
+use super::channels::Subscription;
 use super::event::event;
-use super::metrics::Kind;
-use super::viewer::Source;
+use super::metrics::StreamKind;
+use super::subscriber::StreamSource;
 use crate::view::StockJson;
 
 /// An encoded stock event and its version.
 #[derive(Clone)]
-pub(crate) struct StockShown {
+pub(crate) struct EncodedStock {
     version: u64,
     pub(super) event: Bytes,
 }
 
-impl StockShown {
-    pub(super) fn of(stock: Stock) -> StockShown {
-        StockShown { version: stock.version, event: event(Kind::Stock.as_str(), &StockJson::from(stock)) }
+impl EncodedStock {
+    pub(super) fn new(stock: Stock) -> EncodedStock {
+        EncodedStock {
+            version: stock.version,
+            event: event(StreamKind::Stock.as_str(), &StockJson::from(stock)),
+        }
     }
 
     /// Encodes `stock` if it is newer than this event.
-    pub(super) fn newer(&self, stock: Stock) -> Option<StockShown> {
-        (stock.version > self.version).then(|| StockShown::of(stock))
+    pub(super) fn encode_if_newer(&self, stock: Stock) -> Option<EncodedStock> {
+        (stock.version > self.version).then(|| EncodedStock::new(stock))
     }
 }
 
 /// Source of stock updates for one product.
-pub(crate) struct StockSource(pub(super) Watching<ProductId, StockShown>);
+pub(crate) struct StockSource(pub(super) Subscription<ProductId, EncodedStock>);
 
 impl StockSource {
     /// Returns the latest stock event.
-    pub(crate) fn newest(&mut self) -> Bytes {
-        self.0.newest().event
+    pub(crate) fn latest(&mut self) -> Bytes {
+        self.0.latest().event
     }
 }
 
-impl Source for StockSource {
+impl StreamSource for StockSource {
     async fn next(&mut self) -> Option<Bytes> {
         self.0.changed().await.ok()?;
-        Some(self.newest())
+        Some(self.latest())
     }
 }

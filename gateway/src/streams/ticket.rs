@@ -6,105 +6,105 @@ use std::sync::OnceLock;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use engine::view::{ProductView, ReservationView};
-use engine::{LogTime, ProductId, ReservationId, ShardId, Span};
+use engine::{LogDuration, LogTime, ProductId, ReservationId, ShardId};
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
-use crate::events::History;
+use crate::events::HistoryId;
 use crate::time;
 use crate::view::Audience;
 
 /// Maximum lifetime of a ticket in a URL. It is short because URLs end up in logs.
-const GOOD_FOR: Span = Span::from_secs(60);
+const URL_TICKET_TTL: LogDuration = LogDuration::from_secs(60);
 /// The expiry advances in steps from the resource's creation time, so that a response replayed soon
 /// afterwards is identical.
-const STEP: Span = Span::from_secs(10);
+const EXPIRY_STEP: LogDuration = LogDuration::from_secs(10);
 /// Lifetime of a resume ticket. It can be long because the ticket never appears in a URL and is only sent on
 /// an authorized stream.
-const AGAIN_FOR: Span = Span::from_secs(24 * 3_600);
+const RESUME_TICKET_TTL: LogDuration = LogDuration::from_secs(24 * 3_600);
 /// HMAC-SHA256 truncated to 128 bits.
 const SIGNATURE_BYTES: usize = 16;
 /// One byte for the audience and eight for the expiry.
 const HEAD_BYTES: usize = 9;
 
 /// Per-shard ticket signing keys, set as they become known. All nodes have the same keys.
-pub(crate) struct Tickets(Box<[OnceLock<Hmac<Sha256>>]>);
+pub(crate) struct TicketKeys(Box<[OnceLock<Hmac<Sha256>>]>);
 
 /// Resource that a ticket grants access to.
 #[derive(Clone, Copy)]
-pub(crate) enum Subject<'a> {
+pub(crate) enum TicketSubject<'a> {
     /// The stock of a product.
     Stock(&'a ProductId),
     /// A reservation.
     Reservation(ReservationId),
 }
 
-impl Tickets {
-    pub(crate) fn new(shards: u16) -> Tickets {
-        Tickets((0..shards).map(|_| OnceLock::new()).collect())
+impl TicketKeys {
+    pub(crate) fn new(shards: u16) -> TicketKeys {
+        TicketKeys((0..shards).map(|_| OnceLock::new()).collect())
     }
 
     /// Returns whether the key of `shard` is known.
-    pub(crate) fn knows(&self, shard: ShardId) -> bool {
+    pub(crate) fn has_key(&self, shard: ShardId) -> bool {
         self.key(shard).is_some()
     }
 
     /// Sets the key of `shard`, unless it is already set.
-    pub(crate) fn learn(&self, shard: ShardId, key: &[u8; 32]) {
-        if let Some(known) = self.0.get(usize::from(shard.0)) {
-            known.get_or_init(|| Hmac::new_from_slice(key).expect("HMAC accepts keys of any length"));
+    pub(crate) fn set_key(&self, shard: ShardId, key: &[u8; 32]) {
+        if let Some(cell) = self.0.get(usize::from(shard.0)) {
+            cell.get_or_init(|| Hmac::new_from_slice(key).expect("HMAC accepts keys of any length"));
         }
     }
 
     /// Returns an id for this cluster's event history, or `None` until the key of shard 0 is known. The id
     /// differs for a re-created cluster (new key) and for one restored from a backup (new name).
-    pub(crate) fn history(&self, cluster: &str) -> Option<History> {
+    pub(crate) fn history_id(&self, cluster: &str) -> Option<HistoryId> {
         let key = self.key(ShardId(0))?.clone();
-        let signed = key.chain_update("history ").chain_update(cluster).finalize().into_bytes();
-        signed.first_chunk().copied()
+        let mac = key.chain_update("history ").chain_update(cluster).finalize().into_bytes();
+        mac.first_chunk().copied()
     }
 
     /// Returns a signer for URL tickets issued at `now`.
-    pub(crate) fn signer(&self, now: LogTime) -> Signer<'_> {
-        Signer { tickets: Some(self), now }
+    pub(crate) fn signer(&self, now: LogTime) -> UrlSigner<'_> {
+        UrlSigner { tickets: Some(self), now }
     }
 
     /// Issues a ticket for reconnecting to a stream.
-    pub(crate) fn again(&self, subject: Subject<'_>, audience: Audience) -> Option<String> {
-        self.sign(subject, audience, time::now().after(AGAIN_FOR))
+    pub(crate) fn resume_ticket(&self, subject: TicketSubject<'_>, audience: Audience) -> Option<String> {
+        self.sign(subject, audience, time::now().after(RESUME_TICKET_TTL))
     }
 
-    fn sign(&self, subject: Subject<'_>, audience: Audience, end: LogTime) -> Option<String> {
+    fn sign(&self, subject: TicketSubject<'_>, audience: Audience, expires_at: LogTime) -> Option<String> {
         let mut ticket = [0; HEAD_BYTES + SIGNATURE_BYTES];
         let (head, signature) = ticket.split_at_mut(HEAD_BYTES);
         head[0] = u8::from(audience == Audience::Buyer);
-        head[1..].copy_from_slice(&end.0.to_be_bytes());
-        let signed = self.signed(subject, head)?.finalize().into_bytes();
-        signature.copy_from_slice(&signed[..SIGNATURE_BYTES]);
+        head[1..].copy_from_slice(&expires_at.0.to_be_bytes());
+        let mac = self.mac(subject, head)?.finalize().into_bytes();
+        signature.copy_from_slice(&mac[..SIGNATURE_BYTES]);
         Some(URL_SAFE_NO_PAD.encode(ticket))
     }
 
     /// Returns the ticket's audience if the ticket is valid for `subject` and has not expired.
-    pub(crate) fn admits(&self, subject: Subject<'_>, ticket: &str) -> Option<Audience> {
+    pub(crate) fn verify(&self, subject: TicketSubject<'_>, ticket: &str) -> Option<Audience> {
         let mut bytes = [0; HEAD_BYTES + SIGNATURE_BYTES];
         let length = URL_SAFE_NO_PAD.decode_slice(ticket, &mut bytes).ok()?;
         let (head, signature) = bytes.get(..length)?.split_at_checked(HEAD_BYTES)?;
         // The comparison is constant-time. It accepts any prefix of the MAC, hence the length check.
         let is_signed = signature.len() == SIGNATURE_BYTES
-            && self.signed(subject, head)?.verify_truncated_left(signature).is_ok();
-        let (audience, end) = head.split_first()?;
-        let end = LogTime(u64::from_be_bytes(end.try_into().ok()?));
-        let audience = if *audience == 1 { Audience::Buyer } else { Audience::Others };
-        (is_signed && time::now() < end).then_some(audience)
+            && self.mac(subject, head)?.verify_truncated_left(signature).is_ok();
+        let (audience, expires_at) = head.split_first()?;
+        let expires_at = LogTime(u64::from_be_bytes(expires_at.try_into().ok()?));
+        let audience = if *audience == 1 { Audience::Buyer } else { Audience::Observer };
+        (is_signed && time::now() < expires_at).then_some(audience)
     }
 
-    fn signed(&self, subject: Subject<'_>, head: &[u8]) -> Option<Hmac<Sha256>> {
+    fn mac(&self, subject: TicketSubject<'_>, head: &[u8]) -> Option<Hmac<Sha256>> {
         Some(match subject {
-            Subject::Stock(id) => {
+            TicketSubject::Stock(id) => {
                 let shard = ShardId::of_product(id, u16::try_from(self.0.len()).unwrap_or(u16::MAX));
                 self.key(shard)?.clone().chain_update(head).chain_update("stock ").chain_update(&**id)
             }
-            Subject::Reservation(id) => {
+            TicketSubject::Reservation(id) => {
                 let key = self.key(id.shard())?.clone();
                 key.chain_update(head).chain_update("reservation ").chain_update(id.to_string())
             }
@@ -117,20 +117,20 @@ impl Tickets {
 }
 
 /// Builder of stream URLs with signed tickets.
-pub(crate) struct Signer<'a> {
+pub(crate) struct UrlSigner<'a> {
     /// `None` disables signing.
-    tickets: Option<&'a Tickets>,
+    tickets: Option<&'a TicketKeys>,
     now: LogTime,
 }
 
-impl Signer<'_> {
+impl UrlSigner<'_> {
     /// Signer that produces no URLs.
-    pub(crate) const NONE: Signer<'static> = Signer { tickets: None, now: LogTime(0) };
+    pub(crate) const NONE: UrlSigner<'static> = UrlSigner { tickets: None, now: LogTime(0) };
 
     /// Returns the URL of a product's stock stream.
     pub(crate) fn stock_url(&self, product: &ProductView) -> Option<String> {
-        let end = end(product.created_at, self.now);
-        let ticket = self.tickets?.sign(Subject::Stock(&product.id), Audience::Others, end)?;
+        let expires_at = url_ticket_expiry(product.created_at, self.now);
+        let ticket = self.tickets?.sign(TicketSubject::Stock(&product.id), Audience::Observer, expires_at)?;
         Some(format!("/v1/products/{}/stock/stream?ticket={ticket}", product.id))
     }
 
@@ -140,79 +140,79 @@ impl Signer<'_> {
         reservation: &ReservationView,
         audience: Audience,
     ) -> Option<String> {
-        let end = end(reservation.created_at, self.now);
-        let ticket = self.tickets?.sign(Subject::Reservation(reservation.id), audience, end)?;
+        let expires_at = url_ticket_expiry(reservation.created_at, self.now);
+        let ticket = self.tickets?.sign(TicketSubject::Reservation(reservation.id), audience, expires_at)?;
         Some(format!("/v1/reservations/{}/stream?ticket={ticket}", reservation.id))
     }
 }
 
 /// Returns the expiry of a URL ticket issued at `now` for a resource created at `created_at`.
-fn end(made: LogTime, now: LogTime) -> LogTime {
-    let steps = now.since(made).0 / STEP.0;
-    made.after(Span(steps * STEP.0)).after(GOOD_FOR)
+fn url_ticket_expiry(created_at: LogTime, now: LogTime) -> LogTime {
+    let steps = now.since(created_at).0 / EXPIRY_STEP.0;
+    created_at.after(LogDuration(steps * EXPIRY_STEP.0)).after(URL_TICKET_TTL)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn tickets(key: u8) -> Tickets {
-        let tickets = Tickets::new(1);
-        tickets.learn(ShardId(0), &[key; 32]);
+    fn tickets(key: u8) -> TicketKeys {
+        let tickets = TicketKeys::new(1);
+        tickets.set_key(ShardId(0), &[key; 32]);
         tickets
     }
 
-    fn reservation(number: u64) -> Subject<'static> {
-        Subject::Reservation(ReservationId::new(ShardId(0), 1, number))
+    fn reservation(number: u64) -> TicketSubject<'static> {
+        TicketSubject::Reservation(ReservationId::new(ShardId(0), 1, number))
     }
 
     #[test]
-    fn a_ticket_is_good_for_one_thing_at_every_node_of_its_cluster() {
+    fn ticket_is_bound_to_subject_and_key() {
         let phone = "phone".parse().expect("an id");
-        let stock = Subject::Stock(&phone);
-        for audience in [Audience::Buyer, Audience::Others] {
-            let ticket = tickets(7).again(reservation(1), audience).expect("a ticket");
-            assert_eq!(tickets(7).admits(reservation(1), &ticket), Some(audience));
-            assert_eq!(tickets(7).admits(reservation(2), &ticket), None);
-            assert_eq!(tickets(7).admits(stock, &ticket), None);
-            assert_eq!(tickets(8).admits(reservation(1), &ticket), None);
-            assert_eq!(Tickets::new(1).admits(reservation(1), &ticket), None);
+        let stock = TicketSubject::Stock(&phone);
+        for audience in [Audience::Buyer, Audience::Observer] {
+            let ticket = tickets(7).resume_ticket(reservation(1), audience).expect("a ticket");
+            assert_eq!(tickets(7).verify(reservation(1), &ticket), Some(audience));
+            assert_eq!(tickets(7).verify(reservation(2), &ticket), None);
+            assert_eq!(tickets(7).verify(stock, &ticket), None);
+            assert_eq!(tickets(8).verify(reservation(1), &ticket), None);
+            assert_eq!(TicketKeys::new(1).verify(reservation(1), &ticket), None);
         }
     }
 
     #[test]
-    fn a_history_is_that_of_one_cluster_since_it_began() {
-        let history = tickets(7).history("shop").expect("the first shard's key is known");
-        assert_eq!(tickets(7).history("shop"), Some(history), "same id on every node");
-        assert_ne!(tickets(8).history("shop"), Some(history), "a re-created cluster has another id");
-        assert_ne!(tickets(7).history("restored"), Some(history));
-        assert_eq!(Tickets::new(1).history("shop"), None);
+    fn history_id_depends_on_key_and_cluster_name() {
+        let history = tickets(7).history_id("shop").expect("the first shard's key is known");
+        assert_eq!(tickets(7).history_id("shop"), Some(history), "same id on every node");
+        assert_ne!(tickets(8).history_id("shop"), Some(history), "a re-created cluster has another id");
+        assert_ne!(tickets(7).history_id("restored"), Some(history));
+        assert_eq!(TicketKeys::new(1).history_id("shop"), None);
     }
 
     #[test]
-    fn a_ticket_that_was_touched_or_cut_is_none() {
+    fn tampered_or_truncated_ticket_is_rejected() {
         let tickets = tickets(7);
-        let good = tickets.again(reservation(1), Audience::Others).expect("a ticket");
-        let bytes = URL_SAFE_NO_PAD.decode(&good).expect("base64");
-        for place in 0..bytes.len() {
-            let mut touched = bytes.clone();
-            touched[place] ^= 1;
-            assert_eq!(tickets.admits(reservation(1), &URL_SAFE_NO_PAD.encode(touched)), None, "{place}");
-            assert_eq!(tickets.admits(reservation(1), &URL_SAFE_NO_PAD.encode(&bytes[..place])), None);
+        let valid = tickets.resume_ticket(reservation(1), Audience::Observer).expect("a ticket");
+        let bytes = URL_SAFE_NO_PAD.decode(&valid).expect("base64");
+        for index in 0..bytes.len() {
+            let mut tampered = bytes.clone();
+            tampered[index] ^= 1;
+            assert_eq!(tickets.verify(reservation(1), &URL_SAFE_NO_PAD.encode(tampered)), None, "{index}");
+            assert_eq!(tickets.verify(reservation(1), &URL_SAFE_NO_PAD.encode(&bytes[..index])), None);
         }
-        for wrong in ["", "?", "a", &good.repeat(2), &format!("{good}="), &format!("{good}AAAA")] {
-            assert_eq!(tickets.admits(reservation(1), wrong), None, "{wrong}");
+        for wrong in ["", "?", "a", &valid.repeat(2), &format!("{valid}="), &format!("{valid}AAAA")] {
+            assert_eq!(tickets.verify(reservation(1), wrong), None, "{wrong}");
         }
     }
 
     #[test]
-    fn a_ticket_in_a_url_is_good_for_a_minute() {
-        let made = LogTime(1_000_000);
-        for (age, good_for) in [(0, 60_000), (9_999, 50_001), (10_000, 60_000), (3_605_000, 55_000)] {
-            let now = LogTime(made.0 + age);
-            assert_eq!(end(made, now).since(now), Span(good_for), "{age}");
+    fn url_ticket_expires_within_a_minute() {
+        let created_at = LogTime(1_000_000);
+        for (age, ttl) in [(0, 60_000), (9_999, 50_001), (10_000, 60_000), (3_605_000, 55_000)] {
+            let now = LogTime(created_at.0 + age);
+            assert_eq!(url_ticket_expiry(created_at, now).since(now), LogDuration(ttl), "{age}");
         }
-        let late = tickets(7).sign(reservation(1), Audience::Buyer, time::now()).expect("a ticket");
-        assert_eq!(tickets(7).admits(reservation(1), &late), None);
+        let expired = tickets(7).sign(reservation(1), Audience::Buyer, time::now()).expect("a ticket");
+        assert_eq!(tickets(7).verify(reservation(1), &expired), None);
     }
 }

@@ -8,12 +8,12 @@ pub(crate) enum Audience {
     /// The buyer, or a shop acting for the buyer.
     Buyer,
     /// An operator or service that is not acting for the buyer.
-    Others,
+    Observer,
 }
 
 impl Audience {
     /// Returns the audience of a caller that acts for `buyer`, if any.
-    pub(crate) fn of(buyer: Option<&BuyerId>) -> Audience {
-        if buyer.is_some() { Audience::Buyer } else { Audience::Others }
+    pub(crate) fn for_buyer(buyer: Option<&BuyerId>) -> Audience {
+        if buyer.is_some() { Audience::Buyer } else { Audience::Observer }
     }
 }

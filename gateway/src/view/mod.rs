@@ -2,6 +2,7 @@
 //! formats can change independently.
 
 mod adjustment;
+mod api_enum;
 mod audience;
 mod event;
 mod order;
@@ -9,7 +10,6 @@ mod payment;
 mod product;
 mod refund;
 mod reservation;
-mod word;
 
 use std::cell::Cell;
 use std::fmt;
@@ -22,18 +22,18 @@ use engine::{LogTime, Metadata};
 use serde::ser::{Serialize, Serializer};
 
 pub(crate) use adjustment::AdjustmentJson;
+pub(crate) use api_enum::ApiEnum;
 pub(crate) use audience::Audience;
 pub(crate) use event::EventJson;
 pub(crate) use order::OrderJson;
 pub(crate) use product::{GroupJson, ProductJson, StockJson};
 pub(crate) use refund::RefundJson;
 pub(crate) use reservation::ReservationJson;
-pub(crate) use word::Word;
 
 /// Serializes a value as a string, using its `Display` implementation.
-pub(crate) struct Shown<'a, T>(pub(crate) &'a T);
+pub(crate) struct AsString<'a, T>(pub(crate) &'a T);
 
-impl<T: fmt::Display> Serialize for Shown<'_, T> {
+impl<T: fmt::Display> Serialize for AsString<'_, T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self.0)
     }
@@ -66,7 +66,7 @@ impl Serialize for Timestamp {
 
 /// Returns a JSON response. It is marked `no-store` because its content depends on the caller.
 pub(crate) fn json(status: StatusCode, value: &impl Serialize) -> Response {
-    let body = match written(value) {
+    let body = match to_json_bytes(value) {
         Ok(body) => body,
         Err(error) => {
             tracing::error!(%error, "failed to serialize a JSON response");
@@ -82,18 +82,18 @@ pub(crate) fn json(status: StatusCode, value: &impl Serialize) -> Response {
 }
 
 /// Serializes `value` into a reused thread-local buffer and returns a copy of exactly the right size.
-pub(crate) fn written(value: &impl Serialize) -> serde_json::Result<Bytes> {
+pub(crate) fn to_json_bytes(value: &impl Serialize) -> serde_json::Result<Bytes> {
     /// Largest buffer that is kept for reuse. Most responses are far smaller, but lists can be a hundred
     /// times larger.
-    const ROOM: usize = 16 * 1024;
+    const BUFFER_BYTES_MAX: usize = 16 * 1024;
     thread_local! {
-        static PAPER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+        static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
     }
-    let mut paper = PAPER.take();
-    paper.clear();
-    let written = serde_json::to_writer(&mut paper, value).map(|()| Bytes::copy_from_slice(&paper));
-    if paper.capacity() <= ROOM {
-        PAPER.set(paper);
+    let mut buffer = BUFFER.take();
+    buffer.clear();
+    let result = serde_json::to_writer(&mut buffer, value).map(|()| Bytes::copy_from_slice(&buffer));
+    if buffer.capacity() <= BUFFER_BYTES_MAX {
+        BUFFER.set(buffer);
     }
-    written
+    result
 }

@@ -5,20 +5,20 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
-use super::{Audience, Timestamp, Word};
-use crate::openapi::text;
+use super::{ApiEnum, Audience, Timestamp};
+use crate::openapi::schemas;
 use crate::problem::Code;
 
 /// The most recent attempt to pay for a reservation.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Payment)]
 pub(super) struct PaymentJson<'a> {
-    #[schema(schema_with = text::word::<PaymentStatus>)]
+    #[schema(schema_with = schemas::enum_of::<PaymentStatus>)]
     status: &'static str,
     /// The number of this payment attempt, starting at 1.
     #[serde(rename = "try")]
     attempt: u8,
-    #[schema(schema_with = text::time)]
+    #[schema(schema_with = schemas::time)]
     pay_by: Timestamp,
     /// The action that the buyer must take to continue, in the payment provider's format. Callers that are
     /// not acting for the buyer see only its `type`.
@@ -37,17 +37,20 @@ struct ErrorJson<'a> {
 
 impl<'a> PaymentJson<'a> {
     /// Returns the reservation's most recent payment attempt, if any.
-    pub(super) fn of(reservation: &'a ReservationView, audience: Audience) -> Option<PaymentJson<'a>> {
+    pub(super) fn from_reservation(
+        reservation: &'a ReservationView,
+        audience: Audience,
+    ) -> Option<PaymentJson<'a>> {
         match &reservation.payment {
-            Some(payment) => Some(by_provider(payment, audience)),
-            None => (reservation.status == ReservationStatus::Paying).then(|| outside(reservation)),
+            Some(payment) => Some(provider_payment(payment, audience)),
+            None => (reservation.status == ReservationStatus::Paying).then(|| external_payment(reservation)),
         }
     }
 }
 
-fn by_provider(payment: &PaymentView, audience: Audience) -> PaymentJson<'_> {
+fn provider_payment(payment: &PaymentView, audience: Audience) -> PaymentJson<'_> {
     PaymentJson {
-        status: payment.status.word(),
+        status: payment.status.api_name(),
         attempt: payment.attempt,
         pay_by: Timestamp(payment.pay_by),
         next_action: payment.next_action.as_deref().and_then(|action| next_action(action, audience)),
@@ -61,7 +64,7 @@ fn next_action(action: &str, audience: Audience) -> Option<Value> {
     let action: Value = serde_json::from_str(action).ok()?;
     Some(match audience {
         Audience::Buyer => action,
-        Audience::Others => json!({ "type": action.get("type") }),
+        Audience::Observer => json!({ "type": action.get("type") }),
     })
 }
 
@@ -76,7 +79,7 @@ fn error(error: &PaymentError) -> ErrorJson<'_> {
 }
 
 /// Returns a placeholder for an external payment, whose details only the shop knows.
-fn outside(reservation: &ReservationView) -> PaymentJson<'_> {
+fn external_payment(reservation: &ReservationView) -> PaymentJson<'_> {
     PaymentJson {
         status: "processing",
         attempt: 1,

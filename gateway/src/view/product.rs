@@ -5,9 +5,9 @@ use engine::{Currency, LogTime, Money, PaymentMode, ProductStatus, Stock};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{MetadataJson, Shown, Timestamp, Word};
-use crate::openapi::text;
-use crate::streams::Signer;
+use super::{ApiEnum, AsString, MetadataJson, Timestamp};
+use crate::openapi::schemas;
+use crate::streams::UrlSigner;
 
 /// An item for sale.
 #[derive(Serialize, ToSchema)]
@@ -21,28 +21,28 @@ pub(crate) struct ProductJson<'a> {
     max_per_buyer: u32,
     max_per_buyer_in_group: Option<u32>,
     hold_seconds: u64,
-    #[schema(schema_with = text::time_or_null)]
+    #[schema(schema_with = schemas::time_or_null)]
     opens_at: Option<Timestamp>,
-    #[schema(schema_with = text::time_or_null)]
+    #[schema(schema_with = schemas::time_or_null)]
     closes_at: Option<Timestamp>,
     /// The way that payment is collected.
-    #[schema(schema_with = text::word::<PaymentMode>)]
+    #[schema(schema_with = schemas::enum_of::<PaymentMode>)]
     payment: &'static str,
     lanes: u16,
-    #[schema(schema_with = text::word::<ProductStatus>)]
+    #[schema(schema_with = schemas::enum_of::<ProductStatus>)]
     status: &'static str,
     current_stock: StockJson,
-    #[schema(schema_with = text::stream_url)]
+    #[schema(schema_with = schemas::stream_url)]
     stream_url: Option<String>,
     /// A counter that increases with each edit of the product's fields. Also returned as the `ETag`.
     revision: u64,
-    #[schema(schema_with = text::time)]
+    #[schema(schema_with = schemas::time)]
     created_at: Timestamp,
     sku: Option<&'a str>,
     /// The product's description, as plain text.
     description: Option<&'a str>,
     image_url: Option<&'a str>,
-    #[schema(schema_with = text::metadata)]
+    #[schema(schema_with = schemas::metadata)]
     metadata: MetadataJson<'a>,
 }
 
@@ -65,19 +65,19 @@ pub(crate) struct GroupJson<'a> {
 struct PriceJson<'a> {
     /// The amount in the smallest currency unit, such as cents.
     amount: u64,
-    #[schema(schema_with = text::currency)]
-    currency: Shown<'a, Currency>,
+    #[schema(schema_with = schemas::currency)]
+    currency: AsString<'a, Currency>,
 }
 
 impl<'a> From<&'a Money> for PriceJson<'a> {
     fn from(money: &'a Money) -> PriceJson<'a> {
-        PriceJson { amount: money.amount, currency: Shown(&money.currency) }
+        PriceJson { amount: money.amount, currency: AsString(&money.currency) }
     }
 }
 
 impl<'a> ProductJson<'a> {
     /// Renders a product with a signed URL for its stock stream.
-    pub(crate) fn of(product: &'a ProductView, signer: &Signer<'_>) -> ProductJson<'a> {
+    pub(crate) fn new(product: &'a ProductView, signer: &UrlSigner<'_>) -> ProductJson<'a> {
         let description = &product.description;
         ProductJson {
             id: &product.id,
@@ -89,9 +89,9 @@ impl<'a> ProductJson<'a> {
             hold_seconds: description.hold.0 / 1_000,
             opens_at: opens_at(description.opens_at),
             closes_at: description.closes_at.map(Timestamp),
-            payment: description.payment.word(),
+            payment: description.payment.api_name(),
             lanes: description.lanes,
-            status: product.status.word(),
+            status: product.status.api_name(),
             current_stock: product.stock.into(),
             stream_url: signer.stock_url(product),
             revision: product.revision,
@@ -106,8 +106,8 @@ impl<'a> ProductJson<'a> {
 
 /// Maps the epoch, which stands for an omitted `opens_at`, back to null. A client can then `PUT` the response
 /// without changing the product.
-fn opens_at(given: LogTime) -> Option<Timestamp> {
-    (given != LogTime::default()).then_some(Timestamp(given))
+fn opens_at(time: LogTime) -> Option<Timestamp> {
+    (time != LogTime::default()).then_some(Timestamp(time))
 }
 
 /// A product's stock levels. `available + held + sold` always equals `total`.

@@ -1,56 +1,56 @@
 //! Audit, cluster status, node replacement and snapshot routes.
 
-use engine::saga::Finding;
+use engine::saga::ProviderResult;
 use serde_json::{Value, json};
 
-use crate::fixture::{ADMIN, Fixture, VIEWER, open};
+use crate::fixture::{ADMIN, Fixture, VIEWER, open_mode};
 
 /// Starts a purchase with the payment intent `intent`, reports `results` for it and returns the reservation
 /// id.
-async fn purchase(shop: &Fixture, buyer: &str, intent: &str, findings: &[Finding]) -> String {
+async fn purchase(shop: &Fixture, buyer: &str, intent: &str, results: &[ProviderResult]) -> String {
     let path = "/v1/products/phone/purchases";
     let body = json!({ "quantity": 1, "payment_method": "pm_card_visa" });
-    let reply = shop.post(path).buyer(buyer).key(buyer).json(&body).send().await;
-    let id = reply.done(202)["id"].as_str().expect("valid id").to_owned();
-    shop.house.finds(&id, Finding::Begun);
-    shop.house.finds(&id, Finding::Created(intent.parse().expect("valid intent id")));
-    findings.iter().for_each(|finding| shop.house.finds(&id, finding.clone()));
+    let response = shop.post(path).buyer(buyer).key(buyer).json(&body).send().await;
+    let id = response.assert_status(202)["id"].as_str().expect("valid id").to_owned();
+    shop.backend.report_payment(&id, ProviderResult::Started);
+    shop.backend.report_payment(&id, ProviderResult::Created(intent.parse().expect("valid intent id")));
+    results.iter().for_each(|result| shop.backend.report_payment(&id, result.clone()));
     id
 }
 
 #[tokio::test]
-async fn the_audit_is_of_all_products_or_of_one() {
-    let shop = open();
+async fn audit_covers_all_products_or_one() {
+    let shop = open_mode();
     for id in ["phone", "pad"] {
-        shop.put_product(id, json!({})).await.done(201);
+        shop.put_product(id, json!({})).await.assert_status(201);
     }
     shop.buy("phone", "b-1").await;
-    let all = shop.get("/v1/audit").token(VIEWER).send().await.done(200);
+    let all = shop.get("/v1/audit").token(VIEWER).send().await.assert_status(200);
     assert_eq!((&all["ok"], all["products"].as_array().map(Vec::len)), (&json!(true), Some(2)));
-    let one = shop.get("/v1/audit?product_id=phone").token(VIEWER).send().await.done(200);
+    let one = shop.get("/v1/audit?product_id=phone").token(VIEWER).send().await.assert_status(200);
     assert_eq!(
         (&one["products"][0]["product_id"], &one["products"][0]["sold"]),
         (&json!("phone"), &json!(1))
     );
     assert_eq!(one["products"].as_array().map(Vec::len), Some(1));
-    shop.get("/v1/audit?product_id=nothing").token(VIEWER).send().await.problem(404, "not_found");
+    shop.get("/v1/audit?product_id=nothing").token(VIEWER).send().await.assert_problem(404, "not_found");
 }
 
 #[tokio::test]
-async fn the_audit_counts_payments_and_names_those_that_somebody_has_to_look_at() {
-    let shop = open();
+async fn audit_counts_payments_and_lists_alarms() {
+    let shop = open_mode();
     for (id, payment) in [("phone", "provider"), ("pad", "external")] {
-        shop.put_product(id, json!({ "payment": payment })).await.done(201);
+        shop.put_product(id, json!({ "payment": payment })).await.assert_status(201);
     }
     shop.buy("pad", "b-1").await;
-    let authorized = Finding::Authorized { capture_before: None };
-    let failed = Finding::CaptureFailed("expired".parse().expect("valid decline code"));
-    purchase(&shop, "b-1", "pi_1", &[authorized.clone(), Finding::Captured]).await;
+    let authorized = ProviderResult::Authorized { capture_before: None };
+    let failed = ProviderResult::CaptureFailed("expired".parse().expect("valid decline code"));
+    purchase(&shop, "b-1", "pi_1", &[authorized.clone(), ProviderResult::Captured]).await;
     purchase(&shop, "b-2", "pi_2", std::slice::from_ref(&authorized)).await;
     purchase(&shop, "b-3", "pi_3", &[]).await;
     let alarming = purchase(&shop, "b-4", "pi_4", &[authorized, failed]).await;
 
-    let audit = shop.get("/v1/audit").token(VIEWER).send().await.done(200);
+    let audit = shop.get("/v1/audit").token(VIEWER).send().await.assert_status(200);
     assert_eq!(audit["ok"], true, "an open alarm is not a violation");
     let counts = json!({
         "orders": { "pending": 1, "captured": 1, "failed": 1 },
@@ -59,12 +59,12 @@ async fn the_audit_counts_payments_and_names_those_that_somebody_has_to_look_at(
         "takings": [{ "currency": "usd", "pending": 99_900, "captured": 99_900, "refunded": 0, "refunding": 0 }],
         "alarms": { "unsettled": 1, "compensating": 0, "capture_failed": 1, "refund_returned": 0 },
     });
-    let of = |id: &str| {
+    let payments_of = |id: &str| {
         let products = audit["products"].as_array().expect("JSON array");
         products.iter().find(|product| product["product_id"] == id).expect("the product is in the audit")["payments"].clone()
     };
-    assert_eq!(of("phone"), counts);
-    assert_eq!(of("pad")["orders"], json!({ "pending": 0, "captured": 0, "failed": 0 }));
+    assert_eq!(payments_of("phone"), counts);
+    assert_eq!(payments_of("pad")["orders"], json!({ "pending": 0, "captured": 0, "failed": 0 }));
     let alarm = |kind: &str| {
         json!({
             "alarm": kind,
@@ -77,7 +77,7 @@ async fn the_audit_counts_payments_and_names_those_that_somebody_has_to_look_at(
     let mut payments = counts;
     payments["open_alarms"] = json!([alarm("unsettled"), alarm("capture_failed")]);
     assert_eq!(audit["payments"], payments);
-    let one = shop.get("/v1/audit?product_id=pad").token(VIEWER).send().await.done(200);
+    let one = shop.get("/v1/audit?product_id=pad").token(VIEWER).send().await.assert_status(200);
     assert_eq!(
         (&one["payments"]["open_alarms"], &one["payments"]["takings"]),
         (&json!([]), &Value::Array(vec![]))
@@ -85,46 +85,48 @@ async fn the_audit_counts_payments_and_names_those_that_somebody_has_to_look_at(
 }
 
 #[tokio::test]
-async fn the_cluster_is_shown() {
-    let shop = open();
-    let cluster = shop.get("/v1/cluster").token(VIEWER).send().await.done(200);
+async fn cluster_status_is_returned() {
+    let shop = open_mode();
+    let cluster = shop.get("/v1/cluster").token(VIEWER).send().await.assert_status(200);
     assert_eq!((&cluster["name"], &cluster["nodes"][0]["id"]), (&json!("test"), &json!(1)));
 }
 
 #[tokio::test]
-async fn a_replacement_tells_how_far_each_shard_is() {
-    let shop = open();
+async fn replacement_reports_progress_per_shard() {
+    let shop = open_mode();
     let path = "/v1/cluster/nodes/2/replacement";
     let body = json!({ "new": 4, "peer": "node-4.example.net:9080" });
-    let status = shop.put(path).token(ADMIN).json(&body).send().await.done(200);
+    let status = shop.put(path).token(ADMIN).json(&body).send().await.assert_status(200);
     let shards = json!([{ "id": 0, "stage": "done" }, { "id": 1, "stage": "catching_up", "behind": 7 }]);
     assert_eq!(status, json!({ "old": 2, "new": 4, "done": false, "shards": shards, "waiting": null }));
     let same = json!({ "new": 2, "peer": "node-2.example.net:9080" });
-    let refused = shop.put(path).token(ADMIN).json(&same).send().await.problem(409, "conflict");
+    let refused = shop.put(path).token(ADMIN).json(&same).send().await.assert_problem(409, "conflict");
     assert_eq!(refused["detail"], "node 2 cannot replace itself");
-    let own = "/v1/cluster/nodes/1/replacement";
-    let elsewhere = shop.put(own).token(ADMIN).json(&body).send().await.problem(503, "unavailable");
+    let own_path = "/v1/cluster/nodes/1/replacement";
+    let redirected =
+        shop.put(own_path).token(ADMIN).json(&body).send().await.assert_problem(503, "unavailable");
     assert_eq!(
-        elsewhere["detail"],
+        redirected["detail"],
         "this node is being added or removed; send the request to another member"
     );
-    shop.put(path).token(VIEWER).json(&body).send().await.problem(403, "forbidden");
-    for wrong in [json!({ "new": 0, "peer": "a:1" }), json!({ "new": 4, "peer": "a" }), json!({ "new": 4 })] {
-        shop.put(path).token(ADMIN).json(&wrong).send().await.problem(400, "invalid_request");
+    shop.put(path).token(VIEWER).json(&body).send().await.assert_problem(403, "forbidden");
+    for invalid in [json!({ "new": 0, "peer": "a:1" }), json!({ "new": 4, "peer": "a" }), json!({ "new": 4 })]
+    {
+        shop.put(path).token(ADMIN).json(&invalid).send().await.assert_problem(400, "invalid_request");
     }
-    let nowhere = "/v1/cluster/nodes/two/replacement";
-    shop.put(nowhere).token(ADMIN).json(&body).send().await.problem(400, "invalid_request");
+    let invalid_path = "/v1/cluster/nodes/two/replacement";
+    shop.put(invalid_path).token(ADMIN).json(&body).send().await.assert_problem(400, "invalid_request");
 }
 
 #[tokio::test]
-async fn a_snapshot_comes_as_a_file_with_its_place_in_the_log() {
-    let shop = open();
+async fn snapshot_download_includes_log_index() {
+    let shop = open_mode();
     let path = |shard: &str| format!("/v1/cluster/shards/{shard}/snapshot");
-    let reply = shop.get(&path("0")).token(ADMIN).send().await;
-    assert_eq!((reply.text(), reply.header("log-index")), ("a snapshot", Some("7")));
-    assert_eq!(reply.header("content-length"), Some("10"));
-    shop.get(&path("0")).token(VIEWER).send().await.problem(403, "forbidden");
-    shop.get(&path("1")).token(ADMIN).send().await.problem(503, "unavailable");
-    shop.get(&path("2")).token(ADMIN).send().await.problem(404, "not_found");
-    shop.get(&path("one")).token(ADMIN).send().await.problem(400, "invalid_request");
+    let response = shop.get(&path("0")).token(ADMIN).send().await;
+    assert_eq!((response.text(), response.header("log-index")), ("a snapshot", Some("7")));
+    assert_eq!(response.header("content-length"), Some("10"));
+    shop.get(&path("0")).token(VIEWER).send().await.assert_problem(403, "forbidden");
+    shop.get(&path("1")).token(ADMIN).send().await.assert_problem(503, "unavailable");
+    shop.get(&path("2")).token(ADMIN).send().await.assert_problem(404, "not_found");
+    shop.get(&path("one")).token(ADMIN).send().await.assert_problem(400, "invalid_request");
 }

@@ -4,25 +4,25 @@ use axum::body::{Body, Bytes};
 use futures_util::stream;
 use serde_json::{Value, json};
 
-use crate::client::Reply;
-use crate::fixture::{ADMIN, Fixture, SERVICE, open, product};
+use crate::client::TestResponse;
+use crate::fixture::{ADMIN, Fixture, SERVICE, open_mode, product_body};
 
-async fn attempt(shop: &Fixture, body: &str) -> Reply {
+async fn attempt(shop: &Fixture, body: &str) -> TestResponse {
     let path = "/v1/products/phone/reservations";
     shop.post(path).buyer("b-1").key("k").text("application/json", body).send().await
 }
 
-async fn sale() -> Fixture {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
+async fn shop_with_product() -> Fixture {
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
     shop
 }
 
 #[tokio::test]
-async fn bodies_that_are_not_what_a_reservation_takes() {
-    let shop = sale().await;
+async fn invalid_reservation_bodies_are_rejected() {
+    let shop = shop_with_product().await;
     let deep = format!("{{\"quantity\":{}1{}}}", "[".repeat(5_000), "]".repeat(5_000));
-    for (body, words) in [
+    for (body, fragments) in [
         ("", ["empty", "JSON object"]),
         ("{", ["not JSON", "line 1"]),
         ("{\"quantity\":1}x", ["not JSON", "line 1"]),
@@ -54,35 +54,41 @@ async fn bodies_that_are_not_what_a_reservation_takes() {
         (&format!("{{\"quantity\":1,\"reference\":\"{}\"}}", "r".repeat(256)), ["`reference`", "1 to 255"]),
         (&deep, ["`quantity`", "1 to 1000000"]),
     ] {
-        let reply = attempt(&shop, body).await;
-        reply.names(400, "invalid_request", &words);
+        let response = attempt(&shop, body).await;
+        response.assert_detail(400, "invalid_request", &fragments);
     }
     assert_eq!(shop.stock("phone").await, [10, 10, 0, 0]);
 }
 
 #[tokio::test]
-async fn an_unknown_field_is_repeated_in_part() {
-    let shop = sale().await;
-    let reply = attempt(&shop, &format!("{{\"{}\":1}}", "x".repeat(10_000))).await;
-    reply.names(400, "invalid_request", &["unknown field `xxx"]);
-    assert!(reply.text().len() < 600, "{}", reply.text().len());
+async fn long_unknown_field_name_is_truncated() {
+    let shop = shop_with_product().await;
+    let response = attempt(&shop, &format!("{{\"{}\":1}}", "x".repeat(10_000))).await;
+    response.assert_detail(400, "invalid_request", &["unknown field `xxx"]);
+    assert!(response.text().len() < 600, "{}", response.text().len());
 }
 
 #[tokio::test]
-async fn a_reference_of_64_characters_of_more_than_a_byte() {
-    let shop = sale().await;
-    attempt(&shop, &format!("{{\"quantity\":1,\"reference\":\"{}\"}}", "é".repeat(255))).await.done(201);
+async fn reference_length_counts_characters() {
+    let shop = shop_with_product().await;
+    attempt(&shop, &format!("{{\"quantity\":1,\"reference\":\"{}\"}}", "é".repeat(255)))
+        .await
+        .assert_status(201);
 }
 
 #[tokio::test]
-async fn a_body_whose_headers_leave_open_what_it_is() {
-    let shop = sale().await;
+async fn unsupported_or_ambiguous_content_headers_are_rejected() {
+    let shop = shop_with_product().await;
     let body = "{\"quantity\":1}";
     let path = "/v1/products/phone/reservations";
     let gzip = shop.post(path).buyer("b-1").key("k").header("Content-Encoding", "gzip");
-    gzip.text("application/json", body).send().await.names(415, "invalid_request", &["`Content-Encoding`"]);
-    let twice = shop.post(path).buyer("b-1").key("k").header("Content-Type", "text/plain");
-    twice.text("application/json", body).send().await.names(
+    gzip.text("application/json", body).send().await.assert_detail(
+        415,
+        "invalid_request",
+        &["`Content-Encoding`"],
+    );
+    let duplicate = shop.post(path).buyer("b-1").key("k").header("Content-Type", "text/plain");
+    duplicate.text("application/json", body).send().await.assert_detail(
         415,
         "invalid_request",
         &["`Content-Type`", "once"],
@@ -91,10 +97,10 @@ async fn a_body_whose_headers_leave_open_what_it_is() {
 }
 
 #[tokio::test]
-async fn a_product_that_no_url_could_name() {
-    let shop = sale().await;
+async fn dot_segments_are_not_product_ids() {
+    let shop = shop_with_product().await;
     for id in ["%2E", "%2e%2e"] {
-        shop.put_product(id, json!({})).await.names(
+        shop.put_product(id, json!({})).await.assert_detail(
             400,
             "invalid_request",
             &["product id", "other than . and .."],
@@ -103,9 +109,9 @@ async fn a_product_that_no_url_could_name() {
 }
 
 #[tokio::test]
-async fn a_body_that_is_not_utf_8() {
-    let shop = sale().await;
-    let reply = shop
+async fn non_utf8_body_is_rejected() {
+    let shop = shop_with_product().await;
+    let response = shop
         .post("/v1/products/phone/reservations")
         .buyer("b-1")
         .key("k")
@@ -113,13 +119,13 @@ async fn a_body_that_is_not_utf_8() {
         .body(Body::from(b"{\"quantity\":1,\"reference\":\"\xff\xfe\"}".to_vec()))
         .send()
         .await;
-    reply.names(400, "invalid_request", &["not JSON"]);
+    response.assert_detail(400, "invalid_request", &["not JSON"]);
 }
 
 #[tokio::test]
-async fn fields_of_a_product() {
-    let shop = sale().await;
-    for (fields, words) in [
+async fn invalid_product_fields_are_rejected() {
+    let shop = shop_with_product().await;
+    for (fields, fragments) in [
         (json!({ "name": "" }), ["`name`", "1 to 200"]),
         (json!({ "name": "a\nb" }), ["`name`", "1 to 200"]),
         (json!({ "name": "n".repeat(201) }), ["`name`", "1 to 200"]),
@@ -160,40 +166,42 @@ async fn fields_of_a_product() {
         (json!({ "lanes": 2 }), ["`lanes`", "1 in this version"]),
         (json!({ "lanes": 0 }), ["`lanes`", "1 in this version"]),
         (json!({ "lanes": "1" }), ["`lanes`", "1 in this version"]),
-        (json!({ "status": "open" }), ["unknown field `status`", "`hold_seconds`"]),
+        (json!({ "status": "open" }), ["`status`", "set `paused` or `opens_at`"]),
+        (json!({ "colour": "red" }), ["unknown field `colour`", "`hold_seconds`"]),
     ] {
-        shop.put_product("other", fields.clone()).await.names(400, "invalid_request", &words);
+        shop.put_product("other", fields.clone()).await.assert_detail(400, "invalid_request", &fragments);
     }
     for name in ["name", "price", "stock"] {
-        let mut body = product(json!({}));
+        let mut body = product_body(json!({}));
         body.as_object_mut().expect("JSON object").remove(name);
-        let reply = shop.put("/v1/products/other").token(ADMIN).json(&body).send().await;
-        reply.names(400, "invalid_request", &[name]);
+        let response = shop.put("/v1/products/other").token(ADMIN).json(&body).send().await;
+        response.assert_detail(400, "invalid_request", &[name]);
     }
-    shop.get("/v1/products/other").send().await.problem(404, "not_found");
+    shop.get("/v1/products/other").send().await.assert_problem(404, "not_found");
 }
 
 #[tokio::test]
-async fn a_field_that_comes_twice() {
-    let shop = open();
-    for (twice, name) in [
+async fn duplicate_fields_are_rejected() {
+    let shop = open_mode();
+    for (duplicate, name) in [
         ("\"stock\":10", "`stock`"),
         ("\"price\":{\"amount\":1,\"currency\":\"usd\"}", "`price`"),
         ("\"max_per_buyer\":1,\"max_per_buyer\":1", "`max_per_buyer`"),
     ] {
-        let body = product(json!({})).to_string().replacen('{', &format!("{{{twice},"), 1);
-        let reply = shop.put("/v1/products/other").token(ADMIN).text("application/json", &body).send().await;
-        reply.names(400, "invalid_request", &[name, "twice"]);
+        let body = product_body(json!({})).to_string().replacen('{', &format!("{{{duplicate},"), 1);
+        let response =
+            shop.put("/v1/products/other").token(ADMIN).text("application/json", &body).send().await;
+        response.assert_detail(400, "invalid_request", &[name, "twice"]);
     }
     let price = "\"price\":{\"amount\":1,\"amount\":1,\"currency\":\"usd\"}";
     let body = format!("{{\"name\":\"n\",\"stock\":1,{price}}}");
-    let reply = shop.put("/v1/products/other").token(ADMIN).text("application/json", &body).send().await;
-    reply.names(400, "invalid_request", &["`price.amount`", "twice"]);
+    let response = shop.put("/v1/products/other").token(ADMIN).text("application/json", &body).send().await;
+    response.assert_detail(400, "invalid_request", &["`price.amount`", "twice"]);
 }
 
 #[tokio::test]
-async fn fields_of_the_other_bodies() {
-    let shop = sale().await;
+async fn invalid_fields_of_other_bodies_are_rejected() {
+    let shop = shop_with_product().await;
     let order = shop.buy("phone", "b-1").await;
     let held = shop.reserve("phone", "b-2").await;
     let adjustments = "/v1/products/phone/stock-adjustments".to_owned();
@@ -201,7 +209,7 @@ async fn fields_of_the_other_bodies() {
     let confirm = format!("/v1/reservations/{held}/confirm");
     let purchases = "/v1/products/phone/purchases".to_owned();
     let payment = format!("/v1/reservations/{held}/payment");
-    for (path, body, words) in [
+    for (path, body, fragments) in [
         (&adjustments, json!({ "delta": 0, "reason": "r" }), ["`delta`", "other than 0"]),
         (&adjustments, json!({ "delta": 1_000_000_001, "reason": "r" }), ["`delta`", "1000000000"]),
         (&adjustments, json!({ "delta": i64::MIN, "reason": "r" }), ["`delta`", "1000000000"]),
@@ -257,94 +265,111 @@ async fn fields_of_the_other_bodies() {
         ),
         (&purchases, json!({ "quantity": 0, "payment_method": "pm" }), ["`quantity`", "1 to 1000000"]),
     ] {
-        let reply = shop.post(path).token(ADMIN).buyer("b-2").key("k").json(&body).send().await;
-        reply.names(400, "invalid_request", &words);
+        let response = shop.post(path).token(ADMIN).buyer("b-2").key("k").json(&body).send().await;
+        response.assert_detail(400, "invalid_request", &fragments);
     }
 }
 
 #[tokio::test]
-async fn routes_without_a_body_take_none_or_an_empty_object() {
-    let shop = sale().await;
+async fn bodiless_routes_accept_empty_body_or_object() {
+    let shop = shop_with_product().await;
     let path = "/v1/products/phone/pause";
     let send = async |content_type: &str, body: &str| {
         shop.post(path).token(ADMIN).key("k").text(content_type, body).send().await
     };
-    send("application/json", "{\"a\":1}").await.names(
+    send("application/json", "{\"a\":1}").await.assert_detail(
         400,
         "invalid_request",
         &["unknown field `a`", "no fields"],
     );
-    send("application/json", "[]").await.names(400, "invalid_request", &["JSON object"]);
-    send("text/plain", "now").await.problem(415, "invalid_request");
-    send("application/json", " {} ").await.done(200);
-    send("text/plain", "").await.done(200);
+    send("application/json", "[]").await.assert_detail(400, "invalid_request", &["JSON object"]);
+    send("text/plain", "now").await.assert_problem(415, "invalid_request");
+    send("application/json", " {} ").await.assert_status(200);
+    send("text/plain", "").await.assert_status(200);
 }
 
 #[tokio::test]
-async fn ids_and_keys_of_the_wrong_form() {
-    let shop = sale().await;
+async fn malformed_ids_and_headers_are_rejected() {
+    let shop = shop_with_product().await;
     let long = "x".repeat(65);
     for path in
         ["/v1/products/a%20b", "/v1/products/%FF", "/v1/products/a%2Fb", &format!("/v1/products/{long}")]
     {
-        shop.get(path).send().await.names(400, "invalid_request", &["product id", "1 to 64"]);
+        shop.get(path).send().await.assert_detail(400, "invalid_request", &["product id", "1 to 64"]);
     }
     for path in ["/v1/reservations/1", "/v1/reservations/0193a0c0-7001-7a3b-8000-3f0c5a1d2e4"] {
-        shop.get(path).buyer("b").send().await.names(400, "invalid_request", &["reservation id", "UUID"]);
-        shop.delete(path).buyer("b").send().await.names(400, "invalid_request", &["reservation id", "UUID"]);
+        shop.get(path).buyer("b").send().await.assert_detail(
+            400,
+            "invalid_request",
+            &["reservation id", "UUID"],
+        );
+        shop.delete(path).buyer("b").send().await.assert_detail(
+            400,
+            "invalid_request",
+            &["reservation id", "UUID"],
+        );
     }
-    shop.get("/v1/orders/x").buyer("b").send().await.names(400, "invalid_request", &["order id", "UUID"]);
-    shop.get("/v1/refunds/x").token(ADMIN).send().await.names(400, "invalid_request", &["refund id", "UUID"]);
+    shop.get("/v1/orders/x").buyer("b").send().await.assert_detail(
+        400,
+        "invalid_request",
+        &["order id", "UUID"],
+    );
+    shop.get("/v1/refunds/x").token(ADMIN).send().await.assert_detail(
+        400,
+        "invalid_request",
+        &["refund id", "UUID"],
+    );
     for buyer in ["", "a b", "ä", &"x".repeat(256)] {
-        let reply = shop.attempt("phone", buyer, "k", 1).send().await;
-        reply.names(400, "invalid_request", &["`Buyer-Id`", "1 to 255"]);
+        let response = shop.attempt("phone", buyer, "k", 1).send().await;
+        response.assert_detail(400, "invalid_request", &["`Buyer-Id`", "1 to 255"]);
     }
     for key in ["", "\"\"", "\"a", "ä", &"k".repeat(256)] {
-        let reply = shop.attempt("phone", "b-1", key, 1).send().await;
-        reply.names(400, "invalid_request", &["`Idempotency-Key`", "1 to 255"]);
+        let response = shop.attempt("phone", "b-1", key, 1).send().await;
+        response.assert_detail(400, "invalid_request", &["`Idempotency-Key`", "1 to 255"]);
     }
     for header in ["Buyer-Id", "Idempotency-Key"] {
-        let reply = shop.attempt("phone", "b-1", "k", 1).header(header, "twice").send().await;
-        reply.names(400, "invalid_request", &["twice", &header.to_lowercase()]);
+        let response = shop.attempt("phone", "b-1", "k", 1).header(header, "twice").send().await;
+        response.assert_detail(400, "invalid_request", &["twice", &header.to_lowercase()]);
     }
     let tokens = shop.get("/v1/audit").token(ADMIN).token(SERVICE).send().await;
-    tokens.names(400, "invalid_request", &["authorization", "twice"]);
+    tokens.assert_detail(400, "invalid_request", &["authorization", "twice"]);
 }
 
 #[tokio::test]
-async fn what_is_within_the_bounds_is_taken() {
-    let shop = open();
+async fn maximum_values_are_accepted() {
+    let shop = open_mode();
     let (id, buyer, key, reference) = ("i".repeat(64), "~".repeat(255), "k".repeat(255), "r".repeat(255));
     let fields = json!({ "stock": 1_000_000_000, "max_per_buyer": 4_294_967_295_u32, "hold_seconds": 86_400,
         "name": "n".repeat(200), "price": { "amount": 5_000_000_000_u64, "currency": "jpy" } });
-    shop.put_product(&id, fields).await.done(201);
+    shop.put_product(&id, fields).await.assert_status(201);
     let body = json!({ "quantity": 1_000_000, "reference": reference });
     let path = format!("/v1/products/{id}/reservations");
-    let made = shop.post(&path).buyer(&buyer).key(&key).json(&body).send().await.done(201);
-    assert_eq!(made["amount"], 5_000_000_000_000_000_u64);
+    let created = shop.post(&path).buyer(&buyer).key(&key).json(&body).send().await.assert_status(201);
+    assert_eq!(created["amount"], 5_000_000_000_000_000_u64);
 }
 
 #[tokio::test]
-async fn a_body_is_json_and_at_most_16_kib() {
-    let shop = sale().await;
+async fn body_must_be_json_of_at_most_16_kib() {
+    let shop = shop_with_product().await;
     let path = "/v1/products/phone/reservations";
     for content_type in
         ["text/plain", "application/x-www-form-urlencoded", "application/json; charset=latin1"]
     {
-        let reply = shop.post(path).buyer("b").key("k").text(content_type, "{\"quantity\":1}").send().await;
-        reply.names(415, "invalid_request", &["`Content-Type`", "application/json"]);
+        let response =
+            shop.post(path).buyer("b").key("k").text(content_type, "{\"quantity\":1}").send().await;
+        response.assert_detail(415, "invalid_request", &["`Content-Type`", "application/json"]);
     }
-    let none = shop.post(path).buyer("b").key("k").body(Body::from("{\"quantity\":1}")).send().await;
-    none.problem(415, "invalid_request");
+    let untyped = shop.post(path).buyer("b").key("k").body(Body::from("{\"quantity\":1}")).send().await;
+    untyped.assert_problem(415, "invalid_request");
 
     let padded = |length: usize| format!("{{\"quantity\":1{}}}", " ".repeat(length - 14));
-    attempt(&shop, &padded(16 * 1024)).await.done(201);
-    attempt(&shop, &padded(16 * 1024 + 1)).await.names(413, "invalid_request", &["16384 bytes"]);
+    attempt(&shop, &padded(16 * 1024)).await.assert_status(201);
+    attempt(&shop, &padded(16 * 1024 + 1)).await.assert_detail(413, "invalid_request", &["16384 bytes"]);
 }
 
 #[tokio::test]
-async fn a_body_without_a_length_is_bounded_too() {
-    let shop = sale().await;
+async fn chunked_body_is_size_limited() {
+    let shop = shop_with_product().await;
     let path = "/v1/products/phone/reservations";
     let chunked = |chunks: Vec<&'static str>| {
         let chunks =
@@ -352,35 +377,37 @@ async fn a_body_without_a_length_is_bounded_too() {
         Body::from_stream(stream::iter(chunks))
     };
     let send = async |body: Body| {
-        let call = shop.post(path).buyer("b").key("k").header("Content-Type", "application/json");
-        call.body(body).send().await
+        let request = shop.post(path).buyer("b").key("k").header("Content-Type", "application/json");
+        request.body(body).send().await
     };
-    send(chunked(vec!["{\"quan", "tity\"", ":1}"])).await.done(201);
+    send(chunked(vec!["{\"quan", "tity\"", ":1}"])).await.assert_status(201);
     let kib: &'static str = Box::leak(" ".repeat(1024).into_boxed_str());
-    send(chunked(vec![kib; 17])).await.problem(413, "invalid_request");
+    send(chunked(vec![kib; 17])).await.assert_problem(413, "invalid_request");
     let broken = stream::iter([Ok(Bytes::from_static(b"{")), Err(std::io::Error::other("gone"))]);
-    send(Body::from_stream(broken)).await.problem(400, "invalid_request");
+    send(Body::from_stream(broken)).await.assert_problem(400, "invalid_request");
 }
 
 #[tokio::test]
-async fn methods_and_paths_that_are_not_there() {
-    let shop = sale().await;
-    let patch = crate::client::Call::new(&shop.app, axum::http::Method::PATCH, "/v1/products/phone/stock")
-        .send()
-        .await;
-    patch.names(405, "invalid_request", &["PATCH"]);
+async fn unknown_methods_and_paths_are_rejected() {
+    let shop = shop_with_product().await;
+    let patch =
+        crate::client::TestRequest::new(&shop.app, axum::http::Method::PATCH, "/v1/products/phone/stock")
+            .send()
+            .await;
+    patch.assert_detail(405, "invalid_request", &["PATCH"]);
     let allow = patch.header("allow").expect("Allow header is set");
     assert!(allow.contains("GET"), "{allow}");
-    shop.delete("/v1/products").send().await.problem(405, "invalid_request");
+    shop.delete("/v1/products").send().await.assert_problem(405, "invalid_request");
     for path in ["/v1", "/v2/products", "/v1/products/phone/stock//", "/v1/webhooks/other"] {
-        shop.get(path).send().await.problem(404, "not_found");
+        shop.get(path).send().await.assert_problem(404, "not_found");
     }
     for path in ["/metrics/", "/v1/event"] {
-        shop.get(path).buyer("b").send().await.problem(404, "not_found");
+        shop.get(path).buyer("b").send().await.assert_problem(404, "not_found");
     }
-    let head =
-        crate::client::Call::new(&shop.app, axum::http::Method::HEAD, "/v1/products/phone").send().await;
+    let head = crate::client::TestRequest::new(&shop.app, axum::http::Method::HEAD, "/v1/products/phone")
+        .send()
+        .await;
     assert_eq!((head.status, head.text()), (200, ""));
-    let unused: Value = shop.get("/v1/products/phone?utm=1").send().await.done(200);
-    assert_eq!(unused["id"], "phone");
+    let extra_query: Value = shop.get("/v1/products/phone?utm=1").send().await.assert_status(200);
+    assert_eq!(extra_query["id"], "phone");
 }

@@ -1,80 +1,80 @@
 //! Catalog fields, metadata, list filters and lenient input parsing.
 
-use gateway::port::Unsettled;
+use gateway::port::SubmitError;
 use serde_json::{Value, json};
 
-use crate::fixture::{ADMIN, Fixture, VIEWER, open, product};
-use crate::house::Fault;
+use crate::backend::Fault;
+use crate::fixture::{ADMIN, Fixture, VIEWER, open_mode, product_body};
 
-async fn listed(shop: &Fixture, path: &str, field: &str) -> Value {
-    let page = shop.get(path).token(VIEWER).send().await.done(200);
+async fn list_field(shop: &Fixture, path: &str, field: &str) -> Value {
+    let page = shop.get(path).token(VIEWER).send().await.assert_status(200);
     page["data"].as_array().expect("JSON array").iter().map(|item| item[field].clone()).collect()
 }
 
 #[tokio::test]
 async fn any_sku_is_stored_searchable_and_on_the_order() {
-    let shop = open();
+    let shop = open_mode();
     for (id, sku) in [
         ("bell.1", "Bell - Brass - 22/25"),
         ("bell.2", "Größe-M"),
         ("bells", "gid://shopify/ProductVariant/7"),
     ] {
-        assert_eq!(shop.put_product(id, json!({ "sku": sku })).await.done(201)["sku"], sku);
+        assert_eq!(shop.put_product(id, json!({ "sku": sku })).await.assert_status(201)["sku"], sku);
         let encoded: String = form_urlencoded::byte_serialize(sku.as_bytes()).collect();
-        assert_eq!(listed(&shop, &format!("/v1/products?sku={encoded}"), "id").await, json!([id]));
+        assert_eq!(list_field(&shop, &format!("/v1/products?sku={encoded}"), "id").await, json!([id]));
         shop.buy(id, "alice").await;
-        assert_eq!(listed(&shop, &format!("/v1/products/{id}/orders"), "sku").await, json!([sku]));
+        assert_eq!(list_field(&shop, &format!("/v1/products/{id}/orders"), "sku").await, json!([sku]));
     }
-    assert_eq!(listed(&shop, "/v1/products?group=bell", "id").await, json!(["bell.1", "bell.2"]));
-    assert_eq!(listed(&shop, "/v1/orders?group=bells", "product_id").await, json!(["bells"]));
+    assert_eq!(list_field(&shop, "/v1/products?group=bell", "id").await, json!(["bell.1", "bell.2"]));
+    assert_eq!(list_field(&shop, "/v1/orders?group=bells", "product_id").await, json!(["bells"]));
 }
 
 #[tokio::test]
 async fn metadata_and_long_ids_pass_to_the_order_and_its_event() {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
     shop.buy("phone", "bob").await;
     let (buyer, reference) = ("b".repeat(255), "r".repeat(255));
     let metadata = json!({ "address": "Straße 1\n50667 Köln", "line2": "" });
     let body = json!({ "quantity": 1, "reference": reference, "metadata": metadata });
     let held = shop.post("/v1/products/phone/reservations").buyer(&buyer).key("k").json(&body).send().await;
-    assert_eq!(held.done(201)["metadata"], metadata);
-    shop.confirm(&held.member("id"), 99_900, "USD").send().await.done(200);
+    assert_eq!(held.assert_status(201)["metadata"], metadata);
+    shop.confirm(&held.string_field("id"), 99_900, "USD").send().await.assert_status(200);
     for list in ["orders", "reservations", "products/phone/orders", "products/phone/reservations"] {
         assert_eq!(
-            listed(&shop, &format!("/v1/{list}?reference={reference}"), "metadata").await,
+            list_field(&shop, &format!("/v1/{list}?reference={reference}"), "metadata").await,
             json!([metadata])
         );
     }
-    let events = shop.get("/v1/events").token(ADMIN).send().await.done(200);
+    let events = shop.get("/v1/events").token(ADMIN).send().await.assert_status(200);
     let last = events["data"].as_array().and_then(|events| events.last()).expect("at least one event");
     assert_eq!((&last["type"], &last["data"]["metadata"]), (&json!("order"), &metadata));
 
-    shop.put_product("free", json!({ "payment": "none" })).await.done(201);
+    shop.put_product("free", json!({ "payment": "none" })).await.assert_status(201);
     let bought = shop.post("/v1/products/free/purchases").buyer(&buyer).key("k").json(&body).send().await;
-    assert_eq!(bought.done(201)["metadata"], metadata);
+    assert_eq!(bought.assert_status(201)["metadata"], metadata);
 }
 
 #[tokio::test]
 async fn offsets_upper_case_currencies_boms_and_trailing_slashes_are_accepted() {
-    let shop = open();
-    let body = product(
+    let shop = open_mode();
+    let body = product_body(
         json!({ "opens_at": "2030-01-01T10:00:00+01:00", "price": { "amount": 1, "currency": "EUR" } }),
     );
     let put =
         shop.put("/v1/products/phone/").token(ADMIN).text("application/json", &format!("\u{feff}{body}"));
-    let created = put.send().await.done(201);
+    let created = put.send().await.assert_status(201);
     assert_eq!(created["opens_at"], "2030-01-01T09:00:00.000Z");
     assert_eq!(created["price"]["currency"], "eur");
     assert_eq!(shop.get("/docs/").send().await.status, 200);
-    assert_eq!(listed(&shop, "/v1/products/?group=other", "id").await, json!([]));
+    assert_eq!(list_field(&shop, "/v1/products/?group=other", "id").await, json!([]));
 }
 
 #[tokio::test]
 async fn details_are_accepted_up_to_their_limits() {
-    let shop = open();
+    let shop = open_mode();
     let largest = json!({ "sku": "ß".repeat(255), "description": "語".repeat(20_000), "image_url": "https://shop.example/Größe M.png" });
-    shop.put_product("phone", largest).await.done(201);
+    shop.put_product("phone", largest).await.assert_status(201);
     for (name, value) in [
         ("sku", json!("x".repeat(256))),
         ("sku", json!("a\u{1b}b")),
@@ -86,15 +86,15 @@ async fn details_are_accepted_up_to_their_limits() {
         ("revision", json!(7)),
     ] {
         let fields = json!({ name: value });
-        shop.patch_product("phone", &fields).send().await.names(400, "invalid_request", &[name]);
-        shop.put_product("phone", fields).await.names(400, "invalid_request", &[name]);
+        shop.patch_product("phone", &fields).send().await.assert_detail(400, "invalid_request", &[name]);
+        shop.put_product("phone", fields).await.assert_detail(400, "invalid_request", &[name]);
     }
 }
 
 #[tokio::test]
 async fn refunds_of_an_order_are_paged() {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
     let path = format!("/v1/orders/{}/refunds", shop.buy("phone", "alice").await);
     for amount in 1..=3 {
         shop.post(&path)
@@ -103,23 +103,23 @@ async fn refunds_of_an_order_are_paged() {
             .json(&json!({ "amount": amount }))
             .send()
             .await
-            .done(202);
+            .assert_status(202);
     }
-    assert_eq!(listed(&shop, &path, "amount").await, json!([3, 2, 1]));
-    let cursor = shop.get(&format!("{path}?limit=2")).token(VIEWER).send().await.member("next_cursor");
-    assert_eq!(listed(&shop, &format!("{path}?after={cursor}"), "amount").await, json!([1]));
-    shop.get(&path).buyer("bob").send().await.problem(401, "unauthenticated");
+    assert_eq!(list_field(&shop, &path, "amount").await, json!([3, 2, 1]));
+    let cursor = shop.get(&format!("{path}?limit=2")).token(VIEWER).send().await.string_field("next_cursor");
+    assert_eq!(list_field(&shop, &format!("{path}?after={cursor}"), "amount").await, json!([1]));
+    shop.get(&path).buyer("bob").send().await.assert_problem(401, "unauthenticated");
 }
 
 #[tokio::test]
-async fn a_consistent_list_needs_a_role_and_a_leader() {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
+async fn consistent_list_requires_role_and_leader() {
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
     for list in ["products", "orders", "reservations", "products/phone/orders"] {
         let path = format!("/v1/{list}?consistent=true");
-        shop.get(&path).buyer("alice").send().await.problem(401, "unauthenticated");
-        shop.house.meets(Fault::Unsettled(Unsettled::Unavailable));
-        shop.get(&path).token(VIEWER).send().await.problem(503, "unavailable");
-        shop.get(&path).token(VIEWER).send().await.done(200);
+        shop.get(&path).buyer("alice").send().await.assert_problem(401, "unauthenticated");
+        shop.backend.inject(Fault::Error(SubmitError::Unavailable));
+        shop.get(&path).token(VIEWER).send().await.assert_problem(503, "unavailable");
+        shop.get(&path).token(VIEWER).send().await.assert_status(200);
     }
 }

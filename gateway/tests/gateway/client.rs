@@ -11,7 +11,7 @@ use serde_json::Value;
 use tower::ServiceExt;
 
 /// Request builder.
-pub(crate) struct Call {
+pub(crate) struct TestRequest {
     app: App,
     method: Method,
     path: String,
@@ -20,9 +20,9 @@ pub(crate) struct Call {
     body: Body,
 }
 
-impl Call {
-    pub(crate) fn new(app: &App, method: Method, path: &str) -> Call {
-        Call {
+impl TestRequest {
+    pub(crate) fn new(app: &App, method: Method, path: &str) -> TestRequest {
+        TestRequest {
             app: app.clone(),
             method,
             path: path.to_owned(),
@@ -32,44 +32,44 @@ impl Call {
         }
     }
 
-    pub(crate) fn header(mut self, name: &'static str, value: &str) -> Call {
+    pub(crate) fn header(mut self, name: &'static str, value: &str) -> TestRequest {
         self.headers.push((name, value.to_owned()));
         self
     }
 
     /// Sets the client IP address that the app sees.
-    pub(crate) fn from(mut self, address: &str) -> Call {
+    pub(crate) fn client_ip(mut self, address: &str) -> TestRequest {
         self.peer = Some(address.parse().expect("valid address"));
         self
     }
 
-    pub(crate) fn buyer(self, buyer: &str) -> Call {
+    pub(crate) fn buyer(self, buyer: &str) -> TestRequest {
         self.header("Buyer-Id", buyer)
     }
 
-    pub(crate) fn token(self, token: &str) -> Call {
+    pub(crate) fn token(self, token: &str) -> TestRequest {
         let value = format!("Bearer {token}");
         self.header("Authorization", &value)
     }
 
-    pub(crate) fn key(self, key: &str) -> Call {
+    pub(crate) fn key(self, key: &str) -> TestRequest {
         self.header("Idempotency-Key", key)
     }
 
-    pub(crate) fn json(self, value: &Value) -> Call {
+    pub(crate) fn json(self, value: &Value) -> TestRequest {
         self.text("application/json", &value.to_string())
     }
 
-    pub(crate) fn text(self, content_type: &str, body: &str) -> Call {
+    pub(crate) fn text(self, content_type: &str, body: &str) -> TestRequest {
         self.header("Content-Type", content_type).body(Body::from(body.to_owned()))
     }
 
-    pub(crate) fn body(mut self, body: Body) -> Call {
+    pub(crate) fn body(mut self, body: Body) -> TestRequest {
         self.body = body;
         self
     }
 
-    pub(crate) async fn send(self) -> Reply {
+    pub(crate) async fn send(self) -> TestResponse {
         let mut request = Request::builder().method(self.method).uri(self.path);
         for (name, value) in self.headers {
             request = request.header(name, value);
@@ -81,19 +81,19 @@ impl Call {
         let response = self.app.oneshot(request).await.expect("the app is infallible");
         let (head, body) = response.into_parts();
         let body = body.collect().await.expect("body is readable").to_bytes();
-        Reply { status: head.status.as_u16(), headers: head.headers, body }
+        TestResponse { status: head.status.as_u16(), headers: head.headers, body }
     }
 }
 
 /// A fully buffered response.
 #[derive(Debug)]
-pub(crate) struct Reply {
+pub(crate) struct TestResponse {
     pub(crate) status: u16,
     pub(crate) headers: HeaderMap,
     body: Bytes,
 }
 
-impl Reply {
+impl TestResponse {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).map(|value| value.to_str().expect("header is ASCII"))
     }
@@ -107,22 +107,22 @@ impl Reply {
     }
 
     /// Returns a top-level string field of the JSON body.
-    pub(crate) fn member(&self, name: &str) -> String {
+    pub(crate) fn string_field(&self, name: &str) -> String {
         let json = self.json();
-        let member = json.get(name).and_then(Value::as_str);
-        member.unwrap_or_else(|| panic!("no string field {name} in {json}")).to_owned()
+        let field = json.get(name).and_then(Value::as_str);
+        field.unwrap_or_else(|| panic!("no string field {name} in {json}")).to_owned()
     }
 
     /// Asserts the status and returns the JSON body.
     #[track_caller]
-    pub(crate) fn done(&self, status: u16) -> Value {
+    pub(crate) fn assert_status(&self, status: u16) -> Value {
         assert_eq!(self.status, status, "{}", self.text());
         self.json()
     }
 
     /// Asserts that the response is a well-formed problem with this status and code, and returns its body.
     #[track_caller]
-    pub(crate) fn problem(&self, status: u16, code: &str) -> Value {
+    pub(crate) fn assert_problem(&self, status: u16, code: &str) -> Value {
         assert_eq!(self.status, status, "{}", self.text());
         assert_eq!(self.header("content-type"), Some("application/problem+json"));
         let json = self.json();
@@ -135,11 +135,11 @@ impl Reply {
 
     /// Like `assert_problem`, and also asserts that `detail` contains all `fragments`.
     #[track_caller]
-    pub(crate) fn names(&self, status: u16, code: &str, words: &[&str]) {
-        let json = self.problem(status, code);
+    pub(crate) fn assert_detail(&self, status: u16, code: &str, fragments: &[&str]) {
+        let json = self.assert_problem(status, code);
         let detail = json["detail"].as_str().expect("`detail` is a string");
-        for word in words {
-            assert!(detail.contains(word), "{word} not found in: {detail}");
+        for fragment in fragments {
+            assert!(detail.contains(fragment), "{fragment} not found in: {detail}");
         }
     }
 }

@@ -2,15 +2,16 @@
 
 use serde_json::{Value, json};
 
-use crate::fixture::{ADMIN, open};
-use crate::house::{Fault, Gate};
+use crate::backend::{Fault, Gate};
+use crate::fixture::{ADMIN, open_mode};
 
 #[tokio::test]
-async fn a_patch_changes_only_the_given_fields() {
-    let shop = open();
+async fn patch_changes_only_given_fields() {
+    let shop = open_mode();
     let fields = json!({ "opens_at": "2999-01-01T00:00:00Z", "max_per_buyer": 3, "sku": "A", "metadata": { "a": "1", "b": "2", "c": "3" } });
-    let mut expected = shop.put_product("phone", fields).await.done(201);
-    let patched = shop.patch_product("phone", &json!({ "price": { "amount": 5 } })).send().await.done(200);
+    let mut expected = shop.put_product("phone", fields).await.assert_status(201);
+    let patched =
+        shop.patch_product("phone", &json!({ "price": { "amount": 5 } })).send().await.assert_status(200);
     expected["price"]["amount"] = json!(5);
     expected["revision"] = json!(2);
     expected["current_stock"]["version"] = json!(2);
@@ -18,85 +19,88 @@ async fn a_patch_changes_only_the_given_fields() {
     assert_eq!(patched, expected);
 
     let patch = json!({ "opens_at": null, "sku": null, "metadata": { "a": null, "b": "", "d": "4" } });
-    let patched = shop.patch_product("phone", &patch).send().await.done(200);
+    let patched = shop.patch_product("phone", &patch).send().await.assert_status(200);
     assert_eq!((&patched["status"], &patched["sku"]), (&json!("open"), &Value::Null));
     assert_eq!(patched["metadata"], json!({ "c": "3", "d": "4" }));
 }
 
 #[tokio::test]
-async fn a_patch_is_validated_together_with_the_stored_fields() {
-    let shop = open();
-    shop.patch_product("phone", &json!({})).send().await.problem(404, "not_found");
-    shop.put_product("phone", json!({ "price": { "amount": 1, "currency": "usd" } })).await.done(201);
+async fn patch_is_validated_with_stored_fields() {
+    let shop = open_mode();
+    shop.patch_product("phone", &json!({})).send().await.assert_problem(404, "not_found");
+    shop.put_product("phone", json!({ "price": { "amount": 1, "currency": "usd" } }))
+        .await
+        .assert_status(201);
     for (patch, cause) in [
         (json!({ "payment": "provider" }), "price.amount"),
         (json!({ "stock": 10 }), "stock-adjustments"),
         (json!({ "name": null }), "`name`"),
         (json!({ "nmae": null }), "unknown field `nmae`"),
     ] {
-        shop.patch_product("phone", &patch).send().await.names(400, "invalid_request", &[cause]);
+        shop.patch_product("phone", &patch).send().await.assert_detail(400, "invalid_request", &[cause]);
     }
 }
 
 #[tokio::test]
-async fn a_patch_keeps_an_edit_made_between_its_read_and_its_write() {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
+async fn patch_preserves_concurrent_edit() {
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
     let (read, write) = (Gate::new(), Gate::new());
-    read.open();
-    shop.house.meets(Fault::Held(read));
-    shop.house.meets(Fault::Held(write.clone()));
+    read.release_one();
+    shop.backend.inject(Fault::Blocked(read));
+    shop.backend.inject(Fault::Blocked(write.clone()));
     let slow = tokio::spawn(shop.patch_product("phone", &json!({ "sku": "A" })).send());
-    write.someone_waits().await;
-    shop.patch_product("phone", &json!({ "name": "New" })).send().await.done(200);
-    write.open();
+    write.wait_for_arrival().await;
+    shop.patch_product("phone", &json!({ "name": "New" })).send().await.assert_status(200);
+    write.release_one();
     let result = slow.await.expect("task does not panic");
-    assert_eq!([result.member("sku"), result.member("name")], ["A", "New"]);
+    assert_eq!([result.string_field("sku"), result.string_field("name")], ["A", "New"]);
 }
 
 #[tokio::test]
-async fn a_put_keeps_omitted_details_and_accepts_a_product_as_read() {
-    let shop = open();
+async fn put_keeps_omitted_details() {
+    let shop = open_mode();
     let fields = json!({ "sku": "A", "description": "Text", "metadata": { "a": "1" }, "paused": true, "max_per_buyer": 3 });
-    shop.put_product("phone", fields).await.done(201);
+    shop.put_product("phone", fields).await.assert_status(201);
     let summary = |product: &Value| {
         json!(["sku", "description", "metadata", "status", "max_per_buyer"].map(|name| &product[name]))
     };
-    let kept = shop.put_product("phone", json!({})).await.done(200);
+    let kept = shop.put_product("phone", json!({})).await.assert_status(200);
     assert_eq!(summary(&kept), json!(["A", "Text", { "a": "1" }, "paused", 1]));
-    let cleared = shop.put_product("phone", json!({ "sku": null, "metadata": null })).await.done(200);
+    let cleared =
+        shop.put_product("phone", json!({ "sku": null, "metadata": null })).await.assert_status(200);
     assert_eq!(summary(&cleared), json!([null, "Text", {}, "paused", 1]));
-    assert_eq!(summary(&shop.put_product("phone", kept.clone()).await.done(200)), summary(&kept));
+    assert_eq!(summary(&shop.put_product("phone", kept.clone()).await.assert_status(200)), summary(&kept));
 }
 
 #[tokio::test]
-async fn a_group_is_paused_scheduled_and_resumed() {
-    let shop = open();
+async fn group_is_paused_scheduled_and_resumed() {
+    let shop = open_mode();
     for id in ["shoe.1", "shoe.2", "shoes"] {
-        shop.put_product(id, json!({})).await.done(201);
+        shop.put_product(id, json!({})).await.assert_status(201);
     }
     let statuses = async || {
-        let page = shop.get("/v1/products").send().await.done(200);
+        let page = shop.get("/v1/products").send().await.assert_status(200);
         json!([0, 1, 2].map(|index| &page["data"][index]["status"]))
     };
-    let paused = shop.operate("/v1/groups/shoe/pause", "1").await.done(200);
+    let paused = shop.admin_post("/v1/groups/shoe/pause", "1").await.assert_status(200);
     assert_eq!(paused, json!({ "group": "shoe", "products": 2, "changed": 2, "skipped": 0 }));
     let schedule = |key, body| shop.post("/v1/groups/shoe/schedule").token(ADMIN).key(key).json(&body);
-    schedule("1", json!({ "opens_at": "2999-01-01T00:00:00+02:00" })).send().await.done(200);
+    schedule("1", json!({ "opens_at": "2999-01-01T00:00:00+02:00" })).send().await.assert_status(200);
     assert_eq!(statuses().await, json!(["paused", "paused", "open"]));
-    shop.operate("/v1/groups/shoe/resume", "1").await.done(200);
+    shop.admin_post("/v1/groups/shoe/resume", "1").await.assert_status(200);
     let early = schedule("2", json!({ "closes_at": "2998-01-01T00:00:00Z" }));
-    early.send().await.names(400, "invalid_request", &["close before it opens"]);
+    early.send().await.assert_detail(400, "invalid_request", &["close before it opens"]);
     let conditional = schedule("2", json!({ "opens_at": null })).header("If-Match", "\"1\"");
-    conditional.send().await.names(400, "invalid_request", &["If-Match"]);
+    conditional.send().await.assert_detail(400, "invalid_request", &["If-Match"]);
     assert_eq!(statuses().await, json!(["scheduled", "scheduled", "open"]));
-    shop.operate("/v1/groups/sho/pause", "1").await.problem(404, "not_found");
+    shop.admin_post("/v1/groups/sho/pause", "1").await.assert_problem(404, "not_found");
 }
 
 #[tokio::test]
 async fn stock_is_set_as_a_total_or_on_hand() {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
     shop.buy("phone", "alice").await;
     shop.reserve("phone", "bob").await;
     let adjust = |mut body: Value| {
@@ -107,23 +111,23 @@ async fn stock_is_set_as_a_total_or_on_hand() {
             .json(&body)
             .send()
     };
-    assert_eq!(adjust(json!({ "total": 5 })).await.done(201)["delta"], -5);
-    assert_eq!(adjust(json!({ "on_hand": 5, "expected_sold": 1 })).await.done(201)["delta"], 1);
+    assert_eq!(adjust(json!({ "total": 5 })).await.assert_status(201)["delta"], -5);
+    assert_eq!(adjust(json!({ "on_hand": 5, "expected_sold": 1 })).await.assert_status(201)["delta"], 1);
     for form in ["delta", "total", "on_hand"] {
         let stale = adjust(json!({ form: 9, "expected_sold": 0 })).await;
-        assert_eq!(stale.problem(412, "precondition_failed")["sold"], 1);
+        assert_eq!(stale.assert_problem(412, "precondition_failed")["sold"], 1);
     }
-    adjust(json!({ "on_hand": 9 })).await.names(400, "invalid_request", &["`expected_sold`"]);
-    adjust(json!({ "delta": 1, "total": 9 })).await.names(400, "invalid_request", &["exactly one"]);
+    adjust(json!({ "on_hand": 9 })).await.assert_detail(400, "invalid_request", &["`expected_sold`"]);
+    adjust(json!({ "delta": 1, "total": 9 })).await.assert_detail(400, "invalid_request", &["exactly one"]);
     assert_eq!(shop.stock("phone").await, [6, 4, 1, 1]);
 }
 
 #[tokio::test]
 async fn if_match_applies_to_every_change_of_a_product() {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
     let stale = shop.patch_product("phone", &json!({ "name": "New" })).header("If-Match", "\"2\"");
-    stale.send().await.problem(412, "precondition_failed");
+    stale.send().await.assert_problem(412, "precondition_failed");
     for (verb, body, status) in [
         ("stock-adjustments", json!({ "delta": 1, "reason": "found" }), 201),
         ("pause", json!({}), 200),
@@ -138,7 +142,7 @@ async fn if_match_applies_to_every_change_of_a_product() {
                 .json(&body)
                 .send()
         };
-        send("\"2\"").await.problem(412, "precondition_failed");
-        send("\"1\"").await.done(status);
+        send("\"2\"").await.assert_problem(412, "precondition_failed");
+        send("\"1\"").await.assert_status(status);
     }
 }

@@ -2,95 +2,95 @@
 
 use serde_json::{Value, json};
 
-use crate::fixture::{ADMIN, Fixture, SERVICE, open};
+use crate::fixture::{ADMIN, Fixture, SERVICE, open_mode};
 
-async fn held() -> (Fixture, String) {
-    let shop = open();
-    shop.put_product("phone", json!({ "hold_seconds": 600 })).await.done(201);
+async fn shop_with_hold() -> (Fixture, String) {
+    let shop = open_mode();
+    shop.put_product("phone", json!({ "hold_seconds": 600 })).await.assert_status(201);
     let id = shop.reserve("phone", "b-1").await;
     (shop, id)
 }
 
-async fn step(shop: &Fixture, id: &str, verb: &str) -> crate::client::Reply {
+async fn step(shop: &Fixture, id: &str, verb: &str) -> crate::client::TestResponse {
     shop.post(&format!("/v1/reservations/{id}/{verb}")).token(SERVICE).send().await
 }
 
 #[tokio::test]
-async fn checkout_then_confirm_makes_an_order() {
-    let (shop, id) = held().await;
-    let paying = step(&shop, &id, "checkout").await.done(200);
+async fn checkout_then_confirm_creates_order() {
+    let (shop, id) = shop_with_hold().await;
+    let paying = step(&shop, &id, "checkout").await.assert_status(200);
     assert_eq!(paying["status"], "paying");
     let payment = &paying["payment"];
     assert_eq!((&payment["status"], &payment["try"]), (&json!("processing"), &json!(1)));
     assert_eq!((&payment["next_action"], &payment["error"]), (&Value::Null, &Value::Null));
     assert!(payment["pay_by"].as_str() > paying["expires_at"].as_str());
-    let conflict = step(&shop, &id, "checkout").await.problem(409, "conflict");
+    let conflict = step(&shop, &id, "checkout").await.assert_problem(409, "conflict");
     assert_eq!(conflict["current_status"], "paying");
 
     let paid = shop.confirm(&id, 99_900, "usd").send().await;
-    assert_eq!(paid.done(200)["status"], "paid");
-    let order = shop.get(&format!("/v1/orders/{}", paid.member("order_id"))).buyer("b-1").send().await;
-    let created = order.member("created_at");
+    assert_eq!(paid.assert_status(200)["status"], "paid");
+    let order = shop.get(&format!("/v1/orders/{}", paid.string_field("order_id"))).buyer("b-1").send().await;
+    let created_at = order.string_field("created_at");
     let expected = json!({
-        "id": paid.member("order_id"), "reservation_id": id, "product_id": "phone", "buyer_id": "b-1", "quantity": 1,
+        "id": paid.string_field("order_id"), "reservation_id": id, "product_id": "phone", "buyer_id": "b-1", "quantity": 1,
         "amount": 99_900, "currency": "usd", "reference": null, "payment_id": "pay-1", "status": "confirmed",
-        "capture": "external", "refunded_amount": 0, "created_at": created, "sku": null, "metadata": {},
+        "capture": "external", "refunded_amount": 0, "created_at": created_at, "sku": null, "metadata": {},
     });
-    assert_eq!(order.done(200), expected);
+    assert_eq!(order.assert_status(200), expected);
     assert_eq!(shop.stock("phone").await, [10, 9, 0, 1]);
 
     let conflict = shop.delete(&format!("/v1/reservations/{id}")).buyer("b-1").send().await;
-    assert_eq!(conflict.problem(409, "conflict")["current_status"], "paid");
+    assert_eq!(conflict.assert_problem(409, "conflict")["current_status"], "paid");
 }
 
 #[tokio::test]
-async fn release_gives_back_to_the_buyer_or_ends_the_hold() {
-    let (shop, id) = held().await;
-    step(&shop, &id, "checkout").await.done(200);
-    let released = step(&shop, &id, "release").await.done(200);
+async fn release_restores_hold_or_expires_it() {
+    let (shop, id) = shop_with_hold().await;
+    step(&shop, &id, "checkout").await.assert_status(200);
+    let released = step(&shop, &id, "release").await.assert_status(200);
     assert_eq!((&released["status"], &released["payment"]), (&json!("held"), &Value::Null));
-    step(&shop, &id, "checkout").await.done(200);
-    shop.house.advance_secs(601);
-    assert_eq!(step(&shop, &id, "release").await.done(200)["status"], "expired");
+    step(&shop, &id, "checkout").await.assert_status(200);
+    shop.backend.advance_secs(601);
+    assert_eq!(step(&shop, &id, "release").await.assert_status(200)["status"], "expired");
 }
 
 #[tokio::test]
-async fn a_payment_that_comes_too_late_is_to_be_refunded() {
-    let (shop, id) = held().await;
-    shop.house.advance_secs(600);
-    shop.confirm(&id, 99_900, "usd").send().await.problem(410, "reservation_expired");
-    step(&shop, &id, "checkout").await.problem(410, "reservation_expired");
+async fn late_confirmation_is_refused() {
+    let (shop, id) = shop_with_hold().await;
+    shop.backend.advance_secs(600);
+    shop.confirm(&id, 99_900, "usd").send().await.assert_problem(410, "reservation_expired");
+    step(&shop, &id, "checkout").await.assert_problem(410, "reservation_expired");
 }
 
 #[tokio::test]
-async fn what_is_paid_must_be_what_it_costs() {
-    let (shop, id) = held().await;
+async fn confirmed_amount_must_match_reservation() {
+    let (shop, id) = shop_with_hold().await;
     let wrong = shop.confirm(&id, 1, "usd").send().await;
-    wrong.names(400, "invalid_request", &["`amount`", "99900"]);
-    shop.confirm(&id, 99_900, "eur").send().await.names(400, "invalid_request", &["`currency`"]);
+    wrong.assert_detail(400, "invalid_request", &["`amount`", "99900"]);
+    shop.confirm(&id, 99_900, "eur").send().await.assert_detail(400, "invalid_request", &["`currency`"]);
     assert_eq!(shop.stock("phone").await, [10, 9, 1, 0]);
 }
 
 #[tokio::test]
-async fn steps_take_a_service_token_and_see_the_named_buyer_only() {
-    let (shop, id) = held().await;
+async fn steps_require_service_token_and_matching_buyer() {
+    let (shop, id) = shop_with_hold().await;
     let path = format!("/v1/reservations/{id}/checkout");
-    shop.post(&path).buyer("b-1").send().await.problem(401, "unauthenticated");
-    shop.post(&path).token(SERVICE).buyer("b-2").send().await.problem(404, "not_found");
-    shop.post(&path).token(ADMIN).buyer("b-1").json(&json!({})).send().await.done(200);
+    shop.post(&path).buyer("b-1").send().await.assert_problem(401, "unauthenticated");
+    shop.post(&path).token(SERVICE).buyer("b-2").send().await.assert_problem(404, "not_found");
+    shop.post(&path).token(ADMIN).buyer("b-1").json(&json!({})).send().await.assert_status(200);
 }
 
 #[tokio::test]
-async fn a_step_with_a_key_is_replayed_and_without_one_needs_none() {
-    let (shop, id) = held().await;
+async fn step_with_key_is_replayed_per_role() {
+    let (shop, id) = shop_with_hold().await;
     let path = format!("/v1/reservations/{id}/checkout");
     let first = shop.post(&path).token(SERVICE).key("k").send().await;
-    let again = shop.post(&path).token(SERVICE).key("\"k\"").send().await;
-    assert_eq!(first.done(200), again.done(200));
+    let retry = shop.post(&path).token(SERVICE).key("\"k\"").send().await;
+    assert_eq!(first.assert_status(200), retry.assert_status(200));
     assert_eq!(
-        (first.header("idempotent-replayed"), again.header("idempotent-replayed")),
+        (first.header("idempotent-replayed"), retry.header("idempotent-replayed")),
         (None, Some("true"))
     );
     let as_admin = shop.post(&path).token(ADMIN).key("k").send().await;
-    as_admin.problem(409, "conflict");
+    as_admin.assert_problem(409, "conflict");
 }

@@ -4,12 +4,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::http::Method;
-use gateway::{App, Buyers, Config, Gateway, Role, Tokens};
+use gateway::{App, BuyerAuth, Config, Gateway, Role, Tokens};
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
 
-use crate::client::{Call, Reply};
-use crate::house::House;
+use crate::backend::FakeBackend;
+use crate::client::{TestRequest, TestResponse};
 
 pub(crate) const VIEWER: &str = "viewer-token";
 pub(crate) const SERVICE: &str = "service-token";
@@ -17,13 +17,13 @@ pub(crate) const ADMIN: &str = "admin-token";
 
 /// A gateway, its backend and the app for its public listener.
 pub(crate) struct Fixture {
-    pub(crate) house: Arc<House>,
-    pub(crate) gateway: Gateway<House, House, House, House>,
+    pub(crate) backend: Arc<FakeBackend>,
+    pub(crate) gateway: Gateway<FakeBackend, FakeBackend, FakeBackend, FakeBackend>,
     pub(crate) app: App,
 }
 
 /// Returns a configuration with at least one token for each role.
-pub(crate) fn config(buyers: Buyers) -> Config {
+pub(crate) fn config(buyer_auth: BuyerAuth) -> Config {
     let mut tokens = Tokens::default();
     for (role, token) in [
         (Role::Viewer, VIEWER),
@@ -34,66 +34,66 @@ pub(crate) fn config(buyers: Buyers) -> Config {
     ] {
         tokens.add(role, token).expect("valid token");
     }
-    Config { buyers, tokens, request_deadline: Duration::from_secs(20), ..Config::default() }
+    Config { buyers: buyer_auth, tokens, request_deadline: Duration::from_secs(20), ..Config::default() }
 }
 
 /// Returns a gateway that trusts the `Buyer-Id` header without a token.
-pub(crate) fn open() -> Fixture {
-    Fixture::with(config(Buyers::Open))
+pub(crate) fn open_mode() -> Fixture {
+    Fixture::new(config(BuyerAuth::Open))
 }
 
 /// Returns a gateway that requires a service token to act for a buyer.
-pub(crate) fn service() -> Fixture {
-    Fixture::with(config(Buyers::Service))
+pub(crate) fn service_mode() -> Fixture {
+    Fixture::new(config(BuyerAuth::Service))
 }
 
 impl Fixture {
-    pub(crate) fn with(config: Config) -> Fixture {
-        let house = House::new();
+    pub(crate) fn new(config: Config) -> Fixture {
+        let backend = FakeBackend::new();
         let registry = Arc::new(Mutex::new(Registry::default()));
-        let ports = gateway::House {
-            sale: house.clone(),
-            lists: house.clone(),
-            operations: house.clone(),
-            payments: house.clone(),
+        let parts = gateway::Backend {
+            sale: backend.clone(),
+            lists: backend.clone(),
+            operations: backend.clone(),
+            payments: backend.clone(),
         };
-        let gateway = Gateway::new(config, ports, registry);
-        Fixture { app: gateway.app(), house, gateway }
+        let gateway = Gateway::new(config, parts, registry);
+        Fixture { app: gateway.app(), backend, gateway }
     }
 
-    pub(crate) fn get(&self, path: &str) -> Call {
-        Call::new(&self.app, Method::GET, path)
+    pub(crate) fn get(&self, path: &str) -> TestRequest {
+        TestRequest::new(&self.app, Method::GET, path)
     }
 
-    pub(crate) fn post(&self, path: &str) -> Call {
-        Call::new(&self.app, Method::POST, path)
+    pub(crate) fn post(&self, path: &str) -> TestRequest {
+        TestRequest::new(&self.app, Method::POST, path)
     }
 
-    pub(crate) fn put(&self, path: &str) -> Call {
-        Call::new(&self.app, Method::PUT, path)
+    pub(crate) fn put(&self, path: &str) -> TestRequest {
+        TestRequest::new(&self.app, Method::PUT, path)
     }
 
-    pub(crate) fn patch_product(&self, id: &str, fields: &Value) -> Call {
-        Call::new(&self.app, Method::PATCH, &format!("/v1/products/{id}")).token(ADMIN).json(fields)
+    pub(crate) fn patch_product(&self, id: &str, fields: &Value) -> TestRequest {
+        TestRequest::new(&self.app, Method::PATCH, &format!("/v1/products/{id}")).token(ADMIN).json(fields)
     }
 
-    pub(crate) fn delete(&self, path: &str) -> Call {
-        Call::new(&self.app, Method::DELETE, path)
+    pub(crate) fn delete(&self, path: &str) -> TestRequest {
+        TestRequest::new(&self.app, Method::DELETE, path)
     }
 
     /// Puts a product with `fields` merged over the defaults.
-    pub(crate) async fn put_product(&self, id: &str, fields: Value) -> Reply {
+    pub(crate) async fn put_product(&self, id: &str, fields: Value) -> TestResponse {
         let path = format!("/v1/products/{id}");
-        self.put(&path).token(ADMIN).json(&product(fields)).send().await
+        self.put(&path).token(ADMIN).json(&product_body(fields)).send().await
     }
 
     /// Sends a POST request without a body as the admin.
-    pub(crate) async fn operate(&self, path: &str, key: &str) -> Reply {
+    pub(crate) async fn admin_post(&self, path: &str, key: &str) -> TestResponse {
         self.post(path).token(ADMIN).key(key).send().await
     }
 
     /// Builds a reservation request without a token.
-    pub(crate) fn attempt(&self, product: &str, buyer: &str, key: &str, quantity: u32) -> Call {
+    pub(crate) fn attempt(&self, product: &str, buyer: &str, key: &str, quantity: u32) -> TestRequest {
         self.post(&format!("/v1/products/{product}/reservations"))
             .buyer(buyer)
             .key(key)
@@ -102,35 +102,35 @@ impl Fixture {
 
     /// Reserves one unit and returns the reservation id.
     pub(crate) async fn reserve(&self, product: &str, buyer: &str) -> String {
-        let reply = self.attempt(product, buyer, &format!("of-{buyer}"), 1).token(SERVICE).send().await;
-        reply.done(201);
-        reply.member("id")
+        let response = self.attempt(product, buyer, &format!("of-{buyer}"), 1).token(SERVICE).send().await;
+        response.assert_status(201);
+        response.string_field("id")
     }
 
     /// Reserves and confirms one unit, and returns the order id.
     pub(crate) async fn buy(&self, product: &str, buyer: &str) -> String {
         let reservation = self.reserve(product, buyer).await;
-        let reply = self.confirm(&reservation, 99_900, "usd").send().await;
-        reply.done(200);
-        reply.member("order_id")
+        let response = self.confirm(&reservation, 99_900, "usd").send().await;
+        response.assert_status(200);
+        response.string_field("order_id")
     }
 
     /// Builds a request that confirms an external payment.
-    pub(crate) fn confirm(&self, reservation: &str, amount: u64, currency: &str) -> Call {
+    pub(crate) fn confirm(&self, reservation: &str, amount: u64, currency: &str) -> TestRequest {
         let body = json!({ "payment_reference": "pay-1", "amount": amount, "currency": currency });
         self.post(&format!("/v1/reservations/{reservation}/confirm")).token(SERVICE).json(&body)
     }
 
     /// Returns a product's stock as `[total, available, held, sold]`.
     pub(crate) async fn stock(&self, product: &str) -> [u64; 4] {
-        let reply = self.get(&format!("/v1/products/{product}/stock")).token(VIEWER).send().await;
-        let json = reply.done(200);
+        let response = self.get(&format!("/v1/products/{product}/stock")).token(VIEWER).send().await;
+        let json = response.assert_status(200);
         ["total", "available", "held", "sold"].map(|name| json[name].as_u64().expect("valid integer"))
     }
 }
 
 /// Returns the default product body with `fields` merged over it.
-pub(crate) fn product(fields: Value) -> Value {
+pub(crate) fn product_body(fields: Value) -> Value {
     let mut product = json!({
         "name": "Phone", "price": { "amount": 99_900, "currency": "usd" }, "stock": 10, "payment": "external",
     });

@@ -1,38 +1,38 @@
 //! Health probes, metrics, the home page and the admin listener.
 
 use axum::http::Method;
-use gateway::{App, Buyers, Config, Operators};
+use gateway::{App, BuyerAuth, Config, OperatorRoutes};
 use serde_json::json;
 
-use crate::client::Call;
-use crate::fixture::{ADMIN, Fixture, VIEWER, config, open};
+use crate::client::TestRequest;
+use crate::fixture::{ADMIN, Fixture, VIEWER, config, open_mode};
 
 #[tokio::test]
-async fn a_node_is_alive_and_ready_until_it_drains() {
-    let shop = open();
+async fn node_is_ready_until_drain() {
+    let shop = open_mode();
     let (alive, ready) = (shop.get("/healthz").send().await, shop.get("/readyz").send().await);
     assert_eq!((alive.status, alive.text()), (200, "ok"));
     assert_eq!(ready.status, 200);
-    shop.house.is_ready(Err("the meta group has no leader"));
-    shop.get("/readyz").send().await.names(503, "unavailable", &["the meta group has no leader"]);
-    shop.house.is_ready(Ok(()));
-    shop.gateway.drain().begin();
+    shop.backend.set_ready(Err("the meta group has no leader"));
+    shop.get("/readyz").send().await.assert_detail(503, "unavailable", &["the meta group has no leader"]);
+    shop.backend.set_ready(Ok(()));
+    shop.gateway.drain().start();
     let draining = shop.get("/readyz").send().await;
-    draining.names(503, "unavailable", &["draining"]);
+    draining.assert_detail(503, "unavailable", &["draining"]);
     assert_eq!(draining.header("retry-after"), Some("1"));
     assert_eq!(shop.get("/healthz").send().await.status, 200);
-    shop.get("/v1/products").send().await.done(200);
+    shop.get("/v1/products").send().await.assert_status(200);
 }
 
 #[tokio::test]
 async fn attempts_are_counted_by_outcome_and_requests_timed_by_route() {
-    let shop = open();
-    shop.put_product("phone", json!({ "stock": 1 })).await.done(201);
+    let shop = open_mode();
+    shop.put_product("phone", json!({ "stock": 1 })).await.assert_status(201);
     shop.reserve("phone", "b-1").await;
     shop.reserve("phone", "b-1").await;
-    shop.attempt("phone", "b-2", "k", 1).send().await.problem(409, "sold_out");
-    shop.attempt("phone", "b-2", "k", 0).send().await.problem(400, "invalid_request");
-    shop.get("/elsewhere").send().await.problem(404, "not_found");
+    shop.attempt("phone", "b-2", "k", 1).send().await.assert_problem(409, "sold_out");
+    shop.attempt("phone", "b-2", "k", 0).send().await.assert_problem(400, "invalid_request");
+    shop.get("/elsewhere").send().await.assert_problem(404, "not_found");
     let metrics = shop.get("/metrics").token(VIEWER).send().await;
     assert_eq!(metrics.status, 200);
     assert!(
@@ -54,13 +54,13 @@ async fn attempts_are_counted_by_outcome_and_requests_timed_by_route() {
     assert!(!metrics.text().contains("phone") && !metrics.text().contains("elsewhere"));
 }
 
-fn call(app: &App, method: Method, path: &str) -> Call {
-    Call::new(app, method, path)
+fn request(app: &App, method: Method, path: &str) -> TestRequest {
+    TestRequest::new(app, method, path)
 }
 
 #[tokio::test]
-async fn a_browser_finds_its_way_from_the_first_page() {
-    let shop = open();
+async fn home_page_links_resolve() {
+    let shop = open_mode();
     let page = shop.get("/").send().await;
     assert_eq!((page.status, page.header("content-type")), (200, Some("text/html; charset=utf-8")));
     for path in ["/healthz", "/readyz", "/problems", "/docs"] {
@@ -70,13 +70,14 @@ async fn a_browser_finds_its_way_from_the_first_page() {
 }
 
 #[tokio::test]
-async fn with_an_admin_listener_operators_and_metrics_answer_only_there() {
-    let shop = Fixture::with(Config { operators: Operators::Apart, ..config(Buyers::Open) });
+async fn admin_listener_separates_routes() {
+    let shop =
+        Fixture::new(Config { operator_routes: OperatorRoutes::AdminListener, ..config(BuyerAuth::Open) });
     let admin = shop.gateway.admin_app();
-    let body = crate::fixture::product(json!({}));
-    let put = |app: &App| call(app, Method::PUT, "/v1/products/phone").token(ADMIN).json(&body).send();
-    put(&shop.app).await.names(404, "not_found", &["admin listener"]);
-    put(&admin).await.done(201);
+    let body = crate::fixture::product_body(json!({}));
+    let put = |app: &App| request(app, Method::PUT, "/v1/products/phone").token(ADMIN).json(&body).send();
+    put(&shop.app).await.assert_detail(404, "not_found", &["admin listener"]);
+    put(&admin).await.assert_status(201);
     for path in [
         "/metrics",
         "/v1/audit",
@@ -84,20 +85,24 @@ async fn with_an_admin_listener_operators_and_metrics_answer_only_there() {
         "/v1/products/phone/orders",
         "/v1/products/phone/reservations",
     ] {
-        let there = call(&shop.app, Method::GET, path).token(ADMIN).send().await;
-        there.names(404, "not_found", &["admin listener"]);
-        assert_eq!(call(&admin, Method::GET, path).token(ADMIN).send().await.status, 200, "{path}");
+        let on_public = request(&shop.app, Method::GET, path).token(ADMIN).send().await;
+        on_public.assert_detail(404, "not_found", &["admin listener"]);
+        assert_eq!(request(&admin, Method::GET, path).token(ADMIN).send().await.status, 200, "{path}");
     }
-    assert_eq!(call(&admin, Method::GET, "/metrics").send().await.status, 200);
+    assert_eq!(request(&admin, Method::GET, "/metrics").send().await.status, 200);
     for path in ["/healthz", "/readyz", "/problems", "/v1/products", "/v1/products/phone/stock"] {
-        assert_eq!(call(&admin, Method::GET, path).send().await.status, 200, "{path}");
-        assert_eq!(call(&shop.app, Method::GET, path).send().await.status, 200, "{path}");
+        assert_eq!(request(&admin, Method::GET, path).send().await.status, 200, "{path}");
+        assert_eq!(request(&shop.app, Method::GET, path).send().await.status, 200, "{path}");
     }
-    shop.attempt("phone", "b-1", "k", 1).send().await.done(201);
-    let attempt = call(&admin, Method::POST, "/v1/products/phone/purchases").buyer("b-2").key("k");
-    attempt.json(&json!({ "quantity": 1 })).send().await.names(404, "not_found", &["http listener"]);
-    call(&shop.app, Method::GET, "/v1/nothing").send().await.names(404, "not_found", &["no such route"]);
-    let (public, admin) = (call(&shop.app, Method::GET, "/"), call(&admin, Method::GET, "/"));
+    shop.attempt("phone", "b-1", "k", 1).send().await.assert_status(201);
+    let attempt = request(&admin, Method::POST, "/v1/products/phone/purchases").buyer("b-2").key("k");
+    attempt.json(&json!({ "quantity": 1 })).send().await.assert_detail(404, "not_found", &["http listener"]);
+    request(&shop.app, Method::GET, "/v1/nothing").send().await.assert_detail(
+        404,
+        "not_found",
+        &["no such route"],
+    );
+    let (public, admin) = (request(&shop.app, Method::GET, "/"), request(&admin, Method::GET, "/"));
     let (public, admin) = (public.send().await, admin.send().await);
     assert!(!public.text().contains("/v1/audit") && admin.text().contains("/v1/audit"));
     assert!(public.text().contains("/v1/webhooks") && !admin.text().contains("/v1/webhooks"));

@@ -2,78 +2,78 @@
 
 use serde_json::json;
 
-use crate::fixture::{SERVICE, open, service};
+use crate::fixture::{SERVICE, open_mode, service_mode};
 
 #[tokio::test]
-async fn a_retry_gets_the_answer_as_it_was_first_given() {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
+async fn retry_returns_original_response() {
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
     let first = shop.attempt("phone", "b-1", "k", 1).send().await;
-    let id = first.member("id");
-    shop.delete(&format!("/v1/reservations/{id}")).buyer("b-1").send().await.done(200);
+    let id = first.string_field("id");
+    shop.delete(&format!("/v1/reservations/{id}")).buyer("b-1").send().await.assert_status(200);
     for key in ["k", "\"k\""] {
-        let again = shop.attempt("phone", "b-1", key, 1).send().await;
-        assert_eq!(again.header("idempotent-replayed"), Some("true"));
-        assert_eq!(again.header("location"), first.header("location"));
-        assert_eq!(again.done(201), first.done(201));
+        let retry = shop.attempt("phone", "b-1", key, 1).send().await;
+        assert_eq!(retry.header("idempotent-replayed"), Some("true"));
+        assert_eq!(retry.header("location"), first.header("location"));
+        assert_eq!(retry.assert_status(201), first.assert_status(201));
     }
     assert_eq!(shop.stock("phone").await, [10, 10, 0, 0]);
 }
 
 #[tokio::test]
-async fn what_the_body_means_counts_and_not_how_it_is_written() {
-    let shop = open();
-    shop.put_product("phone", json!({ "max_per_buyer": 5 })).await.done(201);
-    shop.attempt("phone", "b-1", "k", 1).send().await.done(201);
+async fn body_formatting_does_not_affect_replay() {
+    let shop = open_mode();
+    shop.put_product("phone", json!({ "max_per_buyer": 5 })).await.assert_status(201);
+    shop.attempt("phone", "b-1", "k", 1).send().await.assert_status(201);
     let path = "/v1/products/phone/reservations";
     let spaced = "{ \"reference\" : null,\n \"quantity\":1 }";
-    let again =
+    let retry =
         shop.post(path).buyer("b-1").key("k").text("application/json; charset=utf-8", spaced).send().await;
-    assert_eq!(again.header("idempotent-replayed"), Some("true"));
-    shop.attempt("phone", "b-1", "k", 2).send().await.problem(422, "idempotency_key_reused");
+    assert_eq!(retry.header("idempotent-replayed"), Some("true"));
+    shop.attempt("phone", "b-1", "k", 2).send().await.assert_problem(422, "idempotency_key_reused");
 }
 
 #[tokio::test]
-async fn a_key_is_the_buyers_own_and_the_paths_own() {
-    let shop = open();
+async fn keys_are_scoped_by_buyer_and_path() {
+    let shop = open_mode();
     for id in ["phone", "pad"] {
-        shop.put_product(id, json!({})).await.done(201);
+        shop.put_product(id, json!({})).await.assert_status(201);
     }
     for (product, buyer) in [("phone", "b-1"), ("phone", "b-2"), ("pad", "b-1")] {
-        let reply = shop.attempt(product, buyer, "k", 1).send().await;
-        reply.done(201);
-        assert_eq!(reply.header("idempotent-replayed"), None, "{product} {buyer}");
+        let response = shop.attempt(product, buyer, "k", 1).send().await;
+        response.assert_status(201);
+        assert_eq!(response.header("idempotent-replayed"), None, "{product} {buyer}");
     }
 }
 
 #[tokio::test]
-async fn a_refusal_is_not_remembered() {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
-    shop.operate("/v1/products/phone/pause", "k").await.done(200);
-    shop.attempt("phone", "b-1", "k", 1).send().await.problem(403, "sale_paused");
-    shop.operate("/v1/products/phone/resume", "k").await.done(200);
-    let reply = shop.attempt("phone", "b-1", "k", 1).send().await;
-    reply.done(201);
-    assert_eq!(reply.header("idempotent-replayed"), None);
+async fn refusals_are_not_stored() {
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
+    shop.admin_post("/v1/products/phone/pause", "k").await.assert_status(200);
+    shop.attempt("phone", "b-1", "k", 1).send().await.assert_problem(403, "sale_paused");
+    shop.admin_post("/v1/products/phone/resume", "k").await.assert_status(200);
+    let response = shop.attempt("phone", "b-1", "k", 1).send().await;
+    response.assert_status(201);
+    assert_eq!(response.header("idempotent-replayed"), None);
 }
 
 #[tokio::test]
-async fn no_buyer_shares_keys_with_a_role() {
-    let shop = service();
-    shop.put_product("phone", json!({})).await.done(201);
+async fn buyer_and_role_keys_do_not_collide() {
+    let shop = service_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
     let id = shop.reserve("phone", "service").await;
     let path = format!("/v1/reservations/{id}/checkout");
-    shop.post(&path).token(SERVICE).buyer("service").key("k").send().await.done(200);
-    let reply = shop.post(&path).token(SERVICE).key("k").send().await;
-    reply.problem(409, "conflict");
+    shop.post(&path).token(SERVICE).buyer("service").key("k").send().await.assert_status(200);
+    let response = shop.post(&path).token(SERVICE).key("k").send().await;
+    response.assert_problem(409, "conflict");
 }
 
 #[tokio::test]
-async fn an_escaped_path_is_the_same_path() {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
-    shop.attempt("phone", "b-1", "k", 1).send().await.done(201);
-    let again = shop.attempt("%70hone", "b-1", "k", 1).send().await;
-    assert_eq!(again.header("idempotent-replayed"), Some("true"));
+async fn percent_encoded_path_shares_keys() {
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
+    shop.attempt("phone", "b-1", "k", 1).send().await.assert_status(201);
+    let retry = shop.attempt("%70hone", "b-1", "k", 1).send().await;
+    assert_eq!(retry.header("idempotent-replayed"), Some("true"));
 }

@@ -3,8 +3,8 @@
 use axum::http::Method;
 use serde_json::{Value, json};
 
-use crate::client::Call;
-use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, open, product, service};
+use crate::client::TestRequest;
+use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, open_mode, product_body, service_mode};
 use crate::jwt;
 
 /// The columns of the matrix as `(token, buyer)`: anonymous, a buyer without a token, then each role without
@@ -21,7 +21,7 @@ const CALLERS: [(Option<&str>, Option<&str>); 8] = [
 ];
 
 /// A route and its expected result per caller in each mode: `+` allowed, `0` 400, `1` 401, `3` 403.
-struct Rule {
+struct AccessRule {
     method: Method,
     path: &'static str,
     body: Option<Value>,
@@ -35,13 +35,13 @@ fn rule(
     body: Option<Value>,
     open: &'static str,
     service: &'static str,
-) -> Rule {
-    Rule { method, path, body, open, service }
+) -> AccessRule {
+    AccessRule { method, path, body, open, service }
 }
 
 const ID: &str = "0193a0c0-7001-7000-8000-3f0c5a1d2e4f";
 
-fn rules() -> Vec<Rule> {
+fn rules() -> Vec<AccessRule> {
     let (get, post) = (Method::GET, Method::POST);
     let attempt = Some(json!({ "quantity": 1 }));
     let card = Some(json!({ "payment_method": "pm_card_visa" }));
@@ -62,7 +62,7 @@ fn rules() -> Vec<Rule> {
         rule(post.clone(), "/v1/reservations/{id}/checkout", None, "1133++++", "1133++++"),
         rule(post.clone(), "/v1/reservations/{id}/confirm", confirmation, "1133++++", "1133++++"),
         rule(post.clone(), "/v1/reservations/{id}/release", None, "1133++++", "1133++++"),
-        rule(Method::PUT, "/v1/products/phone", Some(product(json!({}))), "113333++", "113333++"),
+        rule(Method::PUT, "/v1/products/phone", Some(product_body(json!({}))), "113333++", "113333++"),
         rule(post.clone(), "/v1/products/phone/pause", None, "113333++", "113333++"),
         rule(post.clone(), "/v1/products/phone/resume", None, "113333++", "113333++"),
         rule(
@@ -87,111 +87,111 @@ fn rules() -> Vec<Rule> {
     ]
 }
 
-fn call(shop: &Fixture, rule: &Rule, number: usize) -> Call {
-    let (token, buyer) = CALLERS[number];
-    let mut call = Call::new(&shop.app, rule.method.clone(), &rule.path.replace("{id}", ID));
+fn request(shop: &Fixture, rule: &AccessRule, caller: usize) -> TestRequest {
+    let (token, buyer) = CALLERS[caller];
+    let mut request = TestRequest::new(&shop.app, rule.method.clone(), &rule.path.replace("{id}", ID));
     if rule.method == Method::POST {
-        call = call.key(&format!("k-{number}"));
+        request = request.key(&format!("k-{caller}"));
     }
     if let Some(body) = &rule.body {
-        call = call.json(body);
+        request = request.json(body);
     }
     if let Some(token) = token {
-        call = call.token(token);
+        request = request.token(token);
     }
     match buyer {
-        Some(buyer) => call.buyer(buyer),
-        None => call,
+        Some(buyer) => request.buyer(buyer),
+        None => request,
     }
 }
 
-async fn check(shop: &Fixture, expected: impl Fn(&Rule) -> &'static str) {
-    shop.put_product("phone", json!({ "max_per_buyer": 100 })).await.done(201);
+async fn assert_access(shop: &Fixture, expected: impl Fn(&AccessRule) -> &'static str) {
+    shop.put_product("phone", json!({ "max_per_buyer": 100 })).await.assert_status(201);
     for rule in rules() {
-        let mut seen = String::new();
-        for number in 0..CALLERS.len() {
-            let reply = call(shop, &rule, number).send().await;
-            seen.push(match reply.status {
+        let mut actual = String::new();
+        for caller in 0..CALLERS.len() {
+            let response = request(shop, &rule, caller).send().await;
+            actual.push(match response.status {
                 400 => '0',
                 401 => '1',
-                403 if reply.json()["code"] == "forbidden" => '3',
+                403 if response.json()["code"] == "forbidden" => '3',
                 _ => '+',
             });
         }
-        assert_eq!(seen, expected(&rule), "{} {}", rule.method, rule.path);
+        assert_eq!(actual, expected(&rule), "{} {}", rule.method, rule.path);
     }
 }
 
 #[tokio::test]
-async fn in_open_mode() {
-    check(&open(), |rule| rule.open).await;
+async fn access_in_open_mode() {
+    assert_access(&open_mode(), |rule| rule.open).await;
 }
 
 #[tokio::test]
-async fn in_service_mode() {
-    check(&service(), |rule| rule.service).await;
+async fn access_in_service_mode() {
+    assert_access(&service_mode(), |rule| rule.service).await;
 }
 
 /// Role tokens grant the same access as in service mode.
 #[tokio::test]
-async fn in_jwt_mode() {
-    check(&jwt::shop(), |rule| rule.service).await;
+async fn access_in_jwt_mode() {
+    assert_access(&jwt::shop(), |rule| rule.service).await;
 }
 
 /// A buyer's JWT grants what `Buyer-Id` alone grants in open mode, and no operator access.
 #[tokio::test]
-async fn with_a_token_of_their_own() {
+async fn access_with_buyer_jwt() {
     let shop = jwt::shop();
-    shop.put_product("phone", json!({ "max_per_buyer": 100 })).await.done(201);
+    shop.put_product("phone", json!({ "max_per_buyer": 100 })).await.assert_status(201);
     let alice = jwt::token("alice");
     for rule in rules() {
-        let reply = call(&shop, &rule, 0).token(&alice).send().await;
+        let response = request(&shop, &rule, 0).token(&alice).send().await;
         if rule.path == "/metrics" {
             // This route is not rate limited, so it does not verify JWTs.
-            reply.problem(401, "unauthenticated");
+            response.assert_problem(401, "unauthenticated");
             continue;
         }
-        let is_forbidden = reply.status == 403 && reply.json()["code"] == "forbidden";
+        let is_forbidden = response.status == 403 && response.json()["code"] == "forbidden";
         let is_for_operators = rule.open.as_bytes()[1] != b'+';
-        assert_eq!(is_forbidden, is_for_operators, "{} {}: {}", rule.method, rule.path, reply.text());
-        assert!(!matches!(reply.status, 400 | 401), "{} {}: {}", rule.method, rule.path, reply.text());
+        assert_eq!(is_forbidden, is_for_operators, "{} {}: {}", rule.method, rule.path, response.text());
+        assert!(!matches!(response.status, 400 | 401), "{} {}: {}", rule.method, rule.path, response.text());
     }
 }
 
 #[tokio::test]
-async fn bad_credentials_are_not_the_same_as_none() {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
+async fn bad_credentials_are_not_treated_as_anonymous() {
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
     for authorization in
         ["Bearer nobody", "Bearer ", "Basic YTpi", "viewer-token", "Bearer viewer-token-2", ""]
     {
-        let reply = shop.get("/v1/products").header("Authorization", authorization).send().await;
-        reply.problem(401, "unauthenticated");
-        assert_eq!(reply.header("www-authenticate"), Some("Bearer"));
+        let response = shop.get("/v1/products").header("Authorization", authorization).send().await;
+        response.assert_problem(401, "unauthenticated");
+        assert_eq!(response.header("www-authenticate"), Some("Bearer"));
         let attempt =
             shop.attempt("phone", "b-1", "k", 1).header("Authorization", authorization).send().await;
-        attempt.problem(401, "unauthenticated");
+        attempt.assert_problem(401, "unauthenticated");
     }
     for authorization in ["bearer viewer-token", "BEARER  second-viewer-token "] {
-        shop.get("/v1/audit").header("Authorization", authorization).send().await.done(200);
+        shop.get("/v1/audit").header("Authorization", authorization).send().await.assert_status(200);
     }
 }
 
 #[tokio::test]
-async fn a_reader_sees_their_own_and_a_role_sees_all() {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
+async fn buyers_see_own_objects_and_roles_see_all() {
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
     shop.reserve("phone", "b-1").await;
     let order = shop.buy("phone", "b-2").await;
     let count = async |path: &str, token: Option<&str>, buyer: Option<&str>| {
-        let mut call = shop.get(path);
+        let mut request = shop.get(path);
         if let Some(token) = token {
-            call = call.token(token);
+            request = request.token(token);
         }
         if let Some(buyer) = buyer {
-            call = call.buyer(buyer);
+            request = request.buyer(buyer);
         }
-        call.send().await.done(200)["data"].as_array().map(Vec::len)
+        request.send().await.assert_status(200)["data"].as_array().map(Vec::len)
     };
     assert_eq!(count("/v1/reservations", None, Some("b-1")).await, Some(1));
     assert_eq!(count("/v1/reservations", None, Some("b-3")).await, Some(0));
@@ -200,5 +200,5 @@ async fn a_reader_sees_their_own_and_a_role_sees_all() {
     assert_eq!(count("/v1/orders", None, Some("b-1")).await, Some(0));
     assert_eq!(count("/v1/orders", None, Some("b-2")).await, Some(1));
     assert_eq!(count("/v1/orders", Some(SERVICE), None).await, Some(1));
-    shop.get(&format!("/v1/orders/{order}")).buyer("b-1").send().await.problem(404, "not_found");
+    shop.get(&format!("/v1/orders/{order}")).buyer("b-1").send().await.assert_problem(404, "not_found");
 }

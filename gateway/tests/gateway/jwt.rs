@@ -2,8 +2,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use gateway::Buyers;
-use gateway::jwt::{Jwt, Keys, Terms};
+use gateway::BuyerAuth;
+use gateway::jwt::{ClaimsPolicy, JwtVerifier, KeySet};
 use ring::hmac;
 use serde_json::{Value, json};
 
@@ -13,62 +13,67 @@ const SECRET: &str = "a-secret-of-more-than-32-characters";
 
 /// Returns a gateway that authenticates buyers by JWT.
 pub(crate) fn shop() -> Fixture {
-    let mut keys = Keys::default();
+    let mut keys = KeySet::default();
     keys.add_secret(SECRET).expect("secret is long enough");
-    Fixture::with(config(Buyers::Jwt(Jwt::new(Terms::default(), keys))))
+    Fixture::new(config(BuyerAuth::Jwt(JwtVerifier::new(ClaimsPolicy::default(), keys))))
 }
 
 /// Returns a JWT for `buyer` that expires in the year 2286.
 pub(crate) fn token(buyer: &str) -> String {
-    token_of(&json!({ "sub": buyer, "exp": 9_999_999_999_u64 }))
+    sign(&json!({ "sub": buyer, "exp": 9_999_999_999_u64 }))
 }
 
-fn token_of(claims: &Value) -> String {
-    let part = |value: &Value| BASE64.encode(value.to_string());
-    let message = format!("{}.{}", part(&json!({ "alg": "HS256" })), part(claims));
+fn sign(claims: &Value) -> String {
+    let encode = |value: &Value| BASE64.encode(value.to_string());
+    let message = format!("{}.{}", encode(&json!({ "alg": "HS256" })), encode(claims));
     let key = hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes());
     format!("{message}.{}", BASE64.encode(hmac::sign(&key, message.as_bytes())))
 }
 
 #[tokio::test]
-async fn a_buyer_acts_as_the_subject_of_their_token() {
+async fn jwt_subject_is_the_buyer() {
     let shop = shop();
-    shop.put_product("phone", json!({})).await.done(201);
+    shop.put_product("phone", json!({})).await.assert_status(201);
     let attempt = shop.post("/v1/products/phone/reservations").key("k").json(&json!({ "quantity": 1 }));
-    let made = attempt.token(&token("alice")).send().await;
-    assert_eq!(made.done(201)["buyer_id"], "alice");
-    let path = format!("/v1/reservations/{}", made.member("id"));
-    shop.get(&path).token(&token("alice")).send().await.done(200);
-    shop.get(&path).token(&token("bob")).send().await.problem(404, "not_found");
-    shop.delete(&path).token(&token("bob")).send().await.problem(404, "not_found");
-    assert_eq!(shop.get(&path).token(VIEWER).send().await.done(200)["buyer_id"], "alice");
-    shop.delete(&path).token(&token("alice")).send().await.done(200);
+    let created = attempt.token(&token("alice")).send().await;
+    assert_eq!(created.assert_status(201)["buyer_id"], "alice");
+    let path = format!("/v1/reservations/{}", created.string_field("id"));
+    shop.get(&path).token(&token("alice")).send().await.assert_status(200);
+    shop.get(&path).token(&token("bob")).send().await.assert_problem(404, "not_found");
+    shop.delete(&path).token(&token("bob")).send().await.assert_problem(404, "not_found");
+    assert_eq!(shop.get(&path).token(VIEWER).send().await.assert_status(200)["buyer_id"], "alice");
+    shop.delete(&path).token(&token("alice")).send().await.assert_status(200);
 }
 
 #[tokio::test]
-async fn a_token_speaks_for_nobody_else() {
+async fn jwt_cannot_act_for_another_buyer() {
     let shop = shop();
-    shop.put_product("phone", json!({ "max_per_buyer": 2 })).await.done(201);
+    shop.put_product("phone", json!({ "max_per_buyer": 2 })).await.assert_status(201);
     let attempt = |buyer: &str, key: &str| shop.attempt("phone", buyer, key, 1);
-    attempt("alice", "k-1").token(&token("alice")).send().await.done(201);
-    attempt("bob", "k-2").token(&token("alice")).send().await.names(403, "forbidden", &["sub", "Buyer-Id"]);
+    attempt("alice", "k-1").token(&token("alice")).send().await.assert_status(201);
+    attempt("bob", "k-2").token(&token("alice")).send().await.assert_detail(
+        403,
+        "forbidden",
+        &["sub", "Buyer-Id"],
+    );
     // Service and admin tokens can still act for any buyer.
-    attempt("bob", "k-3").token(SERVICE).send().await.done(201);
-    attempt("carol", "k-4").token(ADMIN).send().await.done(201);
-    attempt("bob", "k-5").send().await.names(401, "unauthenticated", &["JWT"]);
+    attempt("bob", "k-3").token(SERVICE).send().await.assert_status(201);
+    attempt("carol", "k-4").token(ADMIN).send().await.assert_status(201);
+    attempt("bob", "k-5").send().await.assert_detail(401, "unauthenticated", &["JWT"]);
 }
 
 #[tokio::test]
-async fn what_is_wrong_with_a_token_is_said() {
+async fn invalid_jwt_error_names_the_cause() {
     let shop = shop();
-    let ask = async |token: &str, words: &[&str]| {
-        let reply = shop.get("/v1/reservations").token(token).send().await;
-        reply.names(401, "unauthenticated", words);
-        assert_eq!(reply.header("www-authenticate"), Some("Bearer"));
+    let assert_rejected = async |token: &str, fragments: &[&str]| {
+        let response = shop.get("/v1/reservations").token(token).send().await;
+        response.assert_detail(401, "unauthenticated", fragments);
+        assert_eq!(response.header("www-authenticate"), Some("Bearer"));
     };
-    ask("nobody", &["neither an API token of this cluster", "HS256"]).await;
-    ask(&token("two words"), &["`sub`", "1 to 255 visible ASCII characters"]).await;
-    ask(&token_of(&json!({ "sub": "alice" })), &["`exp`"]).await;
-    ask(&token_of(&json!({ "sub": "alice", "exp": 1_000_000_000 })), &["2001-09-09T01:46:40.000Z"]).await;
-    ask(&format!("{}x", token("alice")), &["signature"]).await;
+    assert_rejected("nobody", &["neither an API token of this cluster", "HS256"]).await;
+    assert_rejected(&token("two words"), &["`sub`", "1 to 255 visible ASCII characters"]).await;
+    assert_rejected(&sign(&json!({ "sub": "alice" })), &["`exp`"]).await;
+    assert_rejected(&sign(&json!({ "sub": "alice", "exp": 1_000_000_000 })), &["2001-09-09T01:46:40.000Z"])
+        .await;
+    assert_rejected(&format!("{}x", token("alice")), &["signature"]).await;
 }

@@ -2,11 +2,11 @@
 
 use gateway::Code;
 
-use crate::fixture::open;
+use crate::fixture::open_mode;
 
 #[tokio::test]
-async fn every_code_has_a_page_where_its_type_points() {
-    let shop = open();
+async fn every_code_has_a_page() {
+    let shop = open_mode();
     for code in Code::ALL {
         assert_eq!(code.page(), format!("/problems/{}", code.as_str()));
         assert_eq!(code.as_str().parse(), Ok(code));
@@ -14,8 +14,8 @@ async fn every_code_has_a_page_where_its_type_points() {
         assert_eq!(page.status, 200);
         assert_eq!(page.header("content-type"), Some("text/html; charset=utf-8"));
         let explanation = code.explanation();
-        for words in [code.as_str(), explanation.title, explanation.when, explanation.advice] {
-            assert!(page.text().contains(words), "{words}");
+        for fragment in [code.as_str(), explanation.title, explanation.cause, explanation.remedy] {
+            assert!(page.text().contains(fragment), "{fragment}");
         }
         for status in [&[code.status()], code.other_statuses()].concat() {
             assert!(page.text().contains(status.as_str()), "{status}");
@@ -24,27 +24,27 @@ async fn every_code_has_a_page_where_its_type_points() {
 }
 
 #[tokio::test]
-async fn every_code_has_an_explanation_of_its_own() {
-    let mut whens: Vec<_> = Code::ALL.iter().map(|code| code.explanation().when).collect();
-    whens.sort_unstable();
-    whens.dedup();
-    assert_eq!(whens.len(), Code::ALL.len());
+async fn explanations_are_unique() {
+    let mut causes: Vec<_> = Code::ALL.iter().map(|code| code.explanation().cause).collect();
+    causes.sort_unstable();
+    causes.dedup();
+    assert_eq!(causes.len(), Code::ALL.len());
 }
 
 #[tokio::test]
-async fn the_index_links_them_all_in_order_of_precedence() {
-    let shop = open();
+async fn index_links_codes_in_precedence_order() {
+    let shop = open_mode();
     let index = shop.get("/problems").send().await;
-    let places: Vec<_> = Code::ALL.iter().map(|code| index.text().find(code.page())).collect();
-    assert!(places.iter().all(Option::is_some) && places.is_sorted(), "{places:?}");
+    let positions: Vec<_> = Code::ALL.iter().map(|code| index.text().find(code.page())).collect();
+    assert!(positions.iter().all(Option::is_some) && positions.is_sorted(), "{positions:?}");
 }
 
 #[tokio::test]
-async fn a_code_that_is_none_has_no_page() {
-    let shop = open();
+async fn unknown_code_returns_404() {
+    let shop = open_mode();
     for path in ["/problems/nothing", "/problems/%FF", "/problems/<script>"] {
         if let Ok(uri) = path.parse::<axum::http::Uri>() {
-            shop.get(&uri.to_string()).send().await.problem(404, "not_found");
+            shop.get(&uri.to_string()).send().await.assert_problem(404, "not_found");
         }
     }
 }

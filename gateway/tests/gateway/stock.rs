@@ -2,63 +2,63 @@
 
 use serde_json::json;
 
-use crate::client::Reply;
-use crate::fixture::{ADMIN, Fixture, SERVICE, open};
+use crate::client::TestResponse;
+use crate::fixture::{ADMIN, Fixture, SERVICE, open_mode};
 
-async fn adjust(shop: &Fixture, key: &str, delta: i64) -> Reply {
+async fn adjust(shop: &Fixture, key: &str, delta: i64) -> TestResponse {
     let body = json!({ "delta": delta, "reason": "a delivery" });
     shop.post("/v1/products/phone/stock-adjustments").token(ADMIN).key(key).json(&body).send().await
 }
 
 #[tokio::test]
-async fn units_are_added_and_taken_away() {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
-    let before = shop.get("/v1/products/phone/stock").send().await.done(200)["version"].as_u64();
-    let added = adjust(&shop, "k-1", 50).await.done(201);
+async fn adjustments_add_and_remove_units() {
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
+    let before = shop.get("/v1/products/phone/stock").send().await.assert_status(200)["version"].as_u64();
+    let added = adjust(&shop, "k-1", 50).await.assert_status(201);
     assert_eq!((&added["product_id"], &added["delta"]), (&json!("phone"), &json!(50)));
     assert_eq!((&added["reason"], &added["stock"]["total"]), (&json!("a delivery"), &json!(60)));
-    adjust(&shop, "k-2", -55).await.done(201);
+    adjust(&shop, "k-2", -55).await.assert_status(201);
     let stock = shop.get("/v1/products/phone/stock").send().await;
-    let json = stock.done(200);
+    let json = stock.assert_status(200);
     assert!(json["version"].as_u64() > before);
     assert_eq!(json.as_object().expect("JSON object").len(), 5);
     assert_eq!(shop.stock("phone").await, [5, 5, 0, 0]);
 }
 
 #[tokio::test]
-async fn an_adjustment_is_replayed_as_it_was_first_given() {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
-    let first = adjust(&shop, "k", 5).await.done(201);
-    adjust(&shop, "k-2", 5).await.done(201);
-    let again = adjust(&shop, "k", 5).await;
-    assert_eq!(again.header("idempotent-replayed"), Some("true"));
-    assert_eq!(again.done(201), first);
-    adjust(&shop, "k", 6).await.problem(422, "idempotency_key_reused");
+async fn adjustment_is_replayed() {
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
+    let first = adjust(&shop, "k", 5).await.assert_status(201);
+    adjust(&shop, "k-2", 5).await.assert_status(201);
+    let retry = adjust(&shop, "k", 5).await;
+    assert_eq!(retry.header("idempotent-replayed"), Some("true"));
+    assert_eq!(retry.assert_status(201), first);
+    adjust(&shop, "k", 6).await.assert_problem(422, "idempotency_key_reused");
     assert_eq!(shop.stock("phone").await, [20, 20, 0, 0]);
 }
 
 #[tokio::test]
-async fn units_that_are_held_or_sold_are_not_taken_away() {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
+async fn held_and_sold_units_cannot_be_removed() {
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
     shop.reserve("phone", "b-1").await;
     shop.buy("phone", "b-2").await;
-    let refused = adjust(&shop, "k", -9).await.problem(409, "stock_committed");
+    let refused = adjust(&shop, "k", -9).await.assert_problem(409, "stock_committed");
     assert_eq!((&refused["held"], &refused["sold"]), (&json!(1), &json!(1)));
-    adjust(&shop, "k", -11).await.problem(409, "stock_committed");
-    adjust(&shop, "k", -8).await.done(201);
+    adjust(&shop, "k", -11).await.assert_problem(409, "stock_committed");
+    adjust(&shop, "k", -8).await.assert_status(201);
 }
 
 #[tokio::test]
-async fn only_admins_adjust() {
-    let shop = open();
-    shop.put_product("phone", json!({})).await.done(201);
+async fn adjustment_requires_admin() {
+    let shop = open_mode();
+    shop.put_product("phone", json!({})).await.assert_status(201);
     let body = json!({ "delta": 1, "reason": "r" });
     let path = "/v1/products/phone/stock-adjustments";
-    shop.post(path).key("k").token(SERVICE).json(&body).send().await.problem(403, "forbidden");
-    shop.post(path).key("k").json(&body).send().await.problem(401, "unauthenticated");
-    let nothing = shop.post("/v1/products/nothing/stock-adjustments").key("k").token(ADMIN).json(&body);
-    nothing.send().await.problem(404, "not_found");
+    shop.post(path).key("k").token(SERVICE).json(&body).send().await.assert_problem(403, "forbidden");
+    shop.post(path).key("k").json(&body).send().await.assert_problem(401, "unauthenticated");
+    let missing = shop.post("/v1/products/nothing/stock-adjustments").key("k").token(ADMIN).json(&body);
+    missing.send().await.assert_problem(404, "not_found");
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{Request, Version};
-use gateway::{Buyers, Config, Serving, Tls};
+use gateway::{BuyerAuth, Config, ConnectionConfig, HttpsAcceptor};
 use http_body_util::{BodyExt, Empty};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -21,10 +21,10 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::fixture::{Fixture, VIEWER, config};
-use crate::socket::{Server, Wire, attempt};
+use crate::raw_http::{RawConnection, TestServer, raw_attempt};
 
 /// Generates a self-signed certificate.
-fn certificate() -> (Arc<CertifiedKey>, CertificateDer<'static>) {
+fn self_signed() -> (Arc<CertifiedKey>, CertificateDer<'static>) {
     let key = rcgen::KeyPair::generate().expect("valid key");
     let params = rcgen::CertificateParams::new(vec!["shop".to_owned()]).expect("valid DNS name");
     let certificate = params.self_signed(&key).expect("signing succeeds").der().clone();
@@ -34,31 +34,32 @@ fn certificate() -> (Arc<CertifiedKey>, CertificateDer<'static>) {
 }
 
 /// An HTTPS gateway, with its current certificate and the root that clients trust.
-struct Shop {
+struct HttpsShop {
     fixture: Fixture,
-    server: Server,
-    shown: watch::Sender<Arc<CertifiedKey>>,
-    believed: CertificateDer<'static>,
+    server: TestServer,
+    served_key: watch::Sender<Arc<CertifiedKey>>,
+    trusted: CertificateDer<'static>,
 }
 
-impl Shop {
-    async fn open(serving: Serving) -> Shop {
-        let (certified, believed) = certificate();
-        let shown = watch::Sender::new(certified);
-        let serving = Serving { tls: Some(Tls::new(shown.subscribe())), ..serving };
-        let fixture = Fixture::with(Config { serving, ..config(Buyers::Open) });
-        fixture.put_product("phone", json!({})).await.done(201);
-        let server = Server::start(fixture.app.clone()).await;
-        Shop { fixture, server, shown, believed }
+impl HttpsShop {
+    async fn start(connection_config: ConnectionConfig) -> HttpsShop {
+        let (certified, trusted) = self_signed();
+        let served_key = watch::Sender::new(certified);
+        let connection_config =
+            ConnectionConfig { tls: Some(HttpsAcceptor::new(served_key.subscribe())), ..connection_config };
+        let fixture = Fixture::new(Config { connection_config, ..config(BuyerAuth::Open) });
+        fixture.put_product("phone", json!({})).await.assert_status(201);
+        let server = TestServer::start(fixture.app.clone()).await;
+        HttpsShop { fixture, server, served_key, trusted }
     }
 
     /// Connects and offers `protocols` through ALPN.
     async fn connect(&self, protocols: &[&str]) -> std::io::Result<TlsStream<TcpStream>> {
-        connect(self.server.address, &self.believed, protocols).await
+        connect(self.server.address, &self.trusted, protocols).await
     }
 
     /// Returns whether exactly one handshake has failed for `reason`.
-    async fn failed(&self, reason: &str) -> bool {
+    async fn has_one_failure(&self, reason: &str) -> bool {
         let metrics = self.fixture.get("/metrics").token(VIEWER).send().await;
         metrics
             .text()
@@ -68,11 +69,11 @@ impl Shop {
 
 async fn connect(
     address: SocketAddr,
-    believed: &CertificateDer<'static>,
+    trusted: &CertificateDer<'static>,
     protocols: &[&str],
 ) -> std::io::Result<TlsStream<TcpStream>> {
     let mut roots = RootCertStore::empty();
-    roots.add(believed.clone()).expect("valid certificate");
+    roots.add(trusted.clone()).expect("valid certificate");
     let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring supports the default protocol versions")
@@ -85,49 +86,50 @@ async fn connect(
 }
 
 #[tokio::test]
-async fn whoever_knows_no_better_speaks_http_1() {
-    let shop = Shop::open(Serving::default()).await;
+async fn http1_is_used_unless_client_offers_h2() {
+    let shop = HttpsShop::start(ConnectionConfig::default()).await;
     for protocols in [&["http/1.1"][..], &[]] {
         let mut stream = shop.connect(protocols).await.expect("connection succeeds");
-        let last = attempt("b-1").replacen("\r\n", "\r\nConnection: close\r\n", 1);
-        stream.write_all(last.as_bytes()).await.expect("write succeeds");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.expect("connection closes cleanly");
-        assert!(answer.starts_with("HTTP/1.1 201 "), "{answer}");
+        let request = raw_attempt("b-1").replacen("\r\n", "\r\nConnection: close\r\n", 1);
+        stream.write_all(request.as_bytes()).await.expect("write succeeds");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.expect("connection closes cleanly");
+        assert!(response.starts_with("HTTP/1.1 201 "), "{response}");
     }
     shop.server.stop().finished().await;
 }
 
 #[tokio::test]
-async fn one_connection_carries_many_requests_at_once() {
-    let shop = Shop::open(Serving::default()).await;
+async fn http2_multiplexes_requests() {
+    let shop = HttpsShop::start(ConnectionConfig::default()).await;
     let stream = shop.connect(&["h2", "http/1.1"]).await.expect("connection succeeds");
     let (client, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream))
         .await
         .expect("HTTP/2 handshake succeeds");
     let connection = tokio::spawn(connection);
-    let asked = (0..50).map(|_| {
+    let requests = (0..50).map(|_| {
         let mut client = client.clone();
         async move {
             let request = Request::get("https://shop/v1/products/phone/stock").body(Empty::<&[u8]>::new());
-            let answer =
+            let response =
                 client.send_request(request.expect("valid request")).await.expect("the server responds");
-            assert_eq!((answer.status().as_u16(), answer.version()), (200, Version::HTTP_2));
-            answer.into_body().collect().await.expect("body is readable").to_bytes()
+            assert_eq!((response.status().as_u16(), response.version()), (200, Version::HTTP_2));
+            response.into_body().collect().await.expect("body is readable").to_bytes()
         }
     });
-    for body in futures_util::future::join_all(asked).await {
+    for body in futures_util::future::join_all(requests).await {
         assert!(body.starts_with(b"{"), "{body:?}");
     }
     // Shutdown closes the connection even though the client keeps it open.
-    assert_eq!(shop.server.stop().finished().await.cut, 0);
+    assert_eq!(shop.server.stop().finished().await.aborted, 0);
     connection.await.expect("task does not panic").expect("connection closes cleanly");
 }
 
 #[tokio::test]
-async fn a_connection_on_which_nothing_comes_is_closed() {
-    let quick = Serving { header_read_timeout: Duration::from_millis(300), ..Serving::default() };
-    let shop = Shop::open(quick).await;
+async fn idle_http2_connection_is_closed() {
+    let short_timeout =
+        ConnectionConfig { header_read_timeout: Duration::from_millis(300), ..ConnectionConfig::default() };
+    let shop = HttpsShop::start(short_timeout).await;
     let stream = shop.connect(&["h2"]).await.expect("connection succeeds");
     let (client, connection) =
         http2::handshake::<_, _, Empty<&[u8]>>(TokioExecutor::new(), TokioIo::new(stream))
@@ -145,9 +147,10 @@ async fn a_connection_on_which_nothing_comes_is_closed() {
 }
 
 #[tokio::test]
-async fn a_client_that_takes_no_answer_in_is_let_go() {
-    let impatient = Serving { answer_read_timeout: Duration::from_millis(50), ..Serving::default() };
-    let shop = Shop::open(impatient).await;
+async fn http2_client_that_never_reads_is_disconnected() {
+    let short_timeout =
+        ConnectionConfig { response_read_timeout: Duration::from_millis(50), ..ConnectionConfig::default() };
+    let shop = HttpsShop::start(short_timeout).await;
     let stream = shop.connect(&["h2"]).await.expect("connection succeeds");
     // A flow-control window of zero prevents the server from sending any of the body.
     let mut builder = http2::Builder::new(TokioExecutor::new());
@@ -155,17 +158,18 @@ async fn a_client_that_takes_no_answer_in_is_let_go() {
     let (mut client, connection) = handshake.expect("HTTP/2 handshake succeeds");
     let connection = tokio::spawn(connection);
     let request = Request::get("https://shop/v1/products/phone/stock").body(Empty::<&[u8]>::new());
-    let answer = client.send_request(request.expect("valid request")).await.expect("response headers arrive");
-    assert_eq!(answer.status(), 200);
+    let response =
+        client.send_request(request.expect("valid request")).await.expect("response headers arrive");
+    assert_eq!(response.status(), 200);
     let ended = tokio::time::timeout(Duration::from_secs(20), connection).await;
     // The server aborts the connection, so any result is acceptable.
-    let _cut = ended.expect("the server closes the connection").expect("task does not panic");
-    assert_eq!(shop.server.stop().finished().await.cut, 0);
+    let _result = ended.expect("the server closes the connection").expect("task does not panic");
+    assert_eq!(shop.server.stop().finished().await.aborted, 0);
 }
 
 #[tokio::test]
-async fn who_is_answered_makes_room_when_it_gets_crowded() {
-    let shop = Shop::open(Serving { connections_max: 4, ..Serving::default() }).await;
+async fn http2_connection_is_closed_near_connection_limit() {
+    let shop = HttpsShop::start(ConnectionConfig { connections_max: 4, ..ConnectionConfig::default() }).await;
     let mut others = Vec::new();
     for _ in 0..3 {
         others.push(shop.connect(&["h2"]).await.expect("connection succeeds"));
@@ -176,52 +180,53 @@ async fn who_is_answered_makes_room_when_it_gets_crowded() {
         .expect("HTTP/2 handshake succeeds");
     let connection = tokio::spawn(connection);
     let request = Request::get("https://shop/healthz").body(Empty::<&[u8]>::new());
-    let answer = client.send_request(request.expect("valid request")).await.expect("the server responds");
-    assert_eq!(answer.status(), 200);
+    let response = client.send_request(request.expect("valid request")).await.expect("the server responds");
+    assert_eq!(response.status(), 200);
     connection.await.expect("task does not panic").expect("the server closes the connection cleanly");
     drop(others);
     shop.server.stop().finished().await;
 }
 
 #[tokio::test]
-async fn a_new_certificate_is_shown_from_the_next_connection_on() {
-    let shop = Shop::open(Serving::default()).await;
-    let mut before = shop.connect(&["http/1.1"]).await.expect("connection succeeds");
-    let (certified, believed) = certificate();
-    shop.shown.send_replace(certified);
+async fn new_certificate_applies_to_new_connections() {
+    let shop = HttpsShop::start(ConnectionConfig::default()).await;
+    let mut existing = shop.connect(&["http/1.1"]).await.expect("connection succeeds");
+    let (certified, trusted) = self_signed();
+    shop.served_key.send_replace(certified);
     let refused = shop.connect(&[]).await.expect_err("the old certificate is no longer served");
     assert!(refused.to_string().contains("certificate"), "{refused}");
-    connect(shop.server.address, &believed, &[]).await.expect("the new certificate is served");
-    before
+    connect(shop.server.address, &trusted, &[]).await.expect("the new certificate is served");
+    existing
         .write_all(b"GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n")
         .await
         .expect("the existing connection stays open");
     let mut status = [0; 15];
-    before.read_exact(&mut status).await.expect("the server responds");
+    existing.read_exact(&mut status).await.expect("the server responds");
     assert_eq!(&status, b"HTTP/1.1 200 OK");
-    drop(before);
+    drop(existing);
     shop.server.stop().finished().await;
 }
 
 #[tokio::test]
-async fn who_does_not_get_through_the_handshake_is_counted() {
-    let quick = Serving { header_read_timeout: Duration::from_millis(300), ..Serving::default() };
-    let shop = Shop::open(quick).await;
+async fn failed_handshakes_are_counted_by_reason() {
+    let short_timeout =
+        ConnectionConfig { header_read_timeout: Duration::from_millis(300), ..ConnectionConfig::default() };
+    let shop = HttpsShop::start(short_timeout).await;
 
-    let mut plain = Wire::open(shop.server.address).await;
-    plain.say("GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n").await;
-    let (status, told) = plain.answer().await;
-    assert!(status == 400 && told.contains("https://"), "{told}");
-    plain.finish().await;
+    let mut plain = RawConnection::connect(shop.server.address).await;
+    plain.send("GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n").await;
+    let (status, body) = plain.response().await;
+    assert!(status == 400 && body.contains("https://"), "{body}");
+    plain.shutdown_write().await;
 
-    let mut silent = Wire::open(shop.server.address).await;
+    let mut silent = RawConnection::connect(shop.server.address).await;
     assert!(silent.is_closed().await);
 
-    let (_, other) = certificate();
+    let (_, other) = self_signed();
     connect(shop.server.address, &other, &[]).await.expect_err("the certificate is untrusted");
 
     for reason in ["plain", "slow", "failed"] {
-        while !shop.failed(reason).await {
+        while !shop.has_one_failure(reason).await {
             tokio::task::yield_now().await;
         }
     }
@@ -229,13 +234,14 @@ async fn who_does_not_get_through_the_handshake_is_counted() {
 }
 
 #[tokio::test]
-async fn a_handshake_that_does_not_end_does_not_hold_the_server_up() {
-    let patient = Serving { drain_deadline: Duration::from_secs(3600), ..Serving::default() };
-    let shop = Shop::open(patient).await;
-    let mut half = Wire::open(shop.server.address).await;
-    half.say("\u{16}\u{3}\u{1}").await;
+async fn pending_handshake_does_not_delay_shutdown() {
+    let long_deadline =
+        ConnectionConfig { drain_deadline: Duration::from_secs(3600), ..ConnectionConfig::default() };
+    let shop = HttpsShop::start(long_deadline).await;
+    let mut partial = RawConnection::connect(shop.server.address).await;
+    partial.send("\u{16}\u{3}\u{1}").await;
     let other = shop.connect(&[]).await.expect("other clients can connect");
     drop(other);
-    assert_eq!(shop.server.stop().finished().await.cut, 0);
-    assert!(half.is_closed().await);
+    assert_eq!(shop.server.stop().finished().await.aborted, 0);
+    assert!(partial.is_closed().await);
 }

@@ -3,11 +3,11 @@
 use std::fmt::Display;
 
 use engine::OrderId;
-use engine::vocabulary::saga::Task;
-use engine::vocabulary::text::{AccountName, IntentId, PaymentMethod, ProviderRefundId, ReturnUrl};
+use engine::types::saga::Task;
+use engine::types::text::{AccountName, IntentId, PaymentMethod, ProviderRefundId, ReturnUrl};
 
 use super::endpoint::Endpoint;
-use super::form::{Form, segment};
+use super::form::{Form, path_segment};
 
 /// Version of the request bodies in this module, stored in the metadata of each new intent.
 ///
@@ -16,7 +16,7 @@ use super::form::{Form, segment};
 pub const BODY_VERSION: u16 = 2;
 
 /// Maximum number of objects in one page of a list.
-pub const LISTED_MAX: usize = 100;
+pub const PAGE_SIZE_MAX: usize = 100;
 
 /// One request to the provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub struct Call {
 
 impl Call {
     /// Creates the card intent for a payment attempt, with manual capture.
-    pub fn create(task: &Task, method: &PaymentMethod, spent: u32) -> Call {
+    pub fn create(task: &Task, method: &PaymentMethod, exhausted_keys: u32) -> Call {
         let form = Form::new()
             .with(&["amount"], task.price.amount)
             .with(&["currency"], task.price.currency)
@@ -44,9 +44,12 @@ impl Call {
             .with(&["metadata", "try"], task.attempt)
             .with(&["metadata", "body"], BODY_VERSION);
         #[cfg(feature = "planted")]
-        let form = planted_form(task, method, form);
-        Call::post(task, Endpoint::CreateIntent, "/v1/payment_intents".to_owned(), form)
-            .keyed(task, "create", spent)
+        let form = inject_form_bug(task, method, form);
+        Call::post(task, Endpoint::CreateIntent, "/v1/payment_intents".to_owned(), form).with_key(
+            task,
+            "create",
+            exhausted_keys,
+        )
     }
 
     /// Confirms an intent. Without a return URL, the buyer completes any required action on the shop's page,
@@ -55,40 +58,55 @@ impl Call {
         task: &Task,
         intent: &IntentId,
         method: &PaymentMethod,
-        back: Option<&ReturnUrl>,
-        spent: u32,
+        return_url: Option<&ReturnUrl>,
+        exhausted_keys: u32,
     ) -> Call {
-        let form = Form::new().with(&["payment_method"], method).with_some(&["return_url"], back);
-        let form = form.with_some(&["use_stripe_sdk"], back.is_none().then_some(true));
+        let form = Form::new().with(&["payment_method"], method).with_optional(&["return_url"], return_url);
+        let form = form.with_optional(&["use_stripe_sdk"], return_url.is_none().then_some(true));
         let form = form.with(&["expand", "0"], "latest_charge");
-        Call::post(task, Endpoint::ConfirmIntent, of_intent(intent, "/confirm"), form)
-            .keyed(task, "confirm", spent)
+        Call::post(task, Endpoint::ConfirmIntent, intent_path(intent, "/confirm"), form).with_key(
+            task,
+            "confirm",
+            exhausted_keys,
+        )
     }
 
     /// Captures the full amount of an intent.
-    pub fn capture(task: &Task, intent: &IntentId, order: OrderId, spent: u32) -> Call {
+    pub fn capture(task: &Task, intent: &IntentId, order: OrderId, exhausted_keys: u32) -> Call {
         let form = Form::new().with(&["metadata", "order"], order);
-        Call::post(task, Endpoint::CaptureIntent, of_intent(intent, "/capture"), form)
-            .keyed(task, "capture", spent)
+        Call::post(task, Endpoint::CaptureIntent, intent_path(intent, "/capture"), form).with_key(
+            task,
+            "capture",
+            exhausted_keys,
+        )
     }
 
     /// Cancels an intent.
-    pub fn cancel(task: &Task, intent: &IntentId, spent: u32) -> Call {
+    pub fn cancel(task: &Task, intent: &IntentId, exhausted_keys: u32) -> Call {
         let form = Form::new().with(&["cancellation_reason"], "abandoned");
-        Call::post(task, Endpoint::CancelIntent, of_intent(intent, "/cancel"), form)
-            .keyed(task, "cancel", spent)
+        Call::post(task, Endpoint::CancelIntent, intent_path(intent, "/cancel"), form).with_key(
+            task,
+            "cancel",
+            exhausted_keys,
+        )
     }
 
     /// Creates a refund that an operator requested. The key contains the refund id instead of the attempt
     /// number.
-    pub fn refund(task: &Task, refund: engine::RefundId, intent: &IntentId, amount: u64, spent: u32) -> Call {
+    pub fn refund(
+        task: &Task,
+        refund: engine::RefundId,
+        intent: &IntentId,
+        amount: u64,
+        exhausted_keys: u32,
+    ) -> Call {
         let form = Form::new()
             .with(&["payment_intent"], intent)
             .with(&["amount"], amount)
             .with(&["metadata", "reservation"], task.reservation)
             .with(&["metadata", "refund"], refund);
         let mut call = Call::post(task, Endpoint::CreateRefund, "/v1/refunds".to_owned(), form);
-        call.key = Some(key(task, "refund", refund, spent));
+        call.key = Some(key(task, "refund", refund, exhausted_keys));
         call
     }
 
@@ -96,32 +114,40 @@ impl Call {
     ///
     /// `earlier_refunds` is the number of existing refunds, which did not return the full amount. It makes
     /// the key unique to this refund and is the same on every node.
-    pub fn compensate(task: &Task, intent: &IntentId, earlier: usize, spent: u32) -> Call {
+    pub fn compensate(task: &Task, intent: &IntentId, earlier_refunds: usize, exhausted_keys: u32) -> Call {
         let form = Form::new()
             .with(&["payment_intent"], intent)
             .with(&["metadata", "reservation"], task.reservation)
             .with(&["metadata", "try"], task.attempt);
-        let step = if earlier == 0 { "compensate".to_owned() } else { format!("compensate-{earlier}") };
-        Call::post(task, Endpoint::CreateRefund, "/v1/refunds".to_owned(), form).keyed(task, &step, spent)
+        let step = if earlier_refunds == 0 {
+            "compensate".to_owned()
+        } else {
+            format!("compensate-{earlier_refunds}")
+        };
+        Call::post(task, Endpoint::CreateRefund, "/v1/refunds".to_owned(), form).with_key(
+            task,
+            &step,
+            exhausted_keys,
+        )
     }
 
     /// Retrieves an intent.
     pub fn get_intent(account: &AccountName, intent: &IntentId) -> Call {
         let form = Form::new().with(&["expand", "0"], "latest_charge");
-        Call::new(account, Endpoint::GetIntent, of_intent(intent, ""), form)
+        Call::new(account, Endpoint::GetIntent, intent_path(intent, ""), form)
     }
 
     /// Retrieves a refund.
     pub fn get_refund(account: &AccountName, refund: &ProviderRefundId) -> Call {
-        Call::new(account, Endpoint::GetRefund, format!("/v1/refunds/{}", segment(refund)), Form::new())
+        Call::new(account, Endpoint::GetRefund, format!("/v1/refunds/{}", path_segment(refund)), Form::new())
     }
 
     /// Lists one page of an intent's refunds, newest first, starting after the id `after`.
     pub fn list_refunds(account: &AccountName, intent: &IntentId, after: Option<&str>) -> Call {
         let form = Form::new()
             .with(&["payment_intent"], intent)
-            .with(&["limit"], LISTED_MAX)
-            .with_some(&["starting_after"], after);
+            .with(&["limit"], PAGE_SIZE_MAX)
+            .with_optional(&["starting_after"], after);
         Call::new(account, Endpoint::ListRefunds, "/v1/refunds".to_owned(), form)
     }
 
@@ -131,9 +157,9 @@ impl Call {
         let form = Form::new()
             .with(&["created", "gte"], since)
             .with(&["created", "lte"], until)
-            .with(&["limit"], LISTED_MAX)
+            .with(&["limit"], PAGE_SIZE_MAX)
             .with(&["expand", "0"], "data.latest_charge")
-            .with_some(&["starting_after"], after);
+            .with_optional(&["starting_after"], after);
         Call::new(account, Endpoint::ListIntents, "/v1/payment_intents".to_owned(), form)
     }
 
@@ -145,8 +171,8 @@ impl Call {
         Call::new(&task.account, endpoint, path, form)
     }
 
-    fn keyed(mut self, task: &Task, step: &str, spent: u32) -> Call {
-        self.key = Some(key(task, step, task.attempt, spent));
+    fn with_key(mut self, task: &Task, step: &str, exhausted_keys: u32) -> Call {
+        self.key = Some(key(task, step, task.attempt, exhausted_keys));
         self
     }
 
@@ -175,17 +201,17 @@ impl Call {
 /// `exhausted_keys` counts the earlier keys of this step for which the provider only replays a failure; if
 /// nonzero, it is appended. A key is skipped only after such a response, so every run of the task on any node
 /// uses the same keys in the same order.
-fn key(task: &Task, step: &str, which: impl Display, spent: u32) -> String {
-    let key = format!("{}:{}:{step}:{which}", task.account, task.reservation);
+fn key(task: &Task, step: &str, discriminator: impl Display, exhausted_keys: u32) -> String {
+    let key = format!("{}:{}:{step}:{discriminator}", task.account, task.reservation);
     #[cfg(feature = "planted")]
-    let key = planted_key(key);
-    if spent == 0 { key } else { format!("{key}:{spent}") }
+    let key = inject_key_bug(key);
+    if exhausted_keys == 0 { key } else { format!("{key}:{exhausted_keys}") }
 }
 
 /// Replaces manual capture with automatic capture if that bug is injected.
 #[cfg(feature = "planted")]
-fn planted_form(task: &Task, method: &PaymentMethod, form: Form) -> Form {
-    if !engine::planted::has(engine::planted::Bug::ChargedAtOnce) {
+fn inject_form_bug(task: &Task, method: &PaymentMethod, form: Form) -> Form {
+    if !engine::injected_bugs::is_active(engine::injected_bugs::Bug::ChargedAtOnce) {
         return form;
     }
     Form::new()
@@ -200,17 +226,18 @@ fn planted_form(task: &Task, method: &PaymentMethod, form: Form) -> Form {
 
 /// Makes the key unique to each call if an injected bug requires it.
 #[cfg(feature = "planted")]
-fn planted_key(key: String) -> String {
+fn inject_key_bug(key: String) -> String {
     use std::sync::atomic::{AtomicU64, Ordering};
     static CALLS: AtomicU64 = AtomicU64::new(0);
     let is_creation = key.contains(":create:");
-    let charges_at_once = is_creation && engine::planted::has(engine::planted::Bug::ChargedAtOnce);
-    if charges_at_once || engine::planted::has(engine::planted::Bug::FreshKeys) {
+    let charges_at_once =
+        is_creation && engine::injected_bugs::is_active(engine::injected_bugs::Bug::ChargedAtOnce);
+    if charges_at_once || engine::injected_bugs::is_active(engine::injected_bugs::Bug::FreshKeys) {
         return format!("{key}:call-{}", CALLS.fetch_add(1, Ordering::Relaxed));
     }
     key
 }
 
-fn of_intent(intent: &IntentId, action: &str) -> String {
-    format!("/v1/payment_intents/{}{action}", segment(intent))
+fn intent_path(intent: &IntentId, action: &str) -> String {
+    format!("/v1/payment_intents/{}{action}", path_segment(intent))
 }

@@ -10,40 +10,40 @@ use hyper_util::client::legacy::{Client, connect::HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use rustls::{ClientConfig, RootCertStore};
 
-use super::error::NoClient;
+use super::error::ClientBuildError;
 use crate::config::BaseUrl;
 
 /// Limits on idle connections. Stripe closes an idle connection after about a minute.
-const IDLE_MAX: usize = 64;
-const IDLE_FOR: Duration = Duration::from_secs(45);
+const IDLE_CONNECTIONS_MAX: usize = 64;
+const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 
 pub(super) type Pool = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
 /// Creates a connection pool that verifies certificates against the system roots.
-pub(super) fn pool(base: &BaseUrl, connect_timeout: Duration) -> Result<Pool, NoClient> {
+pub(super) fn pool(base: &BaseUrl, connect_timeout: Duration) -> Result<Pool, ClientBuildError> {
     let mut http = HttpConnector::new();
     http.enforce_http(false);
     http.set_nodelay(true);
     http.set_connect_timeout(Some(connect_timeout));
-    http.set_keepalive(Some(IDLE_FOR));
-    let connector = HttpsConnectorBuilder::new().with_tls_config(tls(base)?);
+    http.set_keepalive(Some(IDLE_TIMEOUT));
+    let connector = HttpsConnectorBuilder::new().with_tls_config(tls_config(base)?);
     let connector = if base.is_encrypted() { connector.https_only() } else { connector.https_or_http() };
     let connector = connector.enable_http1().wrap_connector(http);
     Ok(Client::builder(TokioExecutor::new())
         .pool_timer(TokioTimer::new())
-        .pool_idle_timeout(IDLE_FOR)
-        .pool_max_idle_per_host(IDLE_MAX)
+        .pool_idle_timeout(IDLE_TIMEOUT)
+        .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX)
         .build(connector))
 }
 
 /// Builds the TLS configuration. Plain HTTP needs no roots, so the store is left empty in that case.
-fn tls(base: &BaseUrl) -> Result<ClientConfig, NoClient> {
+fn tls_config(base: &BaseUrl) -> Result<ClientConfig, ClientBuildError> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("ring supports the default protocol versions");
     let config = if base.is_encrypted() {
-        config.with_native_roots().map_err(NoClient::Roots)?
+        config.with_native_roots().map_err(ClientBuildError::RootCertificates)?
     } else {
         config.with_root_certificates(RootCertStore::empty())
     };

@@ -87,7 +87,7 @@ impl Endpoint {
     }
 
     /// Returns the maximum response size in bytes. A list page holds up to 100 objects.
-    pub(super) fn answer_max(self) -> usize {
+    pub(super) fn response_bytes_max(self) -> usize {
         if matches!(self, Endpoint::ListIntents | Endpoint::ListRefunds) { 4 << 20 } else { 256 << 10 }
     }
 }
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_endpoint_has_its_place() {
+    fn index_matches_position_in_all() {
         for (index, endpoint) in Endpoint::ALL.into_iter().enumerate() {
             assert_eq!(endpoint.index(), index);
         }

@@ -4,8 +4,8 @@ use std::io;
 
 /// The provider client could not be built.
 #[derive(Debug, thiserror::Error)]
-pub enum NoClient {
+pub enum ClientBuildError {
     /// The system has no root certificates to verify the provider with.
     #[error("cannot load the system root certificates: {0}; install the ca-certificates package")]
-    Roots(io::Error),
+    RootCertificates(io::Error),
 }

@@ -28,7 +28,7 @@ impl Form {
 
     /// Appends a field if `value` is `Some`.
     #[must_use]
-    pub(super) fn with_some(self, path: &[&str], value: Option<impl Display>) -> Form {
+    pub(super) fn with_optional(self, path: &[&str], value: Option<impl Display>) -> Form {
         match value {
             Some(value) => self.with(path, value),
             None => self,
@@ -41,7 +41,7 @@ impl Form {
 }
 
 /// Escapes `id` so that it forms exactly one path segment.
-pub(super) fn segment(id: &str) -> String {
+pub(super) fn path_segment(id: &str) -> String {
     form_urlencoded::byte_serialize(id.as_bytes()).collect()
 }
 
@@ -50,18 +50,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nested_fields_stand_in_brackets() {
+    fn nested_fields_use_brackets() {
         let form = Form::new()
             .with(&["amount"], 99_900)
             .with(&["metadata", "order"], "a b&c=ü")
             .with(&["a", "b", "0"], "x")
-            .with_some(&["none"], None::<u64>);
+            .with_optional(&["none"], None::<u64>);
         assert_eq!(form.as_str(), "amount=99900&metadata%5Border%5D=a+b%26c%3D%C3%BC&a%5Bb%5D%5B0%5D=x");
     }
 
     #[test]
-    fn an_id_stays_one_segment() {
-        assert_eq!(segment("pi_3Abc"), "pi_3Abc");
-        assert_eq!(segment("../x?y#z%"), "..%2Fx%3Fy%23z%25");
+    fn id_is_escaped_to_one_segment() {
+        assert_eq!(path_segment("pi_3Abc"), "pi_3Abc");
+        assert_eq!(path_segment("../x?y#z%"), "..%2Fx%3Fy%23z%25");
     }
 }

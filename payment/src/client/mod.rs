@@ -4,24 +4,24 @@
 //! bytes under the same idempotency key. A [`CallOutcome`] classifies the response and distinguishes an
 //! unknown result from a definite failure.
 
-mod answer;
 mod call;
 mod connect;
 mod endpoint;
 mod error;
-mod exchange;
-mod fault;
+mod error_body;
 mod form;
-mod hidden;
+mod http_client;
 mod object;
+mod outcome;
+mod redacted;
+mod response;
 mod transport;
-mod verdict;
 
-pub use call::{BODY_VERSION, Call, LISTED_MAX};
+pub use call::{BODY_VERSION, Call, PAGE_SIZE_MAX};
 pub use endpoint::Endpoint;
-pub use error::NoClient;
-pub use exchange::{API_VERSION, Client};
-pub use hidden::Hidden;
+pub use error::ClientBuildError;
+pub use http_client::{API_VERSION, Client};
 pub use object::{Charge, Intent, IntentStatus, Object, Page, Refund, RefundState};
-pub use transport::{Exchange, Transport};
-pub use verdict::{Decline, Failure, Limited, Reason, Refused, Retry, Verdict};
+pub use outcome::{CallOutcome, Decline, ErrorCode, RateLimitScope, RefusedRequest, Retry, RetryReason};
+pub use redacted::Redacted;
+pub use transport::{Transport, TransportFuture};

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::hidden::Hidden;
+use super::redacted::Redacted;
 
 /// Body of a successful response.
 #[derive(Clone, Debug, PartialEq)]
@@ -44,8 +44,8 @@ pub enum IntentStatus {
 }
 
 impl From<String> for IntentStatus {
-    fn from(word: String) -> IntentStatus {
-        match word.as_str() {
+    fn from(status: String) -> IntentStatus {
+        match status.as_str() {
             "requires_payment_method" => IntentStatus::RequiresPaymentMethod,
             "requires_confirmation" => IntentStatus::RequiresConfirmation,
             "requires_action" => IntentStatus::RequiresAction,
@@ -53,14 +53,14 @@ impl From<String> for IntentStatus {
             "requires_capture" => IntentStatus::RequiresCapture,
             "succeeded" => IntentStatus::Succeeded,
             "canceled" => IntentStatus::Canceled,
-            _ => IntentStatus::Unknown(word),
+            _ => IntentStatus::Unknown(status),
         }
     }
 }
 
 impl IntentStatus {
     /// Returns the status as the provider spells it.
-    pub fn word(&self) -> &str {
+    pub fn as_str(&self) -> &str {
         match self {
             IntentStatus::RequiresPaymentMethod => "requires_payment_method",
             IntentStatus::RequiresConfirmation => "requires_confirmation",
@@ -69,7 +69,7 @@ impl IntentStatus {
             IntentStatus::RequiresCapture => "requires_capture",
             IntentStatus::Succeeded => "succeeded",
             IntentStatus::Canceled => "canceled",
-            IntentStatus::Unknown(word) => word,
+            IntentStatus::Unknown(status) => status,
         }
     }
 }
@@ -92,13 +92,13 @@ pub struct Intent {
     pub currency: Option<String>,
     /// Action that the buyer must complete.
     #[serde(default)]
-    pub next_action: Option<Hidden<Value>>,
+    pub next_action: Option<Redacted<Value>>,
     /// Secret that the buyer's browser uses, with the publishable key, to access the intent.
     #[serde(default)]
-    pub client_secret: Option<Hidden<String>>,
+    pub client_secret: Option<Redacted<String>>,
     /// Error from the last card that failed.
     #[serde(default)]
-    pub last_payment_error: Option<LastError>,
+    pub last_payment_error: Option<LastPaymentError>,
     /// Reason for the cancellation.
     #[serde(default)]
     pub cancellation_reason: Option<String>,
@@ -125,7 +125,7 @@ impl Intent {
     }
 
     /// Returns the issuer's decline code for the last failed card, or else the provider's error code.
-    pub fn decline(&self) -> Option<&str> {
+    pub fn decline_code(&self) -> Option<&str> {
         let error = self.last_payment_error.as_ref()?;
         error.decline_code.as_deref().or(error.code.as_deref())
     }
@@ -148,7 +148,7 @@ pub enum Expandable<T> {
 
 /// An intent's `last_payment_error`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-pub struct LastError {
+pub struct LastPaymentError {
     /// The provider's error code.
     #[serde(default)]
     pub code: Option<String>,
@@ -166,17 +166,17 @@ pub struct Charge {
     #[serde(default)]
     pub amount_refunded: Option<u64>,
     #[serde(default)]
-    payment_method_details: Option<Details>,
+    payment_method_details: Option<PaymentMethodDetails>,
 }
 
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-struct Details {
+struct PaymentMethodDetails {
     #[serde(default)]
-    card: Option<Card>,
+    card: Option<CardDetails>,
 }
 
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-struct Card {
+struct CardDetails {
     #[serde(default)]
     capture_before: Option<u64>,
 }
@@ -198,8 +198,8 @@ pub enum RefundState {
 }
 
 impl From<Option<String>> for RefundState {
-    fn from(word: Option<String>) -> RefundState {
-        match word.as_deref() {
+    fn from(status: Option<String>) -> RefundState {
+        match status.as_deref() {
             Some("pending" | "requires_action") | None => RefundState::Pending,
             Some("succeeded") => RefundState::Succeeded,
             Some("failed") => RefundState::Failed,
@@ -229,7 +229,7 @@ pub struct Refund {
 
 impl Refund {
     /// Returns whether the refund has succeeded or may still succeed.
-    pub fn is_live(&self) -> bool {
+    pub fn is_active(&self) -> bool {
         !matches!(self.status, RefundState::Failed | RefundState::Canceled)
     }
 

@@ -9,10 +9,11 @@ use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use tracing::debug;
 
 use super::connect::Pool;
-use super::verdict::Reason;
+use super::outcome::RetryReason;
 
 /// Future returned by [`Transport::round_trip`].
-pub type Exchange<'a> = Pin<Box<dyn Future<Output = Result<Response<Bytes>, Reason>> + Send + 'a>>;
+pub type TransportFuture<'a> =
+    Pin<Box<dyn Future<Output = Result<Response<Bytes>, RetryReason>> + Send + 'a>>;
 
 /// Delivers requests to the provider.
 pub trait Transport: fmt::Debug + Send + Sync {
@@ -26,19 +27,19 @@ pub trait Transport: fmt::Debug + Send + Sync {
     /// - [`RetryReason::Reset`] if the connection broke. The request may have been executed.
     /// - [`RetryReason::InvalidResponse`] if the response exceeds `response_bytes_max`. The request may have
     ///   been executed.
-    fn exchange(&self, request: Request<Bytes>, answer_max: usize) -> Exchange<'_>;
+    fn round_trip(&self, request: Request<Bytes>, response_bytes_max: usize) -> TransportFuture<'_>;
 }
 
 impl Transport for Pool {
-    fn exchange(&self, request: Request<Bytes>, answer_max: usize) -> Exchange<'_> {
+    fn round_trip(&self, request: Request<Bytes>, response_bytes_max: usize) -> TransportFuture<'_> {
         Box::pin(async move {
             let response = self.request(request.map(Full::new)).await.map_err(|error| {
                 debug!(?error, "request to the payment provider failed");
-                if error.is_connect() { Reason::Unreachable } else { Reason::Reset }
+                if error.is_connect() { RetryReason::Unreachable } else { RetryReason::Reset }
             })?;
             let (head, body) = response.into_parts();
-            let body = Limited::new(body, answer_max).collect().await.map_err(|error| {
-                if error.is::<LengthLimitError>() { Reason::Garbled } else { Reason::Reset }
+            let body = Limited::new(body, response_bytes_max).collect().await.map_err(|error| {
+                if error.is::<LengthLimitError>() { RetryReason::InvalidResponse } else { RetryReason::Reset }
             })?;
             Ok(Response::from_parts(head, body.to_bytes()))
         })

@@ -3,33 +3,33 @@
 use std::collections::BTreeMap;
 
 use engine::BuyerId;
-use engine::vocabulary::text::AccountName;
+use engine::types::text::AccountName;
 use sha2::{Digest, Sha256};
 
 use super::Secret;
 
 /// Maximum number of accounts. With more, the cluster would be the bottleneck.
-const COUNT_MAX: usize = 64;
+const ACCOUNTS_MAX: usize = 64;
 /// Prefixes of the provider's secret keys, restricted keys and webhook secrets.
-const SECRETS_BEGIN: [&str; 3] = ["sk_", "rk_", "whsec_"];
-const PUBLISHABLE_BEGINS: &str = "pk_";
+const SECRET_PREFIXES: [&str; 3] = ["sk_", "rk_", "whsec_"];
+const PUBLISHABLE_PREFIX: &str = "pk_";
 
 /// Rate limits that one node applies to an account, in requests per second.
 ///
 /// Nodes do not coordinate these limits. Only shard leaders call the provider. If several do so at once, the
 /// provider sees the sum, and its 429 responses slow each of them down.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Rates {
+pub struct AccountRateLimits {
     /// Limit across all endpoints.
     pub account: f64,
     /// Limit per endpoint.
     pub endpoint: f64,
 }
 
-impl Default for Rates {
+impl Default for AccountRateLimits {
     /// Returns Stripe's limits for live mode.
-    fn default() -> Rates {
-        Rates { account: 100.0, endpoint: 25.0 }
+    fn default() -> AccountRateLimits {
+        AccountRateLimits { account: 100.0, endpoint: 25.0 }
     }
 }
 
@@ -43,44 +43,44 @@ pub struct Account {
     /// Public key for tokenising buyers' cards.
     pub publishable_key: String,
     /// Rate limits.
-    pub rates: Rates,
+    pub rates: AccountRateLimits,
     /// Whether the account is closed to new buyers. Its existing payments continue.
     pub retired: bool,
 }
 
 /// Invalid account configuration.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-pub enum BadAccounts {
+pub enum AccountsError {
     /// There are no accounts, or all are retired.
     #[error("no payment account accepts buyers: configure at least one that is not retired")]
-    None,
+    NoActiveAccount,
     /// There are too many accounts.
     #[error("{0} payment accounts are configured, but the maximum is 64")]
     TooMany(usize),
     /// Two accounts have the same name.
     #[error("two payment accounts are named {0}: names must be unique")]
-    Twice(AccountName),
+    DuplicateName(AccountName),
     /// The publishable key, which every buyer receives, is a secret.
     #[error(
         "the publishable_key of the payment account {0} looks like a secret and would be sent to every \
          buyer: use the key that begins with pk_, and roll this one at the provider if it was exposed"
     )]
-    PublishedSecret(AccountName),
+    PublishableKeyIsSecret(AccountName),
     /// The secret key is a publishable key.
     #[error(
         "the secret_key of the payment account {0} begins with pk_, so it is a publishable key: use the key \
          that begins with sk_ or rk_"
     )]
-    PublicSecret(AccountName),
+    SecretKeyIsPublishable(AccountName),
     /// Two accounts share a secret key and are therefore the same provider account.
     #[error(
         "the payment accounts {0} and {1} have the same secret_key, so they are one account: give each its own key, or \
          leave one of them out"
     )]
-    OneKey(AccountName, AccountName),
+    DuplicateSecretKey(AccountName, AccountName),
     /// A rate limit is out of range.
     #[error("the rate limits of the payment account {0} must be between 0.01 and 100000 requests per second")]
-    Rates(AccountName),
+    InvalidRateLimit(AccountName),
 }
 
 /// Validated set of accounts.
@@ -93,26 +93,26 @@ impl Accounts {
     /// # Errors
     /// Returns [`AccountsError`] if no account is active, there are too many, a name or secret key is
     /// duplicated, a key is of the wrong kind, or a rate limit is out of range.
-    pub fn new(accounts: Vec<Account>) -> Result<Accounts, BadAccounts> {
-        if accounts.len() > COUNT_MAX {
-            return Err(BadAccounts::TooMany(accounts.len()));
+    pub fn new(accounts: Vec<Account>) -> Result<Accounts, AccountsError> {
+        if accounts.len() > ACCOUNTS_MAX {
+            return Err(AccountsError::TooMany(accounts.len()));
         }
-        let mut named = BTreeMap::new();
+        let mut by_name = BTreeMap::new();
         for account in accounts {
             let rates = [account.rates.account, account.rates.endpoint];
             if !rates.iter().all(|rate| (0.01..=100_000.0).contains(rate)) {
-                return Err(BadAccounts::Rates(account.name));
+                return Err(AccountsError::InvalidRateLimit(account.name));
             }
-            check_keys(&account)?;
-            if let Some(twin) = named.insert(account.name.clone(), account) {
-                return Err(BadAccounts::Twice(twin.name));
+            check_key_prefixes(&account)?;
+            if let Some(duplicate) = by_name.insert(account.name.clone(), account) {
+                return Err(AccountsError::DuplicateName(duplicate.name));
             }
         }
-        check_keys_differ(&named)?;
-        if named.values().all(|account| account.retired) {
-            return Err(BadAccounts::None);
+        check_unique_secret_keys(&by_name)?;
+        if by_name.values().all(|account| account.retired) {
+            return Err(AccountsError::NoActiveAccount);
         }
-        Ok(Accounts(named))
+        Ok(Accounts(by_name))
     }
 
     /// Returns the account called `name`.
@@ -133,7 +133,7 @@ impl Accounts {
     /// its own buyers. The hash is the first 8 bytes of the SHA-256 of the name, a zero byte (which no name
     /// contains) and the buyer id, so it is the same on every node and in every release. Costs one hash per
     /// account.
-    pub fn of_buyer(&self, buyer: &BuyerId) -> &Account {
+    pub fn for_buyer(&self, buyer: &BuyerId) -> &Account {
         self.0
             .values()
             .filter(|account| !account.retired)
@@ -143,22 +143,22 @@ impl Accounts {
 }
 
 /// Checks by prefix that the secret and publishable keys are not mixed up.
-fn check_keys(account: &Account) -> Result<(), BadAccounts> {
-    if SECRETS_BEGIN.iter().any(|begin| account.publishable_key.starts_with(begin)) {
-        return Err(BadAccounts::PublishedSecret(account.name.clone()));
+fn check_key_prefixes(account: &Account) -> Result<(), AccountsError> {
+    if SECRET_PREFIXES.iter().any(|prefix| account.publishable_key.starts_with(prefix)) {
+        return Err(AccountsError::PublishableKeyIsSecret(account.name.clone()));
     }
-    if account.secret_key.expose().starts_with(PUBLISHABLE_BEGINS) {
-        return Err(BadAccounts::PublicSecret(account.name.clone()));
+    if account.secret_key.expose().starts_with(PUBLISHABLE_PREFIX) {
+        return Err(AccountsError::SecretKeyIsPublishable(account.name.clone()));
     }
     Ok(())
 }
 
 /// Rejects duplicate secret keys. Two names for one account would allow twice its rate limit.
-fn check_keys_differ(accounts: &BTreeMap<AccountName, Account>) -> Result<(), BadAccounts> {
+fn check_unique_secret_keys(accounts: &BTreeMap<AccountName, Account>) -> Result<(), AccountsError> {
     let mut names: BTreeMap<&str, &AccountName> = BTreeMap::new();
     for (name, account) in accounts {
         if let Some(other) = names.insert(account.secret_key.expose(), name) {
-            return Err(BadAccounts::OneKey(other.clone(), name.clone()));
+            return Err(AccountsError::DuplicateSecretKey(other.clone(), name.clone()));
         }
     }
     Ok(())
@@ -180,7 +180,7 @@ mod tests {
             name: AccountName::new(name).expect("a name"),
             secret_key: Secret::new(&format!("sk_test_{name}")).expect("a secret"),
             publishable_key: "pk_test_1".to_owned(),
-            rates: Rates::default(),
+            rates: AccountRateLimits::default(),
             retired: false,
         }
     }
@@ -197,75 +197,79 @@ mod tests {
     fn buyers_spread_evenly() {
         let accounts = accounts(&["a", "b", "c", "d", "e"]);
         let mut counts = BTreeMap::new();
-        buyers().for_each(|buyer| *counts.entry(accounts.of_buyer(&buyer).name.clone()).or_insert(0) += 1);
+        buyers().for_each(|buyer| *counts.entry(accounts.for_buyer(&buyer).name.clone()).or_insert(0) += 1);
         assert!(counts.len() == 5 && counts.values().all(|count| (900..1_100).contains(count)), "{counts:?}");
     }
 
     #[test]
-    fn an_account_more_moves_buyers_to_itself_alone() {
+    fn adding_account_only_moves_buyers_to_it() {
         let (before, after) = (accounts(&["a", "b", "c", "d"]), accounts(&["a", "b", "c", "d", "e"]));
         let moved: Vec<_> =
-            buyers().filter(|buyer| before.of_buyer(buyer).name != after.of_buyer(buyer).name).collect();
+            buyers().filter(|buyer| before.for_buyer(buyer).name != after.for_buyer(buyer).name).collect();
         assert!((800..1_200).contains(&moved.len()), "{}", moved.len());
-        assert!(moved.iter().all(|buyer| &*after.of_buyer(buyer).name == "e"));
+        assert!(moved.iter().all(|buyer| &*after.for_buyer(buyer).name == "e"));
     }
 
     #[test]
-    fn the_account_of_a_buyer_is_fixed_for_all_releases() {
+    fn assignment_is_stable_across_releases() {
         let accounts = accounts(&["eu", "uk", "us"]);
-        let of = |buyer| &*accounts.of_buyer(&BuyerId::new(buyer).expect("an id")).name;
+        let account_of = |buyer| &*accounts.for_buyer(&BuyerId::new(buyer).expect("an id")).name;
         assert_eq!(
-            ["b-1", "b-2", "anna", "ben", "carla", "dora"].map(of),
+            ["b-1", "b-2", "anna", "ben", "carla", "dora"].map(account_of),
             ["uk", "eu", "us", "eu", "uk", "us"]
         );
     }
 
     #[test]
-    fn a_retired_account_gets_nobody() {
+    fn retired_account_gets_no_buyers() {
         let mut list = vec![account("a"), account("b")];
         list[0].retired = true;
         let accounts = Accounts::new(list.clone()).expect("valid accounts");
-        assert!(buyers().all(|buyer| &*accounts.of_buyer(&buyer).name == "b"));
+        assert!(buyers().all(|buyer| &*accounts.for_buyer(&buyer).name == "b"));
         assert!(accounts.get("a").is_some());
         list[1].retired = true;
-        assert_eq!(Accounts::new(list).err(), Some(BadAccounts::None));
+        assert_eq!(Accounts::new(list).err(), Some(AccountsError::NoActiveAccount));
     }
 
     #[test]
-    fn keys_in_each_other_s_place_are_refused_and_not_shown() {
-        let published = |key: &str| Account { publishable_key: key.to_owned(), ..account("a") };
+    fn swapped_keys_are_rejected_without_leaking() {
+        let with_publishable_key = |key: &str| Account { publishable_key: key.to_owned(), ..account("a") };
         for key in ["sk_live_x7", "sk_test_x7", "rk_live_x7", "whsec_x7"] {
-            let refused = Accounts::new(vec![published(key)]).expect_err(key);
-            assert!(matches!(&refused, BadAccounts::PublishedSecret(name) if &**name == "a"), "{refused:?}");
-            assert!(!format!("{refused} {refused:?}").contains("x7"), "{refused}");
+            let error = Accounts::new(vec![with_publishable_key(key)]).expect_err(key);
+            assert!(
+                matches!(&error, AccountsError::PublishableKeyIsSecret(name) if &**name == "a"),
+                "{error:?}"
+            );
+            assert!(!format!("{error} {error:?}").contains("x7"), "{error}");
         }
-        assert!(Accounts::new(vec![published("task_sk_")]).is_ok());
+        assert!(Accounts::new(vec![with_publishable_key("task_sk_")]).is_ok());
         let secret_key = Secret::new("pk_live_x7").expect("a secret");
-        let refused = Accounts::new(vec![Account { secret_key, ..account("a") }])
+        let error = Accounts::new(vec![Account { secret_key, ..account("a") }])
             .expect_err("the secret key is publishable");
-        assert_eq!(refused, BadAccounts::PublicSecret(account("a").name));
+        assert_eq!(error, AccountsError::SecretKeyIsPublishable(account("a").name));
     }
 
     #[test]
-    fn two_accounts_with_one_secret_key_are_one() {
+    fn duplicate_secret_key_is_rejected() {
         let secret_key = Secret::new("sk_live_x7").expect("a secret");
-        let of = |name: &str| Account { secret_key: secret_key.clone(), ..account(name) };
-        let twins = vec![of("a"), account("b"), Account { retired: true, ..of("c") }];
-        let refused = Accounts::new(twins).expect_err("the secret key is duplicated");
-        assert_eq!(refused, BadAccounts::OneKey(account("a").name, account("c").name));
-        assert!(!format!("{refused} {refused:?}").contains("x7"), "{refused}");
+        let with_shared_key = |name: &str| Account { secret_key: secret_key.clone(), ..account(name) };
+        let duplicates =
+            vec![with_shared_key("a"), account("b"), Account { retired: true, ..with_shared_key("c") }];
+        let error = Accounts::new(duplicates).expect_err("the secret key is duplicated");
+        assert_eq!(error, AccountsError::DuplicateSecretKey(account("a").name, account("c").name));
+        assert!(!format!("{error} {error:?}").contains("x7"), "{error}");
     }
 
     #[test]
-    fn accounts_that_cannot_be_are_refused() {
-        let twins = Accounts::new(vec![account("a"), account("a")]);
-        assert!(matches!(twins, Err(BadAccounts::Twice(_))));
+    fn invalid_accounts_are_rejected() {
+        let duplicates = Accounts::new(vec![account("a"), account("a")]);
+        assert!(matches!(duplicates, Err(AccountsError::DuplicateName(_))));
         for rate in [0.0, -1.0, f64::NAN, f64::INFINITY] {
-            let rates = Rates { account: 100.0, endpoint: rate };
+            let rates = AccountRateLimits { account: 100.0, endpoint: rate };
             let bad = Accounts::new(vec![Account { rates, ..account("a") }]);
-            assert!(matches!(bad, Err(BadAccounts::Rates(_))), "{rate}");
+            assert!(matches!(bad, Err(AccountsError::InvalidRateLimit(_))), "{rate}");
         }
         let many = (0..65).map(|n| account(&n.to_string())).collect();
-        assert_eq!(Accounts::new(many).err(), Some(BadAccounts::TooMany(65)));
+        assert_eq!(Accounts::new(many).err(), Some(AccountsError::TooMany(65)));
     }
 }

@@ -7,7 +7,7 @@ use http::Uri;
 
 /// Invalid base URL.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-pub enum NotABaseUrl {
+pub enum BaseUrlError {
     /// The URL is not of the form `scheme://host[:port]`.
     #[error("the provider's base URL must be https://HOST or https://HOST:PORT, with no path or query")]
     Malformed,
@@ -33,19 +33,19 @@ impl BaseUrl {
     ///
     /// # Errors
     /// Returns [`BaseUrlError`] if the URL is malformed, or uses `http` where that is not allowed.
-    pub fn new(text: &str, insecure: bool) -> Result<BaseUrl, NotABaseUrl> {
-        let uri: Uri = text.parse().map_err(|_| NotABaseUrl::Malformed)?;
-        let authority = uri.authority().ok_or(NotABaseUrl::Malformed)?;
+    pub fn new(text: &str, insecure: bool) -> Result<BaseUrl, BaseUrlError> {
+        let uri: Uri = text.parse().map_err(|_| BaseUrlError::Malformed)?;
+        let authority = uri.authority().ok_or(BaseUrlError::Malformed)?;
         let is_bare = matches!(uri.path(), "" | "/") && uri.query().is_none() && !text.contains(['@', '#']);
         let has_port = authority.as_str().len() > authority.host().len();
         if !is_bare || (has_port && authority.port_u16().is_none_or(|port| port == 0)) {
-            return Err(NotABaseUrl::Malformed);
+            return Err(BaseUrlError::Malformed);
         }
         let encrypted = match uri.scheme_str() {
             Some("https") => true,
             Some("http") if insecure || is_loopback(authority.host()) => false,
-            Some("http") => return Err(NotABaseUrl::Insecure),
-            _ => return Err(NotABaseUrl::Malformed),
+            Some("http") => return Err(BaseUrlError::Insecure),
+            _ => return Err(BaseUrlError::Malformed),
         };
         let scheme = if encrypted { "https" } else { "http" };
         Ok(BaseUrl { text: format!("{scheme}://{authority}"), encrypted })
@@ -80,20 +80,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unencrypted_is_for_loopback() {
-        let read = |text, insecure| BaseUrl::new(text, insecure).map(|url| url.as_str().to_owned());
-        assert_eq!(read("https://api.stripe.com", false), Ok("https://api.stripe.com".to_owned()));
-        assert_eq!(read("https://api.stripe.com/", false), Ok("https://api.stripe.com".to_owned()));
-        for near in ["http://127.0.0.1:12111", "http://localhost:12111", "http://[::1]:12111"] {
-            assert_eq!(read(near, false).as_deref(), Ok(near));
+    fn http_requires_loopback_or_insecure() {
+        let parse = |text, insecure| BaseUrl::new(text, insecure).map(|url| url.as_str().to_owned());
+        assert_eq!(parse("https://api.stripe.com", false), Ok("https://api.stripe.com".to_owned()));
+        assert_eq!(parse("https://api.stripe.com/", false), Ok("https://api.stripe.com".to_owned()));
+        for loopback in ["http://127.0.0.1:12111", "http://localhost:12111", "http://[::1]:12111"] {
+            assert_eq!(parse(loopback, false).as_deref(), Ok(loopback));
         }
-        assert_eq!(read("http://10.0.0.7:12111", false), Err(NotABaseUrl::Insecure));
-        assert_eq!(read("http://127.0.0.1.example.com", false), Err(NotABaseUrl::Insecure));
-        assert_eq!(read("http://10.0.0.7:12111", true).as_deref(), Ok("http://10.0.0.7:12111"));
+        assert_eq!(parse("http://10.0.0.7:12111", false), Err(BaseUrlError::Insecure));
+        assert_eq!(parse("http://127.0.0.1.example.com", false), Err(BaseUrlError::Insecure));
+        assert_eq!(parse("http://10.0.0.7:12111", true).as_deref(), Ok("http://10.0.0.7:12111"));
     }
 
     #[test]
-    fn what_is_no_base_url_is_refused() {
+    fn malformed_urls_are_rejected() {
         for text in [
             "",
             "api.stripe.com",
@@ -109,7 +109,7 @@ mod tests {
             "https://",
             "/v1",
         ] {
-            assert_eq!(BaseUrl::new(text, true), Err(NotABaseUrl::Malformed), "{text}");
+            assert_eq!(BaseUrl::new(text, true), Err(BaseUrlError::Malformed), "{text}");
         }
     }
 }

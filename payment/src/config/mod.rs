@@ -7,11 +7,11 @@ mod timeouts;
 
 use std::time::Duration;
 
-use engine::vocabulary::text::AccountName;
+use engine::types::text::AccountName;
 
-pub use accounts::{Account, Accounts, BadAccounts, Rates};
-pub use base_url::{BaseUrl, NotABaseUrl};
-pub use secret::{NotASecret, Secret};
+pub use accounts::{Account, AccountRateLimits, Accounts, AccountsError};
+pub use base_url::{BaseUrl, BaseUrlError};
+pub use secret::{InvalidSecret, Secret};
 pub use timeouts::Timeouts;
 
 /// A webhook signing secret.
@@ -35,5 +35,5 @@ pub struct Config {
     /// Request timeouts.
     pub timeouts: Timeouts,
     /// Interval between polls of a succeeded refund, which the bank may still return.
-    pub refund_recheck: Duration,
+    pub refund_recheck_interval: Duration,
 }

@@ -8,7 +8,7 @@ const LENGTH_MAX: usize = 256;
 /// The string is not a valid secret.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("a secret must be 1 to 256 visible ASCII characters")]
-pub struct NotASecret;
+pub struct InvalidSecret;
 
 /// A secret that never appears in `Debug` output or logs.
 #[derive(Clone)]
@@ -20,9 +20,10 @@ impl Secret {
     /// # Errors
     /// Returns [`InvalidSecret`] if `text` is empty, too long, or contains anything but visible ASCII
     /// characters.
-    pub fn new(text: &str) -> Result<Secret, NotASecret> {
-        let good = (1..=LENGTH_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
-        if good { Ok(Secret(text.to_owned())) } else { Err(NotASecret) }
+    pub fn new(text: &str) -> Result<Secret, InvalidSecret> {
+        let is_valid =
+            (1..=LENGTH_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
+        if is_valid { Ok(Secret(text.to_owned())) } else { Err(InvalidSecret) }
     }
 
     /// Returns the plaintext.
@@ -42,16 +43,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_shows_itself_nowhere() {
+    fn debug_output_is_redacted() {
         let secret = Secret::new("sk_test_1").expect("a secret");
         assert_eq!(secret.expose(), "sk_test_1");
         assert_eq!(format!("{secret:?}"), "(secret)");
     }
 
     #[test]
-    fn what_cannot_stand_in_a_header_is_no_secret() {
+    fn invalid_header_values_are_rejected() {
         for text in ["", "two words", "line\n", "ä", &"s".repeat(257)] {
-            assert_eq!(Secret::new(text).err(), Some(NotASecret), "{text:?}");
+            assert_eq!(Secret::new(text).err(), Some(InvalidSecret), "{text:?}");
         }
     }
 }

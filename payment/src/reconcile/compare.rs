@@ -2,67 +2,73 @@
 
 use std::collections::BTreeMap;
 
-use engine::vocabulary::text::AccountName;
+use engine::types::text::AccountName;
 
-use super::agreement;
+use super::check;
 use super::difference::{Difference, Reconciliation};
-use super::doubt::{Doubt, Stray};
-use super::money::{Back, held, kept};
-use super::sale::{Sale, Taken};
+use super::money::{RefundTotals, held, kept};
+use super::sale::{CaptureState, SaleRecord};
+use super::suspected::{OrphanIntent, SuspectedDifference};
 use crate::client::Intent;
 
 /// State of a running reconciliation. Memory use is proportional to the number of sales not yet seen in the
 /// ledger.
 #[derive(Debug)]
 pub(super) struct Comparison {
-    sales: BTreeMap<String, Sale>,
-    found: Reconciliation,
+    sales: BTreeMap<String, SaleRecord>,
+    report: Reconciliation,
 }
 
 impl Comparison {
-    pub(super) fn of(sales: impl IntoIterator<Item = Sale>) -> Comparison {
-        let keyed = |sale: Sale| (sale.intent.to_string(), sale);
+    pub(super) fn new(sales: impl IntoIterator<Item = SaleRecord>) -> Comparison {
+        let keyed = |sale: SaleRecord| (sale.intent.to_string(), sale);
         let sales: BTreeMap<_, _> = sales.into_iter().map(keyed).collect();
         let orders = u64::try_from(sales.len()).unwrap_or(u64::MAX);
-        Comparison { sales, found: Reconciliation { orders, ..Reconciliation::default() } }
+        Comparison { sales, report: Reconciliation { orders, ..Reconciliation::default() } }
     }
 
     /// Matches one intent from the ledger. Returns a suspected difference, which the caller must verify
     /// against current state.
-    pub(super) fn shown(&mut self, account: &AccountName, intent: &Intent) -> Option<Doubt> {
+    pub(super) fn match_intent(
+        &mut self,
+        account: &AccountName,
+        intent: &Intent,
+    ) -> Option<SuspectedDifference> {
         let sale = self.sales.remove(&intent.id);
         match (sale, intent.metadata("reservation")) {
             (Some(sale), _) => {
-                self.found.intents += 1;
-                let found = agreement::of_sale(account, &sale, intent, Back::told_by(intent));
-                (!found.is_empty()).then(|| Doubt::Differs(Box::new(sale)))
+                self.report.intents += 1;
+                let differences =
+                    check::check_sale(account, &sale, intent, RefundTotals::from_intent(intent));
+                (!differences.is_empty()).then(|| SuspectedDifference::Sale(Box::new(sale)))
             }
             (None, Some(reservation)) => {
-                self.found.intents += 1;
-                let has_money = kept(intent) > 0 || held(intent) > 0;
-                has_money.then(|| Doubt::Stray(Stray::about(intent, reservation.to_owned())))
+                self.report.intents += 1;
+                let has_funds = kept(intent) > 0 || held(intent) > 0;
+                has_funds
+                    .then(|| SuspectedDifference::Orphan(OrphanIntent::new(intent, reservation.to_owned())))
             }
             (None, None) => {
-                self.found.foreign += 1;
+                self.report.foreign += 1;
                 None
             }
         }
     }
 
     /// Records differences that have been verified.
-    pub(super) fn stands(&mut self, settled: Vec<Difference>) {
-        settled.into_iter().for_each(|difference| self.found.note(difference));
+    pub(super) fn record(&mut self, verified: Vec<Difference>) {
+        verified.into_iter().for_each(|difference| self.report.push(difference));
     }
 
     /// Reports the unmatched sales as missing charges. They need no verification, because the sales were read
     /// before the ledger.
     pub(super) fn finish(mut self) -> Reconciliation {
         for sale in std::mem::take(&mut self.sales).into_values() {
-            if sale.is_due && sale.taken != Taken::Failed {
-                self.found.note(agreement::missing(&sale, None));
+            if sale.is_in_period && sale.capture != CaptureState::Failed {
+                self.report.push(check::missing_charge(&sale, None));
             }
         }
-        self.found
+        self.report
     }
 }
 
@@ -72,21 +78,21 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::reconcile::Standing;
+    use crate::reconcile::ReservationProgress;
 
     fn eu() -> AccountName {
         "eu".parse().expect("a name")
     }
 
-    fn sale(n: u64, taken: Taken, refunded: u64) -> Sale {
-        Sale {
+    fn sale(n: u64, capture: CaptureState, refunded: u64) -> SaleRecord {
+        SaleRecord {
             order: OrderId::new(ShardId(1), 1, n),
             reservation: ReservationId::new(ShardId(1), 2, n),
             intent: format!("pi_{n}").parse().expect("an id"),
             price: Money { amount: 500, currency: "usd".parse().expect("a currency") },
-            taken,
+            capture,
             refunded,
-            is_due: true,
+            is_in_period: true,
         }
     }
 
@@ -100,36 +106,42 @@ mod tests {
     }
 
     /// Runs a comparison in which every reservation query returns `progress`.
-    fn compared_by(sales: &[Sale], intents: &[Intent], standing: &Standing) -> Reconciliation {
-        let mut comparison = Comparison::of(sales.to_vec());
+    fn compare_with(
+        sales: &[SaleRecord],
+        intents: &[Intent],
+        progress: &ReservationProgress,
+    ) -> Reconciliation {
+        let mut comparison = Comparison::new(sales.to_vec());
         for intent in intents {
-            let settled = match comparison.shown(&eu(), intent) {
+            let verified = match comparison.match_intent(&eu(), intent) {
                 None => Vec::new(),
-                Some(Doubt::Differs(sale)) => agreement::of_sale(&eu(), &sale, intent, Back::told_by(intent)),
-                Some(Doubt::Stray(stray)) => stray
-                    .remains(intent, standing)
-                    .and_then(|stray| agreement::of_none(&eu(), stray.reservation, stray.order, intent))
+                Some(SuspectedDifference::Sale(sale)) => {
+                    check::check_sale(&eu(), &sale, intent, RefundTotals::from_intent(intent))
+                }
+                Some(SuspectedDifference::Orphan(orphan)) => orphan
+                    .unexplained_by(intent, progress)
+                    .and_then(|orphan| check::check_orphan(&eu(), orphan.reservation, orphan.order, intent))
                     .into_iter()
                     .collect(),
             };
-            comparison.stands(settled);
+            comparison.record(verified);
         }
         comparison.finish()
     }
 
-    fn compared(sales: &[Sale], intents: &[Intent]) -> Reconciliation {
-        compared_by(sales, intents, &Standing::Over)
+    fn compare(sales: &[SaleRecord], intents: &[Intent]) -> Reconciliation {
+        compare_with(sales, intents, &ReservationProgress::Closed)
     }
 
     #[test]
-    fn books_that_agree_have_no_differences() {
+    fn matching_records_have_no_differences() {
         let sales = [
-            sale(1, Taken::Captured, 0),
-            sale(2, Taken::Captured, 200),
-            sale(3, Taken::Pending, 0),
-            sale(4, Taken::Pending, 0),
-            sale(5, Taken::Failed, 0),
-            sale(6, Taken::Failed, 0),
+            sale(1, CaptureState::Captured, 0),
+            sale(2, CaptureState::Captured, 200),
+            sale(3, CaptureState::Pending, 0),
+            sale(4, CaptureState::Pending, 0),
+            sale(5, CaptureState::Failed, 0),
+            sale(6, CaptureState::Failed, 0),
         ];
         let mut foreign = intent(9, "succeeded", 700, 0);
         foreign.metadata = None;
@@ -143,9 +155,9 @@ mod tests {
             intent(8, "succeeded", 500, 500),
             foreign,
         ];
-        let found = compared(&sales, &intents);
-        assert!(found.is_clean(), "{found:?}");
-        assert_eq!((found.orders, found.intents, found.foreign), (6, 7, 1));
+        let report = compare(&sales, &intents);
+        assert!(report.is_clean(), "{report:?}");
+        assert_eq!((report.orders, report.intents, report.foreign), (6, 7, 1));
     }
 
     #[test]
@@ -170,17 +182,17 @@ mod tests {
             order,
             held: 500,
         };
-        let failed = sale(1, Taken::Failed, 0);
+        let failed = sale(1, CaptureState::Failed, 0);
         let failed_reservation = failed.reservation.to_string();
         for (sales, intents, expected) in [
-            (vec![sale(1, Taken::Captured, 0)], vec![], missing(1, None)),
+            (vec![sale(1, CaptureState::Captured, 0)], vec![], missing(1, None)),
             (
-                vec![sale(1, Taken::Pending, 0)],
+                vec![sale(1, CaptureState::Pending, 0)],
                 vec![intent(1, "canceled", 0, 0)],
                 missing(1, Some("canceled")),
             ),
             (
-                vec![sale(1, Taken::Captured, 0)],
+                vec![sale(1, CaptureState::Captured, 0)],
                 vec![intent(1, "requires_capture", 0, 0)],
                 missing(1, Some("requires_capture")),
             ),
@@ -197,53 +209,53 @@ mod tests {
                 held(1, failed_reservation, Some(order(1))),
             ),
             (
-                vec![sale(1, Taken::Captured, 0)],
+                vec![sale(1, CaptureState::Captured, 0)],
                 vec![intent(1, "succeeded", 499, 0)],
                 Difference::WrongAmount {
                     order: order(1),
                     intent: id(1),
                     expected: "500 usd".to_owned(),
-                    taken: "499 usd".to_owned(),
+                    captured: "499 usd".to_owned(),
                 },
             ),
             (
-                vec![sale(1, Taken::Captured, 100)],
+                vec![sale(1, CaptureState::Captured, 100)],
                 vec![intent(1, "succeeded", 500, 0)],
                 Difference::WrongRefund { order: order(1), intent: id(1), expected: 100, refunded: 0 },
             ),
         ] {
-            assert_eq!(compared(&sales, &intents).differences, [expected]);
+            assert_eq!(compare(&sales, &intents).differences, [expected]);
         }
     }
 
     #[test]
-    fn what_our_books_know_of_by_now_is_no_difference() {
-        let sold = |n, taken| Standing::Sold(sale(n, taken, 0));
-        for (standing, differs) in [
-            (Standing::UnderWay { attempt: 2 }, false),
+    fn intent_explained_by_current_state_is_no_difference() {
+        let sold = |n, capture| ReservationProgress::Sold(sale(n, capture, 0));
+        for (progress, differs) in [
+            (ReservationProgress::InProgress { attempt: 2 }, false),
             // An earlier attempt may still be being reversed.
-            (Standing::UnderWay { attempt: 3 }, false),
-            (Standing::UnderWay { attempt: 1 }, true),
-            (sold(1, Taken::Pending), false),
-            (sold(1, Taken::Captured), false),
-            (sold(1, Taken::Failed), true),
-            (sold(2, Taken::Captured), true),
-            (Standing::Over, true),
+            (ReservationProgress::InProgress { attempt: 3 }, false),
+            (ReservationProgress::InProgress { attempt: 1 }, true),
+            (sold(1, CaptureState::Pending), false),
+            (sold(1, CaptureState::Captured), false),
+            (sold(1, CaptureState::Failed), true),
+            (sold(2, CaptureState::Captured), true),
+            (ReservationProgress::Closed, true),
         ] {
             for status in ["requires_capture", "succeeded"] {
-                let found = compared_by(&[], &[intent(1, status, 500, 0)], &standing);
-                assert_eq!(!found.is_clean(), differs, "{status} {standing:?}: {found:?}");
+                let report = compare_with(&[], &[intent(1, status, 500, 0)], &progress);
+                assert_eq!(!report.is_clean(), differs, "{status} {progress:?}: {report:?}");
             }
             for status in ["requires_action", "processing", "canceled", "requires_payment_method"] {
-                assert!(compared_by(&[], &[intent(1, status, 0, 0)], &standing).is_clean(), "{status}");
+                assert!(compare_with(&[], &[intent(1, status, 0, 0)], &progress).is_clean(), "{status}");
             }
         }
     }
 
     #[test]
-    fn an_order_whose_payment_may_have_begun_before_the_period_is_not_missing() {
-        let early = Sale { is_due: false, ..sale(1, Taken::Captured, 0) };
-        assert!(compared(std::slice::from_ref(&early), &[]).is_clean());
-        assert!(!compared(&[early], &[intent(1, "canceled", 0, 0)]).is_clean());
+    fn payment_that_may_predate_period_is_not_missing() {
+        let early = SaleRecord { is_in_period: false, ..sale(1, CaptureState::Captured, 0) };
+        assert!(compare(std::slice::from_ref(&early), &[]).is_clean());
+        assert!(!compare(&[early], &[intent(1, "canceled", 0, 0)]).is_clean());
     }
 }

@@ -1,10 +1,10 @@
 //! Reconciliation results.
 
 use engine::OrderId;
-use engine::vocabulary::text::AccountName;
+use engine::types::text::AccountName;
 
 /// Maximum number of differences listed. Further ones are only counted.
-const LISTED_MAX: usize = 10_000;
+const DIFFERENCES_MAX: usize = 10_000;
 
 /// A difference between the local records and the provider's ledger. Amounts are in minor units.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub enum Difference {
         /// Price of the order.
         expected: String,
         /// Amount and currency captured.
-        taken: String,
+        captured: String,
     },
     /// The provider refunded a different amount.
     WrongRefund {
@@ -88,8 +88,8 @@ impl Reconciliation {
         self.differences.is_empty()
     }
 
-    pub(super) fn note(&mut self, difference: Difference) {
-        if self.differences.len() < LISTED_MAX {
+    pub(super) fn push(&mut self, difference: Difference) {
+        if self.differences.len() < DIFFERENCES_MAX {
             self.differences.push(difference);
         } else {
             self.unlisted += 1;

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use engine::vocabulary::text::{AccountName, IntentId};
+use engine::types::text::{AccountName, IntentId};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::client::{Call, Intent, Object, Page, Refund, Verdict};
+use crate::client::{Call, CallOutcome, Intent, Object, Page, Refund};
 use crate::provider::Provider;
 
 /// Number of attempts per request, and the initial backoff, which doubles after each attempt.
-const TRIES_MAX: u32 = 8;
-const FIRST_WAIT: Duration = Duration::from_millis(500);
+const ATTEMPTS_MAX: u32 = 8;
+const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 /// Sanity limit on the number of refunds of one intent.
 const REFUNDS_MAX: usize = 1_000;
 
@@ -27,23 +27,23 @@ pub struct Period {
 
 /// The ledger could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the ledger of the payment account {account} cannot be read: {why}; try again later")]
-pub struct Unavailable {
+#[error("the ledger of the payment account {account} cannot be read: {reason}; try again later")]
+pub struct LedgerReadError {
     /// Account whose ledger was requested.
     pub account: AccountName,
     /// Description of the last failure.
-    pub why: String,
+    pub reason: String,
 }
 
 /// Reason that a reconciliation failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unreconciled<E> {
+pub enum ReconcileError<E> {
     /// The ledger could not be read.
     #[error(transparent)]
-    Ledger(#[from] Unavailable),
+    Ledger(#[from] LedgerReadError),
     /// The local records could not be read.
     #[error("the cluster's orders cannot be read")]
-    Books(E),
+    Orders(E),
 }
 
 /// The ledger of one account.
@@ -55,29 +55,36 @@ pub(super) struct Ledger<'a> {
 
 impl Ledger<'_> {
     /// Fetches one page of intents, newest first, starting after the id `after`.
-    pub(super) async fn page(self, period: Period, after: Option<&str>) -> Result<Page<Intent>, Unavailable> {
-        match self.ask(&Call::list_intents(self.account, period.since, period.until, after)).await? {
+    pub(super) async fn page(
+        self,
+        period: Period,
+        after: Option<&str>,
+    ) -> Result<Page<Intent>, LedgerReadError> {
+        match self
+            .call_with_retry(&Call::list_intents(self.account, period.since, period.until, after))
+            .await?
+        {
             Object::Intents(page) => Ok(page),
-            other => Err(self.unavailable(format!("{other:?}"))),
+            other => Err(self.error(format!("{other:?}"))),
         }
     }
 
     /// Fetches the current state of an intent.
-    pub(super) async fn intent(self, id: &IntentId) -> Result<Intent, Unavailable> {
-        match self.ask(&Call::get_intent(self.account, id)).await? {
+    pub(super) async fn intent(self, id: &IntentId) -> Result<Intent, LedgerReadError> {
+        match self.call_with_retry(&Call::get_intent(self.account, id)).await? {
             Object::Intent(intent) => Ok(*intent),
-            other => Err(self.unavailable(format!("{other:?}"))),
+            other => Err(self.error(format!("{other:?}"))),
         }
     }
 
     /// Fetches all refunds of an intent, newest first.
-    pub(super) async fn refunds(self, intent: &IntentId) -> Result<Vec<Refund>, Unavailable> {
+    pub(super) async fn refunds(self, intent: &IntentId) -> Result<Vec<Refund>, LedgerReadError> {
         let mut refunds: Vec<Refund> = Vec::new();
         loop {
             let after = refunds.last().map(|refund| refund.id.as_str());
-            let page = match self.ask(&Call::list_refunds(self.account, intent, after)).await? {
+            let page = match self.call_with_retry(&Call::list_refunds(self.account, intent, after)).await? {
                 Object::Refunds(page) => page,
-                other => return Err(self.unavailable(format!("{other:?}"))),
+                other => return Err(self.error(format!("{other:?}"))),
             };
             let is_last = !page.has_more || page.data.is_empty();
             refunds.extend(page.data);
@@ -85,29 +92,29 @@ impl Ledger<'_> {
                 return Ok(refunds);
             }
             if refunds.len() >= REFUNDS_MAX {
-                return Err(self.unavailable(format!("{intent} has more than a thousand refunds")));
+                return Err(self.error(format!("{intent} has more than a thousand refunds")));
             }
         }
     }
 
-    async fn ask(self, call: &Call) -> Result<Object, Unavailable> {
-        let (never, mut wait) = (CancellationToken::new(), FIRST_WAIT);
-        let mut last = String::new();
-        for _ in 0..TRIES_MAX {
-            match self.provider.call(call, None, &never).await {
-                Verdict::Done(object) => return Ok(object),
-                Verdict::Retry(retry) if !retry.reason.needs_an_operator() => {
-                    last = retry.reason.name().to_owned();
-                    sleep(retry.after.unwrap_or(wait)).await;
-                    wait *= 2;
+    async fn call_with_retry(self, call: &Call) -> Result<Object, LedgerReadError> {
+        let (never_cancelled, mut backoff) = (CancellationToken::new(), INITIAL_BACKOFF);
+        let mut last_error = String::new();
+        for _ in 0..ATTEMPTS_MAX {
+            match self.provider.call(call, None, &never_cancelled).await {
+                CallOutcome::Success(object) => return Ok(object),
+                CallOutcome::Retry(retry) if !retry.reason.needs_operator() => {
+                    last_error = retry.reason.name().to_owned();
+                    sleep(retry.after.unwrap_or(backoff)).await;
+                    backoff *= 2;
                 }
-                other => return Err(self.unavailable(format!("{other:?}"))),
+                other => return Err(self.error(format!("{other:?}"))),
             }
         }
-        Err(self.unavailable(last))
+        Err(self.error(last_error))
     }
 
-    fn unavailable(self, why: String) -> Unavailable {
-        Unavailable { account: self.account.clone(), why }
+    fn error(self, reason: String) -> LedgerReadError {
+        LedgerReadError { account: self.account.clone(), reason }
     }
 }

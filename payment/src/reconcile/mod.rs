@@ -1,18 +1,18 @@
 //! Reconciles flashsale's orders with the provider's ledger, which is read through its API.
 
-mod agreement;
-mod books;
+mod check;
 mod compare;
 mod difference;
-mod doubt;
 mod ledger;
 mod money;
+mod order_source;
+mod run;
 mod sale;
-mod second_look;
-mod walk;
+mod suspected;
+mod verify;
 
-pub use books::{Books, Standing};
 pub use difference::{Difference, Reconciliation};
-pub use ledger::{Period, Unavailable, Unreconciled};
-pub use sale::{Sale, Taken};
-pub use walk::reconcile;
+pub use ledger::{LedgerReadError, Period, ReconcileError};
+pub use order_source::{OrderSource, ReservationProgress};
+pub use run::reconcile;
+pub use sale::{CaptureState, SaleRecord};

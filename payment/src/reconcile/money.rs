@@ -4,8 +4,8 @@ use crate::client::{Intent, IntentStatus, Refund, RefundState};
 
 /// Returns the captured amount, ignoring refunds.
 pub(super) fn received(intent: &Intent) -> u64 {
-    let taken = intent.status == IntentStatus::Succeeded;
-    intent.amount_received.or(intent.amount.filter(|_| taken)).unwrap_or(0)
+    let is_captured = intent.status == IntentStatus::Succeeded;
+    intent.amount_received.or(intent.amount.filter(|_| is_captured)).unwrap_or(0)
 }
 
 /// Returns the sum of succeeded and pending refunds, which the intent does not distinguish.
@@ -29,35 +29,35 @@ pub(super) fn held(intent: &Intent) -> u64 {
 
 /// Refund totals of an intent according to the provider.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Back {
+pub(super) struct RefundTotals {
     /// Sum of succeeded refunds.
-    pub(super) arrived: u64,
+    pub(super) succeeded: u64,
     /// Sum of refunds that are pending at the provider or in the local records.
-    pub(super) on_its_way: u64,
+    pub(super) pending: u64,
 }
 
-impl Back {
+impl RefundTotals {
     /// Derives the totals from the intent alone, counting every refund as succeeded.
-    pub(super) fn told_by(intent: &Intent) -> Back {
-        Back { arrived: refunded(intent), on_its_way: 0 }
+    pub(super) fn from_intent(intent: &Intent) -> RefundTotals {
+        RefundTotals { succeeded: refunded(intent), pending: 0 }
     }
 
     /// Adds `refund` to the totals, unless it failed or was cancelled.
-    pub(super) fn with(self, refund: &Refund, is_on_its_way: bool) -> Back {
-        let amount = refund.amount.filter(|_| refund.is_live()).unwrap_or(0);
-        match is_on_its_way {
-            true => Back { on_its_way: self.on_its_way.saturating_add(amount), ..self },
-            false => Back { arrived: self.arrived.saturating_add(amount), ..self },
+    pub(super) fn with(self, refund: &Refund, is_pending: bool) -> RefundTotals {
+        let amount = refund.amount.filter(|_| refund.is_active()).unwrap_or(0);
+        match is_pending {
+            true => RefundTotals { pending: self.pending.saturating_add(amount), ..self },
+            false => RefundTotals { succeeded: self.succeeded.saturating_add(amount), ..self },
         }
     }
 
     pub(super) fn total(self) -> u64 {
-        self.arrived.saturating_add(self.on_its_way)
+        self.succeeded.saturating_add(self.pending)
     }
 
     /// Returns whether `refunded` lies between the succeeded amount and the total.
-    pub(super) fn may_be(self, refunded: u64) -> bool {
-        (self.arrived..=self.total()).contains(&refunded)
+    pub(super) fn is_consistent_with(self, refunded: u64) -> bool {
+        (self.succeeded..=self.total()).contains(&refunded)
     }
 }
 

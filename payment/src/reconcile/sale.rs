@@ -1,11 +1,11 @@
 //! Local record of a paid order.
 
-use engine::vocabulary::text::IntentId;
+use engine::types::text::IntentId;
 use engine::{Money, OrderId, ReservationId};
 
 /// Capture state of an order according to the local records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Taken {
+pub enum CaptureState {
     /// The funds are authorized and will be captured.
     Pending,
     /// The funds were captured.
@@ -16,7 +16,7 @@ pub enum Taken {
 
 /// An order that was paid through the provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sale {
+pub struct SaleRecord {
     /// Order id.
     pub order: OrderId,
     /// Reservation that became the order.
@@ -26,10 +26,10 @@ pub struct Sale {
     /// Total price.
     pub price: Money,
     /// Capture state.
-    pub taken: Taken,
+    pub capture: CaptureState,
     /// Refunded amount, in minor units.
     pub refunded: u64,
     /// Whether the intent is certain to be in the compared period. The payment for an order early in the
     /// period may have started before it.
-    pub is_due: bool,
+    pub is_in_period: bool,
 }

@@ -6,237 +6,239 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use engine::vocabulary::saga::{SagaTasks, Task};
+use engine::types::saga::{SagaTasks, Task};
 use engine::{LogTime, ShardId};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 
-use super::core::{Action, Core, Ticket};
-use super::inbox::{Inbox, Mail};
-use super::journal::{Journal, Unrecorded};
-use super::leg::Leg;
-use super::rhythm::Rhythm;
-use super::work::{Ended, Work};
-use crate::metrics::Snapshot;
+use super::core::{Action, OperationId, SagaCore};
+use super::inbox::{Inbox, ShardUpdate};
+use super::inflight::{Completion, InflightOperations};
+use super::journal::{Journal, ReportError};
+use super::phase::PaymentPhase;
+use super::retry_policy::RetryPolicy;
+use crate::metrics::MetricsSnapshot;
 use crate::provider::Provider;
 
 /// How long shutdown waits for calls that are in flight.
-const GRACE: Duration = Duration::from_secs(2);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
 /// Timeout for recording a report. After it, the outcome is unknown and the report is retried.
-const RECORDED_WITHIN: Duration = Duration::from_secs(10);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns this node's estimate of a shard's log time. Used only to measure delays and deadlines.
-pub type Clock = Arc<dyn Fn(ShardId) -> LogTime + Send + Sync>;
+pub type ShardClock = Arc<dyn Fn(ShardId) -> LogTime + Send + Sync>;
 
 /// Handle to a node's saga executor. Owns the actor task, and through it all calls and reports, until
 /// [`SagaExecutor::shutdown`].
-pub struct Saga {
+pub struct SagaExecutor {
     inbox: Arc<Inbox>,
     provider: Arc<Provider>,
-    clock: Clock,
-    open: Arc<Open>,
-    ended: CancellationToken,
+    clock: ShardClock,
+    stats: Arc<TaskStats>,
+    shutdown: CancellationToken,
     /// Cancelled when the actor task exits for any reason.
-    over: CancellationToken,
+    stopped: CancellationToken,
     task: Mutex<Option<JoinHandle<()>>>,
 }
 
-impl Saga {
+impl SagaExecutor {
     /// Starts the executor. `seed` seeds the backoff jitter. Must be called within a Tokio runtime.
     pub fn start<J: Journal>(
         provider: Arc<Provider>,
         journal: J,
-        clock: Clock,
-        rhythm: Rhythm,
+        clock: ShardClock,
+        policy: RetryPolicy,
         seed: u64,
-    ) -> Saga {
-        let (inbox, open) = (Arc::<Inbox>::default(), Arc::<Open>::default());
-        let ended = CancellationToken::new();
+    ) -> SagaExecutor {
+        let (inbox, stats) = (Arc::<Inbox>::default(), Arc::<TaskStats>::default());
+        let shutdown = CancellationToken::new();
         let actor = Actor {
-            core: Core::new(rhythm, seed),
+            core: SagaCore::new(policy, seed),
             inbox: Arc::clone(&inbox),
             provider: Arc::clone(&provider),
             journal: Arc::new(journal),
-            clock: Clock::clone(&clock),
-            work: Work::default(),
-            open: Arc::clone(&open),
+            clock: ShardClock::clone(&clock),
+            inflight: InflightOperations::default(),
+            stats: Arc::clone(&stats),
         };
-        let (over, runs) = (CancellationToken::new(), actor.run(ended.clone()));
-        let tell = over.clone().drop_guard();
+        let (stopped, run_loop) = (CancellationToken::new(), actor.run(shutdown.clone()));
+        let stopped_guard = stopped.clone().drop_guard();
         let task = tokio::spawn(async move {
-            runs.await;
-            drop(tell);
+            run_loop.await;
+            drop(stopped_guard);
         });
-        Saga { inbox, provider, clock, open, ended, over, task: Mutex::new(Some(task)) }
+        SagaExecutor { inbox, provider, clock, stats, shutdown, stopped, task: Mutex::new(Some(task)) }
     }
 
     /// Signals that this node now leads `shard`, whose complete task list is `tasks`. Never blocks.
-    pub fn took(&self, shard: ShardId, tasks: Vec<Task>) {
-        self.inbox.took(shard, tasks);
+    pub fn on_leader_elected(&self, shard: ShardId, tasks: Vec<Task>) {
+        self.inbox.on_leader_elected(shard, tasks);
     }
 
     /// Replaces the tasks of the given reservations; an empty list means that a reservation is finished.
     /// Ignored unless this node leads `shard`. Never blocks.
-    pub fn offer(&self, shard: ShardId, changed: Vec<SagaTasks>) {
-        self.inbox.offer(shard, changed);
+    pub fn update_tasks(&self, shard: ShardId, changed: Vec<SagaTasks>) {
+        self.inbox.update_tasks(shard, changed);
     }
 
     /// Signals that this node no longer leads `shard`. Never blocks.
-    pub fn lost(&self, shard: ShardId) {
-        self.inbox.lost(shard);
+    pub fn on_leader_lost(&self, shard: ShardId) {
+        self.inbox.on_leader_lost(shard);
     }
 
     /// Waits until the executor or its provider stops, after a shutdown or a panic.
-    pub async fn over(&self) {
+    pub async fn stopped(&self) {
         tokio::select! {
-            () = self.over.cancelled() => {}
-            () = self.provider.is_over() => {}
+            () = self.stopped.cancelled() => {}
+            () = self.provider.stopped() => {}
         }
     }
 
     /// Returns the current call, report and task metrics.
-    pub fn metrics(&self) -> Snapshot {
+    pub fn metrics(&self) -> MetricsSnapshot {
         let [tasks, rechecks] =
-            [&self.open.tasks, &self.open.rechecks].map(|count| count.load(Ordering::Relaxed));
-        let oldest = self.open.oldest.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            [&self.stats.tasks, &self.stats.rechecks].map(|count| count.load(Ordering::Relaxed));
+        let oldest = self.stats.oldest.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let age = |(shard, since)| Duration::from_millis((self.clock)(shard).since(since).0);
-        let ages = oldest.into_iter().map(|(leg, oldest)| (leg, age(oldest))).collect();
-        Snapshot { tasks, rechecks, ages, ..self.provider.metrics() }
+        let ages = oldest.into_iter().map(|(phase, oldest)| (phase, age(oldest))).collect();
+        MetricsSnapshot { tasks, rechecks, ages, ..self.provider.metrics() }
     }
 
     /// Stops making calls, waits up to two seconds for those in flight, and aborts the rest.
     pub async fn shutdown(&self) {
-        self.ended.cancel();
+        self.shutdown.cancel();
         let task = self.task.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(task) = task
-            && let Err(broken) = task.await
+            && let Err(join_error) = task.await
         {
-            error!(error = %broken, "payment saga task failed");
+            error!(error = %join_error, "payment saga task failed");
         }
     }
 }
 
 /// Task statistics, published each time the actor goes idle.
 #[derive(Debug, Default)]
-struct Open {
+struct TaskStats {
     tasks: AtomicUsize,
     rechecks: AtomicUsize,
-    oldest: Mutex<BTreeMap<Leg, (ShardId, LogTime)>>,
+    oldest: Mutex<BTreeMap<PaymentPhase, (ShardId, LogTime)>>,
 }
 
 struct Actor<J> {
-    core: Core,
+    core: SagaCore,
     inbox: Arc<Inbox>,
     provider: Arc<Provider>,
     journal: Arc<J>,
-    clock: Clock,
-    work: Work,
-    open: Arc<Open>,
+    clock: ShardClock,
+    inflight: InflightOperations,
+    stats: Arc<TaskStats>,
 }
 
 impl<J: Journal> Actor<J> {
-    async fn run(mut self, end: CancellationToken) {
+    async fn run(mut self, shutdown: CancellationToken) {
         loop {
-            self.do_actions();
-            self.open.tasks.store(self.core.tasks(), Ordering::Relaxed);
-            self.open.rechecks.store(self.core.rechecks(), Ordering::Relaxed);
-            let oldest = Leg::ALL.into_iter().filter_map(|leg| Some((leg, self.core.oldest(leg)?)));
-            *self.open.oldest.lock().unwrap_or_else(PoisonError::into_inner) = oldest.collect();
+            self.run_actions();
+            self.stats.tasks.store(self.core.task_count(), Ordering::Relaxed);
+            self.stats.rechecks.store(self.core.recheck_count(), Ordering::Relaxed);
+            let oldest =
+                PaymentPhase::ALL.into_iter().filter_map(|phase| Some((phase, self.core.oldest(phase)?)));
+            *self.stats.oldest.lock().unwrap_or_else(PoisonError::into_inner) = oldest.collect();
             let wake = self.wake_at();
             tokio::select! {
-                () = end.cancelled() => break,
-                mail = self.inbox.mail() => self.take_in(mail),
-                Some(ended) = self.work.ended() => self.on_ended(ended),
-                () = until(wake) => self.on_time(),
+                () = shutdown.cancelled() => break,
+                updates = self.inbox.recv() => self.apply_updates(updates),
+                Some(completion) = self.inflight.join_next() => self.on_completion(completion),
+                () = sleep_until_some(wake) => self.on_timer(),
             }
         }
-        self.work.shutdown(GRACE).await;
+        self.inflight.shutdown(SHUTDOWN_GRACE).await;
     }
 
-    fn take_in(&mut self, mail: BTreeMap<ShardId, Mail>) {
-        for (shard, mail) in mail {
+    fn apply_updates(&mut self, updates: BTreeMap<ShardId, ShardUpdate>) {
+        for (shard, update) in updates {
             let now = (self.clock)(shard);
-            if mail.lost {
-                self.core.lost(shard);
+            if update.leader_lost {
+                self.core.on_leader_lost(shard);
             }
-            if mail.took {
-                self.core.took(now, shard, mail.changed.into_values().flatten().collect());
+            if update.leader_elected {
+                self.core.on_leader_elected(now, shard, update.changed.into_values().flatten().collect());
             } else {
                 let saga = |(reservation, tasks)| SagaTasks { reservation, tasks };
-                self.core.offer(now, shard, mail.changed.into_iter().map(saga).collect());
+                self.core.update_tasks(now, shard, update.changed.into_iter().map(saga).collect());
             }
         }
     }
 
-    fn on_ended(&mut self, ended: Ended) {
-        let now = |ticket: Ticket| (self.clock)(ticket.shard());
-        match ended {
-            Ended::Turn(ticket, is_turn) => self.core.on_turn(now(ticket), ticket, is_turn),
-            Ended::Call(ticket, verdict) => self.core.answered(now(ticket), ticket, verdict),
-            Ended::Report(ticket, result) => {
-                self.provider.metrics.recorded(result.is_ok());
-                self.core.recorded(now(ticket), ticket, result);
+    fn on_completion(&mut self, completion: Completion) {
+        let now = |op_id: OperationId| (self.clock)(op_id.shard());
+        match completion {
+            Completion::StartPermit(op_id, granted) => self.core.on_start_permit(now(op_id), op_id, granted),
+            Completion::Call(op_id, outcome) => self.core.on_call_outcome(now(op_id), op_id, outcome),
+            Completion::Report(op_id, result) => {
+                self.provider.metrics.record_report(result.is_ok());
+                self.core.on_report_result(now(op_id), op_id, result);
             }
         }
     }
 
     fn wake_at(&self) -> Option<Instant> {
         let at = |shard| self.core.wake_at(shard).map(|at| self.instant(shard, at));
-        self.core.led().filter_map(at).min()
+        self.core.led_shards().filter_map(at).min()
     }
 
-    fn on_time(&mut self) {
-        let led: Vec<ShardId> = self.core.led().collect();
-        led.into_iter().for_each(|shard| self.core.on_time((self.clock)(shard), shard));
+    fn on_timer(&mut self) {
+        let shards: Vec<ShardId> = self.core.led_shards().collect();
+        shards.into_iter().for_each(|shard| self.core.on_timer((self.clock)(shard), shard));
     }
 
-    fn do_actions(&mut self) {
-        for action in self.core.actions() {
+    fn run_actions(&mut self) {
+        for action in self.core.take_actions() {
             match action {
-                Action::Begin(ticket, account, due) => {
-                    let due = self.due(ticket, due);
+                Action::AwaitStart(op_id, account, deadline) => {
+                    let deadline = self.deadline(op_id, deadline);
                     let provider = Arc::clone(&self.provider);
-                    let wait = |off| async move { provider.begin(&account, due, &off).await };
-                    self.work.turn(ticket, wait);
+                    let wait =
+                        |cancel| async move { provider.wait_to_start(&account, deadline, &cancel).await };
+                    self.inflight.request_start(op_id, wait);
                 }
-                Action::Call(ticket, call, due) => {
-                    let due = self.due(ticket, due);
+                Action::Call(op_id, call, deadline) => {
+                    let deadline = self.deadline(op_id, deadline);
                     let provider = Arc::clone(&self.provider);
-                    let make = |off| async move {
+                    let send = |cancel| async move {
                         // No request triggers this call directly, so its span joins the reservation's trace.
-                        let span = traces::Span::of_thing(ticket.reservation().0, call.endpoint.name());
-                        traces::during(span, provider.call(&call, due, &off)).await
+                        let span = traces::Span::for_entity(op_id.reservation().0, call.endpoint.name());
+                        traces::in_span(span, provider.call(&call, deadline, &cancel)).await
                     };
-                    self.work.call(ticket, make);
+                    self.inflight.call(op_id, send);
                 }
-                Action::Report(ticket, report) => {
+                Action::Report(op_id, report) => {
                     let journal = Arc::clone(&self.journal);
-                    let recorded = async move { journal.report(ticket.shard(), report).await };
-                    let recorded = timeout(RECORDED_WITHIN, recorded);
-                    self.work
-                        .report(ticket, async move { recorded.await.unwrap_or(Err(Unrecorded::Unknown)) });
+                    let submit = async move { journal.report(op_id.shard(), report).await };
+                    let submit = timeout(REPORT_TIMEOUT, submit);
+                    self.inflight
+                        .report(op_id, async move { submit.await.unwrap_or(Err(ReportError::Unknown)) });
                 }
-                Action::Drop(ticket) => self.work.drop_call(ticket),
+                Action::Cancel(op_id) => self.inflight.cancel(op_id),
                 Action::Alarm(alarm) => {
-                    self.provider.metrics.alarmed();
-                    if alarm.again {
+                    self.provider.metrics.record_alarm();
+                    if alarm.is_repeat {
                         continue;
                     }
                     warn!(
                         reservation = %alarm.reservation,
                         attempt = alarm.attempt,
-                        "payment needs attention: {}", alarm.trouble
+                        "payment needs attention: {}", alarm.cause
                     );
                 }
             }
         }
     }
 
-    fn due(&self, ticket: Ticket, due: LogTime) -> Option<Instant> {
-        (due != LogTime::NEVER).then(|| self.instant(ticket.shard(), due))
+    fn deadline(&self, op_id: OperationId, deadline: LogTime) -> Option<Instant> {
+        (deadline != LogTime::NEVER).then(|| self.instant(op_id.shard(), deadline))
     }
 
     /// Converts a shard's log time to an estimated local instant.
@@ -247,7 +249,7 @@ impl<J: Journal> Actor<J> {
     }
 }
 
-async fn until(wake: Option<Instant>) {
+async fn sleep_until_some(wake: Option<Instant>) {
     match wake {
         Some(wake) => sleep_until(wake).await,
         None => pending().await,

@@ -10,29 +10,29 @@ pub struct Alarm {
     /// Payment attempt number.
     pub attempt: u8,
     /// Cause of the alarm.
-    pub trouble: Trouble,
+    pub cause: AlarmCause,
     /// Whether the task's previous alarm had the same cause.
-    pub again: bool,
+    pub is_repeat: bool,
 }
 
 /// Cause of a payment alarm.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Trouble {
+pub enum AlarmCause {
     /// An object has a status that this release does not know. It is polled until the status changes.
     #[error("the provider returned the unknown status {0:?}")]
     UnknownStatus(String),
     /// The account's key or name, or the route to the provider, is misconfigured.
     #[error("the provider cannot be called: {0}; check the account's key and the base URL")]
-    NotCallable(&'static str),
+    Misconfigured(&'static str),
     /// The provider refused a request that normally succeeds.
     #[error("the provider refused a request with {0:?}; retrying")]
     Refused(String),
     /// The returned object does not match the payment.
     #[error("the provider's object {0:?} does not match this payment")]
-    Foreign(String),
+    ObjectMismatch(String),
     /// The response has an invalid id, an oversized list or an unexpected object.
     #[error("invalid response from the provider: {0}")]
-    Unusable(&'static str),
+    InvalidResponse(&'static str),
     /// An order's funds could not be captured.
     #[error("capture failed: {0}")]
     CaptureFailed(String),

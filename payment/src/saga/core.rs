@@ -3,35 +3,35 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use engine::vocabulary::saga::{Finding, Report, SagaTasks, Task};
-use engine::vocabulary::text::AccountName;
-use engine::{LogTime, ReservationId, ShardId, Span};
+use engine::types::saga::{ProviderResult, SagaTasks, Task, TaskReport};
+use engine::types::text::AccountName;
+use engine::{LogDuration, LogTime, ReservationId, ShardId};
 
 use super::alarm::Alarm;
 use super::backoff::Jitter;
-use super::entries::Entries;
-use super::entry::{Entry, Phase};
-use super::job::Job;
-use super::journal::{Applied, Unrecorded};
-use super::judge::Judge;
-use super::leg::Leg;
-use super::plan::{self, Next};
-use super::rhythm::Rhythm;
-use super::ruling::Ruling;
-use crate::client::{Call, Verdict};
+use super::decision::Decision;
+use super::entry::{TaskEntry, TaskState};
+use super::job::JobId;
+use super::journal::{ReportError, ReportStatus};
+use super::outcome_handler::OutcomeHandler;
+use super::phase::PaymentPhase;
+use super::plan::{self, NextStep};
+use super::retry_policy::RetryPolicy;
+use super::task_table::TaskTable;
+use crate::client::{Call, CallOutcome};
 
 /// Bounds of the reservation id range.
-const FIRST: ReservationId = ReservationId([0; 16]);
-const LAST: ReservationId = ReservationId([0xff; 16]);
+const RESERVATION_MIN: ReservationId = ReservationId([0; 16]);
+const RESERVATION_MAX: ReservationId = ReservationId([0xff; 16]);
 
 /// Identifies one start permit request, provider call or report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Ticket {
-    job: Job,
-    number: u64,
+pub struct OperationId {
+    job: JobId,
+    sequence: u64,
 }
 
-impl Ticket {
+impl OperationId {
     /// Returns the shard that the operation belongs to.
     pub fn shard(&self) -> ShardId {
         self.job.shard
@@ -48,13 +48,13 @@ impl Ticket {
 pub enum Action {
     /// Wait for a permit to start a payment with this account and deadline, then call
     /// [`SagaCore::on_start_permit`].
-    Begin(Ticket, AccountName, LogTime),
+    AwaitStart(OperationId, AccountName, LogTime),
     /// Send this call, prioritized by its deadline, then call [`SagaCore::on_call_outcome`].
-    Call(Ticket, Box<Call>, LogTime),
+    Call(OperationId, Box<Call>, LogTime),
     /// Record this report in the log, then call [`SagaCore::on_report_result`].
-    Report(Ticket, Report),
+    Report(OperationId, TaskReport),
     /// Cancel this call or permit request, unless it has already been sent.
-    Drop(Ticket),
+    Cancel(OperationId),
     /// Alert an operator.
     Alarm(Alarm),
 }
@@ -62,286 +62,299 @@ pub enum Action {
 /// Saga state for all shards that this node leads. Each shard has its own clock: `now` is always the log time
 /// of the shard concerned.
 #[derive(Debug)]
-pub struct Core {
-    led: BTreeSet<ShardId>,
-    entries: Entries,
-    wakes: BTreeMap<ShardId, BTreeSet<(LogTime, Job)>>,
-    rhythm: Rhythm,
+pub struct SagaCore {
+    led_shards: BTreeSet<ShardId>,
+    entries: TaskTable,
+    timers: BTreeMap<ShardId, BTreeSet<(LogTime, JobId)>>,
+    policy: RetryPolicy,
     jitter: Jitter,
-    numbers: u64,
+    last_sequence: u64,
     actions: Vec<Action>,
 }
 
-impl Core {
+impl SagaCore {
     /// Creates a core with no shards. `seed` is its only source of randomness.
-    pub fn new(rhythm: Rhythm, seed: u64) -> Core {
-        Core {
-            led: BTreeSet::new(),
-            entries: Entries::default(),
-            wakes: BTreeMap::new(),
-            rhythm,
+    pub fn new(policy: RetryPolicy, seed: u64) -> SagaCore {
+        SagaCore {
+            led_shards: BTreeSet::new(),
+            entries: TaskTable::default(),
+            timers: BTreeMap::new(),
+            policy,
             jitter: Jitter::new(seed),
-            numbers: 0,
+            last_sequence: 0,
             actions: Vec::new(),
         }
     }
 
     /// Starts running the tasks of `shard`, which this node now leads. `tasks` is the complete list.
-    pub fn took(&mut self, now: LogTime, shard: ShardId, tasks: Vec<Task>) {
-        self.led.insert(shard);
-        let all = Job::range(shard, FIRST, LAST);
+    pub fn on_leader_elected(&mut self, now: LogTime, shard: ShardId, tasks: Vec<Task>) {
+        self.led_shards.insert(shard);
+        let all = JobId::range(shard, RESERVATION_MIN, RESERVATION_MAX);
         self.replace(now, all, tasks);
     }
 
     /// Replaces the tasks of the given reservations. Ignored unless this node leads `shard`.
-    pub fn offer(&mut self, now: LogTime, shard: ShardId, changed: Vec<SagaTasks>) {
-        if !self.led.contains(&shard) {
+    pub fn update_tasks(&mut self, now: LogTime, shard: ShardId, changed: Vec<SagaTasks>) {
+        if !self.led_shards.contains(&shard) {
             return;
         }
         for SagaTasks { reservation, tasks } in changed {
-            self.replace(now, Job::range(shard, reservation, reservation), tasks);
+            self.replace(now, JobId::range(shard, reservation, reservation), tasks);
         }
     }
 
     /// Drops all tasks of `shard`. The outcomes of calls still in flight are ignored.
-    pub fn lost(&mut self, shard: ShardId) {
-        self.led.remove(&shard);
-        self.replace(LogTime(0), Job::range(shard, FIRST, LAST), Vec::new());
-        self.wakes.remove(&shard);
+    pub fn on_leader_lost(&mut self, shard: ShardId) {
+        self.led_shards.remove(&shard);
+        self.replace(LogTime(0), JobId::range(shard, RESERVATION_MIN, RESERVATION_MAX), Vec::new());
+        self.timers.remove(&shard);
     }
 
     /// Handles the result of a start permit request. If it was not granted, retries after a backoff.
-    pub fn on_turn(&mut self, now: LogTime, ticket: Ticket, is_turn: bool) {
-        let Some((job, mut entry)) = self.take(ticket) else { return };
-        if !is_turn {
-            return self.again(now, job, entry, Span(0));
+    pub fn on_start_permit(&mut self, now: LogTime, op_id: OperationId, granted: bool) {
+        let Some((job, mut entry)) = self.take_entry(op_id) else { return };
+        if !granted {
+            return self.retry_later(now, job, entry, LogDuration(0));
         }
-        entry.findings.push_back(Finding::Begun);
-        self.act(now, job, entry);
+        entry.pending_results.push_back(ProviderResult::Started);
+        self.advance(now, job, entry);
     }
 
     /// Handles the outcome of a provider call.
-    pub fn answered(&mut self, now: LogTime, ticket: Ticket, verdict: Verdict) {
-        let Some((job, mut entry)) = self.take(ticket) else { return };
-        let Phase::Calling { endpoint, .. } = entry.phase else { return self.keep(job, entry) };
-        let course = &mut entry.course;
-        let mut judge = Judge { task: &entry.task, course, now, troubles: Vec::new() };
-        let ruling = judge.rule(endpoint, verdict);
-        for trouble in judge.troubles {
+    pub fn on_call_outcome(&mut self, now: LogTime, op_id: OperationId, outcome: CallOutcome) {
+        let Some((job, mut entry)) = self.take_entry(op_id) else { return };
+        let TaskState::Calling { endpoint, .. } = entry.state else { return self.store(job, entry) };
+        let progress = &mut entry.progress;
+        let mut handler = OutcomeHandler { task: &entry.task, progress, now, alarms: Vec::new() };
+        let decision = handler.handle(endpoint, outcome);
+        for cause in handler.alarms {
             let (reservation, attempt) = (entry.task.reservation, entry.task.attempt);
-            let again = entry.trouble.as_ref() == Some(&trouble);
-            entry.trouble = Some(trouble.clone());
-            self.actions.push(Action::Alarm(Alarm { reservation, attempt, trouble, again }));
+            let is_repeat = entry.last_alarm.as_ref() == Some(&cause);
+            entry.last_alarm = Some(cause.clone());
+            self.actions.push(Action::Alarm(Alarm { reservation, attempt, cause, is_repeat }));
         }
-        match ruling {
-            Ruling::Report(findings) => {
-                entry.note(findings);
-                if entry.findings.is_empty() {
-                    return self.rest(now, job, entry);
+        match decision {
+            Decision::Report(results) => {
+                entry.queue_results(results);
+                if entry.pending_results.is_empty() {
+                    return self.poll_later(now, job, entry);
                 }
-                self.act(now, job, entry);
+                self.advance(now, job, entry);
             }
-            Ruling::GoOn => self.act(now, job, entry),
-            Ruling::Again(after) => {
+            Decision::Continue => self.advance(now, job, entry),
+            Decision::Retry(after) => {
                 let after = after.map_or(0, |after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX));
-                self.again(now, job, entry, Span(after));
+                self.retry_later(now, job, entry, LogDuration(after));
             }
-            Ruling::Rest => {
-                entry.note(Vec::new());
-                if entry.findings.is_empty() { self.rest(now, job, entry) } else { self.act(now, job, entry) }
+            Decision::PollLater => {
+                entry.queue_results(Vec::new());
+                if entry.pending_results.is_empty() {
+                    self.poll_later(now, job, entry)
+                } else {
+                    self.advance(now, job, entry)
+                }
             }
         }
     }
 
     /// Handles the result of submitting a report.
-    pub fn recorded(&mut self, now: LogTime, ticket: Ticket, result: Result<Applied, Unrecorded>) {
-        let Some((job, mut entry)) = self.take(ticket) else { return };
-        let Ok(applied) = result else { return self.again(now, job, entry, Span(0)) };
-        entry.recorded(applied);
-        if entry.findings.is_empty() { self.rest(now, job, entry) } else { self.act(now, job, entry) }
+    pub fn on_report_result(
+        &mut self,
+        now: LogTime,
+        op_id: OperationId,
+        result: Result<ReportStatus, ReportError>,
+    ) {
+        let Some((job, mut entry)) = self.take_entry(op_id) else { return };
+        let Ok(status) = result else { return self.retry_later(now, job, entry, LogDuration(0)) };
+        entry.on_recorded(status);
+        if entry.pending_results.is_empty() {
+            self.poll_later(now, job, entry)
+        } else {
+            self.advance(now, job, entry)
+        }
     }
 
     /// Advances all tasks of `shard` whose timers have expired.
-    pub fn on_time(&mut self, now: LogTime, shard: ShardId) {
+    pub fn on_timer(&mut self, now: LogTime, shard: ShardId) {
         while self.wake_at(shard).is_some_and(|at| at <= now) {
-            let first = self.wakes.get_mut(&shard).and_then(BTreeSet::pop_first);
+            let first = self.timers.get_mut(&shard).and_then(BTreeSet::pop_first);
             if let Some((_, job)) = first
                 && let Some(entry) = self.entries.remove(&job)
             {
-                self.act(now, job, entry);
+                self.advance(now, job, entry);
             }
         }
     }
 
     /// Returns when [`SagaCore::on_timer`] must next be called for `shard`.
     pub fn wake_at(&self, shard: ShardId) -> Option<LogTime> {
-        self.wakes.get(&shard)?.first().map(|(at, _)| *at)
+        self.timers.get(&shard)?.first().map(|(at, _)| *at)
     }
 
     /// Returns the shards that this node leads.
-    pub fn led(&self) -> impl Iterator<Item = ShardId> {
-        self.led.iter().copied()
+    pub fn led_shards(&self) -> impl Iterator<Item = ShardId> {
+        self.led_shards.iter().copied()
     }
 
     /// Removes and returns the pending actions.
-    pub fn actions(&mut self) -> Vec<Action> {
+    pub fn take_actions(&mut self) -> Vec<Action> {
         std::mem::take(&mut self.actions)
     }
 
     /// Returns the number of tasks, excluding refund rechecks.
-    pub fn tasks(&self) -> usize {
-        self.entries.to_be_done()
+    pub fn task_count(&self) -> usize {
+        self.entries.task_count()
     }
 
     /// Returns the number of succeeded refunds that are being rechecked.
-    pub fn rechecks(&self) -> usize {
-        self.entries.rechecks()
+    pub fn recheck_count(&self) -> usize {
+        self.entries.recheck_count()
     }
 
     /// Returns the shard and start time of the oldest task in `phase`.
-    pub fn oldest(&self, leg: Leg) -> Option<(ShardId, LogTime)> {
-        self.entries.oldest(leg)
+    pub fn oldest(&self, phase: PaymentPhase) -> Option<(ShardId, LogTime)> {
+        self.entries.oldest(phase)
     }
 
     /// Replaces all jobs in `range` with those of `tasks`.
-    fn replace(&mut self, now: LogTime, range: RangeInclusive<Job>, tasks: Vec<Task>) {
-        let tasks: BTreeMap<Job, Task> =
-            tasks.into_iter().map(|task| (Job::of(range.start().shard, &task), task)).collect();
-        let gone: Vec<Job> = self.entries.jobs(range).filter(|job| !tasks.contains_key(job)).collect();
-        gone.into_iter().for_each(|job| self.remove(job));
-        tasks.into_iter().for_each(|(job, task)| self.put(now, job, task));
+    fn replace(&mut self, now: LogTime, range: RangeInclusive<JobId>, tasks: Vec<Task>) {
+        let tasks: BTreeMap<JobId, Task> =
+            tasks.into_iter().map(|task| (JobId::for_task(range.start().shard, &task), task)).collect();
+        let removed: Vec<JobId> = self.entries.jobs(range).filter(|job| !tasks.contains_key(job)).collect();
+        removed.into_iter().for_each(|job| self.remove(job));
+        tasks.into_iter().for_each(|(job, task)| self.upsert(now, job, task));
     }
 
-    fn put(&mut self, now: LogTime, job: Job, task: Task) {
+    fn upsert(&mut self, now: LogTime, job: JobId, task: Task) {
         let Some(mut entry) = self.entries.remove(&job) else {
-            return self.start(now, job, Entry::new(task, None, now));
+            return self.start(now, job, TaskEntry::new(task, None, now));
         };
         if !entry.is_same_work(&task) {
-            self.forget(job, &entry);
-            return self.start(now, job, Entry::new(task, entry.said, now));
+            self.cancel_pending(job, &entry);
+            return self.start(now, job, TaskEntry::new(task, entry.last_recorded, now));
         }
-        let is_news = entry.renew(task);
-        match entry.phase {
-            Phase::Waiting(at) if is_news => {
-                self.unwake(at, job);
-                entry.course.looks = 0;
-                entry.course.look_first();
-                self.act(now, job, entry);
+        let has_new_event = entry.update(task);
+        match entry.state {
+            TaskState::Waiting(at) if has_new_event => {
+                self.cancel_timer(at, job);
+                entry.progress.polls = 0;
+                entry.progress.require_fetch();
+                self.advance(now, job, entry);
             }
-            _ => self.keep(job, entry),
+            _ => self.store(job, entry),
         }
     }
 
     /// Starts a task. A recheck first waits for a uniformly random delay, so that a leader change or a mass
     /// refund does not cause a burst of polls.
-    fn start(&mut self, now: LogTime, job: Job, mut entry: Entry) {
+    fn start(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry) {
         if !entry.is_recheck() {
-            return self.act(now, job, entry);
+            return self.advance(now, job, entry);
         }
-        let wait = self.jitter.below(self.rhythm.look(&entry.task, 0));
-        entry.course.looks = 1;
+        let wait = self.jitter.full_jitter(self.policy.poll_interval(&entry.task, 0));
+        entry.progress.polls = 1;
         self.wait(now, job, entry, wait);
     }
 
-    fn remove(&mut self, job: Job) {
+    fn remove(&mut self, job: JobId) {
         if let Some(entry) = self.entries.remove(&job) {
-            self.forget(job, &entry);
+            self.cancel_pending(job, &entry);
         }
     }
 
     /// Cancels the timer, permit request or call that `entry` is waiting for.
-    fn forget(&mut self, job: Job, entry: &Entry) {
-        match entry.phase {
-            Phase::Waiting(at) => self.unwake(at, job),
-            Phase::InLine { number } | Phase::Calling { number, .. } => {
-                self.actions.push(Action::Drop(Ticket { job, number }));
+    fn cancel_pending(&mut self, job: JobId, entry: &TaskEntry) {
+        match entry.state {
+            TaskState::Waiting(at) => self.cancel_timer(at, job),
+            TaskState::AwaitingStart { sequence } | TaskState::Calling { sequence, .. } => {
+                self.actions.push(Action::Cancel(OperationId { job, sequence }));
             }
-            Phase::Reporting { .. } => {}
+            TaskState::Reporting { .. } => {}
         }
     }
 
     /// Removes and returns the entry that is waiting for `op_id`, or `None` if the operation is stale.
-    fn take(&mut self, ticket: Ticket) -> Option<(Job, Entry)> {
-        let job = ticket.job;
-        let waits = self.entries.get(&job).is_some_and(|entry| match entry.phase {
-            Phase::Waiting(_) => false,
-            Phase::InLine { number } | Phase::Calling { number, .. } | Phase::Reporting { number } => {
-                number == ticket.number
-            }
+    fn take_entry(&mut self, op_id: OperationId) -> Option<(JobId, TaskEntry)> {
+        let job = op_id.job;
+        let is_awaited = self.entries.get(&job).is_some_and(|entry| match entry.state {
+            TaskState::Waiting(_) => false,
+            TaskState::AwaitingStart { sequence }
+            | TaskState::Calling { sequence, .. }
+            | TaskState::Reporting { sequence } => sequence == op_id.sequence,
         });
-        if waits { self.entries.remove(&job).map(|entry| (job, entry)) } else { None }
+        if is_awaited { self.entries.remove(&job).map(|entry| (job, entry)) } else { None }
     }
 
     /// Advances a task: reports a pending result if there is one, and otherwise runs the next planned step.
-    fn act(&mut self, now: LogTime, job: Job, mut entry: Entry) {
-        if entry.findings.is_empty() {
-            match plan::next(&entry.task, &entry.course, now) {
-                Next::Begin => {
-                    let ticket = self.ticket(job);
-                    entry.phase = Phase::InLine { number: ticket.number };
-                    self.actions.push(Action::Begin(ticket, entry.task.account.clone(), entry.task.due));
-                    return self.keep(job, entry);
+    fn advance(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry) {
+        if entry.pending_results.is_empty() {
+            match plan::next(&entry.task, &entry.progress, now) {
+                NextStep::AwaitStart => {
+                    let op_id = self.next_op_id(job);
+                    entry.state = TaskState::AwaitingStart { sequence: op_id.sequence };
+                    self.actions.push(Action::AwaitStart(op_id, entry.task.account.clone(), entry.task.due));
+                    return self.store(job, entry);
                 }
-                Next::Report(finding) => entry.findings.push_back(finding),
-                Next::Rest => return self.rest(now, job, entry),
-                Next::Call(call) => {
-                    let ticket = self.ticket(job);
-                    entry.phase = Phase::Calling { number: ticket.number, endpoint: call.endpoint };
-                    entry.ask(&call);
+                NextStep::Report(result) => entry.pending_results.push_back(result),
+                NextStep::PollLater => return self.poll_later(now, job, entry),
+                NextStep::Call(call) => {
+                    let op_id = self.next_op_id(job);
+                    entry.state = TaskState::Calling { sequence: op_id.sequence, endpoint: call.endpoint };
+                    entry.on_call(&call);
                     // Rechecks have the lowest priority.
-                    let due = if entry.is_recheck() { LogTime::NEVER } else { entry.task.due };
-                    self.actions.push(Action::Call(ticket, Box::new(call), due));
-                    return self.keep(job, entry);
+                    let deadline = if entry.is_recheck() { LogTime::NEVER } else { entry.task.due };
+                    self.actions.push(Action::Call(op_id, Box::new(call), deadline));
+                    return self.store(job, entry);
                 }
             }
         }
-        let Some(report) = entry.report() else { return self.rest(now, job, entry) };
-        let ticket = self.ticket(job);
-        entry.phase = Phase::Reporting { number: ticket.number };
-        self.actions.push(Action::Report(ticket, report));
-        self.keep(job, entry);
+        let Some(report) = entry.next_report() else { return self.poll_later(now, job, entry) };
+        let op_id = self.next_op_id(job);
+        entry.state = TaskState::Reporting { sequence: op_id.sequence };
+        self.actions.push(Action::Report(op_id, report));
+        self.store(job, entry);
     }
 
     /// Schedules a retry with exponential backoff.
-    fn again(&mut self, now: LogTime, job: Job, mut entry: Entry, at_least: Span) {
-        entry.course.failures = entry.course.failures.saturating_add(1);
-        let wait = self.jitter.of(self.rhythm.retry(&entry.task, entry.course.failures));
-        self.wait(now, job, entry, wait.max(at_least));
+    fn retry_later(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry, min_delay: LogDuration) {
+        entry.progress.failures = entry.progress.failures.saturating_add(1);
+        let wait = self.jitter.equal_jitter(self.policy.backoff(&entry.task, entry.progress.failures));
+        self.wait(now, job, entry, wait.max(min_delay));
     }
 
     /// Schedules the next poll, which fetches the object afresh. Polls immediately if a new webhook event has
     /// arrived.
-    fn rest(&mut self, now: LogTime, job: Job, mut entry: Entry) {
-        if entry.has_news() {
-            entry.look_again();
-            return self.act(now, job, entry);
+    fn poll_later(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry) {
+        if entry.has_new_event() {
+            entry.restart_fetch();
+            return self.advance(now, job, entry);
         }
-        let wait = self.jitter.of(self.rhythm.look(&entry.task, entry.course.looks));
-        entry.course.looks = entry.course.looks.saturating_add(1);
-        (entry.course.failures, entry.course.wait) = (0, false);
-        entry.course.look_first();
+        let wait = self.jitter.equal_jitter(self.policy.poll_interval(&entry.task, entry.progress.polls));
+        entry.progress.polls = entry.progress.polls.saturating_add(1);
+        (entry.progress.failures, entry.progress.must_back_off) = (0, false);
+        entry.progress.require_fetch();
         self.wait(now, job, entry, wait);
     }
 
-    fn wait(&mut self, now: LogTime, job: Job, mut entry: Entry, wait: Span) {
+    fn wait(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry, wait: LogDuration) {
         let at = now.after(wait);
-        entry.phase = Phase::Waiting(at);
-        self.wakes.entry(job.shard).or_default().insert((at, job));
-        self.keep(job, entry);
+        entry.state = TaskState::Waiting(at);
+        self.timers.entry(job.shard).or_default().insert((at, job));
+        self.store(job, entry);
     }
 
-    fn unwake(&mut self, at: LogTime, job: Job) {
-        if let Some(wakes) = self.wakes.get_mut(&job.shard) {
-            wakes.remove(&(at, job));
+    fn cancel_timer(&mut self, at: LogTime, job: JobId) {
+        if let Some(timers) = self.timers.get_mut(&job.shard) {
+            timers.remove(&(at, job));
         }
     }
 
-    fn keep(&mut self, job: Job, entry: Entry) {
+    fn store(&mut self, job: JobId, entry: TaskEntry) {
         self.entries.insert(job, entry);
     }
 
-    fn ticket(&mut self, job: Job) -> Ticket {
-        self.numbers += 1;
-        Ticket { job, number: self.numbers }
+    fn next_op_id(&mut self, job: JobId) -> OperationId {
+        self.last_sequence += 1;
+        OperationId { job, sequence: self.last_sequence }
     }
 }

@@ -3,138 +3,143 @@
 use std::collections::VecDeque;
 
 use engine::LogTime;
-use engine::vocabulary::saga::{Finding, Report, Step, Task};
+use engine::types::saga::{ProviderResult, Task, TaskReport, TaskStep};
 
-use super::alarm::Trouble;
-use super::course::Course;
-use super::journal::Applied;
+use super::alarm::AlarmCause;
+use super::journal::ReportStatus;
+use super::progress::TaskProgress;
 use crate::client::{Call, Endpoint};
 
 /// The single thing that a task is waiting for.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Phase {
+pub(super) enum TaskState {
     /// A timer that expires at this time.
     Waiting(LogTime),
     /// A permit to start the payment.
-    InLine { number: u64 },
+    AwaitingStart { sequence: u64 },
     /// A provider call.
-    Calling { number: u64, endpoint: Endpoint },
+    Calling { sequence: u64, endpoint: Endpoint },
     /// The report of the first pending result.
-    Reporting { number: u64 },
+    Reporting { sequence: u64 },
 }
 
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(super) struct TaskEntry {
     pub(super) task: Task,
-    pub(super) course: Course,
-    pub(super) phase: Phase,
+    pub(super) progress: TaskProgress,
+    pub(super) state: TaskState,
     /// Results that are not yet recorded in the log, in order.
-    pub(super) findings: VecDeque<Finding>,
+    pub(super) pending_results: VecDeque<ProviderResult>,
     /// Last result recorded for this job.
-    pub(super) said: Option<Finding>,
+    pub(super) last_recorded: Option<ProviderResult>,
     /// Cause of the last alarm raised.
-    pub(super) trouble: Option<Trouble>,
+    pub(super) last_alarm: Option<AlarmCause>,
     /// Webhook event numbers, 0 for none:
     /// - `event_seen`: the latest event received.
     /// - `event_at_fetch`: the latest event when the current fetch started. Its results may predate later
     ///   events.
     /// - `event_settled`: the latest event covered by an accepted report.
-    heard: u64,
-    asked: u64,
-    told: u64,
+    event_seen: u64,
+    event_at_fetch: u64,
+    event_settled: u64,
 }
 
-impl Entry {
-    pub(super) fn new(task: Task, said: Option<Finding>, now: LogTime) -> Entry {
-        Entry {
-            heard: task.noticed.unwrap_or(0),
-            asked: 0,
-            told: 0,
+impl TaskEntry {
+    pub(super) fn new(task: Task, last_recorded: Option<ProviderResult>, now: LogTime) -> TaskEntry {
+        TaskEntry {
+            event_seen: task.pending_event.unwrap_or(0),
+            event_at_fetch: 0,
+            event_settled: 0,
             task,
-            course: Course::default(),
-            phase: Phase::Waiting(now),
-            findings: VecDeque::new(),
-            said,
-            trouble: None,
+            progress: TaskProgress::default(),
+            state: TaskState::Waiting(now),
+            pending_results: VecDeque::new(),
+            last_recorded,
+            last_alarm: None,
         }
     }
 
     /// Replaces the task with a newer version of the same work. Returns whether it carries a new webhook
     /// event.
-    pub(super) fn renew(&mut self, task: Task) -> bool {
-        let noticed = task.noticed.unwrap_or(0);
-        let is_news = noticed > self.heard;
-        self.heard = self.heard.max(noticed);
+    pub(super) fn update(&mut self, task: Task) -> bool {
+        let latest_event = task.pending_event.unwrap_or(0);
+        let is_new = latest_event > self.event_seen;
+        self.event_seen = self.event_seen.max(latest_event);
         self.task = task;
-        is_news
+        is_new
     }
 
     /// Notes that `call` is being sent. Only the first read of a fetch reflects all events seen so far. A
     /// write does not, because the provider may replay an old response for its key.
-    pub(super) fn ask(&mut self, call: &Call) {
-        if call.key().is_none() && !self.course.is_midway() {
-            self.asked = self.heard;
+    pub(super) fn on_call(&mut self, call: &Call) {
+        if call.key().is_none() && !self.progress.is_mid_fetch() {
+            self.event_at_fetch = self.event_seen;
         }
     }
 
     /// Returns whether a webhook event arrived after the current fetch started, so that the fetch must be
     /// repeated.
-    pub(super) fn has_news(&self) -> bool {
-        self.heard > self.asked
+    pub(super) fn has_new_event(&self) -> bool {
+        self.event_seen > self.event_at_fetch
     }
 
     /// Restarts the fetch after a new webhook event. There must be no pending results.
-    pub(super) fn look_again(&mut self) {
-        self.asked = self.heard;
-        self.course.look_first();
+    pub(super) fn restart_fetch(&mut self) {
+        self.event_at_fetch = self.event_seen;
+        self.progress.require_fetch();
     }
 
     /// Builds the report for the first pending result.
-    pub(super) fn report(&self) -> Option<Report> {
-        let finding = self.findings.front()?.clone();
+    pub(super) fn next_report(&self) -> Option<TaskReport> {
+        let result = self.pending_results.front()?.clone();
         let Task { reservation, attempt, .. } = self.task;
-        Some(Report { reservation, attempt, noticed: self.asked, finding })
+        Some(TaskReport { reservation, attempt, last_seen_event: self.event_at_fetch, result })
     }
 
     /// Removes the first pending result after its report was recorded.
-    pub(super) fn recorded(&mut self, applied: Applied) {
-        if applied == Applied::Taken {
-            self.told = self.told.max(self.asked);
+    pub(super) fn on_recorded(&mut self, status: ReportStatus) {
+        if status == ReportStatus::Accepted {
+            self.event_settled = self.event_settled.max(self.event_at_fetch);
         }
-        match self.findings.pop_front() {
-            Some(Finding::Unchanged | Finding::RefundUnchanged(_)) => {}
-            said => self.said = said,
+        match self.pending_results.pop_front() {
+            Some(ProviderResult::Unchanged | ProviderResult::RefundUnchanged(_)) => {}
+            result => self.last_recorded = result,
         }
     }
 
     /// Returns whether `task` describes the same work, in which case the current operation continues.
     pub(super) fn is_same_work(&self, task: &Task) -> bool {
-        let of = |task: &Task| (task.attempt, task.account.clone(), task.price);
-        of(&self.task) == of(task) && self.task.step == task.step
+        let identity = |task: &Task| (task.attempt, task.account.clone(), task.price);
+        identity(&self.task) == identity(task) && self.task.step == task.step
     }
 
     /// Returns whether the task only rechecks a succeeded refund.
     pub(super) fn is_recheck(&self) -> bool {
-        matches!(self.task.step, Step::Recheck { .. })
+        matches!(self.task.step, TaskStep::Recheck { .. })
     }
 
     /// Queues `results` for reporting. While an intent is polled, an intermediate result that is already
     /// recorded is skipped. If nothing remains and a webhook event is unsettled, queues an "unchanged" result
     /// to settle it.
-    pub(super) fn note(&mut self, findings: Vec<Finding>) {
-        let watched = matches!(self.task.step, Step::Watch { .. });
-        let known = |finding: &Finding| watched && is_passing(finding) && self.said.as_ref() == Some(finding);
-        self.findings = findings.into_iter().filter(|finding| !known(finding)).collect();
-        if self.findings.is_empty() && self.asked > self.told && !self.has_news() {
-            self.findings.push_back(match &self.task.step {
-                Step::Refund { refund, .. } => Finding::RefundUnchanged(*refund),
-                _ => Finding::Unchanged,
+    pub(super) fn queue_results(&mut self, results: Vec<ProviderResult>) {
+        let is_poll = matches!(self.task.step, TaskStep::Poll { .. });
+        let is_recorded = |result: &ProviderResult| {
+            is_poll && is_intermediate(result) && self.last_recorded.as_ref() == Some(result)
+        };
+        self.pending_results = results.into_iter().filter(|result| !is_recorded(result)).collect();
+        if self.pending_results.is_empty()
+            && self.event_at_fetch > self.event_settled
+            && !self.has_new_event()
+        {
+            self.pending_results.push_back(match &self.task.step {
+                TaskStep::Refund { refund, .. } => ProviderResult::RefundUnchanged(*refund),
+                _ => ProviderResult::Unchanged,
             });
         }
     }
 }
 
 /// Returns whether `result` describes a payment that is still in progress.
-fn is_passing(finding: &Finding) -> bool {
-    matches!(finding, Finding::ActionRequired(_) | Finding::Processing)
+fn is_intermediate(result: &ProviderResult) -> bool {
+    matches!(result, ProviderResult::ActionRequired(_) | ProviderResult::Processing)
 }

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use engine::vocabulary::saga::{SagaTasks, Task};
+use engine::types::saga::{SagaTasks, Task};
 use engine::{ReservationId, ShardId};
 use tokio::sync::Notify;
 
 /// Changes to one shard since the inbox was last drained.
 #[derive(Debug, Default)]
-pub(super) struct Mail {
+pub(super) struct ShardUpdate {
     /// Whether this node stopped leading the shard. Applies before the other fields.
-    pub(super) lost: bool,
+    pub(super) leader_lost: bool,
     /// Whether this node became the leader. If so, `changed` holds all tasks of the shard.
-    pub(super) took: bool,
+    pub(super) leader_elected: bool,
     /// Complete task list of each changed reservation.
     pub(super) changed: BTreeMap<ReservationId, Vec<Task>>,
 }
@@ -21,43 +21,47 @@ pub(super) struct Mail {
 /// Inbox of the saga actor. Sending never blocks, and its size is bounded by the number of live reservations.
 #[derive(Debug, Default)]
 pub(super) struct Inbox {
-    mail: Mutex<BTreeMap<ShardId, Mail>>,
-    came: Notify,
+    updates: Mutex<BTreeMap<ShardId, ShardUpdate>>,
+    notify: Notify,
 }
 
 impl Inbox {
-    pub(super) fn took(&self, shard: ShardId, tasks: Vec<Task>) {
+    pub(super) fn on_leader_elected(&self, shard: ShardId, tasks: Vec<Task>) {
         let mut changed = BTreeMap::<_, Vec<Task>>::new();
         tasks.into_iter().for_each(|task| changed.entry(task.reservation).or_default().push(task));
-        self.tell(shard, |mail| *mail = Mail { lost: mail.lost, took: true, changed });
+        self.modify(shard, |update| {
+            *update = ShardUpdate { leader_lost: update.leader_lost, leader_elected: true, changed }
+        });
     }
 
-    pub(super) fn offer(&self, shard: ShardId, changed: Vec<SagaTasks>) {
+    pub(super) fn update_tasks(&self, shard: ShardId, changed: Vec<SagaTasks>) {
         let changed = changed.into_iter().map(|saga| (saga.reservation, saga.tasks));
-        self.tell(shard, |mail| mail.changed.extend(changed));
+        self.modify(shard, |update| update.changed.extend(changed));
     }
 
-    pub(super) fn lost(&self, shard: ShardId) {
-        self.tell(shard, |mail| *mail = Mail { lost: true, took: false, changed: BTreeMap::new() });
+    pub(super) fn on_leader_lost(&self, shard: ShardId) {
+        self.modify(shard, |update| {
+            *update = ShardUpdate { leader_lost: true, leader_elected: false, changed: BTreeMap::new() }
+        });
     }
 
-    fn tell(&self, shard: ShardId, tell: impl FnOnce(&mut Mail)) {
-        tell(self.locked().entry(shard).or_default());
-        self.came.notify_one();
+    fn modify(&self, shard: ShardId, modify: impl FnOnce(&mut ShardUpdate)) {
+        modify(self.lock().entry(shard).or_default());
+        self.notify.notify_one();
     }
 
     /// Waits until there are updates, then removes and returns all of them.
-    pub(super) async fn mail(&self) -> BTreeMap<ShardId, Mail> {
+    pub(super) async fn recv(&self) -> BTreeMap<ShardId, ShardUpdate> {
         loop {
-            let mail = std::mem::take(&mut *self.locked());
-            if !mail.is_empty() {
-                return mail;
+            let updates = std::mem::take(&mut *self.lock());
+            if !updates.is_empty() {
+                return updates;
             }
-            self.came.notified().await;
+            self.notify.notified().await;
         }
     }
 
-    fn locked(&self) -> MutexGuard<'_, BTreeMap<ShardId, Mail>> {
-        self.mail.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ShardId, ShardUpdate>> {
+        self.updates.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,13 +1,13 @@
 //! Handles the outcomes of calls on payment intents.
 
 use engine::LogTime;
-use engine::vocabulary::saga::{Finding, Step, Task};
-use engine::vocabulary::text::{DeclineCode, IntentId};
+use engine::types::saga::{ProviderResult, Task, TaskStep};
+use engine::types::text::{DeclineCode, IntentId};
 
-use super::alarm::Trouble;
-use super::judge::Judge;
-use super::ruling::Ruling;
-use super::word;
+use super::alarm::AlarmCause;
+use super::decision::Decision;
+use super::outcome_handler::OutcomeHandler;
+use super::sanitize;
 use crate::client::{Intent, IntentStatus};
 
 /// The intent's status does not allow the step. A fetch reveals the actual status.
@@ -17,143 +17,154 @@ const EXPIRED: &str = "charge_expired_for_capture";
 const ALREADY_CAPTURED: &str = "charge_already_captured";
 
 /// Handles a response that contains the intent.
-pub(super) fn done(judge: &mut Judge<'_>, looked: bool, intent: &Intent) -> Ruling {
-    if is_dead_of(judge.task, intent) {
-        return Ruling::Report(vec![Finding::Cancelled]);
+pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, fetched: bool, intent: &Intent) -> Decision {
+    if is_cancel_complete(handler.task, intent) {
+        return Decision::Report(vec![ProviderResult::Cancelled]);
     }
-    if !is_ours(judge.task, intent) {
-        judge.troubles.push(Trouble::Foreign(intent.id.clone()));
-        return match judge.task.step {
-            Step::Create { .. } => Ruling::Report(vec![Finding::Rejected(word::code("intent_mismatch"))]),
-            _ => Ruling::Again(None),
+    if !matches_task(handler.task, intent) {
+        handler.alarms.push(AlarmCause::ObjectMismatch(intent.id.clone()));
+        return match handler.task.step {
+            TaskStep::Create { .. } => {
+                Decision::Report(vec![ProviderResult::Rejected(sanitize::decline_code("intent_mismatch"))])
+            }
+            _ => Decision::Retry(None),
         };
     }
     if let IntentStatus::Unknown(status) = &intent.status {
-        judge.troubles.push(Trouble::UnknownStatus(status.clone()));
-        if !matches!(judge.task.step, Step::Create { .. }) {
-            return Ruling::Rest;
+        handler.alarms.push(AlarmCause::UnknownStatus(status.clone()));
+        if !matches!(handler.task.step, TaskStep::Create { .. }) {
+            return Decision::PollLater;
         }
     }
-    match judge.task.step {
-        Step::Create { .. } => created(judge, intent),
-        Step::Confirm { .. } | Step::Watch { .. } => authorizing(judge, looked, intent),
-        Step::Capture { .. } => capturing(judge, looked, intent),
-        Step::Cancel { .. } => cancelling(judge, looked, intent),
-        Step::Begin | Step::Compensate { .. } | Step::Refund { .. } | Step::Recheck { .. } => {
-            judge.unusable("unexpected intent for this step")
-        }
+    match handler.task.step {
+        TaskStep::Create { .. } => on_created(handler, intent),
+        TaskStep::Confirm { .. } | TaskStep::Poll { .. } => while_authorizing(handler, fetched, intent),
+        TaskStep::Capture { .. } => while_capturing(handler, fetched, intent),
+        TaskStep::Cancel { .. } => while_cancelling(handler, fetched, intent),
+        TaskStep::Start
+        | TaskStep::Compensate { .. }
+        | TaskStep::Refund { .. }
+        | TaskStep::Recheck { .. } => handler.invalid_response("unexpected intent for this step"),
     }
 }
 
 /// Handles a step that the provider refused.
-pub(super) fn refused(judge: &mut Judge<'_>, word: &str) -> Ruling {
-    match judge.task.step {
-        Step::Create { .. } => Ruling::Report(vec![Finding::Rejected(word::code(word))]),
-        Step::Capture { .. } | Step::Cancel { .. } => {
-            if !matches!(word, UNEXPECTED_STATE | EXPIRED | ALREADY_CAPTURED) {
-                judge.troubles.push(Trouble::Refused(word.to_owned()));
+pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decision {
+    match handler.task.step {
+        TaskStep::Create { .. } => {
+            Decision::Report(vec![ProviderResult::Rejected(sanitize::decline_code(code))])
+        }
+        TaskStep::Capture { .. } | TaskStep::Cancel { .. } => {
+            if !matches!(code, UNEXPECTED_STATE | EXPIRED | ALREADY_CAPTURED) {
+                handler.alarms.push(AlarmCause::Refused(code.to_owned()));
             }
             // The provider stores the refusal under this key. If the status allows the step later, it needs a
             // new key.
-            judge.course.spent = judge.course.spent.saturating_add(1);
-            judge.course.wait = true;
-            judge.look_why(word, word == EXPIRED)
+            handler.progress.exhausted_keys = handler.progress.exhausted_keys.saturating_add(1);
+            handler.progress.must_back_off = true;
+            handler.fetch_after_refusal(code, code == EXPIRED)
         }
-        _ => judge.look_why(word, false),
+        _ => handler.fetch_after_refusal(code, false),
     }
 }
 
 /// Handles a card decline.
-pub(super) fn declined(judge: &mut Judge<'_>, code: &str, intent: Option<&Intent>) -> Ruling {
-    match judge.task.step {
-        Step::Confirm { .. } => match intent {
-            Some(intent) if is_ours(judge.task, intent) && !waits_for_a_card(&intent.status) => {
-                authorizing(judge, false, intent)
+pub(super) fn on_declined(handler: &mut OutcomeHandler<'_>, code: &str, intent: Option<&Intent>) -> Decision {
+    match handler.task.step {
+        TaskStep::Confirm { .. } => match intent {
+            Some(intent) if matches_task(handler.task, intent) && !is_unconfirmed(&intent.status) => {
+                while_authorizing(handler, false, intent)
             }
-            _ => Ruling::Report(vec![Finding::Declined(word::code(code))]),
+            _ => Decision::Report(vec![ProviderResult::Declined(sanitize::decline_code(code))]),
         },
-        Step::Capture { .. } => judge.look_why(code, true),
-        _ => refused(judge, code),
+        TaskStep::Capture { .. } => handler.fetch_after_refusal(code, true),
+        _ => on_refused(handler, code),
     }
 }
 
-fn waits_for_a_card(status: &IntentStatus) -> bool {
+fn is_unconfirmed(status: &IntentStatus) -> bool {
     matches!(
         status,
         IntentStatus::RequiresPaymentMethod | IntentStatus::RequiresConfirmation | IntentStatus::Unknown(_)
     )
 }
 
-fn created(judge: &mut Judge<'_>, intent: &Intent) -> Ruling {
+fn on_created(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> Decision {
     match IntentId::new(&intent.id) {
-        Ok(id) => Ruling::Report(vec![Finding::Created(id)]),
-        Err(_) => judge.unusable("invalid intent id"),
+        Ok(id) => Decision::Report(vec![ProviderResult::Created(id)]),
+        Err(_) => handler.invalid_response("invalid intent id"),
     }
 }
 
-fn authorizing(judge: &mut Judge<'_>, looked: bool, intent: &Intent) -> Ruling {
-    let finding = match &intent.status {
-        IntentStatus::RequiresCapture => Finding::Authorized { capture_before: capture_before(intent) },
-        IntentStatus::RequiresAction => match word::next_action(intent) {
-            Some(action) => Finding::ActionRequired(action),
-            None => return Ruling::Rest,
-        },
-        IntentStatus::Processing => Finding::Processing,
-        IntentStatus::Succeeded => Finding::Captured,
-        IntentStatus::Canceled => Finding::Cancelled,
-        IntentStatus::RequiresPaymentMethod => {
-            Finding::Declined(why(judge, intent.decline(), "payment_failed"))
+fn while_authorizing(handler: &mut OutcomeHandler<'_>, fetched: bool, intent: &Intent) -> Decision {
+    let result = match &intent.status {
+        IntentStatus::RequiresCapture => {
+            ProviderResult::Authorized { capture_before: capture_before(intent) }
         }
-        IntentStatus::RequiresConfirmation => return unconfirmed(judge, looked),
-        IntentStatus::Unknown(_) => return Ruling::Rest,
+        IntentStatus::RequiresAction => match sanitize::next_action(intent) {
+            Some(action) => ProviderResult::ActionRequired(action),
+            None => return Decision::PollLater,
+        },
+        IntentStatus::Processing => ProviderResult::Processing,
+        IntentStatus::Succeeded => ProviderResult::Captured,
+        IntentStatus::Canceled => ProviderResult::Cancelled,
+        IntentStatus::RequiresPaymentMethod => {
+            ProviderResult::Declined(failure_code(handler, intent.decline_code(), "payment_failed"))
+        }
+        IntentStatus::RequiresConfirmation => return on_unconfirmed(handler, fetched),
+        IntentStatus::Unknown(_) => return Decision::PollLater,
     };
-    Ruling::Report(vec![finding])
+    Decision::Report(vec![result])
 }
 
 /// Handles an intent that is still in `requires_confirmation`.
-fn unconfirmed(judge: &mut Judge<'_>, looked: bool) -> Ruling {
-    match (&judge.task.step, &judge.course.refusal) {
-        (Step::Watch { .. }, _) => Ruling::Rest,
-        (_, Some(refusal)) => Ruling::Report(vec![Finding::Rejected(refusal.code.clone())]),
-        _ if !looked => Ruling::Again(None),
-        _ if judge.now >= judge.task.due => Ruling::Rest,
-        _ => judge.act(),
+fn on_unconfirmed(handler: &mut OutcomeHandler<'_>, fetched: bool) -> Decision {
+    match (&handler.task.step, &handler.progress.refusal) {
+        (TaskStep::Poll { .. }, _) => Decision::PollLater,
+        (_, Some(refusal)) => Decision::Report(vec![ProviderResult::Rejected(refusal.code.clone())]),
+        _ if !fetched => Decision::Retry(None),
+        _ if handler.now >= handler.task.due => Decision::PollLater,
+        _ => handler.proceed(),
     }
 }
 
-fn capturing(judge: &mut Judge<'_>, looked: bool, intent: &Intent) -> Ruling {
-    let is_final = judge.course.refusal.as_ref().is_some_and(|refusal| refusal.is_final);
-    let failed = match &intent.status {
-        IntentStatus::Succeeded => return Ruling::Report(vec![Finding::Captured]),
-        IntentStatus::Processing | IntentStatus::Unknown(_) => return Ruling::Rest,
+fn while_capturing(handler: &mut OutcomeHandler<'_>, fetched: bool, intent: &Intent) -> Decision {
+    let is_final = handler.progress.refusal.as_ref().is_some_and(|refusal| refusal.is_final);
+    let code = match &intent.status {
+        IntentStatus::Succeeded => return Decision::Report(vec![ProviderResult::Captured]),
+        IntentStatus::Processing | IntentStatus::Unknown(_) => return Decision::PollLater,
         IntentStatus::RequiresCapture if !is_final => {
-            return if looked { judge.act() } else { Ruling::Again(None) };
+            return if fetched { handler.proceed() } else { Decision::Retry(None) };
         }
-        IntentStatus::Canceled => why(judge, intent.cancellation_reason.as_deref(), "canceled"),
-        _ => why(judge, intent.decline(), "hold_lost"),
+        IntentStatus::Canceled => failure_code(handler, intent.cancellation_reason.as_deref(), "canceled"),
+        _ => failure_code(handler, intent.decline_code(), "hold_lost"),
     };
-    judge.troubles.push(Trouble::CaptureFailed(failed.to_string()));
-    Ruling::Report(vec![Finding::CaptureFailed(failed)])
+    handler.alarms.push(AlarmCause::CaptureFailed(code.to_string()));
+    Decision::Report(vec![ProviderResult::CaptureFailed(code)])
 }
 
-fn cancelling(judge: &mut Judge<'_>, looked: bool, intent: &Intent) -> Ruling {
+fn while_cancelling(handler: &mut OutcomeHandler<'_>, fetched: bool, intent: &Intent) -> Decision {
     match &intent.status {
-        IntentStatus::Canceled => Ruling::Report(vec![Finding::Cancelled]),
-        IntentStatus::Succeeded => Ruling::Report(vec![Finding::Captured]),
-        IntentStatus::Processing | IntentStatus::Unknown(_) => Ruling::Rest,
-        _ if looked => judge.act(),
+        IntentStatus::Canceled => Decision::Report(vec![ProviderResult::Cancelled]),
+        IntentStatus::Succeeded => Decision::Report(vec![ProviderResult::Captured]),
+        IntentStatus::Processing | IntentStatus::Unknown(_) => Decision::PollLater,
+        _ if fetched => handler.proceed(),
         _ => {
-            judge.course.look_first();
-            Ruling::Again(None)
+            handler.progress.require_fetch();
+            Decision::Retry(None)
         }
     }
 }
 
 /// Chooses the failure code to report. A final refusal takes precedence, then the intent's own code, then any
 /// other refusal, then `fallback`.
-fn why(judge: &Judge<'_>, told: Option<&str>, otherwise: &str) -> DeclineCode {
-    let refusal = judge.course.refusal.as_ref().filter(|refusal| refusal.is_final || told.is_none());
-    refusal.map_or_else(|| word::code(told.unwrap_or(otherwise)), |refusal| refusal.code.clone())
+fn failure_code(handler: &OutcomeHandler<'_>, intent_code: Option<&str>, fallback: &str) -> DeclineCode {
+    let refusal =
+        handler.progress.refusal.as_ref().filter(|refusal| refusal.is_final || intent_code.is_none());
+    refusal.map_or_else(
+        || sanitize::decline_code(intent_code.unwrap_or(fallback)),
+        |refusal| refusal.code.clone(),
+    )
 }
 
 fn capture_before(intent: &Intent) -> Option<LogTime> {
@@ -162,22 +173,23 @@ fn capture_before(intent: &Intent) -> Option<LogTime> {
 
 /// Returns whether the intent to be cancelled is cancelled. Ignores the amount, which may have been changed
 /// outside flashsale.
-fn is_dead_of(task: &Task, intent: &Intent) -> bool {
-    let is_it = matches!(&task.step, Step::Cancel { intent: ours } if **ours == *intent.id);
-    is_it && intent.status == IntentStatus::Canceled
+fn is_cancel_complete(task: &Task, intent: &Intent) -> bool {
+    let is_same_intent =
+        matches!(&task.step, TaskStep::Cancel { intent: expected } if **expected == *intent.id);
+    is_same_intent && intent.status == IntentStatus::Canceled
 }
 
 /// Returns whether the intent's id, amount and currency match the task, where present.
-fn is_ours(task: &Task, intent: &Intent) -> bool {
+fn matches_task(task: &Task, intent: &Intent) -> bool {
     let id = match &task.step {
-        Step::Confirm { intent, .. }
-        | Step::Watch { intent }
-        | Step::Capture { intent, .. }
-        | Step::Cancel { intent } => Some(intent),
+        TaskStep::Confirm { intent, .. }
+        | TaskStep::Poll { intent }
+        | TaskStep::Capture { intent, .. }
+        | TaskStep::Cancel { intent } => Some(intent),
         _ => None,
     };
     let currency = task.price.currency.to_string();
     id.is_none_or(|id| **id == *intent.id)
         && intent.amount.is_none_or(|amount| amount == task.price.amount)
-        && intent.currency.as_ref().is_none_or(|of| *of == currency)
+        && intent.currency.as_ref().is_none_or(|actual| *actual == currency)
 }

@@ -3,20 +3,20 @@
 use std::future::Future;
 
 use engine::ShardId;
-use engine::vocabulary::saga::Report;
+use engine::types::saga::TaskReport;
 
 /// Result of applying a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Applied {
+pub enum ReportStatus {
     /// The report matched the state and was applied.
-    Taken,
+    Accepted,
     /// The state had already changed, so the report was ignored.
     Stale,
 }
 
 /// A report is not known to be in the log. The saga retries it for as long as its task exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unrecorded {
+pub enum ReportError {
     /// The report is not in the log: this node does not lead the shard or cannot accept proposals now.
     #[error("this node cannot propose the report now")]
     NotProposed,
@@ -32,6 +32,6 @@ pub trait Journal: Send + Sync + 'static {
     fn report(
         &self,
         shard: ShardId,
-        report: Report,
-    ) -> impl Future<Output = Result<Applied, Unrecorded>> + Send;
+        report: TaskReport,
+    ) -> impl Future<Output = Result<ReportStatus, ReportError>> + Send;
 }

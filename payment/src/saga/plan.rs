@@ -1,76 +1,90 @@
 //! Chooses a task's next step from its progress and the current time.
 
 use engine::LogTime;
-use engine::vocabulary::saga::{Finding, Step, Task};
-use engine::vocabulary::text::IntentId;
+use engine::types::saga::{ProviderResult, Task, TaskStep};
+use engine::types::text::IntentId;
 
-use super::course::{Course, Look, keys_are_old};
-use super::word;
+use super::progress::{FetchState, TaskProgress, keys_may_have_expired};
+use super::sanitize;
 use crate::client::Call;
 
 /// Next step of a task.
 #[derive(Debug)]
-pub(super) enum Next {
+pub(super) enum NextStep {
     /// Wait for a permit to start the payment.
-    Begin,
+    AwaitStart,
     /// Report a result that needs no provider call.
-    Report(Finding),
+    Report(ProviderResult),
     /// Call the provider.
     Call(Call),
     /// Do nothing until the next poll.
-    Rest,
+    PollLater,
 }
 
 /// Returns the next step. Requests are built from the task; `progress` only selects among those that the task
 /// allows.
-pub(super) fn next(task: &Task, course: &Course, now: LogTime) -> Next {
-    let (late, spent) = (now >= task.due, course.spent);
+pub(super) fn next(task: &Task, progress: &TaskProgress, now: LogTime) -> NextStep {
+    let (is_late, exhausted_keys) = (now >= task.due, progress.exhausted_keys);
     match &task.step {
         // Past the deadline, the state machine abandons the attempt, so starting it is pointless.
-        Step::Begin if late => Next::Rest,
-        Step::Begin => Next::Begin,
+        TaskStep::Start if is_late => NextStep::PollLater,
+        TaskStep::Start => NextStep::AwaitStart,
         // The key may have expired. Any intent created under it was never confirmed, so the attempt can be
         // rejected safely.
-        Step::Create { .. } if keys_are_old(task, now) => {
-            Next::Report(Finding::Rejected(word::code("try_too_old")))
+        TaskStep::Create { .. } if keys_may_have_expired(task, now) => {
+            NextStep::Report(ProviderResult::Rejected(sanitize::decline_code("try_too_old")))
         }
-        Step::Create { .. } if late => Next::Rest,
-        Step::Create { method } => Next::Call(Call::create(task, method, spent)),
+        TaskStep::Create { .. } if is_late => NextStep::PollLater,
+        TaskStep::Create { method } => NextStep::Call(Call::create(task, method, exhausted_keys)),
         // Never confirm past the deadline, but still fetch the result of an earlier confirmation.
-        Step::Confirm { intent, .. } if late || course.must_look(task, now) => look(task, intent),
-        Step::Confirm { intent, method, return_url } => {
-            Next::Call(Call::confirm(task, intent, method, return_url.as_ref(), spent))
+        TaskStep::Confirm { intent, .. } if is_late || progress.must_fetch(task, now) => {
+            fetch_intent(task, intent)
         }
-        Step::Watch { intent } => look(task, intent),
-        Step::Capture { intent, .. } | Step::Cancel { intent } if course.must_look(task, now) => {
-            look(task, intent)
+        TaskStep::Confirm { intent, method, return_url } => {
+            NextStep::Call(Call::confirm(task, intent, method, return_url.as_ref(), exhausted_keys))
         }
-        Step::Capture { intent, order } => Next::Call(Call::capture(task, intent, *order, spent)),
-        Step::Cancel { intent } => Next::Call(Call::cancel(task, intent, spent)),
-        Step::Recheck { .. } if late => Next::Rest,
-        Step::Compensate { intent, .. } if course.look == Look::Taken => look(task, intent),
-        Step::Compensate { intent, .. } if course.look == Look::Refunds => list(task, intent, course),
-        Step::Compensate { made: Some(made), .. }
-        | Step::Refund { made: Some(made), .. }
-        | Step::Recheck { made, .. } => Next::Call(Call::get_refund(&task.account, made)),
+        TaskStep::Poll { intent } => fetch_intent(task, intent),
+        TaskStep::Capture { intent, .. } | TaskStep::Cancel { intent } if progress.must_fetch(task, now) => {
+            fetch_intent(task, intent)
+        }
+        TaskStep::Capture { intent, order } => {
+            NextStep::Call(Call::capture(task, intent, *order, exhausted_keys))
+        }
+        TaskStep::Cancel { intent } => NextStep::Call(Call::cancel(task, intent, exhausted_keys)),
+        TaskStep::Recheck { .. } if is_late => NextStep::PollLater,
+        TaskStep::Compensate { intent, .. } if progress.fetch == FetchState::CapturedAmount => {
+            fetch_intent(task, intent)
+        }
+        TaskStep::Compensate { intent, .. } if progress.fetch == FetchState::ListRefunds => {
+            list_refunds(task, intent, progress)
+        }
+        TaskStep::Compensate { provider_refund: Some(made), .. }
+        | TaskStep::Refund { provider_refund: Some(made), .. }
+        | TaskStep::Recheck { provider_refund: made, .. } => {
+            NextStep::Call(Call::get_refund(&task.account, made))
+        }
         // Always list first: a failed refund is followed by another, whose key depends on the number of
         // earlier refunds.
-        Step::Compensate { intent, made: None } if course.look != Look::Done => list(task, intent, course),
-        Step::Compensate { intent, made: None } => {
-            Next::Call(Call::compensate(task, intent, course.refunds.len(), spent))
+        TaskStep::Compensate { intent, provider_refund: None } if progress.fetch != FetchState::Fresh => {
+            list_refunds(task, intent, progress)
         }
-        Step::Refund { intent, made: None, .. } if course.must_look(task, now) => list(task, intent, course),
-        Step::Refund { refund, intent, amount, made: None } => {
-            Next::Call(Call::refund(task, *refund, intent, *amount, spent))
+        TaskStep::Compensate { intent, provider_refund: None } => {
+            NextStep::Call(Call::compensate(task, intent, progress.refunds.len(), exhausted_keys))
+        }
+        TaskStep::Refund { intent, provider_refund: None, .. } if progress.must_fetch(task, now) => {
+            list_refunds(task, intent, progress)
+        }
+        TaskStep::Refund { refund, intent, amount, provider_refund: None } => {
+            NextStep::Call(Call::refund(task, *refund, intent, *amount, exhausted_keys))
         }
     }
 }
 
-fn look(task: &Task, intent: &IntentId) -> Next {
-    Next::Call(Call::get_intent(&task.account, intent))
+fn fetch_intent(task: &Task, intent: &IntentId) -> NextStep {
+    NextStep::Call(Call::get_intent(&task.account, intent))
 }
 
-fn list(task: &Task, intent: &IntentId, course: &Course) -> Next {
-    let after = course.refunds.last().map(|refund| refund.id.as_str());
-    Next::Call(Call::list_refunds(&task.account, intent, after))
+fn list_refunds(task: &Task, intent: &IntentId, progress: &TaskProgress) -> NextStep {
+    let after = progress.refunds.last().map(|refund| refund.id.as_str());
+    NextStep::Call(Call::list_refunds(&task.account, intent, after))
 }

@@ -1,210 +1,232 @@
 //! Handles the outcomes of calls for refunds and compensations.
 
 use engine::RefundId;
-use engine::vocabulary::saga::{Finding, Step};
-use engine::vocabulary::text::ProviderRefundId;
+use engine::types::saga::{ProviderResult, TaskStep};
+use engine::types::text::ProviderRefundId;
 
-use super::alarm::Trouble;
-use super::course::Look;
-use super::judge::Judge;
-use super::ruling::Ruling;
-use super::word;
+use super::alarm::AlarmCause;
+use super::decision::Decision;
+use super::outcome_handler::OutcomeHandler;
+use super::progress::FetchState;
+use super::sanitize;
 use crate::client::{Intent, IntentStatus, Page, Refund, RefundState};
 
 /// Sanity limit on the number of refunds of one intent.
-const LISTED_MAX: usize = 1_000;
+const REFUNDS_MAX: usize = 1_000;
 /// The intent was not found. This points to a wrong API key and says nothing about the refund.
-const MISSING: &str = "resource_missing";
+const RESOURCE_MISSING: &str = "resource_missing";
 const ALREADY_REFUNDED: &str = "charge_already_refunded";
 /// flashsale's own failure code for a compensation whose tracked refund succeeded while others failed.
 const INCOMPLETE: &str = "refund_incomplete";
 
 /// Kind of refund that a task pursues, and whether it has been created at the provider.
-enum Wanted {
-    Compensation { made: bool },
-    Refund { id: RefundId, made: bool },
+enum RefundGoal {
+    Compensation { created: bool },
+    Refund { id: RefundId, created: bool },
 }
 
 /// Handles a response that contains a refund.
-pub(super) fn done(judge: &mut Judge<'_>, refund: &Refund) -> Ruling {
-    let Some(wanted) = wanted(judge) else { return judge.unusable("unexpected refund for this step") };
-    let is_whole = refund.amount.is_none_or(|amount| amount >= judge.task.price.amount);
-    match wanted {
-        Wanted::Compensation { made } if refund.status == RefundState::Succeeded && !is_whole => {
-            part(judge, made, refund)
+pub(super) fn on_refund(handler: &mut OutcomeHandler<'_>, refund: &Refund) -> Decision {
+    let Some(goal) = refund_goal(handler) else {
+        return handler.invalid_response("unexpected refund for this step");
+    };
+    let is_full = refund.amount.is_none_or(|amount| amount >= handler.task.price.amount);
+    match goal {
+        RefundGoal::Compensation { created } if refund.status == RefundState::Succeeded && !is_full => {
+            on_partial_refund(handler, created, refund)
         }
-        wanted => known(judge, &wanted, refund),
+        goal => report_refund(handler, &goal, refund),
     }
 }
 
 /// Handles a succeeded refund of less than the price. Only the other refunds and the intent show whether the
 /// whole captured amount has been returned.
-fn part(judge: &mut Judge<'_>, made: bool, refund: &Refund) -> Ruling {
-    if is_recheck(&judge.task.step) {
-        return Ruling::Rest;
+fn on_partial_refund(handler: &mut OutcomeHandler<'_>, created: bool, refund: &Refund) -> Decision {
+    if is_recheck(&handler.task.step) {
+        return Decision::PollLater;
     }
-    if made {
-        judge.course.look_first();
-        judge.course.look = Look::Refunds;
-        return Ruling::GoOn;
+    if created {
+        handler.progress.require_fetch();
+        handler.progress.fetch = FetchState::ListRefunds;
+        return Decision::Continue;
     }
     match ProviderRefundId::new(&refund.id) {
-        Ok(id) => Ruling::Report(vec![Finding::CompensationMade(id)]),
-        Err(_) => judge.unusable("invalid refund id"),
+        Ok(id) => Decision::Report(vec![ProviderResult::CompensationMade(id)]),
+        Err(_) => handler.invalid_response("invalid refund id"),
     }
 }
 
 /// Reports the state of a refund that represents the task's whole goal.
-fn known(judge: &mut Judge<'_>, wanted: &Wanted, refund: &Refund) -> Ruling {
+fn report_refund(handler: &mut OutcomeHandler<'_>, goal: &RefundGoal, refund: &Refund) -> Decision {
     if let RefundState::Unknown(status) = &refund.status {
-        judge.troubles.push(Trouble::UnknownStatus(status.clone()));
+        handler.alarms.push(AlarmCause::UnknownStatus(status.clone()));
     }
     let Ok(id) = ProviderRefundId::new(&refund.id) else {
-        return judge.unusable("invalid refund id");
+        return handler.invalid_response("invalid refund id");
     };
-    let mut findings = Vec::with_capacity(2);
-    match wanted {
-        Wanted::Compensation { made: false } => findings.push(Finding::CompensationMade(id)),
-        Wanted::Refund { id: refund, made: false } => findings.push(Finding::RefundMade(*refund, id)),
+    let mut results = Vec::with_capacity(2);
+    match goal {
+        RefundGoal::Compensation { created: false } => results.push(ProviderResult::CompensationMade(id)),
+        RefundGoal::Refund { id: refund, created: false } => {
+            results.push(ProviderResult::RefundMade(*refund, id))
+        }
         _ => {}
     }
-    findings.extend(end(judge, wanted, refund));
-    if findings.is_empty() { Ruling::Rest } else { Ruling::Report(findings) }
+    results.extend(final_result(handler, goal, refund));
+    if results.is_empty() { Decision::PollLater } else { Decision::Report(results) }
 }
 
 /// Returns the result to report if the refund has reached a final status.
-fn end(judge: &mut Judge<'_>, wanted: &Wanted, refund: &Refund) -> Option<Finding> {
-    let finding = match (&refund.status, wanted) {
+fn final_result(
+    handler: &mut OutcomeHandler<'_>,
+    goal: &RefundGoal,
+    refund: &Refund,
+) -> Option<ProviderResult> {
+    let result = match (&refund.status, goal) {
         (RefundState::Pending | RefundState::Unknown(_), _) => return None,
-        (RefundState::Succeeded, _) if is_recheck(&judge.task.step) => return None,
-        (RefundState::Succeeded, Wanted::Compensation { .. }) => return Some(Finding::Compensated),
-        (RefundState::Succeeded, Wanted::Refund { id, .. }) => return Some(Finding::RefundSucceeded(*id)),
-        (_, wanted) => failed(wanted, refund.failure_reason.as_deref().unwrap_or("refund_failed")),
+        (RefundState::Succeeded, _) if is_recheck(&handler.task.step) => return None,
+        (RefundState::Succeeded, RefundGoal::Compensation { .. }) => {
+            return Some(ProviderResult::Compensated);
+        }
+        (RefundState::Succeeded, RefundGoal::Refund { id, .. }) => {
+            return Some(ProviderResult::RefundSucceeded(*id));
+        }
+        (_, goal) => failure_result(goal, refund.failure_reason.as_deref().unwrap_or("refund_failed")),
     };
     let reason = refund.failure_reason.clone();
-    judge.troubles.push(Trouble::RefundFailed(reason.unwrap_or_else(|| "refund_failed".to_owned())));
-    Some(finding)
+    handler.alarms.push(AlarmCause::RefundFailed(reason.unwrap_or_else(|| "refund_failed".to_owned())));
+    Some(result)
 }
 
 /// Returns whether the refund is already recorded as succeeded.
-fn is_recheck(step: &Step) -> bool {
-    matches!(step, Step::Recheck { .. })
+fn is_recheck(step: &TaskStep) -> bool {
+    matches!(step, TaskStep::Recheck { .. })
 }
 
-fn failed(wanted: &Wanted, reason: &str) -> Finding {
-    match wanted {
-        Wanted::Compensation { .. } => Finding::CompensationFailed(word::code(reason)),
-        Wanted::Refund { id, .. } => Finding::RefundFailed(*id, word::code(reason)),
+fn failure_result(goal: &RefundGoal, reason: &str) -> ProviderResult {
+    match goal {
+        RefundGoal::Compensation { .. } => ProviderResult::CompensationFailed(sanitize::decline_code(reason)),
+        RefundGoal::Refund { id, .. } => ProviderResult::RefundFailed(*id, sanitize::decline_code(reason)),
     }
 }
 
 /// Handles one page of the intent's refunds.
-pub(super) fn listed(judge: &mut Judge<'_>, page: Page<Refund>) -> Ruling {
-    let more = page.has_more && !page.data.is_empty();
-    judge.course.refunds.extend(page.data);
-    if more && judge.course.refunds.len() < LISTED_MAX {
-        return Ruling::GoOn;
+pub(super) fn on_refund_page(handler: &mut OutcomeHandler<'_>, page: Page<Refund>) -> Decision {
+    let has_more = page.has_more && !page.data.is_empty();
+    handler.progress.refunds.extend(page.data);
+    if has_more && handler.progress.refunds.len() < REFUNDS_MAX {
+        return Decision::Continue;
     }
-    if more {
-        return judge.unusable("more than a thousand refunds of one intent");
+    if has_more {
+        return handler.invalid_response("more than a thousand refunds of one intent");
     }
-    match wanted(judge) {
-        Some(Wanted::Compensation { made }) => compensation(judge, made),
-        Some(Wanted::Refund { id, .. }) => own(judge, id),
-        None => judge.unusable("unexpected list of refunds for this step"),
+    match refund_goal(handler) {
+        Some(RefundGoal::Compensation { created }) => check_compensation(handler, created),
+        Some(RefundGoal::Refund { id, .. }) => find_operator_refund(handler, id),
+        None => handler.invalid_response("unexpected list of refunds for this step"),
     }
 }
 
 /// Continues a compensation once all refunds are listed. If any is active, fetches the intent to learn the
 /// captured amount.
-fn compensation(judge: &mut Judge<'_>, made: bool) -> Ruling {
-    if judge.course.refunds.iter().any(Refund::is_live) {
-        judge.course.look = Look::Taken;
-        return Ruling::GoOn;
+fn check_compensation(handler: &mut OutcomeHandler<'_>, created: bool) -> Decision {
+    if handler.progress.refunds.iter().any(Refund::is_active) {
+        handler.progress.fetch = FetchState::CapturedAmount;
+        return Decision::Continue;
     }
-    incomplete(judge, made)
+    on_incomplete(handler, created)
 }
 
 /// Handles the intent of a compensation: checks whether active refunds already cover the captured amount.
 /// That amount may be less than the price after a partial capture in the provider's dashboard.
-pub(super) fn taken(judge: &mut Judge<'_>, intent: &Intent) -> Ruling {
-    let made = match (wanted(judge), &judge.task.step) {
-        (Some(Wanted::Compensation { made }), Step::Compensate { intent: own, .. })
-            if **own == *intent.id =>
+pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> Decision {
+    let created = match (refund_goal(handler), &handler.task.step) {
+        (Some(RefundGoal::Compensation { created }), TaskStep::Compensate { intent: expected, .. })
+            if **expected == *intent.id =>
         {
-            made
+            created
         }
-        _ => return judge.unusable("unexpected intent for this step"),
+        _ => return handler.invalid_response("unexpected intent for this step"),
     };
     let received = intent.amount_received.filter(|_| intent.status == IntentStatus::Succeeded);
-    let goal = received.unwrap_or(judge.task.price.amount);
-    let live = || judge.course.refunds.iter().filter(|refund| refund.is_live());
-    let back: u64 = live().map(|refund| refund.amount.unwrap_or(0)).fold(0, u64::saturating_add);
-    let slowest = live().min_by_key(|refund| refund.status == RefundState::Succeeded).cloned();
-    match slowest.filter(|_| back >= goal) {
+    let captured = received.unwrap_or(handler.task.price.amount);
+    let active = || handler.progress.refunds.iter().filter(|refund| refund.is_active());
+    let refunded: u64 = active().map(|refund| refund.amount.unwrap_or(0)).fold(0, u64::saturating_add);
+    let least_advanced = active().min_by_key(|refund| refund.status == RefundState::Succeeded).cloned();
+    match least_advanced.filter(|_| refunded >= captured) {
         Some(refund) => {
-            judge.course.look_first();
-            known(judge, &Wanted::Compensation { made }, &refund)
+            handler.progress.require_fetch();
+            report_refund(handler, &RefundGoal::Compensation { created }, &refund)
         }
-        None => incomplete(judge, made),
+        None => on_incomplete(handler, created),
     }
 }
 
 /// Handles a compensation that existing refunds do not cover. If the state already tracks a refund, reports a
 /// failure so that it allows a new one. Otherwise creates another refund, with a backoff that grows with the
 /// number of earlier ones.
-fn incomplete(judge: &mut Judge<'_>, made: bool) -> Ruling {
-    if made {
-        judge.troubles.push(Trouble::RefundFailed(INCOMPLETE.to_owned()));
-        return Ruling::Report(vec![Finding::CompensationFailed(word::code(INCOMPLETE))]);
+fn on_incomplete(handler: &mut OutcomeHandler<'_>, created: bool) -> Decision {
+    if created {
+        handler.alarms.push(AlarmCause::RefundFailed(INCOMPLETE.to_owned()));
+        return Decision::Report(vec![ProviderResult::CompensationFailed(sanitize::decline_code(
+            INCOMPLETE,
+        ))]);
     }
-    let earlier = u32::try_from(judge.course.refunds.len()).unwrap_or(u32::MAX);
-    judge.course.failures = judge.course.failures.max(earlier);
-    judge.course.wait |= earlier > 0;
-    judge.act()
+    let earlier = u32::try_from(handler.progress.refunds.len()).unwrap_or(u32::MAX);
+    handler.progress.failures = handler.progress.failures.max(earlier);
+    handler.progress.must_back_off |= earlier > 0;
+    handler.proceed()
 }
 
 /// Searches the listed refunds for the one that the operator requested.
-fn own(judge: &mut Judge<'_>, id: RefundId) -> Ruling {
+fn find_operator_refund(handler: &mut OutcomeHandler<'_>, id: RefundId) -> Decision {
     let name = id.to_string();
-    let ours = |refund: &&Refund| refund.metadata("refund") == Some(&name);
-    if let Some(refund) = judge.course.refunds.iter().find(ours).cloned() {
-        return done(judge, &refund);
+    let is_match = |refund: &&Refund| refund.metadata("refund") == Some(&name);
+    if let Some(refund) = handler.progress.refunds.iter().find(is_match).cloned() {
+        return on_refund(handler, &refund);
     }
-    match judge.course.refusal.take() {
+    match handler.progress.refusal.take() {
         Some(refusal) => {
-            judge.troubles.push(Trouble::RefundFailed(refusal.code.to_string()));
-            Ruling::Report(vec![Finding::RefundFailed(id, refusal.code)])
+            handler.alarms.push(AlarmCause::RefundFailed(refusal.code.to_string()));
+            Decision::Report(vec![ProviderResult::RefundFailed(id, refusal.code)])
         }
-        None => judge.act(),
+        None => handler.proceed(),
     }
 }
 
 /// Handles a refund that the provider refused.
-pub(super) fn refused(judge: &mut Judge<'_>, word: &str) -> Ruling {
-    let made = match wanted(judge) {
-        Some(Wanted::Refund { .. }) if word != MISSING => return judge.look_why(word, true),
-        Some(Wanted::Compensation { made } | Wanted::Refund { made, .. }) => made,
-        None => return judge.unusable("unexpected refund for this step"),
+pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decision {
+    let created = match refund_goal(handler) {
+        Some(RefundGoal::Refund { .. }) if code != RESOURCE_MISSING => {
+            return handler.fetch_after_refusal(code, true);
+        }
+        Some(RefundGoal::Compensation { created } | RefundGoal::Refund { created, .. }) => created,
+        None => return handler.invalid_response("unexpected refund for this step"),
     };
-    if word != ALREADY_REFUNDED {
-        judge.troubles.push(Trouble::Refused(word.to_owned()));
+    if code != ALREADY_REFUNDED {
+        handler.alarms.push(AlarmCause::Refused(code.to_owned()));
     }
-    if !made {
+    if !created {
         // The provider stores the refusal under this key. List the refunds, then use the next key if one is
         // still needed.
-        judge.course.spent = judge.course.spent.saturating_add(1);
-        judge.course.look_first();
+        handler.progress.exhausted_keys = handler.progress.exhausted_keys.saturating_add(1);
+        handler.progress.require_fetch();
     }
-    Ruling::Again(None)
+    Decision::Retry(None)
 }
 
-fn wanted(judge: &Judge<'_>) -> Option<Wanted> {
-    match &judge.task.step {
-        Step::Compensate { made, .. } => Some(Wanted::Compensation { made: made.is_some() }),
-        Step::Refund { refund, made, .. } => Some(Wanted::Refund { id: *refund, made: made.is_some() }),
-        Step::Recheck { refund: Some(refund), .. } => Some(Wanted::Refund { id: *refund, made: true }),
-        Step::Recheck { refund: None, .. } => Some(Wanted::Compensation { made: true }),
+fn refund_goal(handler: &OutcomeHandler<'_>) -> Option<RefundGoal> {
+    match &handler.task.step {
+        TaskStep::Compensate { provider_refund: created, .. } => {
+            Some(RefundGoal::Compensation { created: created.is_some() })
+        }
+        TaskStep::Refund { refund, provider_refund: created, .. } => {
+            Some(RefundGoal::Refund { id: *refund, created: created.is_some() })
+        }
+        TaskStep::Recheck { refund: Some(refund), .. } => {
+            Some(RefundGoal::Refund { id: *refund, created: true })
+        }
+        TaskStep::Recheck { refund: None, .. } => Some(RefundGoal::Compensation { created: true }),
         _ => None,
     }
 }

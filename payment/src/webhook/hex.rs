@@ -1,7 +1,7 @@
 //! Hexadecimal decoding.
 
 /// Decodes `text`. Returns `None` unless it is valid hex for exactly `N` bytes.
-pub(super) fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
+pub(super) fn decode<const N: usize>(text: &str) -> Option<[u8; N]> {
     let digits = text.as_bytes();
     if digits.len() != 2 * N {
         return None;
@@ -9,12 +9,12 @@ pub(super) fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
     let mut bytes = [0; N];
     for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
         let [high, low] = pair else { return None };
-        *byte = value(*high)? << 4 | value(*low)?;
+        *byte = nibble(*high)? << 4 | nibble(*low)?;
     }
     Some(bytes)
 }
 
-fn value(digit: u8) -> Option<u8> {
+fn nibble(digit: u8) -> Option<u8> {
     match digit {
         b'0'..=b'9' => Some(digit - b'0'),
         b'a'..=b'f' => Some(digit - b'a' + 10),
@@ -28,10 +28,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digits_are_read_in_either_case() {
-        assert_eq!(bytes("00fFa5"), Some([0, 0xff, 0xa5]));
+    fn decodes_either_case() {
+        assert_eq!(decode("00fFa5"), Some([0, 0xff, 0xa5]));
         for wrong in ["", "00ff", "00ffa5a5", "00fg00", "00ff0", "ääa"] {
-            assert_eq!(bytes::<3>(wrong), None, "{wrong}");
+            assert_eq!(decode::<3>(wrong), None, "{wrong}");
         }
     }
 }

@@ -3,11 +3,11 @@
 //! An event is only a hint: it may be duplicated, reordered or days late. The saga responds by fetching the
 //! object, which is the source of truth.
 
-mod event;
 mod hex;
-mod notice;
+mod parse;
 mod signature;
+mod verified_event;
 mod verifier;
 
-pub use notice::{Kind, Notice};
-pub use verifier::{BODY_MAX, Rejected, Verifier};
+pub use verified_event::{ProviderEventKind, VerifiedEvent};
+pub use verifier::{BODY_MAX, VerifyError, WebhookVerifier};

@@ -15,41 +15,41 @@ const SIGNATURES_MAX: usize = 8;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Signature {
     /// Signing time, in Unix seconds.
-    pub(super) at: u64,
+    pub(super) timestamp: u64,
     /// The timestamp exactly as sent, which is part of the signed payload.
-    spelled: String,
+    raw_timestamp: String,
     signatures: Vec<[u8; 32]>,
 }
 
 impl Signature {
     /// Parses the header. Returns `None` if it is malformed or has no `v1` signature.
-    pub(super) fn read(header: &str) -> Option<Signature> {
+    pub(super) fn parse(header: &str) -> Option<Signature> {
         if header.len() > HEADER_MAX {
             return None;
         }
-        let (mut at, mut signatures) = (None, Vec::new());
+        let (mut timestamp, mut signatures) = (None, Vec::new());
         for item in header.split(',') {
             match item.trim().split_once('=')? {
-                ("t", value) if at.is_none() && value.bytes().all(|digit| digit.is_ascii_digit()) => {
-                    at = Some((value.parse().ok()?, value.to_owned()));
+                ("t", value) if timestamp.is_none() && value.bytes().all(|digit| digit.is_ascii_digit()) => {
+                    timestamp = Some((value.parse().ok()?, value.to_owned()));
                 }
                 ("t", _) => return None,
-                ("v1", value) if signatures.len() < SIGNATURES_MAX => signatures.extend(hex::bytes(value)),
+                ("v1", value) if signatures.len() < SIGNATURES_MAX => signatures.extend(hex::decode(value)),
                 _ => {}
             }
         }
-        let (at, spelled) = at?;
-        if signatures.is_empty() { None } else { Some(Signature { at, spelled, signatures }) }
+        let (timestamp, raw_timestamp) = timestamp?;
+        if signatures.is_empty() { None } else { Some(Signature { timestamp, raw_timestamp, signatures }) }
     }
 
     /// Returns whether any signature matches the timestamp and `body` under `secret`. Compares in constant
     /// time.
-    pub(super) fn is_of(&self, secret: &Secret, body: &[u8]) -> bool {
+    pub(super) fn is_signed_by(&self, secret: &Secret, body: &[u8]) -> bool {
         let mac = Hmac::<Sha256>::new_from_slice(secret.expose().as_bytes());
-        let mac = mac.expect("HMAC accepts keys of any length").chain_update(&self.spelled);
+        let mac = mac.expect("HMAC accepts keys of any length").chain_update(&self.raw_timestamp);
         let mac = mac.chain_update(b".").chain_update(body);
-        let is_signed = |signature: &[u8; 32]| mac.clone().verify_slice(signature).is_ok();
-        self.signatures.iter().any(is_signed)
+        let is_match = |signature: &[u8; 32]| mac.clone().verify_slice(signature).is_ok();
+        self.signatures.iter().any(is_match)
     }
 }
 
@@ -58,12 +58,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_time_and_a_known_scheme_make_a_signature() {
+    fn header_requires_timestamp_and_v1_signature() {
         let hex = "ab".repeat(32);
-        let read = |text: &str| Signature::read(text).map(|signature| signature.signatures.len());
-        assert_eq!(read(&format!("t=1,v1={hex}")), Some(1));
-        assert_eq!(read(&format!("t=1, v1={hex},v1={hex},v0=x,new=y=z")), Some(2));
-        assert_eq!(read(&format!("v1={hex},t=1,v1=short")), Some(1));
+        let parse = |text: &str| Signature::parse(text).map(|signature| signature.signatures.len());
+        assert_eq!(parse(&format!("t=1,v1={hex}")), Some(1));
+        assert_eq!(parse(&format!("t=1, v1={hex},v1={hex},v0=x,new=y=z")), Some(2));
+        assert_eq!(parse(&format!("v1={hex},t=1,v1=short")), Some(1));
         for wrong in [
             String::new(),
             "t=1".to_owned(),
@@ -77,8 +77,8 @@ mod tests {
             format!("t=1,v1={hex},nonsense"),
             format!("t=1,v1={hex},{}", "x=y,".repeat(2_000)),
         ] {
-            assert_eq!(read(&wrong), None, "{wrong}");
+            assert_eq!(parse(&wrong), None, "{wrong}");
         }
-        assert_eq!(read(&format!("t=1{}", format!(",v1={hex}").repeat(20))), Some(SIGNATURES_MAX));
+        assert_eq!(parse(&format!("t=1{}", format!(",v1={hex}").repeat(20))), Some(SIGNATURES_MAX));
     }
 }

@@ -3,56 +3,57 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use engine::vocabulary::saga::{Finding, Report, SagaTasks, Step};
-use engine::{LogTime, ShardId, Span};
+use engine::types::saga::{ProviderResult, SagaTasks, TaskReport, TaskStep};
+use engine::{LogDuration, LogTime, ShardId};
 use payment::Provider;
-use payment::saga::{Applied, Journal, Rhythm, Saga, Unrecorded};
+use payment::saga::{Journal, ReportError, ReportStatus, RetryPolicy, SagaExecutor};
 use tokio::sync::mpsc;
 
-use crate::server::{Exchange, Server};
-use crate::shop::{self, SHARD};
+use crate::fixtures::{self, SHARD};
+use crate::server::{MockResponse, MockServer};
 
 /// Journal that forwards every report to the test, which acts as the state machine.
-struct Pages(mpsc::Sender<Report>);
+struct ChannelJournal(mpsc::Sender<TaskReport>);
 
-impl Journal for Pages {
-    async fn report(&self, shard: ShardId, report: Report) -> Result<Applied, Unrecorded> {
+impl Journal for ChannelJournal {
+    async fn report(&self, shard: ShardId, report: TaskReport) -> Result<ReportStatus, ReportError> {
         assert_eq!(shard, SHARD);
-        self.0.send(report).await.map_err(|_| Unrecorded::NotProposed)?;
-        Ok(Applied::Taken)
+        self.0.send(report).await.map_err(|_| ReportError::NotProposed)?;
+        Ok(ReportStatus::Accepted)
     }
 }
 
-struct Stage {
-    saga: Saga,
+struct SagaHarness {
+    saga: SagaExecutor,
     provider: Arc<Provider>,
-    reports: mpsc::Receiver<Report>,
+    reports: mpsc::Receiver<TaskReport>,
 }
 
-impl Stage {
-    fn of(server: &Server) -> Stage {
-        let provider = Arc::new(Provider::new(&shop::config(server)).expect("a provider"));
-        let (tell, reports) = mpsc::channel(16);
-        let began = Instant::now();
-        let clock =
-            Arc::new(move |_| LogTime(u64::try_from(began.elapsed().as_millis()).expect("a short test")));
-        let rhythm = Rhythm { first_retry: Span(20), ..Rhythm::default() };
-        let saga = Saga::start(Arc::clone(&provider), Pages(tell), clock, rhythm, 42);
-        Stage { saga, provider, reports }
+impl SagaHarness {
+    fn new(server: &MockServer) -> SagaHarness {
+        let provider = Arc::new(Provider::new(&fixtures::config(server)).expect("a provider"));
+        let (sender, reports) = mpsc::channel(16);
+        let started_at = Instant::now();
+        let clock = Arc::new(move |_| {
+            LogTime(u64::try_from(started_at.elapsed().as_millis()).expect("a short test"))
+        });
+        let policy = RetryPolicy { initial_backoff: LogDuration(20), ..RetryPolicy::default() };
+        let saga = SagaExecutor::start(Arc::clone(&provider), ChannelJournal(sender), clock, policy, 42);
+        SagaHarness { saga, provider, reports }
     }
 
-    async fn finding(&mut self) -> Finding {
+    async fn next_result(&mut self) -> ProviderResult {
         let report = self.reports.recv().await.expect("a report");
-        assert_eq!((report.reservation, report.attempt), (shop::reservation(), 1));
-        report.finding
+        assert_eq!((report.reservation, report.attempt), (fixtures::reservation(), 1));
+        report.result
     }
 
-    fn offer(&self, step: Option<Step>) {
-        let tasks = step.map(shop::task).into_iter().collect();
-        self.saga.offer(SHARD, vec![SagaTasks { reservation: shop::reservation(), tasks }]);
+    fn set_step(&self, step: Option<TaskStep>) {
+        let tasks = step.map(fixtures::task).into_iter().collect();
+        self.saga.update_tasks(SHARD, vec![SagaTasks { reservation: fixtures::reservation(), tasks }]);
     }
 
-    async fn end(self) -> payment::metrics::Snapshot {
+    async fn shutdown(self) -> payment::metrics::MetricsSnapshot {
         self.saga.shutdown().await;
         self.provider.shutdown().await;
         self.saga.metrics()
@@ -60,61 +61,66 @@ impl Stage {
 }
 
 #[tokio::test]
-async fn a_payment_goes_through_whatever_the_network_does() {
-    let server = Server::playing(vec![
-        Exchange::ResetAfter,
-        Exchange::ok(&shop::intent("requires_confirmation")),
-        Exchange::Stall,
-        Exchange::error(409, "idempotency_error", "idempotency_key_in_use"),
-        Exchange::ok(&shop::intent("requires_capture")),
-        Exchange::ResetBefore,
-        Exchange::Answer(500, Vec::new(), String::new()),
-        Exchange::ok(&shop::intent("succeeded")),
+async fn payment_completes_despite_network_faults() {
+    let server = MockServer::start(vec![
+        MockResponse::ResetAfter,
+        MockResponse::ok(&fixtures::intent("requires_confirmation")),
+        MockResponse::Stall,
+        MockResponse::error(409, "idempotency_error", "idempotency_key_in_use"),
+        MockResponse::ok(&fixtures::intent("requires_capture")),
+        MockResponse::ResetBefore,
+        MockResponse::Http(500, Vec::new(), String::new()),
+        MockResponse::ok(&fixtures::intent("succeeded")),
     ])
     .await;
-    let mut stage = Stage::of(&server);
-    stage.saga.took(SHARD, vec![shop::task(Step::Begin)]);
-    assert_eq!(stage.finding().await, Finding::Begun);
-    assert!(server.asked().is_empty(), "nothing is sent before the start is recorded");
-    stage.offer(Some(shop::create()));
-    assert_eq!(stage.finding().await, Finding::Created("pi_1".parse().expect("an id")));
-    stage.offer(Some(shop::confirm()));
-    assert_eq!(stage.finding().await, Finding::Authorized { capture_before: None });
-    stage.offer(Some(shop::capture()));
-    assert_eq!(stage.finding().await, Finding::Captured);
-    stage.offer(None);
-    let asked = server.asked();
-    let keys: Vec<_> = asked.iter().map(|asked| asked.key().rsplit(':').nth(1).expect("a step")).collect();
+    let mut harness = SagaHarness::new(&server);
+    harness.saga.on_leader_elected(SHARD, vec![fixtures::task(TaskStep::Start)]);
+    assert_eq!(harness.next_result().await, ProviderResult::Started);
+    assert!(server.requests().is_empty(), "nothing is sent before the start is recorded");
+    harness.set_step(Some(fixtures::create()));
+    assert_eq!(harness.next_result().await, ProviderResult::Created("pi_1".parse().expect("an id")));
+    harness.set_step(Some(fixtures::confirm()));
+    assert_eq!(harness.next_result().await, ProviderResult::Authorized { capture_before: None });
+    harness.set_step(Some(fixtures::capture()));
+    assert_eq!(harness.next_result().await, ProviderResult::Captured);
+    harness.set_step(None);
+    let requests = server.requests();
+    let keys: Vec<_> =
+        requests.iter().map(|request| request.key().rsplit(':').nth(1).expect("a step")).collect();
     assert_eq!(keys, ["create", "create", "confirm", "confirm", "confirm", "capture", "capture"]);
-    assert_eq!((&asked[0].body, asked[0].key()), (&asked[1].body, asked[1].key()));
-    let metrics = stage.end().await;
-    assert_eq!((metrics.reports, metrics.results("done"), metrics.results("in_use")), (4, 3, 1));
+    assert_eq!((&requests[0].body, requests[0].key()), (&requests[1].body, requests[1].key()));
+    let metrics = harness.shutdown().await;
+    assert_eq!(
+        (metrics.reports, metrics.calls_with_result("done"), metrics.calls_with_result("in_use")),
+        (4, 3, 1)
+    );
 }
 
 #[tokio::test]
-async fn a_leadership_that_is_lost_ends_the_work_and_a_new_one_begins_it_anew() {
-    let server = Server::playing(vec![Exchange::Stall, Exchange::ok(&shop::intent("succeeded"))]).await;
-    let mut stage = Stage::of(&server);
-    stage.saga.took(SHARD, vec![shop::task(shop::capture())]);
-    while server.asked().is_empty() {
+async fn new_leader_term_restarts_task_with_same_key() {
+    let server =
+        MockServer::start(vec![MockResponse::Stall, MockResponse::ok(&fixtures::intent("succeeded"))]).await;
+    let mut harness = SagaHarness::new(&server);
+    harness.saga.on_leader_elected(SHARD, vec![fixtures::task(fixtures::capture())]);
+    while server.requests().is_empty() {
         tokio::task::yield_now().await;
     }
-    stage.saga.lost(SHARD);
-    stage.saga.took(SHARD, vec![shop::task(shop::capture())]);
-    assert_eq!(stage.finding().await, Finding::Captured);
-    let asked = server.asked();
-    assert_eq!(asked[0].key(), asked[1].key());
-    stage.end().await;
+    harness.saga.on_leader_lost(SHARD);
+    harness.saga.on_leader_elected(SHARD, vec![fixtures::task(fixtures::capture())]);
+    assert_eq!(harness.next_result().await, ProviderResult::Captured);
+    let requests = server.requests();
+    assert_eq!(requests[0].key(), requests[1].key());
+    harness.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_saga_ends_although_the_provider_is_silent() {
-    let server = Server::playing(vec![Exchange::Stall]).await;
-    let stage = Stage::of(&server);
-    stage.saga.took(SHARD, vec![shop::task(shop::capture())]);
-    while server.asked().is_empty() {
+async fn shutdown_completes_while_provider_stalls() {
+    let server = MockServer::start(vec![MockResponse::Stall]).await;
+    let harness = SagaHarness::new(&server);
+    harness.saga.on_leader_elected(SHARD, vec![fixtures::task(fixtures::capture())]);
+    while server.requests().is_empty() {
         tokio::task::yield_now().await;
     }
-    let ended = tokio::time::timeout(Duration::from_secs(10), stage.end()).await;
-    assert_eq!(ended.expect("shutdown completes").reports, 0);
+    let result = tokio::time::timeout(Duration::from_secs(10), harness.shutdown()).await;
+    assert_eq!(result.expect("shutdown completes").reports, 0);
 }

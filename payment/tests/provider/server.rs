@@ -10,9 +10,9 @@ use tokio::task::{JoinHandle, JoinSet};
 
 /// The server's reaction to one request.
 #[derive(Clone, Debug)]
-pub(crate) enum Exchange {
+pub(crate) enum MockResponse {
     /// Responds with this status, headers and body, and keeps the connection open.
-    Answer(u16, Vec<(&'static str, &'static str)>, String),
+    Http(u16, Vec<(&'static str, &'static str)>, String),
     /// Reads the request, writes these bytes and closes the connection.
     Raw(String),
     /// Resets the connection without reading the request.
@@ -25,19 +25,19 @@ pub(crate) enum Exchange {
     Endless,
 }
 
-impl Exchange {
-    pub(crate) fn ok(body: &str) -> Exchange {
-        Exchange::Answer(200, Vec::new(), body.to_owned())
+impl MockResponse {
+    pub(crate) fn ok(body: &str) -> MockResponse {
+        MockResponse::Http(200, Vec::new(), body.to_owned())
     }
 
-    pub(crate) fn error(status: u16, kind: &str, code: &str) -> Exchange {
+    pub(crate) fn error(status: u16, kind: &str, code: &str) -> MockResponse {
         let body = format!(r#"{{"error": {{"type": "{kind}", "code": "{code}"}}}}"#);
-        Exchange::Answer(status, Vec::new(), body)
+        MockResponse::Http(status, Vec::new(), body)
     }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Asked {
+pub(crate) struct RecordedRequest {
     pub(crate) line: String,
     headers: Vec<(String, String)>,
     pub(crate) body: String,
@@ -45,9 +45,9 @@ pub(crate) struct Asked {
     pub(crate) connection: usize,
 }
 
-impl Asked {
+impl RecordedRequest {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        self.headers.iter().find(|(of, _)| of == name).map(|(_, value)| value.as_str())
+        self.headers.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
     pub(crate) fn key(&self) -> &str {
@@ -57,31 +57,31 @@ impl Asked {
 
 #[derive(Debug, Default)]
 struct Script {
-    exchanges: VecDeque<Exchange>,
-    asked: Vec<Asked>,
+    responses: VecDeque<MockResponse>,
+    requests: Vec<RecordedRequest>,
 }
 
-pub(crate) struct Server {
+pub(crate) struct MockServer {
     pub(crate) address: SocketAddr,
     script: Arc<Mutex<Script>>,
     task: JoinHandle<()>,
 }
 
-impl Server {
-    pub(crate) async fn playing(exchanges: Vec<Exchange>) -> Server {
+impl MockServer {
+    pub(crate) async fn start(responses: Vec<MockResponse>) -> MockServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
-        let script = Arc::new(Mutex::new(Script { exchanges: exchanges.into(), asked: Vec::new() }));
+        let script = Arc::new(Mutex::new(Script { responses: responses.into(), requests: Vec::new() }));
         let task = tokio::spawn(accept(listener, Arc::clone(&script)));
-        Server { address, script, task }
+        MockServer { address, script, task }
     }
 
-    pub(crate) fn asked(&self) -> Vec<Asked> {
-        self.script.lock().expect("the script").asked.clone()
+    pub(crate) fn requests(&self) -> Vec<RecordedRequest> {
+        self.script.lock().expect("the script").requests.clone()
     }
 }
 
-impl Drop for Server {
+impl Drop for MockServer {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -91,11 +91,11 @@ async fn accept(listener: TcpListener, script: Arc<Mutex<Script>>) {
     let mut connections = JoinSet::new();
     for number in 0.. {
         let (stream, _) = listener.accept().await.expect("a connection");
-        connections.spawn(converse(stream, number, Arc::clone(&script)));
+        connections.spawn(serve_connection(stream, number, Arc::clone(&script)));
     }
 }
 
-async fn converse(mut stream: TcpStream, number: usize, script: Arc<Mutex<Script>>) {
+async fn serve_connection(mut stream: TcpStream, number: usize, script: Arc<Mutex<Script>>) {
     loop {
         // Dropping a stream with unread data makes the kernel send a reset.
         if stream.readable().await.is_err() {
@@ -105,40 +105,40 @@ async fn converse(mut stream: TcpStream, number: usize, script: Arc<Mutex<Script
         if !matches!(stream.peek(&mut first).await, Ok(1)) {
             return;
         }
-        let exchange = script.lock().expect("the script").exchanges.pop_front();
-        let exchange = exchange.unwrap_or_else(|| panic!("no scripted response left for this request"));
-        if matches!(exchange, Exchange::ResetBefore) {
+        let response = script.lock().expect("the script").responses.pop_front();
+        let response = response.unwrap_or_else(|| panic!("no scripted response left for this request"));
+        if matches!(response, MockResponse::ResetBefore) {
             return;
         }
-        let Some(asked) = read(&mut stream, number).await else { return };
-        script.lock().expect("the script").asked.push(asked);
-        if !play(&mut stream, exchange).await {
+        let Some(recorded) = read(&mut stream, number).await else { return };
+        script.lock().expect("the script").requests.push(recorded);
+        if !play(&mut stream, response).await {
             return;
         }
     }
 }
 
 /// Plays `response` and returns whether to keep the connection open.
-async fn play(stream: &mut TcpStream, exchange: Exchange) -> bool {
-    match exchange {
-        Exchange::Answer(status, headers, body) => {
+async fn play(stream: &mut TcpStream, response: MockResponse) -> bool {
+    match response {
+        MockResponse::Http(status, headers, body) => {
             let headers: String =
                 headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
             let head = format!("HTTP/1.1 {status} X\r\n{headers}content-length: {}\r\n\r\n", body.len());
             stream.write_all(format!("{head}{body}").as_bytes()).await.is_ok()
         }
-        Exchange::Raw(bytes) => {
+        MockResponse::Raw(bytes) => {
             let _sent = stream.write_all(bytes.as_bytes()).await;
             false
         }
-        Exchange::ResetBefore | Exchange::ResetAfter => false,
-        Exchange::Stall => std::future::pending().await,
-        Exchange::Endless => {
+        MockResponse::ResetBefore | MockResponse::ResetAfter => false,
+        MockResponse::Stall => std::future::pending().await,
+        MockResponse::Endless => {
             let head = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
-            let mut well = stream.write_all(head.as_bytes()).await.is_ok();
-            while well {
+            let mut is_open = stream.write_all(head.as_bytes()).await.is_ok();
+            while is_open {
                 let chunk = format!("1000\r\n{}\r\n", " ".repeat(0x1000));
-                well = stream.write_all(chunk.as_bytes()).await.is_ok();
+                is_open = stream.write_all(chunk.as_bytes()).await.is_ok();
             }
             false
         }
@@ -146,11 +146,11 @@ async fn play(stream: &mut TcpStream, exchange: Exchange) -> bool {
 }
 
 /// Reads a request. Returns `None` if the connection closes first.
-async fn read(stream: &mut TcpStream, connection: usize) -> Option<Asked> {
+async fn read(stream: &mut TcpStream, connection: usize) -> Option<RecordedRequest> {
     let mut bytes = Vec::new();
     loop {
-        if let Some(asked) = parse(&bytes, connection) {
-            return Some(asked);
+        if let Some(recorded) = parse(&bytes, connection) {
+            return Some(recorded);
         }
         if stream.read_buf(&mut bytes).await.ok()? == 0 {
             return None;
@@ -158,15 +158,15 @@ async fn read(stream: &mut TcpStream, connection: usize) -> Option<Asked> {
     }
 }
 
-fn parse(bytes: &[u8], connection: usize) -> Option<Asked> {
+fn parse(bytes: &[u8], connection: usize) -> Option<RecordedRequest> {
     let mut headers = [httparse::EMPTY_HEADER; 32];
     let mut request = httparse::Request::new(&mut headers);
     let httparse::Status::Complete(head) = request.parse(bytes).expect("a request") else { return None };
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("text");
     let headers = request.headers.iter().map(|header| (header.name.to_lowercase(), text(header.value)));
     let line = format!("{} {}", request.method.expect("a method"), request.path.expect("a path"));
-    let mut asked = Asked { line, headers: headers.collect(), body: String::new(), connection };
-    let length = asked.header("content-length").map_or(0, |length| length.parse().expect("a length"));
-    asked.body = text(bytes.get(head..head + length)?);
-    Some(asked)
+    let mut recorded = RecordedRequest { line, headers: headers.collect(), body: String::new(), connection };
+    let length = recorded.header("content-length").map_or(0, |length| length.parse().expect("a length"));
+    recorded.body = text(bytes.get(head..head + length)?);
+    Some(recorded)
 }

@@ -1,7 +1,7 @@
 //! Direct I/O (`O_DIRECT`) for writes of whole blocks.
 //!
 //! A node rarely reads back its log or snapshots, and a buffered snapshot write would evict everything else
-//! from the page cache (ADR 26).
+//! from the page cache (ADR 2).
 
 use std::cell::RefCell;
 use std::fs;
@@ -15,23 +15,23 @@ use rustix::io::{pwrite, retry_on_intr};
 /// Required alignment of file offsets, buffer addresses and lengths. Devices need 512 or 4096.
 const BLOCK_BYTES: usize = 4096;
 /// Maximum size of a single write.
-pub(super) const STEP_BYTES: usize = 256 << 10;
+pub(super) const WRITE_BYTES_MAX: usize = 256 << 10;
 
 thread_local! {
     /// Bounce buffer for data whose address is not block-aligned.
-    static STEP: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    static BOUNCE_BUFFER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
 /// A file opened for direct writes. Other handles may use buffered I/O on the same file; the kernel keeps the
 /// two coherent.
-pub(super) struct Direct(fs::File);
+pub(super) struct DirectFile(fs::File);
 
-impl Direct {
+impl DirectFile {
     /// Opens the existing file at `path`. Returns `None` on failure, for example if the file system does not
     /// support direct I/O.
-    pub(super) fn open(path: &Path) -> Option<Direct> {
+    pub(super) fn open(path: &Path) -> Option<DirectFile> {
         let flags = i32::try_from(OFlags::DIRECT.bits()).ok()?;
-        fs::File::options().write(true).custom_flags(flags).open(path).ok().map(Direct)
+        fs::File::options().write(true).custom_flags(flags).open(path).ok().map(DirectFile)
     }
 
     /// Writes as many leading whole blocks of `bytes` as possible and returns the number of bytes written.
@@ -44,11 +44,11 @@ impl Direct {
             return Ok(0);
         }
         let mut written = 0;
-        for step in bytes[..bytes.len() / BLOCK_BYTES * BLOCK_BYTES].chunks(STEP_BYTES) {
-            match self.write_step(offset + written as u64, step) {
-                Ok(some) if some == step.len() => written += some,
+        for chunk in bytes[..bytes.len() / BLOCK_BYTES * BLOCK_BYTES].chunks(WRITE_BYTES_MAX) {
+            match self.write_chunk(offset + written as u64, chunk) {
+                Ok(len) if len == chunk.len() => written += len,
                 // Short write. The caller's next write reports the cause, such as a full disk.
-                Ok(some) => return Ok(written + some / BLOCK_BYTES * BLOCK_BYTES),
+                Ok(len) => return Ok(written + len / BLOCK_BYTES * BLOCK_BYTES),
                 // The device needs a larger alignment, so fall back to buffered I/O.
                 Err(error) if error.kind() == io::ErrorKind::InvalidInput => break,
                 Err(error) => return Err(error),
@@ -57,15 +57,15 @@ impl Direct {
         Ok(written)
     }
 
-    fn write_step(&self, offset: u64, step: &[u8]) -> io::Result<usize> {
-        if step.as_ptr().addr().is_multiple_of(BLOCK_BYTES) {
-            return self.write_once(offset, step);
+    fn write_chunk(&self, offset: u64, chunk: &[u8]) -> io::Result<usize> {
+        if chunk.as_ptr().addr().is_multiple_of(BLOCK_BYTES) {
+            return self.write_once(offset, chunk);
         }
-        STEP.with_borrow_mut(|room| {
-            room.resize(STEP_BYTES + BLOCK_BYTES, 0);
-            let begin = room.as_ptr().addr().next_multiple_of(BLOCK_BYTES) - room.as_ptr().addr();
-            let aligned = &mut room[begin..begin + step.len()];
-            aligned.copy_from_slice(step);
+        BOUNCE_BUFFER.with_borrow_mut(|buffer| {
+            buffer.resize(WRITE_BYTES_MAX + BLOCK_BYTES, 0);
+            let start = buffer.as_ptr().addr().next_multiple_of(BLOCK_BYTES) - buffer.as_ptr().addr();
+            let aligned = &mut buffer[start..start + chunk.len()];
+            aligned.copy_from_slice(chunk);
             self.write_once(offset, aligned)
         })
     }
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whole_blocks_are_written_and_the_rest_is_left() {
+    fn writes_only_whole_aligned_blocks() {
         let dir = tempfile::tempdir().expect("create temp dir");
         let path = dir.path().join("file");
         fs::write(&path, []).expect("create file");
@@ -90,19 +90,19 @@ mod tests {
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => return,
             opened => drop(opened.expect("open file")),
         }
-        let direct = Direct::open(&path).expect("file system supports direct I/O");
-        let bytes: Vec<u8> = (0..=250).cycle().take(STEP_BYTES + 3 * BLOCK_BYTES).collect();
+        let direct = DirectFile::open(&path).expect("file system supports direct I/O");
+        let bytes: Vec<u8> = (0..=250).cycle().take(WRITE_BYTES_MAX + 3 * BLOCK_BYTES).collect();
         for (offset, from, written) in [
-            (0, 0, STEP_BYTES + 3 * BLOCK_BYTES),
-            (4_096, 1, STEP_BYTES + 2 * BLOCK_BYTES),
+            (0, 0, WRITE_BYTES_MAX + 3 * BLOCK_BYTES),
+            (4_096, 1, WRITE_BYTES_MAX + 2 * BLOCK_BYTES),
             (100, 0, 0),
-            (8_192, STEP_BYTES + 2 * BLOCK_BYTES + 1, 0),
+            (8_192, WRITE_BYTES_MAX + 2 * BLOCK_BYTES + 1, 0),
         ] {
             let blocks = direct.write_blocks(offset, &bytes[from..]);
             assert_eq!(blocks.expect("write blocks"), written, "source offset {from}, file offset {offset}");
         }
-        let found = fs::read(&path).expect("read file");
-        assert!(found[..BLOCK_BYTES] == bytes[..BLOCK_BYTES]);
-        assert!(found[BLOCK_BYTES..] == bytes[1..=STEP_BYTES + 2 * BLOCK_BYTES]);
+        let actual = fs::read(&path).expect("read file");
+        assert!(actual[..BLOCK_BYTES] == bytes[..BLOCK_BYTES]);
+        assert!(actual[BLOCK_BYTES..] == bytes[1..=WRITE_BYTES_MAX + 2 * BLOCK_BYTES]);
     }
 }

@@ -3,9 +3,9 @@
 //! [`RealDisk`] uses the operating system. [`SimDisk`] is an in-memory disk that injects faults and can lose
 //! or tear unsynced writes in a simulated crash.
 
+pub(crate) mod atomic_file;
 mod direct;
 mod real;
-pub(crate) mod sealed;
 mod sim;
 
 use std::io;
@@ -16,11 +16,11 @@ pub use real::RealDisk;
 pub use sim::SimDisk;
 
 /// Source buffer for [`File::zero_fill`].
-static ZEROS: Blocks = Blocks([0; direct::STEP_BYTES]);
+static ZEROS: AlignedBuffer = AlignedBuffer([0; direct::WRITE_BYTES_MAX]);
 
 /// A buffer aligned for direct I/O.
 #[repr(align(4096))]
-struct Blocks([u8; direct::STEP_BYTES]);
+struct AlignedBuffer([u8; direct::WRITE_BYTES_MAX]);
 
 /// A blocking file system. A crash may lose or tear any unsynced change, in any order.
 pub trait Disk: Send + Sync + 'static {
@@ -59,8 +59,8 @@ pub trait Disk: Send + Sync + 'static {
     /// Returns the free bytes on the file system that contains `dir`, or `None` if unknown.
     ///
     /// This is only a hint: other processes may use the space, and a quota may impose a lower limit.
-    fn room(&self, dir: &Path) -> io::Result<Option<u64>> {
-        let _unknown = dir;
+    fn available_space(&self, dir: &Path) -> io::Result<Option<u64>> {
+        let _unused = dir;
         Ok(None)
     }
 
@@ -96,7 +96,7 @@ pub trait File: Send + Sync {
     /// the device and are slower.
     ///
     /// After a failed sync, the page cache may hold data that never reached the device.
-    fn forget_cached(&self) -> io::Result<()>;
+    fn drop_cache(&self) -> io::Result<()>;
 
     /// Returns the file's length in bytes.
     fn len(&self) -> io::Result<u64>;
@@ -108,20 +108,20 @@ pub trait File: Send + Sync {
 
     /// Allocates `bytes` bytes at `offset` by writing zeros. Once the zeros are synced, writes within the
     /// range change no metadata and cannot run out of space.
-    fn prewrite(&self, offset: u64, bytes: u64) -> io::Result<()> {
+    fn zero_fill(&self, offset: u64, bytes: u64) -> io::Result<()> {
         let mut written = 0;
         while written < bytes {
-            let step = (bytes - written).min(ZEROS.0.len() as u64);
-            let step = usize::try_from(step).expect("chunk length is bounded by the zero buffer");
-            self.write_at(offset + written, &ZEROS.0[..step])?;
-            written += step as u64;
+            let chunk_len = (bytes - written).min(ZEROS.0.len() as u64);
+            let chunk_len = usize::try_from(chunk_len).expect("chunk length is bounded by the zero buffer");
+            self.write_at(offset + written, &ZEROS.0[..chunk_len])?;
+            written += chunk_len as u64;
         }
         Ok(())
     }
 }
 
 /// Returns `true` if `error` indicates a lack of disk space, in which case a retry may succeed.
-pub(crate) fn is_full(error: &io::Error) -> bool {
+pub(crate) fn is_out_of_space(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }

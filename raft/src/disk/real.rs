@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::direct::Direct;
+use super::direct::DirectFile;
 use super::{Disk, File, Lock};
 
 /// The operating system's file system. Uses positional I/O, direct writes for whole blocks, `fdatasync`,
@@ -63,9 +63,9 @@ impl Disk for RealDisk {
         fs::File::open(dir)?.sync_all()
     }
 
-    fn room(&self, dir: &Path) -> io::Result<Option<u64>> {
-        let found = rustix::fs::statvfs(dir)?;
-        Ok(Some(found.f_bavail.saturating_mul(found.f_frsize)))
+    fn available_space(&self, dir: &Path) -> io::Result<Option<u64>> {
+        let stats = rustix::fs::statvfs(dir)?;
+        Ok(Some(stats.f_bavail.saturating_mul(stats.f_frsize)))
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
@@ -80,13 +80,13 @@ impl Disk for RealDisk {
 
 struct RealFile {
     file: fs::File,
-    direct: Option<Direct>,
+    direct: Option<DirectFile>,
 }
 
 impl RealFile {
     /// Wraps `file`, which must have been opened from `path`.
     fn new(file: fs::File, path: &Path) -> RealFile {
-        RealFile { file, direct: Direct::open(path) }
+        RealFile { file, direct: DirectFile::open(path) }
     }
 }
 
@@ -107,7 +107,7 @@ impl File for RealFile {
         self.file.sync_data()
     }
 
-    fn forget_cached(&self) -> io::Result<()> {
+    fn drop_cache(&self) -> io::Result<()> {
         Ok(rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed)?)
     }
 

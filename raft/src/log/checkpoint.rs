@@ -4,24 +4,28 @@
 use bincode::{Decode, Encode};
 
 use super::extent::Extent;
-use crate::mirror;
 use crate::types::LogId;
+use crate::wire_types;
 
 /// A shard's state at the start of a segment: the result of replaying all earlier records, without the
 /// entries themselves.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(super) struct Checkpoint {
-    vote: Option<mirror::Vote>,
-    committed: Option<mirror::LogId>,
-    purged: Option<mirror::LogId>,
+    vote: Option<wire_types::Vote>,
+    committed: Option<wire_types::LogId>,
+    purged: Option<wire_types::LogId>,
     first: u64,
     next: u64,
     /// The first log id of each run of entries from the same leader.
-    leaders: Vec<mirror::LogId>,
+    leaders: Vec<wire_types::LogId>,
 }
 
 impl Checkpoint {
-    pub(super) fn new(vote: Option<mirror::Vote>, committed: Option<LogId>, extent: &Extent) -> Checkpoint {
+    pub(super) fn new(
+        vote: Option<wire_types::Vote>,
+        committed: Option<LogId>,
+        extent: &Extent,
+    ) -> Checkpoint {
         let leaders = extent.leaders.iter().map(|&(index, leader_id)| LogId { leader_id, index }.into());
         Checkpoint {
             vote,
@@ -33,7 +37,7 @@ impl Checkpoint {
         }
     }
 
-    pub(super) fn vote(&self) -> Option<mirror::Vote> {
+    pub(super) fn vote(&self) -> Option<wire_types::Vote> {
         self.vote
     }
 

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::draft::Placed;
+use super::frame_builder::Placement;
 use super::read;
 use super::record::Record;
 use super::segment::Segment;
-use super::shard::{Found, Shard};
-use super::view::Span;
+use super::shard::{EntrySource, Shard};
+use super::view::SegmentSpan;
 use super::writer::Writer;
 use crate::types::Entry;
 
@@ -15,58 +15,64 @@ use crate::types::Entry;
 const SEGMENTS_MIN: usize = 4;
 /// Bytes that cleaning may add to a frame, on top of half the frame's own size. This bounds the added latency
 /// and still frees segments faster than they fill.
-const FRAME_BYTES: usize = 128 << 10;
+const FRAME_BUDGET_BYTES: usize = 128 << 10;
 
 impl Writer {
     /// Enables cleaning while less than half of the stored bytes are live. At that ratio, each copied byte
     /// reclaims at least one dead byte.
-    pub(super) fn decide_cleaning(&mut self) {
+    pub(super) fn update_cleaning(&mut self) {
         let stored: u64 = self.segments.iter().map(|segment| u64::from(segment.bytes)).sum();
-        let live: u64 = self.views.values().map(super::view::View::live_bytes).sum();
-        self.cleaning = self.segments.len() >= SEGMENTS_MIN && live < stored / 2;
+        let live: u64 = self.views.values().map(super::view::ShardView::live_bytes).sum();
+        self.is_cleaning = self.segments.len() >= SEGMENTS_MIN && live < stored / 2;
     }
 
     /// Adds live entries from the oldest segment to the frame, if cleaning is enabled and they fit.
     pub(super) fn clean(&mut self) {
-        if !self.cleaning {
+        if !self.is_cleaning {
             return;
         }
         let oldest = Arc::clone(&self.segments[0]);
-        let limit = self.draft.bytes() + self.draft.bytes() / 2 + FRAME_BYTES;
+        let limit = self.builder.len() + self.builder.len() / 2 + FRAME_BUDGET_BYTES;
         for (shard, span) in self.spans_in(&oldest) {
             for index in span.first..span.next {
-                if self.draft.bytes() >= limit || !self.write_again(&shard, index, &oldest) {
+                if self.builder.len() >= limit || !self.relocate(&shard, index, &oldest) {
                     break;
                 }
             }
         }
-        self.draft.frees = true;
+        self.builder.may_free_segments = true;
     }
 
-    fn spans_in(&self, segment: &Segment) -> Vec<(Arc<Shard>, Span)> {
-        let of_all =
+    fn spans_in(&self, segment: &Segment) -> Vec<(Arc<Shard>, SegmentSpan)> {
+        let all_spans =
             self.views.iter().flat_map(|(shard, view)| view.spans.iter().map(move |span| (*shard, *span)));
-        let inside = of_all.filter(|(_, span)| span.segment == segment.number);
-        inside.map(|(shard, span)| (self.shared.shard(shard), span)).collect()
+        let in_segment = all_spans.filter(|(_, span)| span.segment == segment.number);
+        in_segment.map(|(shard, span)| (self.shared.shard(shard), span)).collect()
     }
 
     /// Copies one entry into the frame. Returns `false` if it does not fit, is unreadable or is about to be
     /// removed.
-    fn write_again(&mut self, shard: &Arc<Shard>, index: u64, segment: &Arc<Segment>) -> bool {
+    fn relocate(&mut self, shard: &Arc<Shard>, index: u64, segment: &Arc<Segment>) -> bool {
         // If the entry is gone, a purge or truncation queued after this frame will free it.
         let Some(entry) = fetch(shard, index, segment) else { return false };
-        let Some((offset, bytes)) = self.encode(shard.id, &Record::Again(entry)) else { return false };
-        self.draft.placed.push(Placed { shard: Arc::clone(shard), index, ticket: None, offset, bytes });
-        self.shared.counters.again();
+        let Some((offset, bytes)) = self.encode(shard.id, &Record::Relocated(entry)) else { return false };
+        self.builder.placements.push(Placement {
+            shard: Arc::clone(shard),
+            index,
+            append_id: None,
+            offset,
+            bytes,
+        });
+        self.shared.counters.record_relocation();
         true
     }
 }
 
 fn fetch(shard: &Shard, index: u64, segment: &Segment) -> Option<Entry> {
-    let found = shard.state().find_in_segment(index, segment.number)?;
-    match found {
-        Found::Recent(entry) => Some(entry),
-        Found::Stored(index, location) => match read::one(shard.id, index, &location) {
+    let source = shard.state().find_in_segment(index, segment.number)?;
+    match source {
+        EntrySource::Cached(entry) => Some(entry),
+        EntrySource::Stored(index, location) => match read::one(shard.id, index, &location) {
             Ok(entry) => Some(entry),
             Err(error) => {
                 // The segment is kept. Reading the entry or reopening the log reports the same error.

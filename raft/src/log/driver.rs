@@ -7,7 +7,7 @@ use std::thread::{self, JoinHandle};
 
 use super::error::Error;
 use super::lock::lock;
-use super::options::Drive;
+use super::options::WriteMode;
 use super::shared::Shared;
 use super::writer::Writer;
 
@@ -24,18 +24,18 @@ pub(super) struct Driver {
 
 impl Driver {
     pub(super) fn start(shared: Arc<Shared>, writer: Writer, dir: &Path) -> Result<Driver, Error> {
-        if shared.options.drive != Drive::Threads {
-            return Ok(Driver::of(shared, Some(writer), None));
+        if shared.options.write_mode != WriteMode::Threads {
+            return Ok(Driver::new(shared, Some(writer), None));
         }
-        let end = End { shared: Arc::clone(&shared), dir: dir.to_owned() };
+        let guard = PanicGuard { shared: Arc::clone(&shared), dir: dir.to_owned() };
         let thread = thread::Builder::new()
             .name("log-writer".to_owned())
-            .spawn(move || write_all(end, writer))
-            .map_err(|source| Error::Thread { source })?;
-        Ok(Driver::of(shared, None, Some(thread)))
+            .spawn(move || run_writer(guard, writer))
+            .map_err(|source| Error::ThreadSpawn { source })?;
+        Ok(Driver::new(shared, None, Some(thread)))
     }
 
-    fn of(shared: Arc<Shared>, writer: Option<Writer>, thread: Option<JoinHandle<()>>) -> Driver {
+    fn new(shared: Arc<Shared>, writer: Option<Writer>, thread: Option<JoinHandle<()>>) -> Driver {
         Driver {
             shared,
             writer: Mutex::new(writer),
@@ -47,15 +47,15 @@ impl Driver {
 
     /// Spawns the task that writes queued records in [`WriteMode::Deferred`]. Does nothing in other modes.
     #[cfg(feature = "simulation")]
-    pub(super) fn write_later(self: &Arc<Driver>) {
-        if self.shared.options.drive != Drive::Later {
+    pub(super) fn spawn_deferred_writer(self: &Arc<Driver>) {
+        if self.shared.options.write_mode != WriteMode::Deferred {
             return;
         }
         let (queued, driver) = (Arc::clone(&self.queued), Arc::downgrade(self));
         tokio::spawn(async move {
             loop {
                 queued.notified().await;
-                tokio::time::sleep(crate::simulation::sync().unwrap_or_default()).await;
+                tokio::time::sleep(crate::simulation::sync_delay().unwrap_or_default()).await;
                 let Some(driver) = driver.upgrade() else { return };
                 driver.write_now();
             }
@@ -66,7 +66,7 @@ impl Driver {
     /// the writer has its own thread.
     pub(super) fn drive(&self) {
         #[cfg(feature = "simulation")]
-        if self.shared.options.drive == Drive::Later {
+        if self.shared.options.write_mode == WriteMode::Deferred {
             return self.queued.notify_one();
         }
         self.write_now();
@@ -76,7 +76,7 @@ impl Driver {
         let mut writer = lock(&self.writer);
         let Some(running) = writer.as_mut() else { return };
         let mut batch = VecDeque::new();
-        while self.shared.queue.take_now(&mut batch) {
+        while self.shared.queue.try_take(&mut batch) {
             if let Err(error) = running.write(&mut batch) {
                 writer.take();
                 return self.shared.fail(&error);
@@ -101,26 +101,26 @@ impl Driver {
 
 /// Runs the writer thread. Group commit needs no timer: records that arrive during a sync form the next
 /// frame.
-fn write_all(end: End, mut writer: Writer) {
+fn run_writer(guard: PanicGuard, mut writer: Writer) {
     let mut batch = VecDeque::new();
-    while end.shared.queue.take(&mut batch) {
+    while guard.shared.queue.take(&mut batch) {
         if let Err(error) = writer.write(&mut batch) {
-            return end.shared.fail(&error);
+            return guard.shared.fail(&error);
         }
     }
     writer.close();
 }
 
 /// Fails the log if the writer thread panics, so that pending callers receive an error.
-struct End {
+struct PanicGuard {
     shared: Arc<Shared>,
     dir: PathBuf,
 }
 
-impl Drop for End {
+impl Drop for PanicGuard {
     fn drop(&mut self) {
         if thread::panicking() {
-            self.shared.fail(&Error::ThreadEnded { path: self.dir.clone() });
+            self.shared.fail(&Error::ThreadExited { path: self.dir.clone() });
         }
     }
 }

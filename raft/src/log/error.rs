@@ -5,23 +5,23 @@ use std::path::PathBuf;
 
 use engine::ShardId;
 
-use crate::disk::is_full;
+use crate::disk::is_out_of_space;
 use crate::remedy;
 
 /// An error that prevents the log from opening or from continuing to write.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The options are invalid.
-    #[error("invalid log options: {what}")]
+    #[error("invalid log options: {reason}")]
     Options {
         /// The invalid option and its allowed values.
-        what: &'static str,
+        reason: &'static str,
     },
     /// A file system operation failed.
-    #[error("cannot {what} {path}: {source}", path = .path.display())]
+    #[error("cannot {action} {path}: {source}", path = .path.display())]
     Io {
         /// The operation that failed.
-        what: &'static str,
+        action: &'static str,
         /// The file or directory.
         path: PathBuf,
         /// The underlying error.
@@ -33,7 +33,7 @@ pub enum Error {
          node; no acknowledged data was lost",
         path = .path.display()
     )]
-    NoRoom {
+    OutOfSpace {
         /// The log directory.
         path: PathBuf,
         /// The error that prevented the allocation.
@@ -53,31 +53,31 @@ pub enum Error {
     },
     /// Synced data is corrupt.
     #[error(
-        "{path} is corrupt at byte {offset}: {what}; the node cannot start because this file holds \
+        "{path} is corrupt at byte {offset}: {reason}; the node cannot start because this file holds \
          acknowledged writes; {remedy}",
         path = .path.display(),
         remedy = remedy::DAMAGED
     )]
-    Damaged {
+    Corrupt {
         /// The segment file.
         path: PathBuf,
         /// The byte offset in the file.
         offset: u64,
         /// A description of the corruption.
-        what: String,
+        reason: String,
     },
     /// The clean shutdown marker or the segment high-water mark is corrupt.
     #[error(
-        "{path}, which records where the log must end, is corrupt: {what}; the node cannot start because \
+        "{path}, which records where the log must end, is corrupt: {reason}; the node cannot start because \
          other files may also be corrupt; {remedy}",
         path = .path.display(),
         remedy = remedy::DAMAGED
     )]
-    DamagedMark {
+    CorruptMarker {
         /// The corrupt file.
         path: PathBuf,
         /// A description of the corruption.
-        what: &'static str,
+        reason: &'static str,
     },
     /// A segment is missing from the middle or the end of the log.
     #[error(
@@ -127,13 +127,13 @@ pub enum Error {
     },
     /// A log thread panicked, or exited after reporting a failure.
     #[error("a background thread of the log in {path} has exited; see the earlier messages for the cause", path = .path.display())]
-    ThreadEnded {
+    ThreadExited {
         /// The log directory.
         path: PathBuf,
     },
     /// A thread could not be spawned.
     #[error("cannot spawn log thread: {source}")]
-    Thread {
+    ThreadSpawn {
         /// The underlying error.
         source: io::Error,
     },
@@ -141,9 +141,9 @@ pub enum Error {
 
 impl Error {
     /// Returns a `map_err` adapter for a file system operation.
-    pub(super) fn io(what: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
+    pub(super) fn io(action: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
         let path = path.into();
-        move |source| Error::Io { what, path, source }
+        move |source| Error::Io { action, path, source }
     }
 
     /// Returns a `map_err` adapter for a sync.
@@ -154,15 +154,19 @@ impl Error {
 
     /// Returns a `map_err` adapter for a write that may use direct I/O. Such a write reaches the device
     /// immediately, so any error other than a full disk is treated as a failed sync.
-    pub(super) fn write(what: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
+    pub(super) fn write(action: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
         let path = path.into();
         move |source| {
-            if is_full(&source) { Error::Io { what, path, source } } else { Error::Sync { path, source } }
+            if is_out_of_space(&source) {
+                Error::Io { action, path, source }
+            } else {
+                Error::Sync { path, source }
+            }
         }
     }
 
     /// Returns `true` if a retry may succeed. Disk space can be freed, but a failed sync is never retried.
-    pub(super) fn may_pass(&self) -> bool {
+    pub(super) fn is_retryable(&self) -> bool {
         matches!(self, Error::Io { .. })
     }
 }

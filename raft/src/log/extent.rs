@@ -29,9 +29,9 @@ impl Extent {
     ///
     /// # Errors
     /// Describes the first entry that is out of sequence.
-    pub(super) fn check_follow(&self, ids: impl IntoIterator<Item = LogId>) -> Result<(), String> {
-        let begins_anywhere = self.is_empty() && self.purged.is_none();
-        let mut expected = (!begins_anywhere).then_some(self.next);
+    pub(super) fn check_contiguous(&self, ids: impl IntoIterator<Item = LogId>) -> Result<(), String> {
+        let can_start_anywhere = self.is_empty() && self.purged.is_none();
+        let mut expected = (!can_start_anywhere).then_some(self.next);
         for id in ids {
             if expected.is_some_and(|expected| expected != id.index) {
                 return Err(format!(
@@ -50,7 +50,7 @@ impl Extent {
     /// # Errors
     /// See [`Extent::check_contiguous`].
     pub(super) fn append(&mut self, id: LogId) -> Result<(), String> {
-        self.check_follow([id])?;
+        self.check_contiguous([id])?;
         if self.is_empty() {
             self.first = id.index;
             self.leaders.clear();
@@ -66,7 +66,7 @@ impl Extent {
     pub(super) fn truncate_after(&mut self, last: Option<LogId>) {
         let next = last.map_or(self.first, |last| last.index + 1);
         self.next = self.next.min(next.max(self.first));
-        while self.leaders.back().is_some_and(|(begin, _)| *begin >= self.next) {
+        while self.leaders.back().is_some_and(|(start, _)| *start >= self.next) {
             self.leaders.pop_back();
         }
         if self.is_empty() {
@@ -82,7 +82,7 @@ impl Extent {
         self.purged = Some(last);
         self.first = self.first.max(last.index + 1);
         self.next = self.next.max(self.first);
-        while self.leaders.get(1).is_some_and(|(begin, _)| *begin <= self.first) {
+        while self.leaders.get(1).is_some_and(|(start, _)| *start <= self.first) {
             self.leaders.pop_front();
         }
         if self.is_empty() {
@@ -95,7 +95,7 @@ impl Extent {
         if !self.contains(index) {
             return None;
         }
-        let run = self.leaders.partition_point(|(begin, _)| *begin <= index).checked_sub(1)?;
+        let run = self.leaders.partition_point(|(start, _)| *start <= index).checked_sub(1)?;
         Some(LogId { leader_id: self.leaders[run].1, index })
     }
 
@@ -106,7 +106,7 @@ impl Extent {
 
     /// Returns the last id of each leader among the entries `from..=to`.
     pub(super) fn last_of_each_leader(&self, from: u64, to: u64) -> Vec<LogId> {
-        let ends = self.leaders.iter().skip(1).map(|(begin, _)| begin - 1);
+        let ends = self.leaders.iter().skip(1).map(|(start, _)| start - 1);
         let mut ids: Vec<LogId> = ends
             .filter(|end| (from..to).contains(end))
             .chain([to])
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_keep_their_leaders_through_truncation_and_purge() {
+    fn leaders_survive_truncation_and_purge() {
         let mut extent = extent(&[(1, 0), (1, 1), (2, 2), (2, 3), (4, 4)]);
         assert_eq!(extent.last_of_each_leader(0, 4), [id(1, 1), id(2, 3), id(4, 4)]);
         extent.truncate_after(Some(id(2, 2)));
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_is_refused_except_at_the_very_beginning() {
+    fn gap_is_rejected_except_in_new_log() {
         let mut extent = extent(&[(1, 7)]);
         assert!(extent.append(id(1, 9)).is_err());
         extent.purge(id(1, 20));
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn truncating_below_what_was_purged_empties_the_log() {
+    fn truncating_below_purged_index_empties_log() {
         let mut extent = extent(&[(1, 0), (1, 1), (1, 2)]);
         extent.purge(id(1, 1));
         extent.truncate_after(None);

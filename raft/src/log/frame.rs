@@ -27,13 +27,23 @@ impl Header {
     /// `seed`.
     pub(super) fn decode(bytes: &[u8], seed: u32) -> Option<Header> {
         let bytes: &[u8; HEADER_BYTES] = bytes.first_chunk()?;
-        let word = |at: usize| u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
-        if word(0) != MAGIC || word(28) != crc32c::crc32c_append(seed, &bytes[..28]) || word(20) > 1 {
+        let read_u32 =
+            |pos: usize| u32::from_le_bytes([bytes[pos], bytes[pos + 1], bytes[pos + 2], bytes[pos + 3]]);
+        if read_u32(0) != MAGIC
+            || read_u32(28) != crc32c::crc32c_append(seed, &bytes[..28])
+            || read_u32(20) > 1
+        {
             return None;
         }
-        let sequence = u64::from(word(8)) | u64::from(word(12)) << 32;
-        let opens_segment = word(20) == 1;
-        Some(Header { sequence, records: word(4), body_bytes: word(16), opens_segment, body_crc: word(24) })
+        let sequence = u64::from(read_u32(8)) | u64::from(read_u32(12)) << 32;
+        let opens_segment = read_u32(20) == 1;
+        Some(Header {
+            sequence,
+            records: read_u32(4),
+            body_bytes: read_u32(16),
+            opens_segment,
+            body_crc: read_u32(24),
+        })
     }
 
     /// Returns the size of the frame, including header and padding.
@@ -81,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_is_whole_pages_and_reads_back() {
+    fn frame_is_page_aligned_and_round_trips() {
         let frame = frame();
         assert_eq!(frame.len(), PAGE_BYTES as usize);
         let header = Header::decode(&frame, 99).expect("header is valid");
@@ -90,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn no_bit_can_flip_unnoticed() {
+    fn every_bit_flip_is_detected() {
         for bit in 0..frame().len() * 8 {
             let mut frame = frame();
             frame[bit / 8] ^= 1 << (bit % 8);
@@ -102,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn another_segments_frame_does_not_pass() {
+    fn frame_from_another_segment_is_rejected() {
         assert_eq!(Header::decode(&frame(), 98), None);
     }
 }

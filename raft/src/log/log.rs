@@ -7,18 +7,18 @@ use std::sync::Arc;
 use engine::ShardId;
 use tokio::sync::watch;
 
+use super::allocator::SegmentAllocator;
 use super::driver::Driver;
 use super::error::Error;
-use super::mark::Mark;
+use super::high_water_mark::SegmentHighWaterMark;
 use super::options::Options;
-use super::preparer::Preparer;
 use super::recovery::{Recovered, recover};
 use super::segment::{self, Segment};
+use super::segment_pool::SegmentPool;
 use super::shard_log::ShardLog;
 use super::shared::Shared;
+use super::shutdown_marker::CleanShutdownMarker;
 use super::stats::Stats;
-use super::supply::Supply;
-use super::tally::Tally;
 use super::writer::{Position, Writer};
 use crate::blocking;
 use crate::disk::Disk;
@@ -42,36 +42,44 @@ impl Log {
         options.check()?;
         disk.create_dir(dir).map_err(Error::io("create", dir))?;
         let recovered = recover(&*disk, dir)?;
-        let mark = Mark::new(Arc::clone(&disk), dir);
-        mark.check(recovered.end, recovered.torn)?;
-        let Recovered { mut replay, mut segments, mut left_over, mut offset, end, torn } = recovered;
-        tell_torn(dir, torn);
-        let used = segments.back().map_or(0, |segment| segment.number);
-        let newest = |left_over: &VecDeque<Segment>| left_over.back().map_or(used, |segment| segment.number);
-        let mut tally = Tally::open(&*disk, dir, newest(&left_over))?;
-        if left_over.iter().any(|segment| segment.bytes != options.segment_bytes) {
-            tally.write(used)?;
-            remove(&*disk, dir, &mut left_over)?;
+        let marker = CleanShutdownMarker::new(Arc::clone(&disk), dir);
+        marker.check(recovered.end, recovered.torn)?;
+        let Recovered { mut replay, mut segments, mut preallocated, mut offset, end, torn } = recovered;
+        warn_if_torn(dir, torn);
+        let last_used = segments.back().map_or(0, |segment| segment.number);
+        let newest = |preallocated: &VecDeque<Segment>| {
+            preallocated.back().map_or(last_used, |segment| segment.number)
+        };
+        let mut high_water_mark = SegmentHighWaterMark::open(&*disk, dir, newest(&preallocated))?;
+        if preallocated.iter().any(|segment| segment.bytes != options.segment_bytes) {
+            high_water_mark.write(last_used)?;
+            remove_segments(&*disk, dir, &mut preallocated)?;
         }
-        let next_number = newest(&left_over) + 1;
-        let mut preparer = Preparer::open(Arc::clone(&disk), dir, options.segment_bytes, next_number, tally)?;
+        let next_number = newest(&preallocated) + 1;
+        let mut allocator = SegmentAllocator::open(
+            Arc::clone(&disk),
+            dir,
+            options.segment_bytes,
+            next_number,
+            high_water_mark,
+        )?;
         if segments.is_empty() {
-            let _waits = preparer.haste().wait();
-            let first = left_over.pop_front().map_or_else(|| preparer.prepare(), Ok)?;
+            let _bypass = allocator.throttle_bypass().engage();
+            let first = preallocated.pop_front().map_or_else(|| allocator.allocate(), Ok)?;
             segments.push_back(Arc::new(first));
             offset = segment::PAGE_BYTES;
         }
         let shared = Shared::new(options, replay.shards(dir)?);
         // The marker must be gone before the first write, or it would be stale.
-        mark.remove()?;
-        let supply = Supply::start(preparer, left_over, Arc::clone(&shared))?;
+        marker.remove()?;
+        let pool = SegmentPool::start(allocator, preallocated, Arc::clone(&shared))?;
         let sequence = replay.next_sequence.unwrap_or(1);
         let end = end.filter(|_| torn.is_none());
         let position = Position { segments, offset, sequence, end, views: replay.views };
-        let writer = Writer::new(Arc::clone(&shared), supply, mark, position);
+        let writer = Writer::new(Arc::clone(&shared), pool, marker, position);
         let driver = Arc::new(Driver::start(shared, writer, dir)?);
         #[cfg(feature = "simulation")]
-        driver.write_later();
+        driver.spawn_deferred_writer();
         Ok(Log { driver })
     }
 
@@ -90,8 +98,8 @@ impl Log {
     ///
     /// While it is set, up to about one segment of space remains and allocation is retried every second. The
     /// log fails if that space runs out.
-    pub fn shortage(&self) -> watch::Receiver<Option<Arc<str>>> {
-        self.driver.shared.shortage()
+    pub fn allocation_error(&self) -> watch::Receiver<Option<Arc<str>>> {
+        self.driver.shared.allocation_error()
     }
 
     /// Returns the log's current statistics.
@@ -118,7 +126,7 @@ impl Drop for Log {
     }
 }
 
-fn tell_torn(dir: &Path, torn: Option<(u64, u32)>) {
+fn warn_if_torn(dir: &Path, torn: Option<(u64, u32)>) {
     if let Some((number, offset)) = torn {
         let path = segment::path(dir, number);
         tracing::warn!(
@@ -129,8 +137,8 @@ fn tell_torn(dir: &Path, torn: Option<(u64, u32)>) {
 }
 
 /// Removes unused preallocated segments, newest first, so that a crash cannot leave a gap.
-fn remove(disk: &dyn Disk, dir: &Path, left_over: &mut VecDeque<Segment>) -> Result<(), Error> {
-    while let Some(segment) = left_over.pop_back() {
+fn remove_segments(disk: &dyn Disk, dir: &Path, preallocated: &mut VecDeque<Segment>) -> Result<(), Error> {
+    while let Some(segment) = preallocated.pop_back() {
         disk.remove(&segment.path).map_err(Error::io("remove", &segment.path))?;
         disk.sync_dir(dir).map_err(Error::sync(dir))?;
     }

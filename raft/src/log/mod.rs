@@ -13,19 +13,19 @@
 //! - `shutdown_marker`: where the log ended at the last clean shutdown.
 //! - `high_water_mark`: the newest segment that must exist.
 
+mod allocator;
 mod checkpoint;
 mod cleaner;
-mod draft;
 mod driver;
 mod error;
 mod extent;
 mod frame;
+mod frame_builder;
+mod high_water_mark;
 mod lock;
 #[expect(clippy::module_inception, reason = "the module defines the `Log` type")]
 mod log;
-mod mark;
 mod options;
-mod preparer;
 mod queue;
 mod read;
 mod reader;
@@ -33,18 +33,18 @@ mod record;
 mod recovery;
 mod replay;
 mod segment;
+mod segment_pool;
 mod shard;
 mod shard_log;
 mod shared;
+mod shutdown_marker;
 mod stats;
-mod supply;
-mod tally;
 mod view;
 mod writer;
 
 pub use error::Error;
 pub use log::Log;
-pub use options::{Drive, OnFatal, Options};
+pub use options::{OnFatal, Options, WriteMode};
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) use record::is_body as is_record_body;
 pub use segment::PAGE_BYTES;

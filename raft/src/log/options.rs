@@ -22,7 +22,7 @@ pub struct Options {
     /// Size at which a frame stops accepting records. Default: 4 MiB.
     pub frame_bytes_max: u32,
     /// Where writes run. Default: [`WriteMode::Threads`].
-    pub drive: Drive,
+    pub write_mode: WriteMode,
     /// Hook that runs once, before pending callers are notified, if a write or sync fails or the writer
     /// thread panics. Default: log the error and exit with code 1.
     pub on_fatal: OnFatal,
@@ -30,14 +30,14 @@ pub struct Options {
 
 /// Where the log's writes run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Drive {
+pub enum WriteMode {
     /// On a writer thread, with a second thread that allocates segments.
     Threads,
     /// On the caller's thread, one frame per call. For simulations that must not depend on thread scheduling.
     Caller,
     /// On a task in the runtime that opened the log, after a delay chosen by the simulated host.
     #[cfg(feature = "simulation")]
-    Later,
+    Deferred,
 }
 
 /// A hook that is called when the log fails permanently.
@@ -53,7 +53,7 @@ impl OnFatal {
 
     /// Creates a hook that logs the error and exits with code 1, so that the node acknowledges nothing
     /// further.
-    pub fn end_process() -> OnFatal {
+    pub fn exit_process() -> OnFatal {
         OnFatal::call(|error| {
             process::fail(&format!("fatal write-ahead log error, exiting: {error}"));
         })
@@ -77,8 +77,8 @@ impl Default for Options {
             cache_bytes: 64 << 20,
             queue_bytes: 64 << 20,
             frame_bytes_max: 4 << 20,
-            drive: Drive::Threads,
-            on_fatal: OnFatal::end_process(),
+            write_mode: WriteMode::Threads,
+            on_fatal: OnFatal::exit_process(),
         }
     }
 }
@@ -90,7 +90,7 @@ impl fmt::Debug for Options {
             .field("cache_bytes", &self.cache_bytes)
             .field("queue_bytes", &self.queue_bytes)
             .field("frame_bytes_max", &self.frame_bytes_max)
-            .field("write_mode", &self.drive)
+            .field("write_mode", &self.write_mode)
             .finish_non_exhaustive()
     }
 }
@@ -102,11 +102,11 @@ impl Options {
         let bytes = self.segment_bytes;
         if !Self::SEGMENT_BYTES.contains(&bytes) || !bytes.is_multiple_of(PAGE_BYTES) {
             return Err(Error::Options {
-                what: "segment_bytes must be a multiple of 4096 from 65536 to 1073741824",
+                reason: "segment_bytes must be a multiple of 4096 from 65536 to 1073741824",
             });
         }
         if self.queue_bytes == 0 || self.frame_bytes_max == 0 {
-            return Err(Error::Options { what: "queue_bytes and frame_bytes_max must not be 0" });
+            return Err(Error::Options { reason: "queue_bytes and frame_bytes_max must not be 0" });
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ pub(super) struct Request {
     pub(super) shard: Arc<Shard>,
     pub(super) record: Record,
     /// For an entry, the id returned by [`super::shard::State::append`].
-    pub(super) ticket: u64,
+    pub(super) append_id: u64,
     pub(super) waiter: Option<Waiter>,
 }
 
@@ -25,12 +25,12 @@ pub(super) struct Request {
 /// if the writer panics.
 pub(super) struct Waiter {
     callback: Option<IOFlushed<Types>>,
-    _room: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Waiter {
-    pub(super) fn new(callback: Option<IOFlushed<Types>>, room: OwnedSemaphorePermit) -> Waiter {
-        Waiter { callback, _room: room }
+    pub(super) fn new(callback: Option<IOFlushed<Types>>, permit: OwnedSemaphorePermit) -> Waiter {
+        Waiter { callback, _permit: permit }
     }
 
     pub(super) fn complete(mut self, result: io::Result<()>) {
@@ -51,22 +51,22 @@ impl Drop for Waiter {
 /// Requests waiting for the writer.
 pub(super) struct Queue {
     inner: Mutex<Inner>,
-    arrived: Condvar,
-    room: Arc<Semaphore>,
-    room_bytes: u32,
+    not_empty: Condvar,
+    capacity: Arc<Semaphore>,
+    capacity_bytes: u32,
 }
 
 #[derive(Default)]
 struct Inner {
     requests: VecDeque<Request>,
     closed: bool,
-    writer_sleeps: bool,
+    is_writer_waiting: bool,
 }
 
 impl Queue {
-    pub(super) fn new(room_bytes: u32) -> Queue {
-        let room = Arc::new(Semaphore::new(room_bytes as usize));
-        Queue { inner: Mutex::default(), arrived: Condvar::new(), room, room_bytes }
+    pub(super) fn new(capacity_bytes: u32) -> Queue {
+        let capacity = Arc::new(Semaphore::new(capacity_bytes as usize));
+        Queue { inner: Mutex::default(), not_empty: Condvar::new(), capacity, capacity_bytes }
     }
 
     /// Waits until `bytes` of capacity are available and reserves them. A request larger than the queue
@@ -74,14 +74,14 @@ impl Queue {
     ///
     /// # Errors
     /// Fails if the queue is closed.
-    pub(super) async fn room(&self, bytes: usize) -> io::Result<OwnedSemaphorePermit> {
-        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(self.room_bytes);
-        Arc::clone(&self.room).acquire_many_owned(bytes).await.map_err(|_| ended())
+    pub(super) async fn reserve(&self, bytes: usize) -> io::Result<OwnedSemaphorePermit> {
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(self.capacity_bytes);
+        Arc::clone(&self.capacity).acquire_many_owned(bytes).await.map_err(|_| closed_error())
     }
 
     /// Returns the number of bytes queued or being written.
     pub(super) fn bytes(&self) -> usize {
-        self.room_bytes as usize - self.room.available_permits().min(self.room_bytes as usize)
+        self.capacity_bytes as usize - self.capacity.available_permits().min(self.capacity_bytes as usize)
     }
 
     /// Appends `requests`. If the queue is closed, drops them, which fails their waiters.
@@ -91,9 +91,9 @@ impl Queue {
             return;
         }
         inner.requests.extend(requests);
-        if inner.writer_sleeps {
-            inner.writer_sleeps = false;
-            self.arrived.notify_one();
+        if inner.is_writer_waiting {
+            inner.is_writer_waiting = false;
+            self.not_empty.notify_one();
         }
     }
 
@@ -102,8 +102,8 @@ impl Queue {
     pub(super) fn take(&self, batch: &mut VecDeque<Request>) -> bool {
         let mut inner = lock(&self.inner);
         while inner.requests.is_empty() && !inner.closed {
-            inner.writer_sleeps = true;
-            inner = self.arrived.wait(inner).unwrap_or_else(PoisonError::into_inner);
+            inner.is_writer_waiting = true;
+            inner = self.not_empty.wait(inner).unwrap_or_else(PoisonError::into_inner);
         }
         std::mem::swap(&mut inner.requests, batch);
         !batch.is_empty()
@@ -111,20 +111,20 @@ impl Queue {
 
     /// Moves all queued requests into `batch`, which must be empty, without waiting. Returns `false` if there
     /// were none.
-    pub(super) fn take_now(&self, batch: &mut VecDeque<Request>) -> bool {
+    pub(super) fn try_take(&self, batch: &mut VecDeque<Request>) -> bool {
         std::mem::swap(&mut lock(&self.inner).requests, batch);
         !batch.is_empty()
     }
 
     /// Stops accepting requests. Those already queued can still be taken.
     pub(super) fn close(&self) {
-        self.room.close();
+        self.capacity.close();
         lock(&self.inner).closed = true;
-        self.arrived.notify_one();
+        self.not_empty.notify_one();
     }
 }
 
 /// Returns the error for calls to a closed or failed log.
-pub(super) fn ended() -> io::Error {
+pub(super) fn closed_error() -> io::Error {
     io::Error::other("the log is closed, or has failed and the process is about to exit")
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use engine::ShardId;
 
 use super::record::Record;
-use super::shard::{Found, Location};
+use super::shard::{EntrySource, Location};
 use crate::types::Entry;
 
 /// Maximum size of one coalesced read of neighbouring entries.
@@ -16,18 +16,18 @@ const READ_BYTES_MAX: u32 = 4 << 20;
 const GAP_BYTES_MAX: u32 = 16 << 10;
 
 /// Resolves `sources` to entries, with blocking reads for those that are not cached.
-pub(super) fn all(shard: ShardId, found: Vec<Found>) -> io::Result<Vec<Entry>> {
-    let mut entries = Vec::with_capacity(found.len());
+pub(super) fn all(shard: ShardId, sources: Vec<EntrySource>) -> io::Result<Vec<Entry>> {
+    let mut entries = Vec::with_capacity(sources.len());
     let mut run: Vec<(u64, Location)> = Vec::new();
-    for one in found {
-        match one {
-            Found::Stored(index, location) => {
-                if !extends(&run, &location) {
+    for source in sources {
+        match source {
+            EntrySource::Stored(index, location) => {
+                if !can_coalesce(&run, &location) {
                     read_run(shard, &mut run, &mut entries)?;
                 }
                 run.push((index, location));
             }
-            Found::Recent(entry) => {
+            EntrySource::Cached(entry) => {
                 read_run(shard, &mut run, &mut entries)?;
                 entries.push(entry);
             }
@@ -39,12 +39,12 @@ pub(super) fn all(shard: ShardId, found: Vec<Found>) -> io::Result<Vec<Entry>> {
 
 /// Reads one entry with blocking I/O.
 pub(super) fn one(shard: ShardId, index: u64, location: &Location) -> io::Result<Entry> {
-    let bytes = bytes_of(location, location.offset, location.bytes)?;
+    let bytes = read_bytes(location, location.offset, location.bytes)?;
     decode(shard, index, location, &bytes)
 }
 
 /// Returns `true` if `location` can be read in the same call as `run`.
-fn extends(run: &[(u64, Location)], location: &Location) -> bool {
+fn can_coalesce(run: &[(u64, Location)], location: &Location) -> bool {
     let (Some((_, first)), Some((_, last))) = (run.first(), run.last()) else { return true };
     let gap = location.offset.checked_sub(last.offset + last.bytes);
     Arc::ptr_eq(&last.segment, &location.segment)
@@ -55,7 +55,7 @@ fn extends(run: &[(u64, Location)], location: &Location) -> bool {
 fn read_run(shard: ShardId, run: &mut Vec<(u64, Location)>, entries: &mut Vec<Entry>) -> io::Result<()> {
     let (Some((_, first)), Some((_, last))) = (run.first(), run.last()) else { return Ok(()) };
     let start = first.offset;
-    let bytes = bytes_of(first, start, last.offset + last.bytes - start)?;
+    let bytes = read_bytes(first, start, last.offset + last.bytes - start)?;
     for (index, location) in run.drain(..) {
         let from = (location.offset - start) as usize;
         let record = bytes.slice(from..from + location.bytes as usize);
@@ -64,7 +64,7 @@ fn read_run(shard: ShardId, run: &mut Vec<(u64, Location)>, entries: &mut Vec<En
     Ok(())
 }
 
-fn bytes_of(location: &Location, offset: u32, bytes: u32) -> io::Result<Bytes> {
+fn read_bytes(location: &Location, offset: u32, bytes: u32) -> io::Result<Bytes> {
     let segment = &location.segment;
     let mut buffer = vec![0; bytes as usize];
     segment.file.read_at(offset.into(), &mut buffer).map_err(|error| {
@@ -77,16 +77,16 @@ fn bytes_of(location: &Location, offset: u32, bytes: u32) -> io::Result<Bytes> {
 }
 
 fn decode(shard: ShardId, index: u64, location: &Location, record: &Bytes) -> io::Result<Entry> {
-    let damaged = |what: String| {
-        let error = location.segment.damaged(location.offset, what);
+    let corrupt = |reason: String| {
+        let error = location.segment.corrupt(location.offset, reason);
         io::Error::new(io::ErrorKind::InvalidData, error.to_string())
     };
-    match Record::decode(record, location.segment.seed).map_err(damaged)? {
-        (found, Record::Append(entry) | Record::Again(entry), _)
-            if found == shard && entry.log_id.index == index =>
+    match Record::decode(record, location.segment.seed).map_err(corrupt)? {
+        (record_shard, Record::Append(entry) | Record::Relocated(entry), _)
+            if record_shard == shard && entry.log_id.index == index =>
         {
             Ok(entry)
         }
-        _ => Err(damaged(format!("expected entry {index} of shard {shard}"))),
+        _ => Err(corrupt(format!("expected entry {index} of shard {shard}"))),
     }
 }

@@ -8,9 +8,9 @@ use futures_util::{Stream, stream};
 use openraft::OptionalSend;
 use openraft::storage::RaftLogReader;
 
-use super::options::Drive;
+use super::options::WriteMode;
 use super::read;
-use super::shard::{Found, State, entry_bytes};
+use super::shard::{EntrySource, State, entry_bytes};
 use super::shard_log::ShardLog;
 use crate::blocking;
 use crate::types::{Entry, LogId, Types, Vote};
@@ -23,30 +23,30 @@ impl ShardLog {
     /// Reads the available entries in `from..to`, in order, up to `bytes_max` bytes. The first entry is
     /// returned even if it exceeds the limit.
     async fn read(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
-        let found = find(&self.shard.state(), from, to, bytes_max);
-        let recent = found.iter().filter(|found| matches!(found, Found::Recent(_))).count();
-        let reread = found.len() - recent;
-        if reread == 0 || self.driver.shared.options.drive == Drive::Caller {
-            self.driver.shared.counters.reread(reread);
-            return read::all(self.shard.id, found);
+        let sources = locate(&self.shard.state(), from, to, bytes_max);
+        let cached = sources.iter().filter(|source| matches!(source, EntrySource::Cached(_))).count();
+        let uncached = sources.len() - cached;
+        if uncached == 0 || self.driver.shared.options.write_mode == WriteMode::Caller {
+            self.driver.shared.counters.record_rereads(uncached);
+            return read::all(self.shard.id, sources);
         }
-        self.driver.shared.counters.reread(reread);
+        self.driver.shared.counters.record_rereads(uncached);
         let shard = self.shard.id;
-        blocking::run(move || read::all(shard, found)).await?
+        blocking::run(move || read::all(shard, sources)).await?
     }
 
     /// Reads the next batch of a stream. Returns `None` at the end of `from..to` or of the log.
-    async fn step(
+    async fn next_batch(
         self,
         from: u64,
         to: u64,
-        begun: bool,
+        has_started: bool,
     ) -> io::Result<Option<(Vec<Entry>, (ShardLog, u64))>> {
         let entries = self.read(from, to, READ_BYTES_MAX).await?;
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return Ok(None) };
-        if begun && first.log_id.index != from {
-            let what = format!("shard {}: entry {from} was removed during the read", self.shard.id);
-            return Err(io::Error::other(what));
+        if has_started && first.log_id.index != from {
+            let message = format!("shard {}: entry {from} was removed during the read", self.shard.id);
+            return Err(io::Error::other(message));
         }
         let next = last.log_id.index + 1;
         Ok(Some((entries, (self, next))))
@@ -54,21 +54,21 @@ impl ShardLog {
 }
 
 /// Locates entries without doing I/O, because the caller holds the shard's lock.
-fn find(state: &State, from: u64, to: u64, bytes_max: usize) -> Vec<Found> {
+fn locate(state: &State, from: u64, to: u64, bytes_max: usize) -> Vec<EntrySource> {
     let mut bytes = 0;
-    let mut all = Vec::new();
+    let mut sources = Vec::new();
     for index in from.max(state.extent.first)..to.min(state.extent.next) {
-        let found = state.find(index).expect("every entry in the extent has a slot");
-        bytes += match &found {
-            Found::Recent(entry) => entry_bytes(entry),
-            Found::Stored(_, location) => location.bytes as usize,
+        let source = state.find(index).expect("every entry in the extent has a slot");
+        bytes += match &source {
+            EntrySource::Cached(entry) => entry_bytes(entry),
+            EntrySource::Stored(_, location) => location.bytes as usize,
         };
-        if bytes > bytes_max && !all.is_empty() {
+        if bytes > bytes_max && !sources.is_empty() {
             break;
         }
-        all.push(found);
+        sources.push(source);
     }
-    all
+    sources
 }
 
 /// Converts `range` to the bounds of a half-open range.
@@ -111,12 +111,12 @@ impl RaftLogReader<Types> for ShardLog {
     {
         let (from, to) = half_open(&range);
         let log = self.clone();
-        let steps = stream::try_unfold((log, from, false), move |(log, next, begun)| async move {
-            let step = log.step(next, to, begun).await?;
-            Ok::<_, io::Error>(step.map(|(entries, (log, next))| (entries, (log, next, true))))
+        let batches = stream::try_unfold((log, from, false), move |(log, next, has_started)| async move {
+            let batch = log.next_batch(next, to, has_started).await?;
+            Ok::<_, io::Error>(batch.map(|(entries, (log, next))| (entries, (log, next, true))))
         });
         let entries =
-            futures_util::TryStreamExt::map_ok(steps, |entries| stream::iter(entries.into_iter().map(Ok)));
+            futures_util::TryStreamExt::map_ok(batches, |entries| stream::iter(entries.into_iter().map(Ok)));
         Box::pin(futures_util::TryStreamExt::try_flatten(entries))
     }
 

@@ -9,13 +9,13 @@ use engine::{ShardId, codec};
 use openraft::EntryPayload;
 
 use super::checkpoint::Checkpoint;
-use crate::mirror::{Contradictory, Membership, RaftMembership};
 use crate::types::{Entry, LeaderId, LogId, Payload, Vote};
+use crate::wire_types::{InvalidMembership, Membership, RaftMembership};
 
 pub(super) const HEADER_BYTES: usize = 12;
 
 /// Flag in the kind byte for an entry copied out of an older segment.
-const AGAIN: u8 = 0x80;
+const RELOCATED: u8 = 0x80;
 
 const VOTE: u8 = 1;
 const COMMITTED: u8 = 2;
@@ -34,7 +34,7 @@ pub(super) enum Record {
     /// A new entry at the end of the log.
     Append(Entry),
     /// A copy of an existing entry, written so that its old segment can be freed.
-    Again(Entry),
+    Relocated(Entry),
     TruncateAfter(Option<LogId>),
     Purge(LogId),
     Checkpoint(Checkpoint),
@@ -42,7 +42,7 @@ pub(super) enum Record {
 
 impl Record {
     fn kind(&self) -> u8 {
-        let of_entry = |entry: &Entry| match entry.payload {
+        let entry_kind = |entry: &Entry| match entry.payload {
             EntryPayload::Blank => BLANK,
             EntryPayload::Normal(_) => NORMAL,
             EntryPayload::Membership(_) => MEMBERSHIP,
@@ -50,8 +50,8 @@ impl Record {
         match self {
             Record::Vote(_) => VOTE,
             Record::Committed(_) => COMMITTED,
-            Record::Append(entry) => of_entry(entry),
-            Record::Again(entry) => of_entry(entry) | AGAIN,
+            Record::Append(entry) => entry_kind(entry),
+            Record::Relocated(entry) => entry_kind(entry) | RELOCATED,
             Record::TruncateAfter(_) => TRUNCATE_AFTER,
             Record::Purge(_) => PURGE,
             Record::Checkpoint(_) => CHECKPOINT,
@@ -78,13 +78,13 @@ impl Record {
                 encode_leader(vote.leader_id, buffer);
                 buffer.push(vote.committed.into());
             }
-            Record::Committed(at) | Record::TruncateAfter(at) => {
-                if let Some(at) = at {
-                    encode_log_id(*at, buffer);
+            Record::Committed(id) | Record::TruncateAfter(id) => {
+                if let Some(id) = id {
+                    encode_log_id(*id, buffer);
                 }
             }
-            Record::Purge(upto) => encode_log_id(*upto, buffer),
-            Record::Append(entry) | Record::Again(entry) => encode_entry(entry, buffer),
+            Record::Purge(last) => encode_log_id(*last, buffer),
+            Record::Append(entry) | Record::Relocated(entry) => encode_entry(entry, buffer),
             Record::Checkpoint(checkpoint) => buffer.extend_from_slice(&codec::encode(checkpoint)),
         }
     }
@@ -123,10 +123,10 @@ fn decode_body(kind: u8, mut body: Bytes) -> Result<Record, String> {
         PURGE => Record::Purge(decode_log_id(&mut body)?),
         BLANK | NORMAL | MEMBERSHIP => Record::Append(decode_entry(kind, &mut body)?),
         CHECKPOINT => {
-            let whole = body.split_to(body.len());
-            Record::Checkpoint(codec::decode(&whole).map_err(|error| error.to_string())?)
+            let encoded = body.split_to(body.len());
+            Record::Checkpoint(codec::decode(&encoded).map_err(|error| error.to_string())?)
         }
-        _ if kind & AGAIN != 0 => Record::Again(decode_entry(kind & !AGAIN, &mut body)?),
+        _ if kind & RELOCATED != 0 => Record::Relocated(decode_entry(kind & !RELOCATED, &mut body)?),
         _ => return Err(format!("unknown record kind {kind}")),
     };
     if body.is_empty() { Ok(record) } else { Err(format!("{} trailing bytes in record", body.len())) }
@@ -156,9 +156,9 @@ fn decode_entry(kind: u8, body: &mut Bytes) -> Result<Entry, String> {
         BLANK if rest.is_empty() => EntryPayload::Blank,
         NORMAL => EntryPayload::Normal(Payload::from(rest)),
         MEMBERSHIP => {
-            let mirror: Membership = codec::decode(&rest).map_err(|error| error.to_string())?;
+            let decoded: Membership = codec::decode(&rest).map_err(|error| error.to_string())?;
             let membership: RaftMembership =
-                mirror.try_into().map_err(|error: Contradictory| error.to_string())?;
+                decoded.try_into().map_err(|error: InvalidMembership| error.to_string())?;
             EntryPayload::Membership(membership)
         }
         _ => return Err(format!("invalid entry of kind {kind} with {} payload bytes", rest.len())),

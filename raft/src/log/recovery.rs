@@ -8,9 +8,9 @@ use bytes::Bytes;
 
 use super::error::Error;
 use super::frame;
-use super::mark::End;
 use super::replay::{Replay, frame_at};
 use super::segment::{self, PAGE_BYTES, Segment};
+use super::shutdown_marker::LogEnd;
 use crate::disk::Disk;
 
 /// The result of reading a log to its end.
@@ -19,11 +19,11 @@ pub(super) struct Recovered {
     /// Segments that contain frames, oldest first. Writing resumes in the last one. Empty for a new log.
     pub(super) segments: VecDeque<Arc<Segment>>,
     /// Unused segments that follow `segments`.
-    pub(super) left_over: VecDeque<Segment>,
+    pub(super) preallocated: VecDeque<Segment>,
     /// Offset of the next frame in the last of `segments`.
     pub(super) offset: u32,
     /// The last frame, or `None` for a new log.
-    pub(super) end: Option<End>,
+    pub(super) end: Option<LogEnd>,
     /// Segment and offset of a torn frame after `end`. Nothing has been written since it was torn, because
     /// the next frame would have overwritten it or reused its sequence number.
     pub(super) torn: Option<(u64, u32)>,
@@ -38,35 +38,36 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<Recovered, Error> {
     let segments = numbers.into_iter().map(|number| Segment::open(disk, dir, number).map(Arc::new));
     let segments = segments.collect::<Result<Vec<_>, Error>>()?;
     let replay = Replay::default();
-    let mut reader = Reader { segments: &segments, replay, at: 0, offset: PAGE_BYTES, end: None, torn: None };
-    reader.read_all()?;
+    let mut scanner =
+        Scanner { segments: &segments, replay, index: 0, offset: PAGE_BYTES, end: None, torn: None };
+    scanner.read_all()?;
     disk.sync_dir(dir).map_err(Error::sync(dir))?;
-    let Reader { replay, at, offset, end, torn, .. } = reader;
-    let used = if replay.next_sequence.is_some() { at + 1 } else { 0 };
+    let Scanner { replay, index, offset, end, torn, .. } = scanner;
+    let used = if replay.next_sequence.is_some() { index + 1 } else { 0 };
     let mut segments = VecDeque::from(segments);
-    let left_over = segments.split_off(used).into_iter().filter_map(Arc::into_inner).collect();
-    Ok(Recovered { replay, segments, left_over, offset, end, torn })
+    let preallocated = segments.split_off(used).into_iter().filter_map(Arc::into_inner).collect();
+    Ok(Recovered { replay, segments, preallocated, offset, end, torn })
 }
 
-struct Reader<'a> {
+struct Scanner<'a> {
     segments: &'a [Arc<Segment>],
     replay: Replay,
     /// Index of the segment that contains the last frame read.
-    at: usize,
+    index: usize,
     /// Offset just past that frame.
     offset: u32,
-    end: Option<End>,
+    end: Option<LogEnd>,
     torn: Option<(u64, u32)>,
 }
 
-impl Reader<'_> {
+impl Scanner<'_> {
     fn read_all(&mut self) -> Result<(), Error> {
-        for (at, segment) in self.segments.iter().enumerate() {
-            let bytes = read_whole(segment)?;
+        for (index, segment) in self.segments.iter().enumerate() {
+            let bytes = read_from_device(segment)?;
             if frame_at(segment, &bytes, PAGE_BYTES, self.replay.next_sequence).is_none() {
-                return self.end_before(at);
+                return self.check_ends_before(index);
             }
-            (self.at, self.offset) = (at, PAGE_BYTES);
+            (self.index, self.offset) = (index, PAGE_BYTES);
             self.read_segment(segment, &bytes)?;
         }
         Ok(())
@@ -77,7 +78,7 @@ impl Reader<'_> {
         while let Some(frame) = frame_at(segment, bytes, self.offset, self.replay.next_sequence) {
             self.replay.apply(&frame)?;
             self.offset += u32::try_from(frame.bytes.len()).expect("frame fits in its segment");
-            self.end = Some(End {
+            self.end = Some(LogEnd {
                 segment: segment.number,
                 offset: self.offset,
                 sequence: frame.header.sequence,
@@ -94,11 +95,11 @@ impl Reader<'_> {
     /// A valid header is sufficient evidence, because its body may be corrupt too.
     fn check_nothing_follows(&mut self, segment: &Segment, bytes: &Bytes, from: u32) -> Result<(), Error> {
         let torn = bytes.get(from as usize..).and_then(|bytes| frame::Header::decode(bytes, segment.seed));
-        if torn.is_some_and(|header| header.sequence == self.expected()) {
+        if torn.is_some_and(|header| header.sequence == self.expected_sequence()) {
             self.torn.get_or_insert((segment.number, from));
         }
         match self.first_later_frame(segment, bytes, from) {
-            Some((offset, sequence)) => Err(self.damaged(format!(
+            Some((offset, sequence)) => Err(self.corrupt(format!(
                 "no valid frame at this offset, but {} contains later frame {sequence} at byte {offset}",
                 segment.path.display()
             ))),
@@ -107,35 +108,35 @@ impl Reader<'_> {
     }
 
     /// Returns the sequence number of the next frame. A new log starts at 1.
-    fn expected(&self) -> u64 {
+    fn expected_sequence(&self) -> u64 {
         self.replay.next_sequence.unwrap_or(1)
     }
 
     fn first_later_frame(&self, segment: &Segment, bytes: &Bytes, from: u32) -> Option<(u32, u64)> {
-        let expected = self.expected();
+        let expected = self.expected_sequence();
         (from..segment.bytes).step_by(PAGE_BYTES as usize).find_map(|offset| {
             let header = frame::Header::decode(&bytes[offset as usize..], segment.seed)?;
             (header.sequence > expected).then_some((offset, header.sequence))
         })
     }
 
-    fn damaged(&self, what: String) -> Error {
-        self.segments[self.at].damaged(self.offset, what)
+    fn corrupt(&self, reason: String) -> Error {
+        self.segments[self.index].corrupt(self.offset, reason)
     }
 
     /// Checks that the log ends before the segment at `index`: neither it nor any later segment may contain a
     /// later frame.
-    fn end_before(&mut self, at: usize) -> Result<(), Error> {
+    fn check_ends_before(&mut self, index: usize) -> Result<(), Error> {
         let nothing_read = self.replay.next_sequence.is_none();
         if nothing_read && self.segments[0].number != 1 {
-            return Err(self.damaged("the oldest segment does not start with a valid frame".to_owned()));
+            return Err(self.corrupt("the oldest segment does not start with a valid frame".to_owned()));
         }
-        for (later, segment) in self.segments.iter().enumerate().skip(at) {
-            let bytes = read_whole(segment)?;
+        for (current, segment) in self.segments.iter().enumerate().skip(index) {
+            let bytes = read_from_device(segment)?;
             let found = self.first_later_frame(segment, &bytes, PAGE_BYTES);
-            if later == at && found.is_some_and(|(offset, _)| offset != PAGE_BYTES) {
+            if current == index && found.is_some_and(|(offset, _)| offset != PAGE_BYTES) {
                 // The segment has later frames but not its first, so report the corruption in this segment.
-                (self.at, self.offset) = (at, PAGE_BYTES);
+                (self.index, self.offset) = (index, PAGE_BYTES);
             }
             self.check_nothing_follows(segment, &bytes, PAGE_BYTES)?;
         }
@@ -148,10 +149,10 @@ impl Reader<'_> {
 /// Recovery must not rely on data that is not durable. A killed process may have left its last frame
 /// unsynced. After a failed sync, a frame may exist only in the page cache, where it is marked clean and
 /// later syncs skip it.
-fn read_whole(segment: &Segment) -> Result<Bytes, Error> {
+fn read_from_device(segment: &Segment) -> Result<Bytes, Error> {
     let mut bytes = vec![0; segment.bytes as usize];
     segment.file.sync().map_err(Error::sync(&segment.path))?;
-    segment.file.forget_cached().map_err(Error::io("drop cached pages of", &segment.path))?;
+    segment.file.drop_cache().map_err(Error::io("drop cached pages of", &segment.path))?;
     segment.file.read_at(0, &mut bytes).map_err(Error::io("read", &segment.path))?;
     Ok(bytes.into())
 }

@@ -12,13 +12,13 @@ use super::frame;
 use super::record::Record;
 use super::segment::{PAGE_BYTES, Segment};
 use super::shard::{Location, Shard, State};
-use super::view::View;
+use super::view::ShardView;
 
 /// The state produced by the frames replayed so far.
 #[derive(Default)]
 pub(super) struct Replay {
-    pub(super) views: BTreeMap<ShardId, View>,
-    places: BTreeMap<ShardId, Places>,
+    pub(super) views: BTreeMap<ShardId, ShardView>,
+    entry_indexes: BTreeMap<ShardId, EntryIndex>,
     /// Required sequence number of the next frame, or `None` before the first frame.
     pub(super) next_sequence: Option<u64>,
 }
@@ -26,7 +26,7 @@ pub(super) struct Replay {
 /// Locations of the entries in one shard's extent. A location is `None` until replay finds the entry in a
 /// segment.
 #[derive(Default)]
-struct Places {
+struct EntryIndex {
     first: u64,
     locations: VecDeque<Option<Location>>,
 }
@@ -46,60 +46,60 @@ impl Replay {
     /// Fails if its records are inconsistent with earlier ones, which means that synced data was lost or
     /// altered.
     pub(super) fn apply(&mut self, frame: &Frame<'_>) -> Result<(), Error> {
-        let damaged = |at: usize, what: String| frame.segment.damaged(frame.offset + narrow(at), what);
+        let corrupt = |pos: usize, reason: String| frame.segment.corrupt(frame.offset + to_u32(pos), reason);
         let end = frame::HEADER_BYTES + frame.header.body_bytes as usize;
-        let mut at = frame::HEADER_BYTES;
-        let mut unmet = self.shards_to_meet(frame);
+        let mut pos = frame::HEADER_BYTES;
+        let mut awaiting_checkpoint = self.required_checkpoints(frame);
         for _ in 0..frame.header.records {
-            let rest = frame.bytes.slice(at..end);
+            let rest = frame.bytes.slice(pos..end);
             let (shard, record, len) =
-                Record::decode(&rest, frame.segment.seed).map_err(|what| damaged(at, what))?;
+                Record::decode(&rest, frame.segment.seed).map_err(|reason| corrupt(pos, reason))?;
             match record {
                 Record::Checkpoint(_) if !frame.header.opens_segment => {
-                    return Err(damaged(at, "checkpoint outside the first frame of the segment".to_owned()));
+                    return Err(corrupt(pos, "checkpoint outside the first frame of the segment".to_owned()));
                 }
                 Record::Checkpoint(checkpoint) => {
-                    let view = View::of_checkpoint(&checkpoint);
-                    self.meet_checkpoint(shard, view).map_err(|what| damaged(at, what))?;
-                    unmet.remove(&shard);
+                    let view = ShardView::from_checkpoint(&checkpoint);
+                    self.apply_checkpoint(shard, view).map_err(|reason| corrupt(pos, reason))?;
+                    awaiting_checkpoint.remove(&shard);
                 }
                 record => {
                     let location = Location {
                         segment: Arc::clone(frame.segment),
-                        offset: frame.offset + narrow(at),
-                        bytes: narrow(len),
+                        offset: frame.offset + to_u32(pos),
+                        bytes: to_u32(len),
                     };
-                    self.apply_record(shard, &record, location).map_err(|what| damaged(at, what))?;
+                    self.apply_record(shard, &record, location).map_err(|reason| corrupt(pos, reason))?;
                 }
             }
-            at += len;
+            pos += len;
         }
-        if at != end {
-            return Err(damaged(at, "trailing bytes after the last record of the frame".to_owned()));
+        if pos != end {
+            return Err(corrupt(pos, "trailing bytes after the last record of the frame".to_owned()));
         }
-        if let Some(shard) = unmet.first() {
-            return Err(damaged(frame::HEADER_BYTES, format!("missing checkpoint for shard {shard}")));
+        if let Some(shard) = awaiting_checkpoint.first() {
+            return Err(corrupt(frame::HEADER_BYTES, format!("missing checkpoint for shard {shard}")));
         }
         self.next_sequence = Some(frame.header.sequence + 1);
         Ok(())
     }
 
     /// Returns the shards for which `frame` must contain a checkpoint.
-    fn shards_to_meet(&self, frame: &Frame<'_>) -> BTreeSet<ShardId> {
+    fn required_checkpoints(&self, frame: &Frame<'_>) -> BTreeSet<ShardId> {
         if frame.header.opens_segment { self.views.keys().copied().collect() } else { BTreeSet::new() }
     }
 
     /// Initializes a shard from a checkpoint in the oldest segment. Any later checkpoint must match the state
     /// replayed so far.
-    fn meet_checkpoint(&mut self, shard: ShardId, of_checkpoint: View) -> Result<(), String> {
+    fn apply_checkpoint(&mut self, shard: ShardId, checkpoint_view: ShardView) -> Result<(), String> {
         if self.next_sequence.is_none() {
-            let places = Places::missing(&of_checkpoint);
-            self.places.insert(shard, places);
-            self.views.insert(shard, of_checkpoint);
+            let entry_index = EntryIndex::unlocated(&checkpoint_view);
+            self.entry_indexes.insert(shard, entry_index);
+            self.views.insert(shard, checkpoint_view);
             return Ok(());
         }
-        let known = self.views.get(&shard).cloned().unwrap_or_default();
-        if known.checkpoint() == of_checkpoint.checkpoint() {
+        let replayed = self.views.get(&shard).cloned().unwrap_or_default();
+        if replayed.checkpoint() == checkpoint_view.checkpoint() {
             Ok(())
         } else {
             Err(format!("checkpoint for shard {shard} does not match the preceding records"))
@@ -109,10 +109,10 @@ impl Replay {
     fn apply_record(&mut self, shard: ShardId, record: &Record, location: Location) -> Result<(), String> {
         let view = self.views.entry(shard).or_default();
         view.apply(record, location.segment.number, location.bytes.into())?;
-        let places = self.places.entry(shard).or_default();
-        places.fit(view);
-        if let Record::Append(entry) | Record::Again(entry) = record {
-            places.set(entry.log_id.index, location);
+        let entry_index = self.entry_indexes.entry(shard).or_default();
+        entry_index.resize_to(view);
+        if let Record::Append(entry) | Record::Relocated(entry) = record {
+            entry_index.set(entry.log_id.index, location);
         }
         Ok(())
     }
@@ -124,12 +124,12 @@ impl Replay {
     pub(super) fn shards(&mut self, dir: &Path) -> Result<BTreeMap<ShardId, Arc<Shard>>, Error> {
         let mut shards = BTreeMap::new();
         for (&id, view) in &self.views {
-            let places = self.places.remove(&id).unwrap_or_default();
-            let first = places.first;
-            let complete: Option<Vec<Location>> = places.locations.iter().cloned().collect();
+            let entry_index = self.entry_indexes.remove(&id).unwrap_or_default();
+            let first = entry_index.first;
+            let complete: Option<Vec<Location>> = entry_index.locations.iter().cloned().collect();
             let complete = complete.ok_or_else(|| {
-                let missing = places.locations.iter().take_while(|location| location.is_some()).count();
-                Error::MissingEntry { shard: id, index: first + missing as u64, path: dir.to_owned() }
+                let located = entry_index.locations.iter().take_while(|location| location.is_some()).count();
+                Error::MissingEntry { shard: id, index: first + located as u64, path: dir.to_owned() }
             })?;
             let state = State::recovered(view.vote, view.committed, view.extent.clone(), complete);
             shards.insert(id, Shard::new(id, state));
@@ -138,31 +138,31 @@ impl Replay {
     }
 }
 
-impl Places {
+impl EntryIndex {
     /// Creates unknown locations for a checkpoint's extent. Relocation records later in the log must fill
     /// them in.
-    fn missing(view: &View) -> Places {
-        let mut places = Places { first: view.extent.first, locations: VecDeque::new() };
-        places.fit(view);
-        places
+    fn unlocated(view: &ShardView) -> EntryIndex {
+        let mut entry_index = EntryIndex { first: view.extent.first, locations: VecDeque::new() };
+        entry_index.resize_to(view);
+        entry_index
     }
 
     /// Resizes to match the view's extent, dropping purged and truncated entries and adding slots for
     /// appended ones.
-    fn fit(&mut self, view: &View) {
+    fn resize_to(&mut self, view: &ShardView) {
         let (first, next) = (view.extent.first, view.extent.next);
         if self.locations.is_empty() {
             self.first = first;
         }
-        let gone = usize::try_from(first - self.first).unwrap_or(usize::MAX).min(self.locations.len());
-        self.locations.drain(..gone);
+        let purged = usize::try_from(first - self.first).unwrap_or(usize::MAX).min(self.locations.len());
+        self.locations.drain(..purged);
         self.first = first;
         self.locations.resize(usize::try_from(next - first).expect("entry count fits in usize"), None);
     }
 
     fn set(&mut self, index: u64, location: Location) {
-        let at = usize::try_from(index - self.first).expect("entry position fits in usize");
-        self.locations[at] = Some(location);
+        let pos = usize::try_from(index - self.first).expect("entry position fits in usize");
+        self.locations[pos] = Some(location);
     }
 }
 
@@ -177,15 +177,15 @@ pub(super) fn frame_at<'a>(
     let rest = bytes.get(offset as usize..)?;
     let header = frame::Header::decode(rest, segment.seed)?;
     let len = usize::try_from(header.frame_bytes()).ok()?;
-    let whole = rest.get(..len).is_some_and(|frame| header.matches(frame, segment.seed));
-    let in_turn = expected.is_none_or(|expected| expected == header.sequence);
-    let in_place = header.opens_segment == (offset == PAGE_BYTES);
-    (whole && in_turn && in_place).then(|| {
+    let is_intact = rest.get(..len).is_some_and(|frame| header.matches(frame, segment.seed));
+    let is_in_sequence = expected.is_none_or(|expected| expected == header.sequence);
+    let has_valid_position = header.opens_segment == (offset == PAGE_BYTES);
+    (is_intact && is_in_sequence && has_valid_position).then(|| {
         let bytes = bytes.slice(offset as usize..offset as usize + len);
         Frame { segment, offset, header, bytes }
     })
 }
 
-fn narrow(bytes: usize) -> u32 {
+fn to_u32(bytes: usize) -> u32 {
     u32::try_from(bytes).expect("segment is at most 1 GiB")
 }

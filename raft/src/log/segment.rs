@@ -54,23 +54,25 @@ impl Header {
     }
 
     fn decode(page: &[u8], path: &Path) -> Result<Header, Error> {
-        let damaged = |what: &str| Error::Damaged { path: path.to_owned(), offset: 0, what: what.to_owned() };
+        let corrupt =
+            |reason: &str| Error::Corrupt { path: path.to_owned(), offset: 0, reason: reason.to_owned() };
         let (covered, rest) = page.split_at(32);
         if crc32c::crc32c(covered).to_le_bytes() != rest[..4] {
-            return Err(damaged("segment header checksum mismatch"));
+            return Err(corrupt("segment header checksum mismatch"));
         }
         if covered[..8] != MAGIC {
-            return Err(damaged("not a log segment"));
+            return Err(corrupt("not a log segment"));
         }
-        let word = |at: usize| u32::from_le_bytes(covered[at..at + 4].try_into().expect("four bytes"));
-        let long = |at: usize| u64::from_le_bytes(covered[at..at + 8].try_into().expect("eight bytes"));
-        if word(8) != FORMAT {
-            return Err(Error::UnknownFormat { path: path.to_owned(), found: word(8), known: FORMAT });
+        let read_u32 = |pos: usize| u32::from_le_bytes(covered[pos..pos + 4].try_into().expect("four bytes"));
+        let read_u64 =
+            |pos: usize| u64::from_le_bytes(covered[pos..pos + 8].try_into().expect("eight bytes"));
+        if read_u32(8) != FORMAT {
+            return Err(Error::UnknownFormat { path: path.to_owned(), found: read_u32(8), known: FORMAT });
         }
         if rest[4..].iter().any(|&byte| byte != 0) {
-            return Err(damaged("non-zero padding in the header page"));
+            return Err(corrupt("non-zero padding in the header page"));
         }
-        Ok(Header { number: long(12), bytes: word(20), salt: long(24) })
+        Ok(Header { number: read_u64(12), bytes: read_u32(20), salt: read_u64(24) })
     }
 
     fn seed(&self) -> u32 {
@@ -87,28 +89,28 @@ impl Segment {
     pub(super) fn open(disk: &dyn Disk, dir: &Path, number: u64) -> Result<Segment, Error> {
         let path = path(dir, number);
         let file = disk.open(&path).map_err(Error::io("open", &path))?;
-        let damaged = |what: String| Error::Damaged { path: path.clone(), offset: 0, what };
+        let corrupt = |reason: String| Error::Corrupt { path: path.clone(), offset: 0, reason };
         let len = file.len().map_err(Error::io("stat", &path))?;
         if len < u64::from(PAGE_BYTES) {
-            return Err(damaged(format!("file is {len} bytes, too short for a segment header")));
+            return Err(corrupt(format!("file is {len} bytes, too short for a segment header")));
         }
         let mut page = vec![0; PAGE_BYTES as usize];
         file.read_at(0, &mut page).map_err(Error::io("read", &path))?;
         let header = Header::decode(&page, &path)?;
         if header.number != number {
-            return Err(damaged(format!(
+            return Err(corrupt(format!(
                 "file contains segment {}, which does not match its name",
                 header.number
             )));
         }
         if len != u64::from(header.bytes) {
-            return Err(damaged(format!("file is {len} bytes, expected {}", header.bytes)));
+            return Err(corrupt(format!("file is {len} bytes, expected {}", header.bytes)));
         }
         Ok(Segment::new(header, path, file))
     }
 
-    pub(super) fn damaged(&self, offset: u32, what: impl Into<String>) -> Error {
-        Error::Damaged { path: self.path.clone(), offset: offset.into(), what: what.into() }
+    pub(super) fn corrupt(&self, offset: u32, reason: impl Into<String>) -> Error {
+        Error::Corrupt { path: self.path.clone(), offset: offset.into(), reason: reason.into() }
     }
 }
 
@@ -134,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_life_of_a_file_has_its_own_checksums() {
+    fn checksum_seed_depends_on_number_and_salt() {
         let header = Header { number: 7, bytes: 1 << 16, salt: 9 };
         assert_eq!(Header::decode(&header.encode(), Path::new("seven")).expect("header is valid"), header);
         assert_ne!(header.seed(), Header { number: 8, ..header }.seed());

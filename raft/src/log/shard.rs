@@ -26,24 +26,24 @@ pub(super) struct State {
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
     /// Whether `committed` has changed since it was last queued for writing.
-    pub(super) committed_moved: bool,
+    pub(super) is_committed_dirty: bool,
     pub(super) extent: Extent,
     /// The latest membership entry appended since the node started, even if it has since been removed.
-    pub(super) newest_members: Option<LogId>,
+    pub(super) latest_membership: Option<LogId>,
     /// One slot for each entry in `extent`.
-    places: VecDeque<Place>,
+    slots: VecDeque<Slot>,
     /// The most recent entries in `extent`.
-    recent: VecDeque<Entry>,
-    recent_bytes: usize,
-    tickets: u64,
+    cache: VecDeque<Entry>,
+    cached_bytes: usize,
+    last_append_id: u64,
 }
 
 /// The storage state of an entry.
 #[derive(Clone)]
-enum Place {
+enum Slot {
     /// Not yet durable. The append id distinguishes it from a truncated entry with the same index.
     Queued {
-        ticket: u64,
+        append_id: u64,
     },
     Stored(Location),
 }
@@ -57,8 +57,8 @@ pub(super) struct Location {
 }
 
 /// A cached entry, or the index and location of an entry that must be read from a segment.
-pub(super) enum Found {
-    Recent(Entry),
+pub(super) enum EntrySource {
+    Cached(Entry),
     Stored(u64, Location),
 }
 
@@ -78,11 +78,11 @@ impl State {
         vote: Option<Vote>,
         committed: Option<LogId>,
         extent: Extent,
-        places: impl IntoIterator<Item = Location>,
+        locations: impl IntoIterator<Item = Location>,
     ) -> State {
-        let places: VecDeque<Place> = places.into_iter().map(Place::Stored).collect();
-        debug_assert_eq!(places.len() as u64, extent.next - extent.first, "every entry must have a slot");
-        State { vote, committed, extent, places, ..State::default() }
+        let slots: VecDeque<Slot> = locations.into_iter().map(Slot::Stored).collect();
+        debug_assert_eq!(slots.len() as u64, extent.next - extent.first, "every entry must have a slot");
+        State { vote, committed, extent, slots, ..State::default() }
     }
 
     /// Appends an entry and returns the append id to pass to [`State::mark_stored`].
@@ -92,111 +92,111 @@ impl State {
     pub(super) fn append(&mut self, entry: Entry) -> Result<u64, String> {
         self.extent.append(entry.log_id)?;
         if matches!(entry.payload, EntryPayload::Membership(_)) {
-            self.newest_members = Some(entry.log_id);
+            self.latest_membership = Some(entry.log_id);
         }
-        self.tickets += 1;
-        self.places.push_back(Place::Queued { ticket: self.tickets });
-        self.recent_bytes += entry_bytes(&entry);
-        self.recent.push_back(entry);
-        Ok(self.tickets)
+        self.last_append_id += 1;
+        self.slots.push_back(Slot::Queued { append_id: self.last_append_id });
+        self.cached_bytes += entry_bytes(&entry);
+        self.cache.push_back(entry);
+        Ok(self.last_append_id)
     }
 
     pub(super) fn truncate_after(&mut self, last: Option<LogId>) {
         self.extent.truncate_after(last);
-        self.forget_outside();
+        self.trim_to_extent();
     }
 
     pub(super) fn purge(&mut self, last: LogId) {
         let first = self.extent.first;
         self.extent.purge(last);
-        let purged = usize::try_from(self.extent.first - first).unwrap_or(usize::MAX).min(self.places.len());
-        self.places.drain(..purged);
-        self.forget_outside();
+        let purged = usize::try_from(self.extent.first - first).unwrap_or(usize::MAX).min(self.slots.len());
+        self.slots.drain(..purged);
+        self.trim_to_extent();
     }
 
     /// Drops trailing slots and any cached entries that are outside the extent.
-    fn forget_outside(&mut self) {
+    fn trim_to_extent(&mut self) {
         let len = usize::try_from(self.extent.next - self.extent.first).expect("entry count fits in usize");
-        self.places.truncate(len);
-        while self.recent.back().is_some_and(|entry| entry.log_id.index >= self.extent.next) {
-            self.recent_bytes -= self.recent.pop_back().as_ref().map_or(0, entry_bytes);
+        self.slots.truncate(len);
+        while self.cache.back().is_some_and(|entry| entry.log_id.index >= self.extent.next) {
+            self.cached_bytes -= self.cache.pop_back().as_ref().map_or(0, entry_bytes);
         }
-        while self.recent.front().is_some_and(|entry| entry.log_id.index < self.extent.first) {
+        while self.cache.front().is_some_and(|entry| entry.log_id.index < self.extent.first) {
             self.evict_first();
         }
     }
 
     fn evict_first(&mut self) {
-        self.recent_bytes -= self.recent.pop_front().as_ref().map_or(0, entry_bytes);
+        self.cached_bytes -= self.cache.pop_front().as_ref().map_or(0, entry_bytes);
     }
 
     /// Records that the entry at `index` with `append_id` is durable at `location`. Does nothing if the entry
     /// has been removed or replaced.
-    pub(super) fn stored(&mut self, index: u64, ticket: u64, location: Location) {
-        if let Some(place @ Place::Queued { .. }) = self.place_mut(index)
-            && matches!(place, Place::Queued { ticket: queued } if *queued == ticket)
+    pub(super) fn mark_stored(&mut self, index: u64, append_id: u64, location: Location) {
+        if let Some(slot @ Slot::Queued { .. }) = self.slot_mut(index)
+            && matches!(slot, Slot::Queued { append_id: queued } if *queued == append_id)
         {
-            *place = Place::Stored(location);
+            *slot = Slot::Stored(location);
         }
     }
 
     /// Records that the entry at `index` was copied to `location`. Does nothing if the entry has been
     /// removed: any replacement is written after the copy, so it is still queued.
-    pub(super) fn moved(&mut self, index: u64, location: Location) {
-        if let Some(place @ Place::Stored(_)) = self.place_mut(index) {
-            *place = Place::Stored(location);
+    pub(super) fn mark_relocated(&mut self, index: u64, location: Location) {
+        if let Some(slot @ Slot::Stored(_)) = self.slot_mut(index) {
+            *slot = Slot::Stored(location);
         }
     }
 
-    fn place_mut(&mut self, index: u64) -> Option<&mut Place> {
-        let at = index.checked_sub(self.extent.first)?;
-        self.places.get_mut(usize::try_from(at).ok()?)
+    fn slot_mut(&mut self, index: u64) -> Option<&mut Slot> {
+        let pos = index.checked_sub(self.extent.first)?;
+        self.slots.get_mut(usize::try_from(pos).ok()?)
     }
 
-    fn place(&self, index: u64) -> Option<&Place> {
-        let at = index.checked_sub(self.extent.first)?;
-        self.places.get(usize::try_from(at).ok()?)
+    fn slot(&self, index: u64) -> Option<&Slot> {
+        let pos = index.checked_sub(self.extent.first)?;
+        self.slots.get(usize::try_from(pos).ok()?)
     }
 
     /// Returns the entry at `index` if it is cached, or else its location.
-    pub(super) fn find(&self, index: u64) -> Option<Found> {
-        let place = self.place(index)?;
-        let recent_from = self.extent.next - self.recent.len() as u64;
-        match (index.checked_sub(recent_from), place) {
-            (Some(at), _) => {
-                let at = usize::try_from(at).ok()?;
-                self.recent.get(at).cloned().map(Found::Recent)
+    pub(super) fn find(&self, index: u64) -> Option<EntrySource> {
+        let slot = self.slot(index)?;
+        let first_cached = self.extent.next - self.cache.len() as u64;
+        match (index.checked_sub(first_cached), slot) {
+            (Some(pos), _) => {
+                let pos = usize::try_from(pos).ok()?;
+                self.cache.get(pos).cloned().map(EntrySource::Cached)
             }
-            (None, Place::Stored(location)) => Some(Found::Stored(index, location.clone())),
-            (None, Place::Queued { .. }) => unreachable!("entries are evicted only after they are stored"),
+            (None, Slot::Stored(location)) => Some(EntrySource::Stored(index, location.clone())),
+            (None, Slot::Queued { .. }) => unreachable!("entries are evicted only after they are stored"),
         }
     }
 
     /// Looks up the entry at `index` if it is stored in segment `number`. Returns `None` if it was removed or
     /// replaced by an entry that is still queued.
-    pub(super) fn find_in_segment(&self, index: u64, number: u64) -> Option<Found> {
-        match self.place(index)? {
-            Place::Stored(location) if location.segment.number == number => self.find(index),
+    pub(super) fn find_in_segment(&self, index: u64, number: u64) -> Option<EntrySource> {
+        match self.slot(index)? {
+            Slot::Stored(location) if location.segment.number == number => self.find(index),
             _ => None,
         }
     }
 
-    pub(super) fn recent_bytes(&self) -> usize {
-        self.recent_bytes
+    pub(super) fn cached_bytes(&self) -> usize {
+        self.cached_bytes
     }
 
     /// Evicts the oldest cached entries until `bytes` are freed or an entry that is not yet stored is
     /// reached. Returns the number of bytes freed.
     pub(super) fn evict(&mut self, bytes: usize) -> usize {
-        let before = self.recent_bytes;
-        while before - self.recent_bytes < bytes {
-            let Some(first) = self.recent.front().map(|entry| entry.log_id.index) else { break };
-            if !matches!(self.place(first), Some(Place::Stored(_))) {
+        let before = self.cached_bytes;
+        while before - self.cached_bytes < bytes {
+            let Some(first) = self.cache.front().map(|entry| entry.log_id.index) else { break };
+            if !matches!(self.slot(first), Some(Slot::Stored(_))) {
                 break;
             }
             self.evict_first();
         }
-        before - self.recent_bytes
+        before - self.cached_bytes
     }
 }
 

@@ -8,7 +8,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 
 use super::driver::Driver;
-use super::queue::{Request, Waiter, ended};
+use super::queue::{Request, Waiter, closed_error};
 use super::record::Record;
 use super::shard::{Shard, State, entry_bytes};
 use crate::types::{Entry, LogId, Types, Vote};
@@ -33,8 +33,8 @@ impl ShardLog {
 
     /// Returns the id of the latest membership entry appended since the node started, even if it has since
     /// been removed.
-    pub fn newest_members(&self) -> Option<LogId> {
-        self.shard.state().newest_members
+    pub fn latest_membership(&self) -> Option<LogId> {
+        self.shard.state().latest_membership
     }
 
     /// Atomically updates the shard and queues `record`, preceded by the commit index if that has changed.
@@ -42,38 +42,38 @@ impl ShardLog {
     /// The commit index needs no sync of its own: it is only a hint of how many synced entries can be
     /// reapplied at startup. It must stay in order with the shard's other records, or recovery could
     /// associate it with the wrong entries.
-    fn change(&self, waiter: Waiter, record: Record, change: impl FnOnce(&mut State)) {
-        self.driver.shared.change(&self.shard, |state| {
-            change(state);
+    fn update(&self, waiter: Waiter, record: Record, update: impl FnOnce(&mut State)) {
+        self.driver.shared.update(&self.shard, |state| {
+            update(state);
             let request = self.request(record, 0, Some(waiter));
-            self.driver.shared.queue.push(self.committed(state).into_iter().chain([request]));
+            self.driver.shared.queue.push(self.take_commit_request(state).into_iter().chain([request]));
         });
         self.driver.drive();
     }
 
     /// Updates the shard, queues a record that has no entry, and waits until it is synced.
-    async fn change_synced(&self, record: Record, change: impl FnOnce(&mut State)) -> io::Result<()> {
+    async fn update_synced(&self, record: Record, update: impl FnOnce(&mut State)) -> io::Result<()> {
         let (sender, synced) = Types::oneshot();
-        let waiter = self.wait_for_room(CONTROL_BYTES, Some(IOFlushed::signal(sender))).await?;
-        self.change(waiter, record, change);
-        synced.await.map_err(|_| ended())?
+        let waiter = self.reserve(CONTROL_BYTES, Some(IOFlushed::signal(sender))).await?;
+        self.update(waiter, record, update);
+        synced.await.map_err(|_| closed_error())?
     }
 
-    fn committed(&self, state: &mut State) -> Option<Request> {
-        let moved = std::mem::take(&mut state.committed_moved);
-        moved.then(|| self.request(Record::Committed(state.committed), 0, None))
+    fn take_commit_request(&self, state: &mut State) -> Option<Request> {
+        let is_dirty = std::mem::take(&mut state.is_committed_dirty);
+        is_dirty.then(|| self.request(Record::Committed(state.committed), 0, None))
     }
 
-    fn request(&self, record: Record, ticket: u64, waiter: Option<Waiter>) -> Request {
-        Request { shard: Arc::clone(&self.shard), record, ticket, waiter }
+    fn request(&self, record: Record, append_id: u64, waiter: Option<Waiter>) -> Request {
+        Request { shard: Arc::clone(&self.shard), record, append_id, waiter }
     }
 
-    async fn wait_for_room(&self, bytes: usize, callback: Option<IOFlushed<Types>>) -> io::Result<Waiter> {
-        match self.driver.shared.queue.room(bytes).await {
-            Ok(room) => Ok(Waiter::new(callback, room)),
+    async fn reserve(&self, bytes: usize, callback: Option<IOFlushed<Types>>) -> io::Result<Waiter> {
+        match self.driver.shared.queue.reserve(bytes).await {
+            Ok(permit) => Ok(Waiter::new(callback, permit)),
             Err(error) => {
                 if let Some(callback) = callback {
-                    callback.io_completed(Err(ended()));
+                    callback.io_completed(Err(closed_error()));
                 }
                 Err(error)
             }
@@ -81,17 +81,17 @@ impl ShardLog {
     }
 
     /// Atomically makes `entries` readable and queues them. Appends none if they are out of sequence.
-    fn append_now(&self, entries: Vec<Entry>, waiter: Waiter) -> io::Result<()> {
+    fn enqueue_entries(&self, entries: Vec<Entry>, waiter: Waiter) -> io::Result<()> {
         let mut waiter = Some(waiter);
         let mut requests = Vec::with_capacity(entries.len() + 1);
-        let result = self.driver.shared.change(&self.shard, |state| {
-            state.extent.check_follow(entries.iter().map(|entry| entry.log_id))?;
-            requests.extend(self.committed(state));
+        let result = self.driver.shared.update(&self.shard, |state| {
+            state.extent.check_contiguous(entries.iter().map(|entry| entry.log_id))?;
+            requests.extend(self.take_commit_request(state));
             let last = entries.len() - 1;
-            for (at, entry) in entries.into_iter().enumerate() {
+            for (pos, entry) in entries.into_iter().enumerate() {
                 let record = Record::Append(entry.clone());
-                let ticket = state.append(entry).expect("entries were checked to be contiguous");
-                requests.push(self.request(record, ticket, waiter.take_if(|_| at == last)));
+                let append_id = state.append(entry).expect("entries were checked to be contiguous");
+                requests.push(self.request(record, append_id, waiter.take_if(|_| pos == last)));
             }
             self.driver.shared.queue.push(requests.drain(..));
             Ok(())
@@ -101,13 +101,13 @@ impl ShardLog {
                 self.driver.drive();
                 Ok(())
             }
-            Err(what) => Err(self.refuse(waiter, what)),
+            Err(reason) => Err(self.reject(waiter, reason)),
         }
     }
 
-    fn refuse(&self, waiter: Option<Waiter>, what: String) -> io::Error {
+    fn reject(&self, waiter: Option<Waiter>, reason: String) -> io::Error {
         let error =
-            || io::Error::new(io::ErrorKind::InvalidInput, format!("shard {}: {what}", self.shard.id));
+            || io::Error::new(io::ErrorKind::InvalidInput, format!("shard {}: {reason}", self.shard.id));
         if let Some(waiter) = waiter {
             waiter.complete(Err(error()));
         }
@@ -130,18 +130,18 @@ impl RaftLogStorage<Types> for ShardLog {
     /// Returns once the vote is synced.
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         #[cfg(feature = "planted")]
-        if engine::planted::has(engine::planted::Bug::VoteForgotten) {
+        if engine::injected_bugs::is_active(engine::injected_bugs::Bug::VoteForgotten) {
             self.shard.state().vote = Some(*vote);
             return Ok(());
         }
-        self.change_synced(Record::Vote(*vote), |state| state.vote = Some(*vote)).await
+        self.update_synced(Record::Vote(*vote), |state| state.vote = Some(*vote)).await
     }
 
     /// Does no I/O. The commit index is written with the shard's next record.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let mut state = self.shard.state();
         state.committed = committed;
-        state.committed_moved = true;
+        state.is_committed_dirty = true;
         Ok(())
     }
 
@@ -162,27 +162,26 @@ impl RaftLogStorage<Types> for ShardLog {
             return Ok(());
         }
         let bytes = entries.iter().map(entry_bytes).sum();
-        let waiter = self.wait_for_room(bytes, Some(callback)).await?;
+        let waiter = self.reserve(bytes, Some(callback)).await?;
         let largest = entries.iter().map(entry_bytes).max().unwrap_or_default();
-        let allowed = self.driver.shared.options.entry_bytes_max();
-        if largest > allowed {
-            let what = format!(
-                "entry of {largest} bytes exceeds the limit of {allowed} bytes (about half a segment)"
-            );
-            return Err(self.refuse(Some(waiter), what));
+        let limit = self.driver.shared.options.entry_bytes_max();
+        if largest > limit {
+            let reason =
+                format!("entry of {largest} bytes exceeds the limit of {limit} bytes (about half a segment)");
+            return Err(self.reject(Some(waiter), reason));
         }
-        self.append_now(entries, waiter)
+        self.enqueue_entries(entries, waiter)
     }
 
     /// Returns once the truncation is synced. Otherwise a snapshot that replaces these entries could become
     /// durable first, and after a crash it would conflict with the log.
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        self.change_synced(Record::TruncateAfter(last), |state| state.truncate_after(last)).await
+        self.update_synced(Record::TruncateAfter(last), |state| state.truncate_after(last)).await
     }
 
     async fn purge(&mut self, last: LogId) -> io::Result<()> {
-        let waiter = self.wait_for_room(CONTROL_BYTES, None).await?;
-        self.change(waiter, Record::Purge(last), |state| state.purge(last));
+        let waiter = self.reserve(CONTROL_BYTES, None).await?;
+        self.update(waiter, Record::Purge(last), |state| state.purge(last));
         Ok(())
     }
 }

@@ -21,9 +21,9 @@ pub(super) struct Shared {
     pub(super) queue: Queue,
     pub(super) counters: Counters,
     shards: Mutex<BTreeMap<ShardId, Arc<Shard>>>,
-    recent_bytes: AtomicUsize,
+    cached_bytes: AtomicUsize,
     failed: AtomicBool,
-    shortage: watch::Sender<Option<Arc<str>>>,
+    allocation_error: watch::Sender<Option<Arc<str>>>,
 }
 
 impl Shared {
@@ -33,9 +33,9 @@ impl Shared {
             options,
             counters: Counters::default(),
             shards: Mutex::new(shards),
-            recent_bytes: AtomicUsize::new(0),
+            cached_bytes: AtomicUsize::new(0),
             failed: AtomicBool::new(false),
-            shortage: watch::Sender::new(None),
+            allocation_error: watch::Sender::new(None),
         })
     }
 
@@ -46,30 +46,30 @@ impl Shared {
     }
 
     /// Updates a shard's state and adjusts the total cache size.
-    pub(super) fn change<T>(&self, shard: &Shard, change: impl FnOnce(&mut State) -> T) -> T {
+    pub(super) fn update<T>(&self, shard: &Shard, update: impl FnOnce(&mut State) -> T) -> T {
         let mut state = shard.state();
-        let before = state.recent_bytes();
-        let result = change(&mut state);
-        let after = state.recent_bytes();
-        self.recent_bytes.fetch_add(after.wrapping_sub(before), Relaxed);
+        let before = state.cached_bytes();
+        let result = update(&mut state);
+        let after = state.cached_bytes();
+        self.cached_bytes.fetch_add(after.wrapping_sub(before), Relaxed);
         result
     }
 
     /// Evicts entries if the cache is over its limit, starting with the shard that caches the most. Evicts
     /// down to seven eighths of the limit to amortize the scan of all shards.
     pub(super) fn evict(&self) {
-        if self.recent_bytes.load(Relaxed) <= self.options.cache_bytes {
+        if self.cached_bytes.load(Relaxed) <= self.options.cache_bytes {
             return;
         }
         let mut shards: Vec<_> = lock(&self.shards).values().cloned().collect();
-        shards.sort_by_cached_key(|shard| std::cmp::Reverse(shard.state().recent_bytes()));
-        let kept = self.options.cache_bytes / 8 * 7;
+        shards.sort_by_cached_key(|shard| std::cmp::Reverse(shard.state().cached_bytes()));
+        let target = self.options.cache_bytes / 8 * 7;
         for shard in shards {
-            let excess = self.recent_bytes.load(Relaxed).saturating_sub(kept);
+            let excess = self.cached_bytes.load(Relaxed).saturating_sub(target);
             if excess == 0 {
                 return;
             }
-            self.change(&shard, |state| state.evict(excess));
+            self.update(&shard, |state| state.evict(excess));
         }
     }
 
@@ -77,12 +77,12 @@ impl Shared {
     pub(super) fn queue_committed(&self) {
         for shard in lock(&self.shards).values() {
             let mut state = shard.state();
-            if std::mem::take(&mut state.committed_moved) {
+            if std::mem::take(&mut state.is_committed_dirty) {
                 let record = Record::Committed(state.committed);
                 self.queue.push([super::queue::Request {
                     shard: Arc::clone(shard),
                     record,
-                    ticket: 0,
+                    append_id: 0,
                     waiter: None,
                 }]);
             }
@@ -97,24 +97,24 @@ impl Shared {
             self.options.on_fatal.report(error);
         }
         let mut queued = VecDeque::new();
-        self.queue.take_now(&mut queued);
+        self.queue.try_take(&mut queued);
         for waiter in queued.into_iter().filter_map(|request| request.waiter) {
             waiter.complete(Err(io::Error::other(error.to_string())));
         }
     }
 
     /// Sets or clears the error that prevents allocating the next segment.
-    pub(super) fn short(&self, why: Option<&Error>) {
-        let why = why.map(|why| Arc::from(why.to_string()));
-        self.shortage.send_if_modified(|shortage| {
-            let changed = shortage.is_some() != why.is_some();
-            *shortage = why;
+    pub(super) fn set_allocation_error(&self, error: Option<&Error>) {
+        let error = error.map(|error| Arc::from(error.to_string()));
+        self.allocation_error.send_if_modified(|current| {
+            let changed = current.is_some() != error.is_some();
+            *current = error;
             changed
         });
     }
 
-    pub(super) fn shortage(&self) -> watch::Receiver<Option<Arc<str>>> {
-        self.shortage.subscribe()
+    pub(super) fn allocation_error(&self) -> watch::Receiver<Option<Arc<str>>> {
+        self.allocation_error.subscribe()
     }
 
     /// Returns `true` if [`Shared::fail`] has been called.
@@ -123,6 +123,6 @@ impl Shared {
     }
 
     pub(super) fn stats(&self) -> Stats {
-        self.counters.stats(self.recent_bytes.load(Relaxed), self.queue.bytes())
+        self.counters.stats(self.cached_bytes.load(Relaxed), self.queue.bytes())
     }
 }

@@ -3,11 +3,11 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use meters::{Histogram, Reading, Scale};
+use meters::{Histogram, HistogramSnapshot, Scale};
 
 /// Histogram buckets for sync latency, from a fraction of a millisecond on a healthy disk to seconds on a
 /// failing one.
-const SYNCS: Scale = Scale::micros(&[
+const SYNC_BUCKETS: Scale = Scale::micros(&[
     50, 100, 150, 200, 300, 500, 750, 1_000, 2_000, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
     1_000_000, 5_000_000,
 ]);
@@ -23,15 +23,15 @@ pub struct Stats {
     /// Bytes written, including padding.
     pub bytes: u64,
     /// Entries copied by segment cleaning.
-    pub entries_again: u64,
+    pub entries_relocated: u64,
     /// Entries read from segments because they were not cached.
     pub entries_reread: u64,
     /// Time taken to write and sync each frame.
-    pub syncs: Reading,
+    pub syncs: HistogramSnapshot,
     /// Segments that contain frames.
     pub segments: u64,
     /// Bytes of cached entries.
-    pub recent_bytes: usize,
+    pub cached_bytes: usize,
     /// Bytes queued or being written.
     pub queued_bytes: usize,
 }
@@ -40,7 +40,7 @@ pub(super) struct Counters {
     frames: AtomicU64,
     records: AtomicU64,
     bytes: AtomicU64,
-    entries_again: AtomicU64,
+    entries_relocated: AtomicU64,
     entries_reread: AtomicU64,
     syncs: Histogram,
     segments: AtomicU64,
@@ -52,44 +52,44 @@ impl Default for Counters {
             frames: AtomicU64::default(),
             records: AtomicU64::default(),
             bytes: AtomicU64::default(),
-            entries_again: AtomicU64::default(),
+            entries_relocated: AtomicU64::default(),
             entries_reread: AtomicU64::default(),
-            syncs: Histogram::new(SYNCS),
+            syncs: Histogram::new(SYNC_BUCKETS),
             segments: AtomicU64::default(),
         }
     }
 }
 
 impl Counters {
-    pub(super) fn frame(&self, records: u32, bytes: usize, took: Duration) {
+    pub(super) fn record_frame(&self, records: u32, bytes: usize, elapsed: Duration) {
         self.frames.fetch_add(1, Relaxed);
         self.records.fetch_add(records.into(), Relaxed);
         self.bytes.fetch_add(bytes as u64, Relaxed);
-        self.syncs.record_time(took);
+        self.syncs.record_duration(elapsed);
     }
 
-    pub(super) fn again(&self) {
-        self.entries_again.fetch_add(1, Relaxed);
+    pub(super) fn record_relocation(&self) {
+        self.entries_relocated.fetch_add(1, Relaxed);
     }
 
-    pub(super) fn reread(&self, entries: usize) {
+    pub(super) fn record_rereads(&self, entries: usize) {
         self.entries_reread.fetch_add(entries as u64, Relaxed);
     }
 
-    pub(super) fn segments(&self, count: usize) {
+    pub(super) fn set_segments(&self, count: usize) {
         self.segments.store(count as u64, Relaxed);
     }
 
-    pub(super) fn stats(&self, recent_bytes: usize, queued_bytes: usize) -> Stats {
+    pub(super) fn stats(&self, cached_bytes: usize, queued_bytes: usize) -> Stats {
         Stats {
             frames: self.frames.load(Relaxed),
             records: self.records.load(Relaxed),
             bytes: self.bytes.load(Relaxed),
-            entries_again: self.entries_again.load(Relaxed),
+            entries_relocated: self.entries_relocated.load(Relaxed),
             entries_reread: self.entries_reread.load(Relaxed),
-            syncs: self.syncs.read(),
+            syncs: self.syncs.snapshot(),
             segments: self.segments.load(Relaxed),
-            recent_bytes,
+            cached_bytes,
             queued_bytes,
         }
     }

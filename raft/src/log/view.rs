@@ -10,18 +10,18 @@ use crate::types::{LogId, Vote};
 
 /// The result of applying a shard's written records, including which segments hold its entries.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct View {
+pub(super) struct ShardView {
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
     pub(super) extent: Extent,
     /// The segments that hold the entries of `extent`, ordered by index. Replaying an incomplete log leaves
     /// gaps.
-    pub(super) spans: VecDeque<Span>,
+    pub(super) spans: VecDeque<SegmentSpan>,
 }
 
 /// A range of consecutive entries of one shard that are stored in the same segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Span {
+pub(super) struct SegmentSpan {
     pub(super) segment: u64,
     pub(super) first: u64,
     pub(super) next: u64,
@@ -29,8 +29,8 @@ pub(super) struct Span {
     pub(super) bytes: u64,
 }
 
-impl Span {
-    fn cut_to(&mut self, first: u64, next: u64) {
+impl SegmentSpan {
+    fn shrink_to(&mut self, first: u64, next: u64) {
         let (before, after) = (self.next - self.first, next - first);
         self.bytes = (u128::from(self.bytes) * u128::from(after) / u128::from(before.max(1)))
             .try_into()
@@ -39,9 +39,9 @@ impl Span {
     }
 }
 
-impl View {
-    pub(super) fn of_checkpoint(checkpoint: &Checkpoint) -> View {
-        View {
+impl ShardView {
+    pub(super) fn from_checkpoint(checkpoint: &Checkpoint) -> ShardView {
+        ShardView {
             vote: checkpoint.vote().map(Into::into),
             committed: checkpoint.committed(),
             extent: checkpoint.extent(),
@@ -65,7 +65,7 @@ impl View {
                 self.extent.append(entry.log_id)?;
                 self.locate(entry.log_id.index, segment, bytes);
             }
-            Record::Again(entry) => {
+            Record::Relocated(entry) => {
                 if self.extent.log_id(entry.log_id.index) != Some(entry.log_id) {
                     return Err(format!("relocated entry {} is not in the log", entry.log_id));
                 }
@@ -101,32 +101,32 @@ impl View {
                 last.next += 1;
                 last.bytes += bytes;
             }
-            _ => self.spans.push_back(Span { segment, first: index, next: index + 1, bytes }),
+            _ => self.spans.push_back(SegmentSpan { segment, first: index, next: index + 1, bytes }),
         }
     }
 
     /// Records that the entry at `index` moved to `segment`. Entries are relocated in index order, so
     /// typically the preceding span grows and the entry's old span shrinks from the front.
     fn relocate(&mut self, index: u64, segment: u64, bytes: u64) {
-        let mut at = self.spans.partition_point(|span| span.next <= index);
-        if let Some(span) = self.spans.get_mut(at).filter(|span| span.first <= index) {
+        let mut pos = self.spans.partition_point(|span| span.next <= index);
+        if let Some(span) = self.spans.get_mut(pos).filter(|span| span.first <= index) {
             let old = *span;
             if old.first < index {
-                span.cut_to(old.first, index);
-                at += 1;
-                self.spans.insert(at, old);
+                span.shrink_to(old.first, index);
+                pos += 1;
+                self.spans.insert(pos, old);
             }
-            self.spans[at].cut_to(index + 1, old.next);
+            self.spans[pos].shrink_to(index + 1, old.next);
             if index + 1 == old.next {
-                self.spans.remove(at);
+                self.spans.remove(pos);
             }
         }
-        match at.checked_sub(1).and_then(|before| self.spans.get_mut(before)) {
+        match pos.checked_sub(1).and_then(|before| self.spans.get_mut(before)) {
             Some(before) if before.segment == segment && before.next == index => {
                 before.next += 1;
                 before.bytes += bytes;
             }
-            _ => self.spans.insert(at, Span { segment, first: index, next: index + 1, bytes }),
+            _ => self.spans.insert(pos, SegmentSpan { segment, first: index, next: index + 1, bytes }),
         }
     }
 
@@ -135,7 +135,7 @@ impl View {
         self.spans.retain(|span| span.first < next && span.next > first);
         for span in [0, self.spans.len().saturating_sub(1)] {
             if let Some(span) = self.spans.get_mut(span) {
-                span.cut_to(span.first.max(first), span.next.min(next));
+                span.shrink_to(span.first.max(first), span.next.min(next));
             }
         }
     }
@@ -152,47 +152,44 @@ mod tests {
         Entry { log_id, payload: EntryPayload::Blank }
     }
 
-    fn places(view: &View) -> Vec<(u64, u64, u64, u64)> {
+    fn spans(view: &ShardView) -> Vec<(u64, u64, u64, u64)> {
         view.spans.iter().map(|span| (span.segment, span.first, span.next, span.bytes)).collect()
     }
 
     #[test]
-    fn entries_written_again_leave_their_old_segment_one_by_one() {
-        let mut view = View::default();
+    fn relocation_moves_entries_between_spans() {
+        let mut view = ShardView::default();
         for index in 0..6 {
             view.apply(&Record::Append(entry(index)), 1 + index / 3, 10).expect("entries are contiguous");
         }
-        assert_eq!(places(&view), [(1, 0, 3, 30), (2, 3, 6, 30)]);
-        view.apply(&Record::Again(entry(0)), 5, 10).expect("entry is in the log");
-        view.apply(&Record::Again(entry(1)), 5, 10).expect("entry is in the log");
-        assert_eq!(places(&view), [(5, 0, 2, 20), (1, 2, 3, 10), (2, 3, 6, 30)]);
-        view.apply(&Record::Again(entry(2)), 6, 10).expect("entry is in the log");
-        view.apply(&Record::Again(entry(4)), 6, 10).expect("entry is in the log");
-        assert_eq!(
-            places(&view),
-            [(5, 0, 2, 20), (6, 2, 3, 10), (2, 3, 4, 10), (6, 4, 5, 10), (2, 5, 6, 10)]
-        );
+        assert_eq!(spans(&view), [(1, 0, 3, 30), (2, 3, 6, 30)]);
+        view.apply(&Record::Relocated(entry(0)), 5, 10).expect("entry is in the log");
+        view.apply(&Record::Relocated(entry(1)), 5, 10).expect("entry is in the log");
+        assert_eq!(spans(&view), [(5, 0, 2, 20), (1, 2, 3, 10), (2, 3, 6, 30)]);
+        view.apply(&Record::Relocated(entry(2)), 6, 10).expect("entry is in the log");
+        view.apply(&Record::Relocated(entry(4)), 6, 10).expect("entry is in the log");
+        assert_eq!(spans(&view), [(5, 0, 2, 20), (6, 2, 3, 10), (2, 3, 4, 10), (6, 4, 5, 10), (2, 5, 6, 10)]);
         assert_eq!(view.oldest_segment(), Some(2));
     }
 
     #[test]
-    fn purge_and_truncation_let_segments_go() {
-        let mut view = View::default();
+    fn purge_and_truncation_release_segments() {
+        let mut view = ShardView::default();
         for index in 0..9 {
             view.apply(&Record::Append(entry(index)), 1 + index / 3, 10).expect("entries are contiguous");
         }
         view.apply(&Record::Purge(entry(3).log_id), 4, 10).expect("a purge always applies");
         view.apply(&Record::TruncateAfter(Some(entry(6).log_id)), 4, 10)
             .expect("a truncation always applies");
-        assert_eq!(places(&view), [(2, 4, 6, 20), (3, 6, 7, 10)]);
+        assert_eq!(spans(&view), [(2, 4, 6, 20), (3, 6, 7, 10)]);
         view.apply(&Record::TruncateAfter(None), 4, 10).expect("a truncation always applies");
-        assert_eq!((places(&view), view.oldest_segment()), (vec![], None));
+        assert_eq!((spans(&view), view.oldest_segment()), (vec![], None));
     }
 
     #[test]
-    fn an_entry_that_is_not_in_the_log_cannot_be_written_again() {
-        let mut view = View::default();
+    fn relocating_unknown_entry_fails() {
+        let mut view = ShardView::default();
         view.apply(&Record::Append(entry(0)), 1, 10).expect("entries are contiguous");
-        assert!(view.apply(&Record::Again(entry(1)), 2, 10).is_err());
+        assert!(view.apply(&Record::Relocated(entry(1)), 2, 10).is_err());
     }
 }

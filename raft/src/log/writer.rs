@@ -10,33 +10,33 @@ use std::time::Instant;
 
 use engine::ShardId;
 
-use super::draft::{Draft, Placed};
 use super::error::Error;
 use super::frame;
-use super::mark::{End, Mark};
+use super::frame_builder::{FrameBuilder, Placement};
 use super::queue::Request;
 use super::record::Record;
 use super::segment::{PAGE_BYTES, Segment};
+use super::segment_pool::SegmentPool;
 use super::shard::Location;
 use super::shared::Shared;
-use super::supply::Supply;
-use super::view::View;
+use super::shutdown_marker::{CleanShutdownMarker, LogEnd};
+use super::view::ShardView;
 
 /// The log's single writer. The driver decides which thread it runs on.
 pub(super) struct Writer {
     pub(super) shared: Arc<Shared>,
-    supply: Supply,
+    pool: SegmentPool,
     /// Segments in use, oldest first. New frames go to the last one.
     pub(super) segments: VecDeque<Arc<Segment>>,
     /// Offset of the next frame in the last segment.
     offset: u32,
     sequence: u64,
     /// The last frame. `None` if the log is empty or a torn frame has not been overwritten yet.
-    end: Option<End>,
-    mark: Mark,
-    pub(super) views: BTreeMap<ShardId, View>,
-    pub(super) draft: Draft,
-    pub(super) cleaning: bool,
+    end: Option<LogEnd>,
+    marker: CleanShutdownMarker,
+    pub(super) views: BTreeMap<ShardId, ShardView>,
+    pub(super) builder: FrameBuilder,
+    pub(super) is_cleaning: bool,
 }
 
 /// The state from which the writer resumes after recovery.
@@ -44,26 +44,31 @@ pub(super) struct Position {
     pub(super) segments: VecDeque<Arc<Segment>>,
     pub(super) offset: u32,
     pub(super) sequence: u64,
-    pub(super) end: Option<End>,
-    pub(super) views: BTreeMap<ShardId, View>,
+    pub(super) end: Option<LogEnd>,
+    pub(super) views: BTreeMap<ShardId, ShardView>,
 }
 
 impl Writer {
-    pub(super) fn new(shared: Arc<Shared>, supply: Supply, mark: Mark, position: Position) -> Writer {
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        pool: SegmentPool,
+        marker: CleanShutdownMarker,
+        position: Position,
+    ) -> Writer {
         let Position { segments, offset, sequence, end, views } = position;
-        shared.counters.segments(segments.len());
-        let (draft, cleaning) = (Draft::default(), false);
-        Writer { shared, supply, segments, offset, sequence, end, mark, views, draft, cleaning }
+        shared.counters.set_segments(segments.len());
+        let (builder, is_cleaning) = (FrameBuilder::default(), false);
+        Writer { shared, pool, segments, offset, sequence, end, marker, views, builder, is_cleaning }
     }
 
     /// Shuts down the writer and writes the clean shutdown marker. All records must have been written. The
     /// log can be opened without a marker, so a failure to write it is only logged.
     pub(super) fn close(self) {
-        let Writer { shared, supply, end, mark, .. } = self;
+        let Writer { shared, pool, end, marker, .. } = self;
         // Join the allocator thread first, because it may still report a disk failure.
-        drop(supply);
+        drop(pool);
         if let Some(end) = end.filter(|_| !shared.has_failed())
-            && let Err(error) = mark.leave(end)
+            && let Err(error) = marker.write(end)
         {
             tracing::error!(
                 "the log was shut down cleanly, but the shutdown marker could not be written: {error}"
@@ -80,7 +85,7 @@ impl Writer {
             if let Err(error) = self.write_frame(batch) {
                 self.shared.fail(&error);
                 let rest = batch.drain(..).filter_map(|request| request.waiter);
-                for waiter in self.draft.waiters.drain(..).chain(rest) {
+                for waiter in self.builder.waiters.drain(..).chain(rest) {
                     waiter.complete(Err(io::Error::other(error.to_string())));
                 }
                 return Err(error);
@@ -91,21 +96,21 @@ impl Writer {
 
     /// Writes one frame, filled from the front of `batch`.
     fn write_frame(&mut self, batch: &mut VecDeque<Request>) -> Result<(), Error> {
-        self.begin_frame()?;
+        self.start_frame()?;
         while let Some(request) = batch.front() {
-            let full = self.draft.bytes() >= self.shared.options.frame_bytes_max as usize;
-            if full && self.draft.has_requests {
+            let is_full = self.builder.len() >= self.shared.options.frame_bytes_max as usize;
+            if is_full && self.builder.has_requests {
                 break;
             }
             if !self.add(request) {
-                if self.draft.has_requests {
+                if self.builder.has_requests {
                     break;
                 }
                 self.rotate()?;
                 continue;
             }
-            self.draft.has_requests = true;
-            self.draft.waiters.extend(batch.pop_front().and_then(|request| request.waiter));
+            self.builder.has_requests = true;
+            self.builder.waiters.extend(batch.pop_front().and_then(|request| request.waiter));
         }
         self.clean();
         self.finish_frame()
@@ -115,14 +120,14 @@ impl Writer {
         self.segments.back().expect("the log always has a current segment")
     }
 
-    fn room(&self) -> usize {
+    fn remaining_bytes(&self) -> usize {
         (self.current().bytes - self.offset) as usize
     }
 
     /// Starts a frame. The first frame of a segment starts with a checkpoint of every shard.
-    fn begin_frame(&mut self) -> Result<(), Error> {
-        self.draft.clear();
-        if self.room() == 0 {
+    fn start_frame(&mut self) -> Result<(), Error> {
+        self.builder.clear();
+        if self.remaining_bytes() == 0 {
             return self.rotate();
         }
         if self.offset != PAGE_BYTES {
@@ -130,9 +135,9 @@ impl Writer {
         }
         let seed = self.current().seed;
         for (shard, view) in &self.views {
-            self.draft.add(*shard, &Record::Checkpoint(view.checkpoint()), seed);
+            self.builder.add(*shard, &Record::Checkpoint(view.checkpoint()), seed);
         }
-        let (shards, bytes) = (self.views.len(), self.draft.bytes());
+        let (shards, bytes) = (self.views.len(), self.builder.len());
         if bytes > self.shared.options.checkpoint_bytes_max() {
             return Err(Error::CheckpointTooLarge { shards, bytes });
         }
@@ -143,28 +148,28 @@ impl Writer {
         if self.offset == PAGE_BYTES {
             // The segment is already empty. The entry size limit guarantees that any entry fits after
             // checkpoints of the allowed size.
-            return Err(Error::CheckpointTooLarge { shards: self.views.len(), bytes: self.draft.bytes() });
+            return Err(Error::CheckpointTooLarge { shards: self.views.len(), bytes: self.builder.len() });
         }
-        let segment = self.supply.next()?;
+        let segment = self.pool.next()?;
         self.segments.push_back(Arc::new(segment));
         self.offset = PAGE_BYTES;
-        self.shared.counters.segments(self.segments.len());
-        self.decide_cleaning();
-        self.begin_frame()
+        self.shared.counters.set_segments(self.segments.len());
+        self.update_cleaning();
+        self.start_frame()
     }
 
     /// Adds a request to the frame. Returns `false` if it does not fit in the segment.
     fn add(&mut self, request: &Request) -> bool {
         let Some((offset, bytes)) = self.encode(request.shard.id, &request.record) else { return false };
         match &request.record {
-            Record::Append(entry) => self.draft.placed.push(Placed {
+            Record::Append(entry) => self.builder.placements.push(Placement {
                 shard: Arc::clone(&request.shard),
                 index: entry.log_id.index,
-                ticket: Some(request.ticket),
+                append_id: Some(request.append_id),
                 offset,
                 bytes,
             }),
-            Record::Purge(_) | Record::TruncateAfter(_) => self.draft.frees = true,
+            Record::Purge(_) | Record::TruncateAfter(_) => self.builder.may_free_segments = true,
             _ => {}
         }
         true
@@ -172,14 +177,15 @@ impl Writer {
 
     /// Adds a record to the frame and returns its segment offset and size, or `None` if it does not fit.
     pub(super) fn encode(&mut self, shard: ShardId, record: &Record) -> Option<(u32, u32)> {
-        let (seed, segment, room) = (self.current().seed, self.current().number, self.room());
-        let start = self.draft.bytes();
-        self.draft.add(shard, record, seed);
-        if self.draft.bytes() > room {
-            self.draft.remove_last(start);
+        let (seed, segment, remaining_bytes) =
+            (self.current().seed, self.current().number, self.remaining_bytes());
+        let start = self.builder.len();
+        self.builder.add(shard, record, seed);
+        if self.builder.len() > remaining_bytes {
+            self.builder.remove_last(start);
             return None;
         }
-        let bytes = self.draft.bytes() - start;
+        let bytes = self.builder.len() - start;
         self.views
             .entry(shard)
             .or_default()
@@ -192,21 +198,21 @@ impl Writer {
     /// Writes and syncs the frame, then notifies its waiters.
     fn finish_frame(&mut self) -> Result<(), Error> {
         let segment = Arc::clone(self.current());
-        let frame = self.draft.seal(self.sequence, self.offset == PAGE_BYTES, segment.seed);
+        let frame = self.builder.seal(self.sequence, self.offset == PAGE_BYTES, segment.seed);
         let checksum = frame::checksum(frame);
-        let started = Instant::now();
+        let started_at = Instant::now();
         segment.file.write_at(self.offset.into(), frame).map_err(Error::write("write", &segment.path))?;
         if must_sync() {
             segment.file.sync().map_err(Error::sync(&segment.path))?;
         }
-        self.shared.counters.frame(self.draft.records, self.draft.bytes(), started.elapsed());
-        self.offset += u32::try_from(self.draft.bytes()).expect("frame fits in a segment of at most 1 GiB");
+        self.shared.counters.record_frame(self.builder.records, self.builder.len(), started_at.elapsed());
+        self.offset += u32::try_from(self.builder.len()).expect("frame fits in a segment of at most 1 GiB");
         self.end =
-            Some(End { segment: segment.number, offset: self.offset, sequence: self.sequence, checksum });
+            Some(LogEnd { segment: segment.number, offset: self.offset, sequence: self.sequence, checksum });
         self.sequence += 1;
         self.publish(&segment);
-        self.supply.foresee(segment.bytes - self.offset, segment.bytes);
-        if self.draft.frees {
+        self.pool.report_remaining(segment.bytes - self.offset, segment.bytes);
+        if self.builder.may_free_segments {
             self.free_segments()?;
         }
         self.shared.evict();
@@ -216,16 +222,16 @@ impl Writer {
     /// Publishes the entries' locations, then completes the waiters. An entry can be evicted from the cache
     /// only once its location is known.
     fn publish(&mut self, segment: &Arc<Segment>) {
-        for placed in self.draft.placed.drain(..) {
+        for placement in self.builder.placements.drain(..) {
             let location =
-                Location { segment: Arc::clone(segment), offset: placed.offset, bytes: placed.bytes };
-            let mut state = placed.shard.state();
-            match placed.ticket {
-                Some(ticket) => state.stored(placed.index, ticket, location),
-                None => state.moved(placed.index, location),
+                Location { segment: Arc::clone(segment), offset: placement.offset, bytes: placement.bytes };
+            let mut state = placement.shard.state();
+            match placement.append_id {
+                Some(append_id) => state.mark_stored(placement.index, append_id, location),
+                None => state.mark_relocated(placement.index, location),
             }
         }
-        for waiter in self.draft.waiters.drain(..) {
+        for waiter in self.builder.waiters.drain(..) {
             waiter.complete(Ok(()));
         }
     }
@@ -234,12 +240,12 @@ impl Writer {
     /// so recovery will never need them.
     fn free_segments(&mut self) -> Result<(), Error> {
         let current = self.current().number;
-        let needed = self.views.values().filter_map(View::oldest_segment).min().unwrap_or(current);
+        let needed = self.views.values().filter_map(ShardView::oldest_segment).min().unwrap_or(current);
         while let Some(oldest) = self.segments.pop_front_if(|oldest| oldest.number < needed.min(current)) {
-            self.supply.free(oldest)?;
+            self.pool.free(oldest)?;
         }
-        self.shared.counters.segments(self.segments.len());
-        self.decide_cleaning();
+        self.shared.counters.set_segments(self.segments.len());
+        self.update_cleaning();
         Ok(())
     }
 }
@@ -247,7 +253,7 @@ impl Writer {
 /// Returns `true` unless the injected bug that acknowledges before syncing is enabled.
 fn must_sync() -> bool {
     #[cfg(feature = "planted")]
-    if engine::planted::has(engine::planted::Bug::AckBeforeSync) {
+    if engine::injected_bugs::is_active(engine::injected_bugs::Bug::AckBeforeSync) {
         return false;
     }
     true
@@ -257,25 +263,29 @@ fn must_sync() -> bool {
 mod tests {
     use super::*;
     use crate::disk::SimDisk;
-    use crate::leisure::Leisure;
-    use crate::log::preparer::tests::preparer;
-    use crate::log::{Drive, Options};
+    use crate::io_throttle::IoThrottle;
+    use crate::log::allocator::tests::test_allocator;
+    use crate::log::{Options, WriteMode};
 
     #[test]
-    fn the_frame_that_reaches_into_the_last_quarter_urges_the_next_segment_on() {
+    fn frame_in_last_quarter_bypasses_allocator_throttle() {
         let disk = SimDisk::new();
-        let mut preparer = preparer(&disk);
-        let (leisure, mark) = (Leisure::new(preparer.haste()), Mark::new(disk.process(), preparer.dir()));
-        let segment = Arc::new(preparer.prepare().expect("allocate segment"));
-        let shared = Shared::new(Options { drive: Drive::Caller, ..Options::default() }, BTreeMap::new());
-        let supply = Supply::start(preparer, VecDeque::new(), Arc::clone(&shared))
+        let mut allocator = test_allocator(&disk);
+        let (throttle, marker) = (
+            IoThrottle::new(allocator.throttle_bypass()),
+            CleanShutdownMarker::new(disk.process(), allocator.dir()),
+        );
+        let segment = Arc::new(allocator.allocate().expect("allocate segment"));
+        let shared =
+            Shared::new(Options { write_mode: WriteMode::Caller, ..Options::default() }, BTreeMap::new());
+        let pool = SegmentPool::start(allocator, VecDeque::new(), Arc::clone(&shared))
             .expect("caller mode spawns no thread");
         let (offset, segments) = (segment.bytes / 4 * 3 - PAGE_BYTES, [segment].into());
         let position = Position { segments, offset, sequence: 1, end: None, views: BTreeMap::new() };
-        let mut writer = Writer::new(shared, supply, mark, position);
-        for has_time in [true, false] {
-            writer.begin_frame().and_then(|()| writer.finish_frame()).expect("write frame");
-            assert_eq!(leisure.has_time(), has_time);
+        let mut writer = Writer::new(shared, pool, marker, position);
+        for is_throttled in [true, false] {
+            writer.start_frame().and_then(|()| writer.finish_frame()).expect("write frame");
+            assert_eq!(throttle.is_active(), is_throttled);
         }
     }
 }

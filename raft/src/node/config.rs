@@ -32,7 +32,7 @@ pub struct Config {
     pub snapshot_log_bytes: u64,
     /// Number of entries retained in the log before the snapshot index. A follower that lags further is sent
     /// the snapshot instead of entries. Normally [`Config::RETAINED_ENTRIES`].
-    pub kept_entries: u64,
+    pub retained_entries: u64,
     /// Newest rules version that this node supports: [`engine::RULES`]. Tests override it to simulate an
     /// older or newer release during a rolling upgrade.
     pub rules: u16,
@@ -51,16 +51,17 @@ pub struct Timing {
 
 impl Config {
     /// Default for [`Config::retained_entries`]: about one second of writes on a busy shard.
-    pub const KEPT_ENTRIES: u64 = 256;
+    pub const RETAINED_ENTRIES: u64 = 256;
 
     /// Returns the ids of the other configured nodes.
-    pub(super) fn others(&self) -> Vec<NodeId> {
+    pub(super) fn peer_ids(&self) -> Vec<NodeId> {
         self.members.keys().copied().filter(|&node| node != self.node).collect()
     }
 
     /// Returns the node that should bootstrap the group of `shard`.
-    pub(super) fn preferred(&self, shard: u16) -> NodeId {
-        preferred(self.members.keys().copied(), shard).expect("the configuration lists at least one node")
+    pub(super) fn preferred_leader(&self, shard: u16) -> NodeId {
+        preferred_leader(self.members.keys().copied(), shard)
+            .expect("the configuration lists at least one node")
     }
 
     /// Builds the openraft configuration.
@@ -78,7 +79,7 @@ impl Config {
             enable_leader_restore: Some(false),
             // The shard actor triggers snapshots by log size in bytes.
             snapshot_policy: openraft::SnapshotPolicy::Never,
-            max_in_snapshot_log_to_keep: self.kept_entries,
+            max_in_snapshot_log_to_keep: self.retained_entries,
             max_payload_entries: 64,
             broadcast_submitted_on_append: Some(true),
             install_snapshot_timeout: 60_000,
@@ -88,7 +89,7 @@ impl Config {
 }
 
 /// Returns the preferred leader of `shard`. Shards are assigned round-robin to `nodes` in id order.
-pub(super) fn preferred(nodes: impl IntoIterator<Item = NodeId>, shard: u16) -> Option<NodeId> {
+pub(super) fn preferred_leader(nodes: impl IntoIterator<Item = NodeId>, shard: u16) -> Option<NodeId> {
     let nodes: Vec<NodeId> = nodes.into_iter().collect();
     nodes.get(usize::from(shard).checked_rem(nodes.len())?).copied()
 }

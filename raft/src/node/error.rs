@@ -16,7 +16,7 @@ pub enum Error {
     DataDir(#[from] crate::data_dir::Error),
     /// The peer registry cannot be read.
     #[error(transparent)]
-    Acquaintances(#[from] crate::peer::Unreadable),
+    Registry(#[from] crate::peer::RegistryReadError),
     /// The write-ahead log is damaged or cannot be read.
     #[error(transparent)]
     Log(#[from] crate::log::Error),
@@ -33,7 +33,7 @@ pub enum Error {
         path = .path.display(),
         remedy = remedy::MISSING
     )]
-    NoSnapshot {
+    MissingSnapshot {
         /// The affected shard.
         shard: ShardId,
         /// Index of the last purged entry.
@@ -61,12 +61,12 @@ pub enum Error {
     #[error("invalid election timing: {0}")]
     Timing(#[from] openraft::ConfigError),
     /// A Raft group failed to start.
-    #[error("shard {shard} failed to start: {why}")]
+    #[error("shard {shard} failed to start: {reason}")]
     Raft {
         /// The affected shard.
         shard: ShardId,
         /// The openraft error.
-        why: String,
+        reason: String,
     },
     /// The peer listener failed.
     #[error("cannot listen for peers: {0}")]

@@ -5,28 +5,28 @@ use std::time::Duration;
 use engine::ShardId;
 use openraft::async_runtime::watch::WatchReceiver;
 
-use super::leadership::{self, GroupStanding};
+use super::leadership::{self, GroupStatus};
 use super::start::Node;
 use crate::types::NodeId;
 
 impl Node {
     /// Returns this node's term and leadership in each shard.
-    pub fn groups(&self) -> impl Iterator<Item = (ShardId, GroupStanding)> {
+    pub fn group_statuses(&self) -> impl Iterator<Item = (ShardId, GroupStatus)> {
         let acked_within = self.config.timing.election_max * 2;
         self.replicas
             .iter()
-            .map(move |replica| (replica.shard, leadership::standing(&replica.raft, acked_within)))
+            .map(move |replica| (replica.shard, leadership::group_status(&replica.raft, acked_within)))
     }
 
     /// Records the time from a command's arrival at this node until its submission to `shard`.
-    pub fn entered(&self, shard: ShardId, ago: Duration) {
+    pub fn record_gateway_latency(&self, shard: ShardId, elapsed: Duration) {
         if let Some(replica) = self.replicas.get(usize::from(shard.0)) {
-            replica.stats.gateway_us.record_time(ago);
+            replica.stats.gateway_us.record_duration(elapsed);
         }
     }
 
     /// Returns, for each shard, the number of local log entries that are not yet applied.
-    pub fn lags(&self) -> impl Iterator<Item = (ShardId, u64)> {
+    pub fn apply_lags(&self) -> impl Iterator<Item = (ShardId, u64)> {
         self.replicas.iter().map(|replica| {
             let last = replica.raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
             (replica.shard, last.saturating_sub(replica.stats.applied_index()))

@@ -7,28 +7,28 @@ use bytes::Bytes;
 use engine::{ShardId, codec};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use traces::{Carried, Span};
+use traces::{Span, TraceParent};
 
-use super::about;
+use super::disk_space::DiskShortage;
 use super::replica::Replica;
-use super::room::Shortage;
-use super::{comparing, replace, report, shortfall};
+use super::status;
+use super::{consistency_check, log_loss_check, replace, report};
 use crate::blocking;
 use crate::call;
-use crate::peer::acquaintances::{Acquaintances, Unnoted};
-use crate::peer::{Answer, CallKind, Called, Handler, Peers, Refusal};
-use crate::route::{Forward, ForwardReply};
-use crate::shard::clock::{Moment, NodeTime};
-use crate::shard::machine::{Machine, Raft};
+use crate::peer::registry::{PeerRegistry, RecordError};
+use crate::peer::{CallKind, CallResponder, Handler, IncomingCall, Peers, Refusal};
+use crate::replacement_history::ReplacementUpdate;
+use crate::route::{ForwardRequest, ForwardResponse};
+use crate::shard::clock::{ClockReading, NodeTime};
+use crate::shard::leader_info::{LeaderInfo, LeaderInfoResponse};
 use crate::shard::reply::ReplyTo;
-use crate::shard::request::{Obstacle, Reply};
-use crate::shard::standing::{Standing, Told};
+use crate::shard::request::{NotExecutedReason, Reply};
+use crate::shard::state_machine::{Raft, ShardStateMachine};
 use crate::snapshot::{SnapshotStore, SnapshotWriter};
-use crate::turnover::Notice;
 use crate::types::{NodeId, SnapshotMeta, Vote};
 
 /// The node's implementation of [`Handler`].
-pub(super) struct Answering {
+pub(super) struct NodeHandler {
     pub(super) node: NodeId,
     /// HTTP address for clients.
     pub(super) http: String,
@@ -36,39 +36,39 @@ pub(super) struct Answering {
     pub(super) rules: u16,
     pub(super) replicas: Arc<[Replica]>,
     pub(super) peers: Peers,
-    pub(super) acquaintances: Acquaintances,
+    pub(super) registry: PeerRegistry,
     pub(super) snapshots: SnapshotStore,
-    pub(super) shortage: Shortage,
+    pub(super) disk_shortage: DiskShortage,
     /// Cancelled when a graceful shutdown starts.
-    pub(super) leaving: CancellationToken,
+    pub(super) draining: CancellationToken,
 }
 
-impl Answering {
+impl NodeHandler {
     fn replica(&self, shard: u16) -> Option<&Replica> {
         self.replicas.get(usize::from(shard))
     }
 
     /// Returns whether this node can accept a leadership transfer.
-    fn has_room(&self) -> bool {
-        self.shortage.borrow().is_none() && !self.leaving.is_cancelled()
+    fn can_accept_leadership(&self) -> bool {
+        self.disk_shortage.borrow().is_none() && !self.draining.is_cancelled()
     }
 
     /// Returns the last match index that `node` acknowledged for `shard`, with its leader term.
-    fn acknowledged(&self, node: NodeId, shard: u16) -> shortfall::Acknowledged {
-        let (leader, index) = self.peers.acknowledged(node, shard).last()?;
+    fn match_index(&self, node: NodeId, shard: u16) -> log_loss_check::MatchIndexResponse {
+        let (leader, index) = self.peers.match_index(node, shard).last()?;
         Some((leader.into(), index))
     }
 
-    async fn about(&self, body: &[u8]) -> Result<Bytes, Refusal> {
+    async fn handle_status(&self, body: &[u8]) -> Result<Bytes, Refusal> {
         let request = codec::decode(body).map_err(Refusal::failed)?;
-        let about =
-            about::of(self.node, &self.http, &self.peers, &self.acquaintances, &self.replicas, request).await;
-        Ok(codec::encode(&about).into())
+        let status =
+            status::local(self.node, &self.http, &self.peers, &self.registry, &self.replicas, request).await;
+        Ok(codec::encode(&status).into())
     }
 }
 
-impl Handler for Answering {
-    type Machine = Machine;
+impl Handler for NodeHandler {
+    type Machine = ShardStateMachine;
     type Sink = SnapshotWriter;
 
     fn raft(&self, shard: u16) -> Option<Raft> {
@@ -76,7 +76,7 @@ impl Handler for Answering {
     }
 
     fn vote(&self, shard: u16) -> Option<Option<Vote>> {
-        self.replica(shard).map(|replica| replica.rounds.vote())
+        self.replica(shard).map(|replica| replica.leadership_check.vote())
     }
 
     async fn receive_snapshot(&self, shard: u16, meta: &SnapshotMeta) -> io::Result<SnapshotWriter> {
@@ -87,38 +87,42 @@ impl Handler for Answering {
 
     /// Handles forwarded requests without a task. Each request completes by its deadline, and the last one to
     /// complete sends the response.
-    fn take_over(&self, called: Called, answer: Answer) -> Option<(Called, Answer)> {
-        if called.kind != call::FORWARD {
-            return Some((called, answer));
+    fn call_inline(
+        &self,
+        incoming: IncomingCall,
+        responder: CallResponder,
+    ) -> Option<(IncomingCall, CallResponder)> {
+        if incoming.kind != call::FORWARD {
+            return Some((incoming, responder));
         }
-        match self.replica(called.shard) {
-            Some(replica) => forwarded(replica, called.from, &called.body, answer),
-            None => answer.send_now(Err(Refusal::UnknownShard)),
+        match self.replica(incoming.shard) {
+            Some(replica) => handle_forwarded(replica, incoming.from, &incoming.body, responder),
+            None => responder.send_now(Err(Refusal::UnknownShard)),
         }
         None
     }
 
     async fn call(&self, from: NodeId, shard: u16, kind: CallKind, body: Bytes) -> Result<Bytes, Refusal> {
         match kind {
-            call::ABOUT => return self.about(&body).await,
-            call::RULES => return Ok(codec::encode(&self.rules).into()),
-            call::TURNOVER => {
-                let notice = codec::decode(&body).map_err(Refusal::failed)?;
-                let noted = turnover(self.node, &self.acquaintances, &self.peers, notice).await?;
-                return Ok(codec::encode(&noted).into());
+            call::NODE_STATUS => return self.handle_status(&body).await,
+            call::RULES_VERSION => return Ok(codec::encode(&self.rules).into()),
+            call::REPLACEMENT_HISTORY => {
+                let update = codec::decode(&body).map_err(Refusal::failed)?;
+                let conflict = record_replacements(self.node, &self.registry, &self.peers, update).await?;
+                return Ok(codec::encode(&conflict).into());
             }
             _ => {}
         }
         let replica = self.replica(shard).ok_or(Refusal::UnknownShard)?;
         match kind {
-            call::STANDING => Ok(codec::encode(&told(&replica.standing)).into()),
-            call::ESTIMATE => Ok(codec::encode(&time(replica).await?).into()),
-            call::HASHES => comparing::answer(replica, &body).await,
-            call::ACKNOWLEDGED => Ok(codec::encode(&self.acknowledged(from, shard)).into()),
-            call::ROOM => Ok(codec::encode(&self.has_room()).into()),
-            call::REPORT => report::answer(replica, &body).await,
-            call::REPORT_PAGE => report::answer_page(replica, &body),
-            call::SWAP => replace::answer(replica, &self.peers, &body).await,
+            call::LEADER_INFO => Ok(codec::encode(&leader_info_response(&replica.leader_info)).into()),
+            call::NODE_TIME => Ok(codec::encode(&node_time(replica).await?).into()),
+            call::STATE_HASHES => consistency_check::handle_request(replica, &body).await,
+            call::MATCH_INDEX => Ok(codec::encode(&self.match_index(from, shard)).into()),
+            call::CAN_LEAD => Ok(codec::encode(&self.can_accept_leadership()).into()),
+            call::REPORT => report::handle_request(replica, &body).await,
+            call::REPORT_PAGE => report::handle_page_request(replica, &body),
+            call::MEMBERSHIP_CHANGE => replace::handle_request(replica, &self.peers, &body).await,
             _ => Err(Refusal::UnknownKind),
         }
     }
@@ -126,56 +130,57 @@ impl Handler for Answering {
 
 /// Persists a replacement update, disconnects from the nodes that it retires and evicts this node if it is
 /// one of them. Returns `Some(reason)`, and persists nothing, if the update conflicts with the history.
-pub(super) async fn turnover(
-    own: NodeId,
-    acquaintances: &Acquaintances,
+pub(super) async fn record_replacements(
+    own_id: NodeId,
+    registry: &PeerRegistry,
     peers: &Peers,
-    notice: Notice,
+    update: ReplacementUpdate,
 ) -> Result<Option<String>, Refusal> {
-    let retired = notice.news.retired().clone();
-    if retired.contains(&own) {
-        acquaintances.disown(&format!("node {own} was replaced by another node"));
+    let retired = update.history.retired().clone();
+    if retired.contains(&own_id) {
+        registry.evict(&format!("node {own_id} was replaced by another node"));
         return Ok(None);
     }
-    match acquaintances.note(notice).await {
+    match registry.record(update).await {
         Ok(()) => {}
-        Err(Unnoted::Untimely(why)) => return Ok(Some(why.to_string())),
-        Err(failed) => return Err(Refusal::failed(failed)),
+        Err(RecordError::Conflict(conflict)) => return Ok(Some(conflict.to_string())),
+        Err(error) => return Err(Refusal::failed(error)),
     }
-    retired.into_iter().for_each(|node| peers.forget(node));
+    retired.into_iter().for_each(|node| peers.remove(node));
     Ok(None)
 }
 
-fn told(standing: &watch::Receiver<Option<Standing>>) -> Option<Told> {
-    standing.borrow().as_ref().map(|standing| standing.tell(Moment::now()))
+fn leader_info_response(leader_info: &watch::Receiver<Option<LeaderInfo>>) -> Option<LeaderInfoResponse> {
+    leader_info.borrow().as_ref().map(|leader_info| leader_info.to_response(ClockReading::now()))
 }
 
-async fn time(replica: &Replica) -> Result<NodeTime, Refusal> {
-    replica.inbox.look(|core| core.time(Moment::now())).await.ok_or(Refusal::Stopping)
+async fn node_time(replica: &Replica) -> Result<NodeTime, Refusal> {
+    replica.inbox.inspect(|core| core.node_time(ClockReading::now())).await.ok_or(Refusal::Stopping)
 }
 
-fn forwarded(replica: &Replica, from: NodeId, body: &[u8], answer: Answer) {
-    let Forward { requests, traces, vouched } = match codec::decode(body) {
+fn handle_forwarded(replica: &Replica, from: NodeId, body: &[u8], responder: CallResponder) {
+    let ForwardRequest { requests, traces, has_vote: vouched } = match codec::decode(body) {
         Ok(forward) => forward,
-        Err(error) => return answer.send_now(Err(Refusal::failed(error))),
+        Err(error) => return responder.send_now(Err(Refusal::failed(error))),
     };
-    let standing = replica.standing.clone();
+    let leader_info = replica.leader_info.clone();
     let reply = move |replies: Vec<Reply>| {
-        let reply = ForwardReply { told: told(&standing), replies };
-        answer.send_now(Ok(reply.encoded()));
+        let reply = ForwardResponse { leader_info: leader_info_response(&leader_info), replies };
+        responder.send_now(Ok(reply.to_bytes()));
     };
-    let Some(leadership) = requests.first().map(|request| request.leadership) else {
+    let Some(leadership) = requests.first().map(|request| request.leader_term) else {
         return reply(Vec::new());
     };
     // The responses are sent together, so all spans end when the last request completes.
     let traces = traces.into_iter().take(requests.len());
-    let spans: Vec<Span> = traces.filter_map(|trace| Span::from_afar(Carried(trace), "lead")).collect();
-    let targets = ReplyTo::frame(requests.len(), move |replies| {
+    let spans: Vec<Span> =
+        traces.filter_map(|trace| Span::for_forwarded(TraceParent(trace), "lead")).collect();
+    let targets = ReplyTo::group(requests.len(), move |replies| {
         drop(spans);
         reply(replies);
     });
-    let confirmed = vouched && replica.rounds.is_confirmed_by(from, leadership);
+    let confirmed = vouched && replica.leadership_check.is_confirmed_by(from, leadership);
     for (_, target) in replica.inbox.request_all(requests.into_iter().zip(targets), confirmed) {
-        target.send(Reply::NotDone(Obstacle::Overloaded));
+        target.send(Reply::NotExecuted(NotExecutedReason::Overloaded));
     }
 }

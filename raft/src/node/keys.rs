@@ -4,14 +4,14 @@ use engine::ShardId;
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
-use super::{Node, about};
+use super::{Node, status};
 
 impl Node {
     /// Derives the key for `purpose` from the shard's secret, without revealing the secret. The key is the
     /// same on every node and never changes. Returns `None` if the local replica is not initialized.
-    pub async fn key(&self, shard: ShardId, purpose: &str) -> Option<[u8; 32]> {
+    pub async fn derive_key(&self, shard: ShardId, purpose: &str) -> Option<[u8; 32]> {
         let replica = self.replicas.get(usize::from(shard.0))?;
-        about::origin(replica).await.map(|secret| derive(&secret, purpose))
+        status::origin(replica).await.map(|secret| derive(&secret, purpose))
     }
 }
 
@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_follows_from_the_secret_and_the_purpose() {
+    fn key_depends_on_secret_and_purpose() {
         let key = derive(&[7; 16], "tickets");
         assert_eq!(key, derive(&[7; 16], "tickets"));
         assert_ne!(key, derive(&[7; 16], "other tickets"));

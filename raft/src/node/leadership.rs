@@ -10,44 +10,44 @@ use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
-use super::config::preferred;
+use super::config::preferred_leader;
+use super::disk_space;
 use super::replica::Replica;
-use super::room;
 use crate::peer::Peers;
 use crate::process;
 use crate::shard::inbox::Work;
-use crate::shard::machine::Raft;
 use crate::shard::message::Message;
-use crate::shard::request::Leadership;
+use crate::shard::request::LeaderTerm;
+use crate::shard::state_machine::Raft;
 use crate::types::NodeId;
 
 /// Interval between checks for whether a shard should move to its preferred leader.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const BALANCE_INTERVAL: Duration = Duration::from_millis(500);
 /// Consecutive checks that the preferred leader must pass, so that a flapping node is not chosen.
-const FIT_LOOKS: u32 = 6;
+const HEALTHY_CHECKS_MIN: u32 = 6;
 /// Maximum lag of a transfer target, in entries. The target catches up before it is elected.
-const FIT_LAG: u64 = 64;
+const TRANSFER_LAG_MAX: u64 = 64;
 /// Timeout for transferring all shards at shutdown.
-const HAND_OVER_WITHIN: Duration = Duration::from_secs(2);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Forwards one group's leader changes to its actor until `stop` is cancelled.
-pub(super) async fn watch(replica: Arc<[Replica]>, shard: usize, stop: CancellationToken) {
-    let replica = &replica[shard];
+pub(super) async fn watch(replicas: Arc<[Replica]>, shard: usize, stop: CancellationToken) {
+    let replica = &replicas[shard];
     let mut metrics = replica.raft.server_metrics();
     loop {
-        let (follows, leads, leader) = {
+        let (leader_term, own_term, leader) = {
             let metrics = metrics.borrow_and_update();
-            let leads = metrics.state == ServerState::Leader;
-            let follows = metrics.vote.committed.then(|| Leadership::from(metrics.vote.leader_id));
-            (follows, follows.filter(|_| leads), metrics.current_leader)
+            let is_leader = metrics.state == ServerState::Leader;
+            let leader_term = metrics.vote.committed.then(|| LeaderTerm::from(metrics.vote.leader_id));
+            (leader_term, leader_term.filter(|_| is_leader), metrics.current_leader)
         };
-        replica.inbox.push(Work::Tell(Message::Follows(follows)));
-        replica.inbox.push(Work::Tell(Message::Leadership(leads)));
+        replica.inbox.push_work(Work::Message(Message::LeaderChanged(leader_term)));
+        replica.inbox.push_work(Work::Message(Message::LocalLeaderChanged(own_term)));
         replica.leader.send_if_modified(|known| std::mem::replace(known, leader) != leader);
         tokio::select! {
             () = stop.cancelled() => return,
             changed = metrics.changed() => if changed.is_err() {
-                return ended_by_itself(replica, &stop);
+                return exit_on_group_failure(replica, &stop);
             },
         }
     }
@@ -55,7 +55,7 @@ pub(super) async fn watch(replica: Arc<[Replica]>, shard: usize, stop: Cancellat
 
 /// Exits the process if a Raft group stops while the node is running. The replica would no longer vote or
 /// apply entries, and a restart recovers it.
-fn ended_by_itself(replica: &Replica, stop: &CancellationToken) {
+fn exit_on_group_failure(replica: &Replica, stop: &CancellationToken) {
     if stop.is_cancelled() {
         return;
     }
@@ -66,25 +66,29 @@ fn ended_by_itself(replica: &Replica, stop: &CancellationToken) {
 
 /// Transfers a shard to its preferred leader whenever that node is healthy, until `stop` is cancelled. The
 /// choice depends on the logged membership, so nodes with different configurations agree on it.
-pub(super) async fn spread(replica: Arc<[Replica]>, shard: usize, peers: Peers, stop: CancellationToken) {
-    let replica = &replica[shard];
+pub(super) async fn balance(replicas: Arc<[Replica]>, shard: usize, peers: Peers, stop: CancellationToken) {
+    let replica = &replicas[shard];
     let raft = &replica.raft;
-    let mut looks = tokio::time::interval(LOOK_EVERY);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut fit_looks = 0;
+    let mut ticks = tokio::time::interval(BALANCE_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut healthy_checks = 0;
     loop {
         tokio::select! {
-            _ = looks.tick() => {}
+            _ = ticks.tick() => {}
             () = stop.cancelled() => return,
         }
-        let members = replica.roster.get();
-        let preferred = if members.is_changing() { None } else { preferred(members.goal(), replica.shard.0) };
-        let elsewhere = preferred.filter(|&node| node != *raft.node_id() && raft.is_leader());
-        let fit = elsewhere.filter(|&node| is_fit(raft, node, &peers));
-        fit_looks = if fit.is_some() { fit_looks + 1 } else { 0 };
-        if let Some(node) = fit.filter(|_| fit_looks == FIT_LOOKS) {
-            fit_looks = 0;
-            if !room::is_fit(&peers, node).await {
+        let members = replica.membership.get();
+        let preferred = if members.is_joint() {
+            None
+        } else {
+            preferred_leader(members.target_voters(), replica.shard.0)
+        };
+        let target = preferred.filter(|&node| node != *raft.node_id() && raft.is_leader());
+        let healthy = target.filter(|&node| is_healthy(raft, node, &peers));
+        healthy_checks = if healthy.is_some() { healthy_checks + 1 } else { 0 };
+        if let Some(node) = healthy.filter(|_| healthy_checks == HEALTHY_CHECKS_MIN) {
+            healthy_checks = 0;
+            if !disk_space::is_eligible(&peers, node).await {
                 continue;
             }
             info!(shard = %replica.shard, to = node, "transferring leadership to the preferred leader");
@@ -93,34 +97,34 @@ pub(super) async fn spread(replica: Arc<[Replica]>, shard: usize, peers: Peers, 
     }
 }
 
-fn is_fit(raft: &Raft, node: NodeId, peers: &Peers) -> bool {
-    is_near(raft, node) && peers.connected().contains(&node)
+fn is_healthy(raft: &Raft, node: NodeId, peers: &Peers) -> bool {
+    is_caught_up(raft, node) && peers.connected().contains(&node)
 }
 
 /// Returns whether `node` is within `TRANSFER_LAG_MAX` entries of the leader.
-fn is_near(raft: &Raft, node: NodeId) -> bool {
-    lag(raft, node).is_some_and(|lag| lag <= FIT_LAG)
+fn is_caught_up(raft: &Raft, node: NodeId) -> bool {
+    lag(raft, node).is_some_and(|lag| lag <= TRANSFER_LAG_MAX)
 }
 
 /// This node's status in a shard's Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct GroupStanding {
+pub struct GroupStatus {
     /// Current term.
     pub term: u64,
     /// Whether this node is the leader and a quorum acknowledged it recently. A leader that has lost its
     /// quorum can stay in the leader state for a long time without being able to serve.
-    pub leads: bool,
+    pub is_leader: bool,
 }
 
 /// Returns this node's status in a group. Leadership requires a quorum ack within `acked_within`.
-pub(super) fn standing(raft: &Raft, acked_within: Duration) -> GroupStanding {
+pub(super) fn group_status(raft: &Raft, acked_within: Duration) -> GroupStatus {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let acked = metrics.last_quorum_acked.as_ref().is_some_and(|acked| acked.elapsed() <= acked_within);
     // openraft records an acknowledgement only when a follower responds, and a single node has none.
     let is_sole_voter = metrics.membership_config.membership().voter_ids().eq([metrics.id]);
-    let leads = metrics.state == ServerState::Leader && (acked || is_sole_voter);
-    GroupStanding { term: metrics.current_term, leads }
+    let is_leader = metrics.state == ServerState::Leader && (acked || is_sole_voter);
+    GroupStatus { term: metrics.current_term, is_leader }
 }
 
 /// Returns the replication lag of `node` in entries, if this node is the leader and knows it.
@@ -143,11 +147,11 @@ pub(super) fn lags(raft: &Raft) -> Vec<(NodeId, u64)> {
 
 /// Starts transferring every shard that this node leads to the most up-to-date of `nodes`, without waiting.
 /// Skips nodes that lag far behind, because the shard would be unavailable until they caught up.
-pub(super) async fn offer(replicas: &[Replica], nodes: &BTreeSet<NodeId>) {
+pub(super) async fn start_transfers(replicas: &[Replica], nodes: &BTreeSet<NodeId>) {
     for replica in replicas.iter().filter(|replica| replica.raft.is_leader()) {
-        let members = replica.roster.get().all_voters();
-        let near = nodes.intersection(&members).filter(|&&node| is_near(&replica.raft, node));
-        if let Some(node) = fittest(&replica.raft, near.copied()) {
+        let members = replica.membership.get().all_voters();
+        let candidates = nodes.intersection(&members).filter(|&&node| is_caught_up(&replica.raft, node));
+        if let Some(node) = least_lagging(&replica.raft, candidates.copied()) {
             info!(shard = %replica.shard, to = node, "transferring leadership");
             transfer(&replica.raft, node).await;
         }
@@ -155,7 +159,7 @@ pub(super) async fn offer(replicas: &[Replica], nodes: &BTreeSet<NodeId>) {
 }
 
 /// Returns the node in `nodes` with the smallest lag.
-pub(super) fn fittest(raft: &Raft, nodes: impl IntoIterator<Item = NodeId>) -> Option<NodeId> {
+pub(super) fn least_lagging(raft: &Raft, nodes: impl IntoIterator<Item = NodeId>) -> Option<NodeId> {
     nodes.into_iter().filter_map(|node| Some((lag(raft, node)?, node))).min().map(|(_, node)| node)
 }
 
@@ -167,22 +171,24 @@ pub(super) async fn transfer(raft: &Raft, to: NodeId) {
 
 /// Transfers every shard that this node leads to the most up-to-date connected voter, and waits until other
 /// nodes lead them or the timeout expires.
-pub(super) async fn hand_over(replicas: &[Replica], peers: &Peers) {
-    let deadline = Instant::now() + HAND_OVER_WITHIN;
+pub(super) async fn transfer_all(replicas: &[Replica], peers: &Peers) {
+    let deadline = Instant::now() + TRANSFER_TIMEOUT;
     for replica in replicas {
-        let members = replica.roster.get();
+        let members = replica.membership.get();
         // On an idle shard a dead node shows no lag, so lag alone could select it.
-        let fittest =
-            fittest(&replica.raft, peers.connected().into_iter().filter(|&node| members.is_voter(node)));
-        if let Some(node) = fittest.filter(|_| replica.raft.is_leader()) {
+        let target = least_lagging(
+            &replica.raft,
+            peers.connected().into_iter().filter(|&node| members.is_voter(node)),
+        );
+        if let Some(node) = target.filter(|_| replica.raft.is_leader()) {
             transfer(&replica.raft, node).await;
         }
     }
     for replica in replicas {
         let mut leader = replica.leader.subscribe();
-        let me = *replica.raft.node_id();
-        let elsewhere = leader.wait_for(|leader| leader.is_some_and(|leader| leader != me));
-        if tokio::time::timeout_at(deadline, elsewhere).await.is_err() {
+        let own_id = *replica.raft.node_id();
+        let transferred = leader.wait_for(|leader| leader.is_some_and(|leader| leader != own_id));
+        if tokio::time::timeout_at(deadline, transferred).await.is_err() {
             info!(shard = %replica.shard, "leadership transfer timed out");
         }
     }

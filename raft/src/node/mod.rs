@@ -1,53 +1,53 @@
 //! A cluster node: storage, peer connections and one replica of every shard.
 
-mod about;
-mod agreement;
+mod audit_pages;
 mod backup;
-mod comparing;
+mod bootstrap;
 mod config;
+mod consistency_check;
+mod disk_space;
+mod env;
 mod error;
-mod found;
+mod fast_failover;
 mod gauges;
-mod ground;
 mod handler;
+mod hash_comparison;
+mod inspect;
 mod keys;
 mod leadership;
-mod look;
-mod recounts;
+mod log_loss_check;
+mod membership;
+mod membership_change;
+mod preflight;
 mod replace;
 mod replica;
 mod report;
-mod room;
-mod roster;
 mod routes;
 mod rules;
-mod shortfall;
 mod start;
-mod succession;
-mod survey;
-mod swap;
+mod status;
 
 #[cfg(test)]
-pub(crate) use about::AboutShard;
-pub use about::Census;
+pub(crate) use audit_pages::AuditContinuation;
 #[cfg(any(test, feature = "fuzzing"))]
-pub(crate) use about::{About, AboutRequest};
-pub use backup::NoSnapshot;
+pub(crate) use audit_pages::PageRequest;
+pub use backup::BackupSnapshotError;
 pub use config::{Config, Timing};
+pub use env::Env;
 pub use error::Error;
-pub use ground::Ground;
-pub use leadership::GroupStanding;
+pub use leadership::GroupStatus;
 #[cfg(any(test, feature = "fuzzing"))]
-pub(crate) use recounts::PageRequest;
+pub(crate) use membership_change::MembershipChangeRequest;
 #[cfg(test)]
-pub(crate) use recounts::Rest;
-pub use replace::{Irreplaceable, Progress, Replacement};
-pub use report::{Audited, Report};
+pub(crate) use membership_change::PriorState;
+pub use membership_change::ReplaceStage;
+pub use replace::{ReplaceError, ReplaceProgress, Replacement};
+pub use report::{AuditResult, ReplicaReport};
 #[cfg(any(test, feature = "fuzzing"))]
-pub(crate) use report::{ReportRequest, Reported};
+pub(crate) use report::{ReportRequest, ReportResponse};
 pub use start::Node;
+pub use status::ClusterTopology;
 #[cfg(test)]
-pub(crate) use swap::Past;
-pub use swap::Stage;
+pub(crate) use status::PeerShardStatus;
 #[cfg(any(test, feature = "fuzzing"))]
-pub(crate) use swap::SwapRequest;
+pub(crate) use status::{PeerStatus, StatusRequest};

@@ -14,20 +14,20 @@ use futures_util::StreamExt;
 use tokio::time::Instant;
 use tracing::info;
 
-use super::about::{self, AboutRequest, AboutShard};
+use super::membership_change::{self, MembershipChangeRequest, PriorState, ReplaceStage};
+use super::preflight::{ReplacementPreflight, STATUS_TIMEOUT};
 use super::replica::Replica;
-use super::survey::{ANSWER_WITHIN, Survey};
-use super::swap::{self, Past, Stage, SwapRequest};
+use super::status::{self, PeerShardStatus, StatusRequest};
 use super::{Node, handler};
 use crate::call;
 use crate::peer::Refusal;
-use crate::turnover::{Notice, Turnover};
+use crate::replacement_history::{ReplacementHistory, ReplacementUpdate};
 use crate::types::NodeId;
 
 /// Overall timeout of one call. Shorter than the client's timeout.
-const WITHIN: Duration = Duration::from_secs(4);
+const REPLACE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Number of shards processed concurrently.
-const AT_ONCE: usize = 16;
+const CONCURRENCY: usize = 16;
 
 /// Request to replace one node with another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,24 +42,24 @@ pub struct Replacement {
 
 /// Progress of a replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Progress {
+pub struct ReplaceProgress {
     /// Whether the replacement is complete.
     pub done: bool,
     /// Stage of every shard.
-    pub shards: Vec<(ShardId, Stage)>,
+    pub shards: Vec<(ShardId, ReplaceStage)>,
     /// Reason for waiting before the first shard starts or after the last one finishes.
     pub waiting: Option<String>,
 }
 
 /// Error replacing a node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Irreplaceable {
+pub enum ReplaceError {
     /// The replacement was refused, temporarily or permanently.
     #[error("{0}")]
     Refused(String),
     /// This node is being added or removed, so its view of the cluster is incomplete.
     #[error("this node is being added or removed; send the request to another member")]
-    AskAnother,
+    WrongNode,
 }
 
 impl Node {
@@ -67,115 +67,128 @@ impl Node {
     ///
     /// # Errors
     /// Fails if the replacement cannot proceed. Completed steps are not rolled back.
-    pub async fn replace(&self, replacement: &Replacement) -> Result<Progress, Irreplaceable> {
-        let deadline = Instant::now() + WITHIN;
+    pub async fn replace(&self, replacement: &Replacement) -> Result<ReplaceProgress, ReplaceError> {
+        let deadline = Instant::now() + REPLACE_TIMEOUT;
         let Replacement { old, new, .. } = *replacement;
         if self.config.members.len() == 1 {
-            return Err(Irreplaceable::Refused(
+            return Err(ReplaceError::Refused(
                 "a single node cannot be replaced while it runs; stop it and move its data directory, or use \
                  `flashsale backup` and `flashsale restore`".to_owned(),
             ));
         }
         if old == new {
-            return Err(Irreplaceable::Refused(format!(
+            return Err(ReplaceError::Refused(format!(
                 "node {new} cannot replace itself: the new node needs an unused id"
             )));
         }
-        let survey = self.survey(old, new).await;
-        let going = survey.going(old, new).map_err(Irreplaceable::Refused)?;
-        let is_through = survey.is_through(&going, new);
-        let own = self.config.node;
-        if going.contains(&own) || (own == new && !is_through) {
-            return Err(Irreplaceable::AskAnother);
+        let preflight = self.preflight(old, new).await;
+        let outgoing = preflight.outgoing(old, new).map_err(ReplaceError::Refused)?;
+        let is_complete = preflight.is_complete(&outgoing, new);
+        let own_id = self.config.node;
+        if outgoing.contains(&own_id) || (own_id == new && !is_complete) {
+            return Err(ReplaceError::WrongNode);
         }
-        let (mut pasts, mut obstacles) = (Vec::new(), Vec::new());
-        if !is_through {
-            pasts = self.look_at_newcomer(replacement, &survey).await?;
-            if let Some(why) = survey.deadlock(&going, new) {
-                return Err(Irreplaceable::Refused(why));
+        let (mut prior_states, mut blockers) = (Vec::new(), Vec::new());
+        if !is_complete {
+            prior_states = self.check_new_node(replacement, &preflight).await?;
+            if let Some(reason) = preflight.global_blocker(&outgoing, new) {
+                return Err(ReplaceError::Refused(reason));
             }
-            if let Some(why) = self.begin(replacement, &survey, &going, deadline).await? {
-                return Ok(self.not_begun(&why));
+            if let Some(reason) = self.record_start(replacement, &preflight, &outgoing, deadline).await? {
+                return Ok(self.not_started(&reason));
             }
-            obstacles = survey.obstacles(&going, new);
+            blockers = preflight.blockers(&outgoing, new);
         }
-        let reaching = survey.reaching(new);
-        let step = |(place, replica)| {
-            let (address, past) = (replacement.address.clone(), pasts.get(place).copied());
-            let request =
-                SwapRequest { going: going.clone(), new, address, reaching: reaching.clone(), past };
-            let obstacle = obstacles.get(place).cloned().flatten();
+        let connected_to_new = preflight.connected_to(new);
+        let step = |(index, replica)| {
+            let (address, prior_state) = (replacement.address.clone(), prior_states.get(index).copied());
+            let request = MembershipChangeRequest {
+                outgoing: outgoing.clone(),
+                new,
+                address,
+                connected_to_new: connected_to_new.clone(),
+                prior_state,
+            };
+            let blocker = blockers.get(index).cloned().flatten();
             async move {
-                match obstacle {
-                    Some(obstacle) => Stage::Waiting(obstacle),
+                match blocker {
+                    Some(blocker) => ReplaceStage::Waiting(blocker),
                     None => self.step(replica, request, deadline).await,
                 }
             }
         };
         let steps: Vec<_> = self.replicas.iter().enumerate().map(step).collect();
-        let stages: Vec<Stage> = futures_util::stream::iter(steps).buffered(AT_ONCE).collect().await;
-        let shards: Vec<(ShardId, Stage)> =
+        let stages: Vec<ReplaceStage> =
+            futures_util::stream::iter(steps).buffered(CONCURRENCY).collect().await;
+        let shards: Vec<(ShardId, ReplaceStage)> =
             self.replicas.iter().map(|replica| replica.shard).zip(stages).collect();
         let refused = shards.iter().find_map(|(shard, stage)| match stage {
-            Stage::Refused(why) => Some(format!("{why} (shard {shard})")),
+            ReplaceStage::Refused(reason) => Some(format!("{reason} (shard {shard})")),
             _ => None,
         });
-        if let Some(why) = refused {
-            return Err(Irreplaceable::Refused(why));
+        if let Some(reason) = refused {
+            return Err(ReplaceError::Refused(reason));
         }
-        let swapped = shards.iter().all(|(_, stage)| *stage == Stage::Done);
-        let waiting = if swapped { self.retire(&survey, going, new, deadline).await } else { None };
-        Ok(Progress { done: swapped && waiting.is_none(), shards, waiting })
+        let all_done = shards.iter().all(|(_, stage)| *stage == ReplaceStage::Done);
+        let waiting = if all_done { self.retire(&preflight, outgoing, new, deadline).await } else { None };
+        Ok(ReplaceProgress { done: all_done && waiting.is_none(), shards, waiting })
     }
 
     /// Checks that the new node is reachable and in this cluster, and returns its state of each shard.
-    async fn look_at_newcomer(
+    async fn check_new_node(
         &self,
         replacement: &Replacement,
-        survey: &Survey,
-    ) -> Result<Vec<Past>, Irreplaceable> {
+        preflight: &ReplacementPreflight,
+    ) -> Result<Vec<PriorState>, ReplaceError> {
         let Replacement { old, new, address } = replacement;
-        let begun = survey.turnover.knows(*old, *new);
-        let irreplaceable = |why: String| {
-            let instead = format!("; if it is permanently lost, replace it with another node: `--old {new}`");
-            let instead = if begun { instead.as_str() } else { "" };
-            Irreplaceable::Refused(format!("node {new} cannot join: {why}{instead}"))
+        let is_started = preflight.replacements.same_lineage(*old, *new);
+        let refuse = |reason: String| {
+            let hint = format!("; if it is permanently lost, replace it with another node: `--old {new}`");
+            let hint = if is_started { hint.as_str() } else { "" };
+            ReplaceError::Refused(format!("node {new} cannot join: {reason}{hint}"))
         };
-        let request = AboutRequest { origins: true };
+        let request = StatusRequest { include_origins: true };
         let is_connected = self.peers.connected().contains(new);
         if !is_connected || self.peers.address(*new).as_deref() != Some(address) {
-            let tried = self.peers.try_address(*new, address).await;
-            tried.map_err(|error| irreplaceable(error.to_string()))?;
+            let probed = self.peers.probe(*new, address).await;
+            probed.map_err(|error| refuse(error.to_string()))?;
             if !self.config.members.contains_key(new) {
                 self.peers.set_address(*new, address);
             }
         }
-        let deadline = Instant::now() + ANSWER_WITHIN;
-        let about = about::ask(&self.peers, *new, request, deadline).await;
-        let about = about.map_err(|error| irreplaceable(error.to_string()))?;
-        if about.shards.len() != self.replicas.len() {
-            let (theirs, ours) = (about.shards.len(), self.replicas.len());
-            return Err(irreplaceable(format!("it has {theirs} shards, but this cluster has {ours}")));
+        let deadline = Instant::now() + STATUS_TIMEOUT;
+        let status = status::fetch(&self.peers, *new, request, deadline).await;
+        let status = status.map_err(|error| refuse(error.to_string()))?;
+        if status.shards.len() != self.replicas.len() {
+            let (theirs, ours) = (status.shards.len(), self.replicas.len());
+            return Err(refuse(format!("it has {theirs} shards, but this cluster has {ours}")));
         }
-        let past = |shard: AboutShard| Past {
-            votes: shard.members.is_some_and(|members| members.is_voter(*new)),
+        let prior_state = |shard: PeerShardStatus| PriorState {
+            is_voter: shard.members.is_some_and(|members| members.is_voter(*new)),
             origin: shard.origin,
         };
-        let pasts: Vec<Past> = about.shards.into_iter().map(past).collect();
-        if !begun {
-            self.check_pasts(*new, &pasts, survey).await?;
+        let prior_states: Vec<PriorState> = status.shards.into_iter().map(prior_state).collect();
+        if !is_started {
+            self.check_prior_states(*new, &prior_states, preflight).await?;
         }
-        Ok(pasts)
+        Ok(prior_states)
     }
 
     /// Rejects a new node with a foreign history before the replacement is recorded. Each shard's leader
     /// repeats the check, because the local replica may not be initialized yet.
-    async fn check_pasts(&self, new: NodeId, pasts: &[Past], survey: &Survey) -> Result<(), Irreplaceable> {
-        for ((replica, past), members) in self.replicas.iter().zip(pasts).zip(&survey.members) {
-            let origin = about::origin(replica).await;
-            let objection = swap::objection(new, Some(*past), origin);
-            if let Some(Stage::Refused(why)) = objection.filter(|_| !members.contains(new)) {
-                return Err(Irreplaceable::Refused(why));
+    async fn check_prior_states(
+        &self,
+        new: NodeId,
+        prior_states: &[PriorState],
+        preflight: &ReplacementPreflight,
+    ) -> Result<(), ReplaceError> {
+        for ((replica, prior_state), members) in
+            self.replicas.iter().zip(prior_states).zip(&preflight.members)
+        {
+            let origin = status::origin(replica).await;
+            let rejection = membership_change::check_prior_state(new, Some(*prior_state), origin);
+            if let Some(ReplaceStage::Refused(reason)) = rejection.filter(|_| !members.contains(new)) {
+                return Err(ReplaceError::Refused(reason));
             }
         }
         Ok(())
@@ -186,29 +199,29 @@ impl Node {
     ///
     /// The fixed order resolves conflicts between concurrent replacements: the winner is the first to reach
     /// the new node if they share it, and otherwise the first to reach a member that both must update.
-    async fn begin(
+    async fn record_start(
         &self,
         replacement: &Replacement,
-        survey: &Survey,
+        preflight: &ReplacementPreflight,
         going: &BTreeSet<NodeId>,
         deadline: Instant,
-    ) -> Result<Option<String>, Irreplaceable> {
+    ) -> Result<Option<String>, ReplaceError> {
         let Replacement { old, new, .. } = *replacement;
-        let mut news = survey.turnover.clone();
-        if !news.knows(old, new) {
-            news = news.and(&Turnover::of_pair(old, new));
+        let mut history = preflight.replacements.clone();
+        if !history.same_lineage(old, new) {
+            history = history.merge(&ReplacementHistory::from_pair(old, new));
             info!(old, new, ?going, "starting node replacement");
         }
-        let unaware = survey.unaware(&news, going);
-        let unaware = unaware.first().map(|_| new).into_iter().chain(unaware.iter().copied());
-        let notice = Notice { news, begins: Some((old, new)) };
-        for node in unaware {
-            match self.tell(node, &notice, deadline).await {
+        let outdated = preflight.outdated_nodes(&history, going);
+        let outdated = outdated.first().map(|_| new).into_iter().chain(outdated.iter().copied());
+        let update = ReplacementUpdate { history, starts: Some((old, new)) };
+        for node in outdated {
+            match self.send_update(node, &update, deadline).await {
                 Ok(None) => {}
-                Ok(Some(untimely)) => return Err(Irreplaceable::Refused(untimely)),
-                Err(why) => {
+                Ok(Some(conflict)) => return Err(ReplaceError::Refused(conflict)),
+                Err(reason) => {
                     return Ok(Some(format!(
-                        "node {node} has not yet recorded that node {new} replaces node {old}: {why}"
+                        "node {node} has not yet recorded that node {new} replaces node {old}: {reason}"
                     )));
                 }
             }
@@ -216,38 +229,51 @@ impl Node {
         Ok(None)
     }
 
-    fn not_begun(&self, why: &str) -> Progress {
-        let shards = self.replicas.iter().map(|replica| (replica.shard, Stage::Waiting(why.to_owned())));
-        Progress { done: false, shards: shards.collect(), waiting: Some(why.to_owned()) }
+    fn not_started(&self, reason: &str) -> ReplaceProgress {
+        let shards =
+            self.replicas.iter().map(|replica| (replica.shard, ReplaceStage::Waiting(reason.to_owned())));
+        ReplaceProgress { done: false, shards: shards.collect(), waiting: Some(reason.to_owned()) }
     }
 
     /// Sends a replacement update to `node`. Returns `Ok(Some(reason))` if it conflicts with that node's
     /// history, and `Err` if it was not persisted for another reason.
-    async fn tell(&self, node: NodeId, notice: &Notice, deadline: Instant) -> Result<Option<String>, String> {
+    async fn send_update(
+        &self,
+        node: NodeId,
+        update: &ReplacementUpdate,
+        deadline: Instant,
+    ) -> Result<Option<String>, String> {
         if node == self.config.node {
-            let noted = handler::turnover(node, &self.acquaintances, &self.peers, notice.clone()).await;
-            return noted.map_err(|refusal| refusal.to_string());
+            let recorded =
+                handler::record_replacements(node, &self.registry, &self.peers, update.clone()).await;
+            return recorded.map_err(|refusal| refusal.to_string());
         }
-        let body = Bytes::from(codec::encode(notice));
-        let answer = self.peers.call(node, 0, call::TURNOVER, body, deadline).await;
-        let answer = answer.map_err(|error| error.to_string())?;
-        codec::decode(&answer).map_err(|error| error.to_string())
+        let body = Bytes::from(codec::encode(update));
+        let response = self.peers.call(node, 0, call::REPLACEMENT_HISTORY, body, deadline).await;
+        let response = response.map_err(|error| error.to_string())?;
+        codec::decode(&response).map_err(|error| error.to_string())
     }
 
-    async fn step(&self, replica: &Replica, request: SwapRequest, deadline: Instant) -> Stage {
+    async fn step(
+        &self,
+        replica: &Replica,
+        request: MembershipChangeRequest,
+        deadline: Instant,
+    ) -> ReplaceStage {
         let leader = *replica.leader.borrow();
-        let late = || Stage::Waiting("the leader did not respond in time".into());
+        let timed_out = || ReplaceStage::Waiting("the leader did not respond in time".into());
         match leader {
-            None => Stage::Waiting("no leader is known".into()),
+            None => ReplaceStage::Waiting("no leader is known".into()),
             Some(leader) if leader == self.config.node => {
-                let step = swap::step(replica, &self.peers, &request);
-                tokio::time::timeout_at(deadline, step).await.unwrap_or_else(|_| late())
+                let step = membership_change::step(replica, &self.peers, &request);
+                tokio::time::timeout_at(deadline, step).await.unwrap_or_else(|_| timed_out())
             }
             Some(leader) => {
                 let body = Bytes::from(codec::encode(&request));
-                match self.peers.call(leader, replica.shard.0, call::SWAP, body, deadline).await {
-                    Ok(answer) => codec::decode(&answer).unwrap_or_else(|_| late()),
-                    Err(error) => Stage::Waiting(error.to_string()),
+                match self.peers.call(leader, replica.shard.0, call::MEMBERSHIP_CHANGE, body, deadline).await
+                {
+                    Ok(response) => codec::decode(&response).unwrap_or_else(|_| timed_out()),
+                    Err(error) => ReplaceStage::Waiting(error.to_string()),
                 }
             }
         }
@@ -258,42 +284,48 @@ impl Node {
     /// awaiting their own replacement.
     async fn retire(
         &self,
-        survey: &Survey,
-        going: BTreeSet<NodeId>,
+        preflight: &ReplacementPreflight,
+        outgoing: BTreeSet<NodeId>,
         new: NodeId,
         deadline: Instant,
     ) -> Option<String> {
         let mut others: BTreeSet<NodeId> =
-            self.replicas.iter().flat_map(|replica| replica.roster.get().all_voters()).collect();
-        others.extend(survey.voters());
+            self.replicas.iter().flat_map(|replica| replica.membership.get().all_voters()).collect();
+        others.extend(preflight.voters());
         others.insert(new);
-        others.retain(|node| !going.contains(node) && *node != self.config.node);
-        let known = survey.turnover.clone().and(&self.acquaintances.turnover());
-        let notice = Notice { news: known.and(&Turnover::of_retired(going.clone())), begins: None };
-        let told =
-            futures_util::future::join_all(others.iter().map(|&node| self.tell(node, &notice, deadline)))
-                .await;
-        let stored = others.iter().zip(&told).filter(|(_, told)| told.is_ok()).map(|(&node, _)| node);
+        others.retain(|node| !outgoing.contains(node) && *node != self.config.node);
+        let known = preflight.replacements.clone().merge(&self.registry.replacements());
+        let update = ReplacementUpdate {
+            history: known.merge(&ReplacementHistory::from_retired(outgoing.clone())),
+            starts: None,
+        };
+        let results = futures_util::future::join_all(
+            others.iter().map(|&node| self.send_update(node, &update, deadline)),
+        )
+        .await;
+        let stored = others.iter().zip(&results).filter(|(_, result)| result.is_ok()).map(|(&node, _)| node);
         let mut stored: BTreeSet<NodeId> = stored.chain([self.config.node]).collect();
         let is_enough = stored.remove(&new) && stored.len() * 2 > others.len() + 1;
-        let failed = told.into_iter().find_map(Result::err).filter(|_| !is_enough);
-        let own = self.tell(self.config.node, &notice, deadline).await;
-        let failed = failed.or(own.err());
-        failed.map(|why| format!("not enough nodes have recorded that {} retired: {why}", are(&going)))
+        let error = results.into_iter().find_map(Result::err).filter(|_| !is_enough);
+        let local_result = self.send_update(self.config.node, &update, deadline).await;
+        let error = error.or(local_result.err());
+        error.map(|reason| {
+            format!("not enough nodes have recorded that {} retired: {reason}", subject_phrase(&outgoing))
+        })
     }
 }
 
-fn are(nodes: &BTreeSet<NodeId>) -> String {
+fn subject_phrase(nodes: &BTreeSet<NodeId>) -> String {
     let names: Vec<String> = nodes.iter().map(|node| format!("node {node}")).collect();
     format!("{} {}", names.join(" and "), if names.len() == 1 { "is" } else { "are" })
 }
 
 /// Handles a peer's request to take the next membership change step in a shard.
-pub(super) async fn answer(
+pub(super) async fn handle_request(
     replica: &Replica,
     peers: &crate::peer::Peers,
     body: &[u8],
 ) -> Result<Bytes, Refusal> {
-    let request: SwapRequest = codec::decode(body).map_err(Refusal::failed)?;
-    Ok(codec::encode(&swap::step(replica, peers, &request).await).into())
+    let request: MembershipChangeRequest = codec::decode(body).map_err(Refusal::failed)?;
+    Ok(codec::encode(&membership_change::step(replica, peers, &request).await).into())
 }

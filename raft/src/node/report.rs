@@ -2,13 +2,13 @@
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use engine::snapshot::{Capture, PaymentAudit, ProductAudit};
+use engine::snapshot::{PaymentAudit, ProductAudit, StateSnapshot};
 use engine::{ProductId, ShardId, codec};
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::recounts::Rest;
+use super::audit_pages::AuditContinuation;
 use super::replica::Replica;
 use crate::blocking;
 use crate::call;
@@ -26,7 +26,7 @@ pub(crate) struct ReportRequest {
 
 /// Status of one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Report {
+pub struct ReplicaReport {
     /// The node that hosts the replica.
     pub node: NodeId,
     /// Process id of that node.
@@ -42,18 +42,18 @@ pub struct Report {
     /// Last index covered by the snapshot.
     pub snapshot_index: u64,
     /// Audit result, if requested.
-    pub audited: Option<Audited>,
+    pub audited: Option<AuditResult>,
 }
 
 /// Result of auditing a replica's state.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Audited {
+pub struct AuditResult {
     /// Log index of the audited state.
     pub index: u64,
     /// State hashes at the most recent log indexes.
     pub hashes: Vec<(u64, u64)>,
     /// Whether the recomputed state hash matches the incrementally maintained one.
-    pub hash_holds: bool,
+    pub hash_matches: bool,
     /// Audit of each product.
     pub products: Vec<ProductAudit>,
     /// Comparison of orders with charges, and the open alarms.
@@ -62,19 +62,19 @@ pub struct Audited {
 
 /// Wire form of a report.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Reported {
+pub(crate) struct ReportResponse {
     /// The report. A paginated audit includes only its first page of products.
-    pub(crate) report: Report,
+    pub(crate) report: ReplicaReport,
     /// Present if the audit has more pages.
-    pub(crate) rest: Option<Rest>,
+    pub(crate) continuation: Option<AuditContinuation>,
 }
 
 /// Builds the report of a local replica.
-pub(super) async fn of(replica: &Replica, request: ReportRequest) -> Option<Report> {
+pub(super) async fn local(replica: &Replica, request: ReportRequest) -> Option<ReplicaReport> {
     let metrics = replica.raft.metrics().borrow_watched().clone();
     let index = |log_id: Option<LogId>| log_id.map_or(0, |log_id| log_id.index);
     let audited = if request.audit { Some(audit(replica, request.product).await?) } else { None };
-    Some(Report {
+    Some(ReplicaReport {
         node: metrics.id,
         pid: std::process::id(),
         leader: metrics.current_leader,
@@ -87,35 +87,39 @@ pub(super) async fn of(replica: &Replica, request: ReportRequest) -> Option<Repo
 }
 
 /// Handles a peer's report request.
-pub(super) async fn answer(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
+pub(super) async fn handle_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
     let request = codec::decode(body).map_err(Refusal::failed)?;
-    let mut report = of(replica, request).await.ok_or(Refusal::Stopping)?;
-    let rest = report.audited.as_mut().and_then(|audited| replica.recounts.first(&mut audited.products));
-    Ok(codec::encode(&Reported { report, rest }).into())
+    let mut report = local(replica, request).await.ok_or(Refusal::Stopping)?;
+    let continuation =
+        report.audited.as_mut().and_then(|audited| replica.audit_pages.first_page(&mut audited.products));
+    Ok(codec::encode(&ReportResponse { report, continuation }).into())
 }
 
 /// Handles a peer's request for another audit page.
-pub(super) fn answer_page(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
+pub(super) fn handle_page_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
     let request = codec::decode(body).map_err(Refusal::failed)?;
-    let page = replica.recounts.page(request);
+    let page = replica.audit_pages.page(request);
     let page = page.ok_or_else(|| Refusal::failed("audit page is not cached; request a new audit"))?;
     Ok(codec::encode(&page).into())
 }
 
 /// Fetches the report of `shard` from `node`, with all audit pages. Returns `None` on error or timeout.
-pub(super) async fn ask(
+pub(super) async fn fetch(
     peers: &Peers,
     node: NodeId,
     shard: ShardId,
     request: &ReportRequest,
     deadline: Instant,
-) -> Option<Report> {
-    let answer = call(peers, node, shard, call::REPORT, codec::encode(request), deadline).await?;
-    let Reported { mut report, rest } = codec::decode(&answer).ok()?;
-    let (Some(audited), Some(rest)) = (&mut report.audited, rest) else { return Some(report) };
-    while let Some(missing) = rest.missing(&audited.products) {
-        let answer = call(peers, node, shard, call::REPORT_PAGE, codec::encode(&missing), deadline).await?;
-        if !rest.add(&mut audited.products, codec::decode(&answer).ok()?) {
+) -> Option<ReplicaReport> {
+    let response = call(peers, node, shard, call::REPORT, codec::encode(request), deadline).await?;
+    let ReportResponse { mut report, continuation } = codec::decode(&response).ok()?;
+    let (Some(audited), Some(continuation)) = (&mut report.audited, continuation) else {
+        return Some(report);
+    };
+    while let Some(page_request) = continuation.next_page(&audited.products) {
+        let response =
+            call(peers, node, shard, call::REPORT_PAGE, codec::encode(&page_request), deadline).await?;
+        if !continuation.append_page(&mut audited.products, codec::decode(&response).ok()?) {
             debug!(%shard, node, "replica report failed: invalid audit page");
             return None;
         }
@@ -131,25 +135,25 @@ async fn call(
     body: Vec<u8>,
     deadline: Instant,
 ) -> Option<Bytes> {
-    let answer = peers.call(node, shard.0, kind, body.into(), deadline).await;
-    answer.inspect_err(|error| debug!(%shard, %error, "replica report failed")).ok()
+    let response = peers.call(node, shard.0, kind, body.into(), deadline).await;
+    response.inspect_err(|error| debug!(%shard, %error, "replica report failed")).ok()
 }
 
-async fn audit(replica: &Replica, product: Option<ProductId>) -> Option<Audited> {
-    let (index, hashes, capture) = look(replica).await?;
+async fn audit(replica: &Replica, product: Option<ProductId>) -> Option<AuditResult> {
+    let (index, hashes, snapshot) = snapshot_state(replica).await?;
     let counted = blocking::run(move || {
-        let hash_holds = capture.hash() == capture.recomputed_hash();
-        (capture.audit(product.as_ref()), capture.audit_payments(product.as_ref()), hash_holds)
+        let hash_matches = snapshot.hash() == snapshot.recomputed_hash();
+        (snapshot.audit(product.as_ref()), snapshot.audit_payments(product.as_ref()), hash_matches)
     });
-    let (products, payments, hash_holds) = counted.await.ok()?;
-    Some(Audited { index, hashes, hash_holds, products, payments })
+    let (products, payments, hash_matches) = counted.await.ok()?;
+    Some(AuditResult { index, hashes, hash_matches, products, payments })
 }
 
 /// Takes a copy-on-write snapshot of the state, so that the shard keeps running during the audit.
-async fn look(replica: &Replica) -> Option<(u64, Vec<(u64, u64)>, Capture)> {
-    let look = replica.inbox.look(|core| {
+async fn snapshot_state(replica: &Replica) -> Option<(u64, Vec<(u64, u64)>, StateSnapshot)> {
+    let query = replica.inbox.inspect(|core| {
         let index = core.applied().map_or(0, |applied| applied.index);
-        (index, core.hashes().newest().collect(), core.engine().capture())
+        (index, core.hash_history().recent().collect(), core.engine().snapshot())
     });
-    look.await
+    query.await
 }

@@ -7,35 +7,36 @@ use tokio_util::task::TaskTracker;
 
 use super::replica::Replica;
 use crate::peer::Peers;
-use crate::process::vital;
-use crate::route::{Forwarder, Lapses, Route, Router, Standings};
-use crate::shard::clock::Moment;
+use crate::process::abort_on_panic;
+use crate::route::{Forwarder, LeaderCache, PauseDetector, Route, Router};
+use crate::shard::clock::ClockReading;
 
 /// Builds a router over `replicas`. Its tasks finish once `stop` is cancelled and the router is dropped.
-pub(super) fn router(
+pub(super) fn build_router(
     replicas: &[Replica],
     peers: &Peers,
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) -> Router {
-    let lapses = Arc::new(Lapses::new(Moment::now()));
-    let (watched, stop) = (Arc::clone(&lapses), stop.clone());
-    tasks.spawn(vital(async move { watched.watch(stop).await }));
+    let pause_detector = Arc::new(PauseDetector::new(ClockReading::now()));
+    let (detector, stop) = (Arc::clone(&pause_detector), stop.clone());
+    tasks.spawn(abort_on_panic(async move { detector.run(stop).await }));
     let route = |replica: &Replica| {
         let leader = replica.leader.subscribe();
-        let standings = Arc::new(Standings::new(replica.shard, replica.standing.clone(), peers.clone()));
+        let leader_infos =
+            Arc::new(LeaderCache::new(replica.shard, replica.leader_info.clone(), peers.clone()));
         let stats = Arc::clone(&replica.stats);
-        let (forwarder, forwarding) = Forwarder::new(
+        let (forwarder, forward_task) = Forwarder::new(
             replica.shard,
             peers.clone(),
-            Arc::clone(&standings),
-            Arc::clone(&replica.rounds),
+            Arc::clone(&leader_infos),
+            Arc::clone(&replica.leadership_check),
             leader.clone(),
             stats,
         );
-        tasks.spawn(vital(forwarding.run()));
+        tasks.spawn(abort_on_panic(forward_task.run()));
         let (inbox, stats) = (Arc::clone(&replica.inbox), Arc::clone(&replica.stats));
-        Route { inbox, leader, standings, forwarder, stats }
+        Route { inbox, leader, leader_cache: leader_infos, forwarder, stats }
     };
-    Router::new(replicas.iter().map(route).collect(), lapses)
+    Router::new(replicas.iter().map(route).collect(), pause_detector)
 }

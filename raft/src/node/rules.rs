@@ -17,60 +17,63 @@ use tracing::info;
 use super::replica::Replica;
 use crate::call;
 use crate::peer::{Error, Peers, Refusal};
-use crate::shard::clock::Moment;
+use crate::shard::clock::ClockReading;
 use crate::shard::reply::ReplyTo;
-use crate::shard::request::{Ask, Reply, Request};
+use crate::shard::request::{Reply, Request, ShardOp};
 use crate::types::NodeId;
 
 /// Backoff between a leader's attempts to activate newer rules. It starts low so that a new cluster activates at once.
 const RETRY_MIN: Duration = Duration::from_millis(25);
 const RETRY_MAX: Duration = Duration::from_secs(2);
-const TOLD_WITHIN: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled. `supported` is
 /// this node's newest rules version. No requests are sent for a shard that already runs it.
-pub(super) async fn watch(replicas: Arc<[Replica]>, peers: Peers, known: u16, stop: CancellationToken) {
-    let upgrades = replicas.iter().map(|replica| upgrade(replica, &peers, known));
+pub(super) async fn run(replicas: Arc<[Replica]>, peers: Peers, supported: u16, stop: CancellationToken) {
+    let upgrades = replicas.iter().map(|replica| upgrade(replica, &peers, supported));
     stop.run_until_cancelled(join_all(upgrades)).await;
 }
 
 /// Returns once the shard runs version `supported`. Tries to activate it whenever this node leads the shard.
-async fn upgrade(replica: &Replica, peers: &Peers, known: u16) {
-    let (mut standing, mut pause) = (replica.standing.clone(), RETRY_MIN);
-    while standing.wait_for(Option::is_some).await.is_ok() && replica.stats.rules() < known {
-        renew(replica, peers, known).await;
-        sleep(pause).await;
-        pause = (pause * 2).min(RETRY_MAX);
+async fn upgrade(replica: &Replica, peers: &Peers, supported: u16) {
+    let (mut leader_info, mut backoff) = (replica.leader_info.clone(), RETRY_MIN);
+    while leader_info.wait_for(Option::is_some).await.is_ok() && replica.stats.rules() < supported {
+        try_upgrade(replica, peers, supported).await;
+        sleep(backoff).await;
+        backoff = (backoff * 2).min(RETRY_MAX);
     }
 }
 
-async fn renew(replica: &Replica, peers: &Peers, known: u16) {
-    let (own, members) = (*replica.raft.node_id(), replica.roster.get());
-    if members.entry.is_none() {
+async fn try_upgrade(replica: &Replica, peers: &Peers, supported: u16) {
+    let (own_id, members) = (*replica.raft.node_id(), replica.membership.get());
+    if members.log_index.is_none() {
         return;
     }
-    let deadline = Instant::now() + TOLD_WITHIN;
-    let others = members.nodes().filter(|&node| node != own);
-    let asked = others.map(|node| async move { Some((node, ask(peers, node, deadline).await?)) });
+    let deadline = Instant::now() + REQUEST_TIMEOUT;
+    let others = members.nodes().filter(|&node| node != own_id);
+    let requests =
+        others.map(|node| async move { Some((node, fetch_version(peers, node, deadline).await?)) });
     // Every member must respond, because an unreachable one may come back with an older release.
-    let Some(told) = join_all(asked).await.into_iter().collect::<Option<BTreeMap<_, _>>>() else { return };
-    let agreed = told.values().copied().fold(known, u16::min);
+    let Some(versions) = join_all(requests).await.into_iter().collect::<Option<BTreeMap<_, _>>>() else {
+        return;
+    };
+    let agreed = versions.values().copied().fold(supported, u16::min);
     let (shard, active) = (replica.shard, replica.stats.rules());
     if agreed > active {
         activate(replica, agreed).await;
-    } else if replica.stats.agreed(agreed) {
+    } else if replica.stats.set_agreed_rules(agreed) {
         info!(
             %shard,
-            "this node supports rules version {known}, but version {active} stays active until all nodes \
-             support a newer one; peer versions by node: {told:?}"
+            "this node supports rules version {supported}, but version {active} stays active until all nodes \
+             support a newer one; peer versions by node: {versions:?}"
         );
     }
 }
 
 /// Returns the newest rules version that `node` supports, or `None` if it does not respond.
-async fn ask(peers: &Peers, node: NodeId, deadline: Instant) -> Option<u16> {
-    match peers.call(node, 0, call::RULES, Vec::new().into(), deadline).await {
-        Ok(answer) => codec::decode(&answer).ok(),
+async fn fetch_version(peers: &Peers, node: NodeId, deadline: Instant) -> Option<u16> {
+    match peers.call(node, 0, call::RULES_VERSION, Vec::new().into(), deadline).await {
+        Ok(response) => codec::decode(&response).ok(),
         // Releases that support only version 1 do not have this call.
         Err(Error::Refused { refusal: Refusal::UnknownKind, .. }) => Some(1),
         Err(_) => None,
@@ -79,21 +82,21 @@ async fn ask(peers: &Peers, node: NodeId, deadline: Instant) -> Option<u16> {
 
 /// Proposes the activation of `version`. If leadership is lost meanwhile, the next leader repeats the check.
 async fn activate(replica: &Replica, version: u16) {
-    let standing = replica.standing.borrow().clone();
-    let Some(standing) = standing else { return };
+    let leader_info = replica.leader_info.borrow().clone();
+    let Some(leader_info) = leader_info else { return };
     let request = Request {
-        ask: Ask::Command(Command::ActivateRules(ActivateRules { version }), None),
-        leadership: standing.leadership,
-        sent_at: standing.clock.now(Moment::now()),
+        op: ShardOp::Command(Command::ActivateRules(ActivateRules { version }), None),
+        leader_term: leader_info.leader_term,
+        sent_at: leader_info.clock.now(ClockReading::now()),
         // Older releases exit when they reach this entry, so it must never expire without effect.
         not_after: LogTime::NEVER,
     };
-    let (reply, told) = ReplyTo::caller();
+    let (reply, response) = ReplyTo::local();
     if replica.inbox.request(request, reply).is_err() {
         return;
     }
-    if let Ok(Reply::Done { .. }) = told.await {
-        replica.stats.agreed(version);
+    if let Ok(Reply::Done { .. }) = response.await {
+        replica.stats.set_agreed_rules(version);
         let shard = replica.shard;
         info!(%shard, "rules version {version} is active; older flashsale releases can no longer run this shard");
     }

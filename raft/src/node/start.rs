@@ -4,63 +4,63 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{LogTime, Settled, ShardId, Unsettled};
+use engine::{CommandResult, LogTime, ShardId, SubmitError};
 use futures_util::future::LocalBoxFuture;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::found;
-use super::ground::Ground;
-use super::handler::Answering;
+use super::bootstrap;
+use super::disk_space::{DiskShortage, DiskSpaceMonitor};
+use super::env::Env;
+use super::handler::NodeHandler;
 use super::leadership;
-use super::replica::{Replica, Shared};
-use super::report::{self, Report, ReportRequest};
-use super::room::{Room, Shortage};
-use super::roster;
-use super::routes::router;
+use super::membership;
+use super::replica::{Replica, ReplicaDeps};
+use super::report::{self, ReplicaReport, ReportRequest};
+use super::routes::build_router;
 use super::rules;
-use super::{Config, Error, comparing, shortfall, succession};
-use crate::board::Board;
+use super::{Config, Error, consistency_check, fast_failover, log_loss_check};
 use crate::data_dir::{DataDir, Owner};
-use crate::desk::Desk;
 use crate::log::{self, Log};
 use crate::members::Members;
-use crate::peer::{self, Acquaintances, Listener, Peers, Server, ServerHandle};
-use crate::process::vital;
+use crate::payment_tasks::PaymentTaskQueue;
+use crate::peer::{self, Listener, PeerRegistry, Peers, Server, ServerHandle};
+use crate::process::abort_on_panic;
+use crate::product_cache::ProductCache;
 use crate::route::Router;
-use crate::shard::clock::Moment;
-use crate::shard::gate::SharedGate;
-use crate::shard::request::Ask;
+use crate::shard::clock::ClockReading;
+use crate::shard::payment_admission::SharedPaymentAdmission;
+use crate::shard::request::ShardOp;
 use crate::shard::stats::ShardStats;
 use crate::snapshot::SnapshotStore;
 use crate::types::NodeId;
 
 /// Interval between checks for connected peers during the shutdown leadership transfer.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Timeout for a peer's report with an audit.
-const REPORT_WITHIN: Duration = Duration::from_secs(10);
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a report without an audit. Well below a client's, so a hung peer shows as unreachable.
-const STATUS_WITHIN: Duration = Duration::from_secs(2);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A running node.
 pub struct Node {
     pub(super) config: Config,
     pub(super) replicas: Arc<[Replica]>,
     router: Router,
-    board: Arc<Board>,
-    desk: Arc<Desk>,
+    product_cache: Arc<ProductCache>,
+    payment_tasks: Arc<PaymentTaskQueue>,
     pub(super) peers: Peers,
-    pub(super) acquaintances: Acquaintances,
+    pub(super) registry: PeerRegistry,
     server: ServerHandle,
     log: Log,
-    shortage: Shortage,
+    disk_shortage: DiskShortage,
     pub(super) snapshots: SnapshotStore,
     tasks: TaskTracker,
     stop: CancellationToken,
     /// Cancelled before `stop`. Disables leader balancing and incoming leadership transfers.
-    leaving: CancellationToken,
+    draining: CancellationToken,
     // Holds the directory lock for the lifetime of the node.
     data: DataDir,
 }
@@ -79,177 +79,184 @@ impl Node {
     pub fn start(
         config: Config,
         listener: impl Listener,
-        gate: SharedGate,
+        payment_admission: SharedPaymentAdmission,
     ) -> impl Future<Output = Result<Node, Error>> {
-        Node::start_on(Ground::machine(), config, listener, gate)
+        Node::start_with_env(Env::real(), config, listener, payment_admission)
     }
 
     /// Like [`Node::start`], but in the given environment.
     ///
     /// # Errors
     /// See [`Node::start`].
-    pub fn start_on(
-        ground: Ground,
+    pub fn start_with_env(
+        env: Env,
         config: Config,
         listener: impl Listener,
-        gate: SharedGate,
+        payment_admission: SharedPaymentAdmission,
     ) -> impl Future<Output = Result<Node, Error>> {
-        Node::start_boxed(ground, config, Box::new(listener), gate)
+        Node::start_boxed(env, config, Box::new(listener), payment_admission)
     }
 
     /// Boxed and non-generic so that the node and its Raft groups are compiled once in this crate instead of
     /// in every crate that starts a node.
     fn start_boxed(
-        ground: Ground,
+        env: Env,
         config: Config,
         listener: Box<dyn Listener>,
-        gate: SharedGate,
+        payment_admission: SharedPaymentAdmission,
     ) -> LocalBoxFuture<'static, Result<Node, Error>> {
-        Box::pin(Node::set_up(ground, config, listener, gate))
+        Box::pin(Node::init(env, config, listener, payment_admission))
     }
 
-    async fn set_up(
-        ground: Ground,
+    async fn init(
+        env: Env,
         config: Config,
         listener: Box<dyn Listener>,
-        gate: SharedGate,
+        payment_admission: SharedPaymentAdmission,
     ) -> Result<Node, Error> {
         #[cfg(feature = "planted")]
-        crate::planted::by_the_environment();
-        let Ground { disk, drive, on_fatal, transport, tls } = ground;
+        crate::injected_bugs::inject_from_env();
+        let Env { disk, drive, on_fatal, transport, tls } = env;
         let owner = Owner { cluster: config.cluster.clone(), node: config.node, shards: config.shards };
         let data = DataDir::open(&disk, &config.data, &owner)?;
         let options = log::Options {
             segment_bytes: config.segment_bytes,
             cache_bytes: config.cache_bytes,
-            drive,
+            write_mode: drive,
             on_fatal,
             ..log::Options::default()
         };
-        let log = Log::open(disk.clone(), &data.log(), options)?;
-        data.log_begun(&*disk)?;
-        let snapshots = SnapshotStore::open(disk.clone(), &data.snapshots())?;
-        let board = Arc::new(Board::default());
-        let desk = Arc::new(Desk::default());
-        let acquaintances = Acquaintances::open(disk.clone(), data.path(), data.instance())?;
+        let log = Log::open(disk.clone(), &data.log_dir(), options)?;
+        data.mark_log_created(&*disk)?;
+        let snapshots = SnapshotStore::open(disk.clone(), &data.snapshot_dir())?;
+        let product_cache = Arc::new(ProductCache::default());
+        let payment_tasks = Arc::new(PaymentTaskQueue::default());
+        let registry = PeerRegistry::open(disk.clone(), data.path(), data.instance())?;
         let peer_options = peer::Options {
-            acquaintances: acquaintances.clone(),
+            registry: registry.clone(),
             transport,
             tls,
             ..peer::Options::new(config.cluster.clone(), config.node)
         };
-        let peers = Peers::new(peer_options.clone(), others(&config, &acquaintances));
-        let shared = Shared {
+        let peers = Peers::new(peer_options.clone(), peer_addresses(&config, &registry));
+        let shared = ReplicaDeps {
             config: &config,
             raft_config: Arc::new(config.raft().validate()?),
             log: &log,
             snapshots: &snapshots,
             peers: &peers,
-            board: &board,
-            desk: &desk,
-            gate: &gate,
+            product_cache: &product_cache,
+            payment_tasks: &payment_tasks,
+            payment_admission: &payment_admission,
         };
         let mut replicas = Vec::new();
         for shard in 0..config.shards {
             replicas.push(Replica::start(&shared, ShardId(shard)).await?);
         }
-        if let Err(error) = roster::check_size(&config, &replicas).await {
+        if let Err(error) = membership::check_size(&config, &replicas).await {
             futures_util::future::join_all(replicas.iter().map(Replica::stop)).await;
             peers.shutdown().await;
             log.close().await;
             return Err(error);
         }
         let replicas: Arc<[Replica]> = replicas.into();
-        let room = Room { log: log.shortage(), told: watch::Sender::new(None) };
-        let shortage = room.told.subscribe();
+        let disk_monitor =
+            DiskSpaceMonitor { log: log.allocation_error(), published: watch::Sender::new(None) };
+        let disk_shortage = disk_monitor.published.subscribe();
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-        let leaving = stop.child_token();
-        let answering = Answering {
+        let draining = stop.child_token();
+        let handler = NodeHandler {
             node: config.node,
             http: config.http.clone(),
             rules: config.rules,
             replicas: Arc::clone(&replicas),
             peers: peers.clone(),
-            acquaintances: acquaintances.clone(),
+            registry: registry.clone(),
             snapshots: snapshots.clone(),
-            shortage: room.told.subscribe(),
-            leaving: leaving.clone(),
+            disk_shortage: disk_monitor.published.subscribe(),
+            draining: draining.clone(),
         };
-        let server = Server::start(listener, Arc::new(answering), peer_options).map_err(Error::Listen)?;
-        let router = router(&replicas, &peers, &tasks, &stop);
+        let server = Server::start(listener, Arc::new(handler), peer_options).map_err(Error::Listen)?;
+        let router = build_router(&replicas, &peers, &tasks, &stop);
         peers.connect().expect("peers are not shut down during startup");
         let node = Node {
             config,
             replicas,
             router,
-            board,
-            desk,
+            product_cache,
+            payment_tasks,
             peers,
-            acquaintances,
+            registry,
             server,
             log,
-            shortage,
+            disk_shortage,
             snapshots,
             tasks,
             stop,
-            leaving,
+            draining,
             data,
         };
-        node.keep_going(room);
+        node.spawn_tasks(disk_monitor);
         Ok(node)
     }
 
-    fn keep_going(&self, room: Room) {
-        let room = room.watch(Arc::clone(&self.replicas), self.peers.clone(), self.stop.clone());
-        self.tasks.spawn(vital(room));
-        self.tasks.spawn(vital(comparing::watch(
+    fn spawn_tasks(&self, disk_monitor: DiskSpaceMonitor) {
+        let disk_monitor =
+            disk_monitor.run(Arc::clone(&self.replicas), self.peers.clone(), self.stop.clone());
+        self.tasks.spawn(abort_on_panic(disk_monitor));
+        self.tasks.spawn(abort_on_panic(consistency_check::run(
             Arc::clone(&self.replicas),
             self.peers.clone(),
-            self.data.conviction(),
+            self.data.divergence_marker(),
             self.stop.clone(),
         )));
-        self.tasks.spawn(vital(shortfall::watch(
+        self.tasks.spawn(abort_on_panic(log_loss_check::run(
             Arc::clone(&self.replicas),
             self.peers.clone(),
-            self.data.conviction(),
+            self.data.divergence_marker(),
             self.stop.clone(),
         )));
-        self.tasks.spawn(vital(rules::watch(
+        self.tasks.spawn(abort_on_panic(rules::run(
             Arc::clone(&self.replicas),
             self.peers.clone(),
             self.config.rules,
             self.stop.clone(),
         )));
-        let named = Arc::new(self.config.members.clone());
+        let configured = Arc::new(self.config.members.clone());
         for shard in 0..self.replicas.len() {
             let (replicas, stop) = (Arc::clone(&self.replicas), self.stop.clone());
-            self.tasks.spawn(vital(leadership::watch(Arc::clone(&replicas), shard, stop.clone())));
-            self.tasks.spawn(vital(leadership::spread(
+            self.tasks.spawn(abort_on_panic(leadership::watch(Arc::clone(&replicas), shard, stop.clone())));
+            self.tasks.spawn(abort_on_panic(leadership::balance(
                 Arc::clone(&replicas),
                 shard,
                 self.peers.clone(),
-                self.leaving.clone(),
+                self.draining.clone(),
             )));
-            self.tasks.spawn(vital(succession::watch(
+            self.tasks.spawn(abort_on_panic(fast_failover::run(
                 Arc::clone(&replicas),
                 shard,
-                self.peers.absent(),
-                self.leaving.clone(),
+                self.peers.refused_dials(),
+                self.draining.clone(),
                 stop.clone(),
             )));
-            let (named, peers) = (Arc::clone(&named), self.peers.clone());
-            self.tasks.spawn(vital(roster::follow(replicas, shard, named, peers, stop)));
+            let (configured, peers) = (Arc::clone(&configured), self.peers.clone());
+            self.tasks.spawn(abort_on_panic(membership::sync(replicas, shard, configured, peers, stop)));
         }
         let (config, replicas) = (self.config.clone(), Arc::clone(&self.replicas));
-        self.tasks.spawn(found::groups(config, replicas, self.peers.clone(), self.stop.clone()));
+        self.tasks.spawn(bootstrap::run(config, replicas, self.peers.clone(), self.stop.clone()));
     }
 
     /// Sends an operation to the leader of `shard`; see [`Router::ask`].
     ///
     /// # Errors
     /// [`Unsettled`] indicates whether the operation may have taken effect.
-    pub async fn ask(&self, shard: ShardId, ask: Ask, deadline: Instant) -> Result<Settled, Unsettled> {
-        self.router.ask(shard, ask, deadline).await
+    pub async fn request(
+        &self,
+        shard: ShardId,
+        request: ShardOp,
+        deadline: Instant,
+    ) -> Result<CommandResult, SubmitError> {
+        self.router.request(shard, request, deadline).await
     }
 
     /// Returns the router to the shard leaders.
@@ -257,19 +264,19 @@ impl Node {
         &self.router
     }
 
-    /// Returns whether requests are being backdated after a process pause; see [`Router::has_lapsed`].
-    pub fn has_lapsed(&self) -> bool {
-        self.router.has_lapsed()
+    /// Returns whether requests are being backdated after a process pause; see [`Router::was_recently_paused`].
+    pub fn was_recently_paused(&self) -> bool {
+        self.router.was_recently_paused()
     }
 
     /// Returns the local product cache, which may be stale.
-    pub fn board(&self) -> &Board {
-        &self.board
+    pub fn product_cache(&self) -> &ProductCache {
+        &self.product_cache
     }
 
     /// Returns the payment task queue of the shards that this node leads.
-    pub fn desk(&self) -> &Arc<Desk> {
-        &self.desk
+    pub fn payment_tasks(&self) -> &Arc<PaymentTaskQueue> {
+        &self.payment_tasks
     }
 
     /// Returns the node's configuration.
@@ -289,8 +296,8 @@ impl Node {
 
     /// Returns the reason the next log segment cannot be allocated, if any. During a shortage the node
     /// transfers leadership where possible, and it exits when the current segment is full.
-    pub fn shortage(&self) -> Option<Arc<str>> {
-        self.shortage.borrow().clone()
+    pub fn disk_shortage(&self) -> Option<Arc<str>> {
+        self.disk_shortage.borrow().clone()
     }
 
     /// Returns the outgoing peer connections.
@@ -305,36 +312,37 @@ impl Node {
 
     /// Returns the shard's log time if this node leads it, and the wall clock time otherwise.
     pub fn log_time(&self, shard: ShardId) -> LogTime {
-        let at = Moment::now();
+        let at = ClockReading::now();
         let replica = self.replicas.iter().find(|replica| replica.shard == shard);
-        let led = replica
-            .and_then(|replica| replica.standing.borrow().as_ref().map(|standing| standing.clock.now(at)));
-        led.unwrap_or(LogTime(at.wall))
+        let leader_time = replica.and_then(|replica| {
+            replica.leader_info.borrow().as_ref().map(|leader_info| leader_info.clock.now(at))
+        });
+        leader_time.unwrap_or(LogTime(at.wall_ms))
     }
 
     /// Waits until a peer reports that this node was replaced or is registered with a different data
     /// directory, and returns the reason. The node's data is then invalid, so the process must exit.
-    pub async fn disowned(&self) -> String {
-        self.acquaintances.disowned().await
+    pub async fn wait_for_eviction(&self) -> String {
+        self.registry.wait_for_eviction().await
     }
 
     /// Returns whether this node and its connected peers form a quorum of at least one shard. If not, the
     /// node cannot serve any shard.
-    pub fn reaches_a_majority(&self) -> bool {
+    pub fn can_reach_quorum(&self) -> bool {
         let reached = self.peers.connected().into_iter().chain([self.config.node]).collect();
-        self.replicas.iter().any(|replica| replica.roster.get().is_majority(&reached))
+        self.replicas.iter().any(|replica| replica.membership.get().is_quorum(&reached))
     }
 
     /// Returns the locally known membership of `shard`.
     pub fn members(&self, shard: ShardId) -> Members {
         let replica = self.replicas.get(usize::from(shard.0));
-        replica.map(|replica| replica.roster.get()).unwrap_or_default()
+        replica.map(|replica| replica.membership.get()).unwrap_or_default()
     }
 
     /// Returns whether the logged membership of any shard lists this node as a voter.
     pub fn is_member(&self) -> bool {
-        let votes = |members: Members| members.entry.is_some() && members.is_voter(self.config.node);
-        self.replicas.iter().any(|replica| votes(replica.roster.get()))
+        let is_voter = |members: Members| members.log_index.is_some() && members.is_voter(self.config.node);
+        self.replicas.iter().any(|replica| is_voter(replica.membership.get()))
     }
 
     /// Collects reports from all reachable replicas of `shard`, auditing their state if `audit` is set.
@@ -343,32 +351,32 @@ impl Node {
         shard: ShardId,
         audit: bool,
         product: Option<engine::ProductId>,
-    ) -> Vec<Report> {
+    ) -> Vec<ReplicaReport> {
         let request = ReportRequest { audit, product };
-        let deadline = Instant::now() + if audit { REPORT_WITHIN } else { STATUS_WITHIN };
+        let deadline = Instant::now() + if audit { AUDIT_TIMEOUT } else { STATUS_TIMEOUT };
         let Some(replica) = self.replicas.get(usize::from(shard.0)) else { return Vec::new() };
-        let own = self.config.node;
-        let others: Vec<NodeId> = replica.roster.get().nodes().filter(|&node| node != own).collect();
-        let asked = others.iter().map(|&node| report::ask(&self.peers, node, shard, &request, deadline));
-        let own = async { report::of(replica, request.clone()).await };
-        let (own, others) = tokio::join!(own, futures_util::future::join_all(asked));
+        let own_id = self.config.node;
+        let others: Vec<NodeId> = replica.membership.get().nodes().filter(|&node| node != own_id).collect();
+        let requests = others.iter().map(|&node| report::fetch(&self.peers, node, shard, &request, deadline));
+        let own = async { report::local(replica, request.clone()).await };
+        let (own, others) = tokio::join!(own, futures_util::future::join_all(requests));
         own.into_iter().chain(others.into_iter().flatten()).collect()
     }
 
     /// Transfers leadership of all shards to other nodes, as the first step of a graceful shutdown. Returns
     /// early if no peer is connected, as when the whole cluster stops at once.
-    pub async fn hand_over(&self) {
-        self.leaving.cancel();
+    pub async fn transfer_leadership(&self) {
+        self.draining.cancel();
         tokio::select! {
-            () = leadership::hand_over(&self.replicas, &self.peers) => {}
-            () = self.is_alone() => tracing::info!("skipping leadership transfer: no peer is connected"),
+            () = leadership::transfer_all(&self.replicas, &self.peers) => {}
+            () = self.wait_until_isolated() => tracing::info!("skipping leadership transfer: no peer is connected"),
         }
     }
 
-    async fn is_alone(&self) {
-        let mut looks = tokio::time::interval(LOOK_EVERY);
+    async fn wait_until_isolated(&self) {
+        let mut ticks = tokio::time::interval(POLL_INTERVAL);
         while !self.peers.connected().is_empty() {
-            looks.tick().await;
+            ticks.tick().await;
         }
     }
 
@@ -388,8 +396,8 @@ impl Node {
 }
 
 /// Returns the addresses of the configured peers, excluding retired nodes.
-fn others(config: &Config, acquaintances: &Acquaintances) -> BTreeMap<NodeId, String> {
-    let retired = acquaintances.retired();
-    let is_other = |node: &NodeId| *node != config.node && !retired.contains(node);
-    config.members.clone().into_iter().filter(|(node, _)| is_other(node)).collect()
+fn peer_addresses(config: &Config, registry: &PeerRegistry) -> BTreeMap<NodeId, String> {
+    let retired = registry.retired();
+    let is_peer = |node: &NodeId| *node != config.node && !retired.contains(node);
+    config.members.clone().into_iter().filter(|(node, _)| is_peer(node)).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::{CallKind, Kind};
+use super::{CallKind, FrameKind};
 
 /// Exclusive upper bound of frame kind numbers.
 const KINDS: usize = 128;
@@ -25,11 +25,11 @@ pub struct Counters {
     calls: [AtomicU64; CALL_KINDS],
     pub(crate) connected: AtomicU64,
     pub(crate) disconnected: AtomicU64,
-    pub(crate) turned_away: AtomicU64,
+    pub(crate) connect_failures: AtomicU64,
     pub(crate) malformed: AtomicU64,
     pub(crate) refused: AtomicU64,
     pub(crate) timed_out: AtomicU64,
-    pub(crate) late: AtomicU64,
+    pub(crate) late_responses: AtomicU64,
 }
 
 impl Default for Counters {
@@ -40,11 +40,11 @@ impl Default for Counters {
             calls: zeroes(),
             connected: AtomicU64::new(0),
             disconnected: AtomicU64::new(0),
-            turned_away: AtomicU64::new(0),
+            connect_failures: AtomicU64::new(0),
             malformed: AtomicU64::new(0),
             refused: AtomicU64::new(0),
             timed_out: AtomicU64::new(0),
-            late: AtomicU64::new(0),
+            late_responses: AtomicU64::new(0),
         }
     }
 }
@@ -60,7 +60,7 @@ impl Counters {
     }
 
     /// Returns the number of frames of `kind`.
-    pub fn frames(&self, direction: Direction, kind: Kind) -> u64 {
+    pub fn frames(&self, direction: Direction, kind: FrameKind) -> u64 {
         self.frames[direction as usize][kind as usize].load(Ordering::Relaxed)
     }
 
@@ -80,8 +80,8 @@ impl Counters {
     }
 
     /// Returns the number of failed dials, or of incoming connections rejected before or during the hello.
-    pub fn turned_away(&self) -> u64 {
-        self.turned_away.load(Ordering::Relaxed)
+    pub fn connect_failures(&self) -> u64 {
+        self.connect_failures.load(Ordering::Relaxed)
     }
 
     /// Returns the number of connections closed because of malformed or unexpected frames.
@@ -100,23 +100,23 @@ impl Counters {
     }
 
     /// Returns the number of responses that arrived after the caller stopped waiting.
-    pub fn late(&self) -> u64 {
-        self.late.load(Ordering::Relaxed)
+    pub fn late_responses(&self) -> u64 {
+        self.late_responses.load(Ordering::Relaxed)
     }
 
     pub(crate) fn count_bytes(&self, direction: Direction, bytes: usize) {
         self.bytes[direction as usize].fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    pub(crate) fn count_frame(&self, direction: Direction, kind: Kind) {
-        count(&self.frames[direction as usize][kind as usize]);
+    pub(crate) fn count_frame(&self, direction: Direction, kind: FrameKind) {
+        increment(&self.frames[direction as usize][kind as usize]);
     }
 
     pub(crate) fn count_call(&self, kind: CallKind) {
-        count(&self.calls[usize::from(kind.0)]);
+        increment(&self.calls[usize::from(kind.0)]);
     }
 }
 
-pub(crate) fn count(counter: &AtomicU64) {
+pub(crate) fn increment(counter: &AtomicU64) {
     counter.fetch_add(1, Ordering::Relaxed);
 }

@@ -16,12 +16,12 @@ pub enum Error {
         node: NodeId,
     },
     /// There is no connection. Nothing was sent.
-    #[error("node {node} is unreachable, request not sent: {why}")]
+    #[error("node {node} is unreachable, request not sent: {reason}")]
     Unreachable {
         /// The target node.
         node: NodeId,
         /// Result of the last connection attempt.
-        why: Arc<str>,
+        reason: Arc<str>,
     },
     /// The connection stayed at its in-flight limit until the deadline. Nothing was sent.
     #[error("too many requests in flight to node {node}, request not sent: try again later")]
@@ -60,20 +60,20 @@ pub enum Error {
     },
     /// The request was sent, but the connection closed before the response.
     #[error(
-        "the connection to node {node} closed before the response, the request may have taken effect: {why}"
+        "the connection to node {node} closed before the response, the request may have taken effect: {reason}"
     )]
-    Lost {
+    ConnectionLost {
         /// The target node.
         node: NodeId,
         /// Reason the connection closed.
-        why: Arc<str>,
+        reason: Arc<str>,
     },
     /// The node is missing log entries that it acknowledged to this leader.
     #[error(
-        "node {node} is missing entry {missing} of shard {shard}, but acknowledged up to entry {had}: \
+        "node {node} is missing entry {missing} of shard {shard}, but acknowledged up to entry {acknowledged}: \
          replace the node"
     )]
-    Lacking {
+    LogLoss {
         /// The target node.
         node: NodeId,
         /// The affected shard.
@@ -81,29 +81,32 @@ pub enum Error {
         /// Index of a missing entry.
         missing: u64,
         /// Highest index that the node acknowledged.
-        had: u64,
+        acknowledged: u64,
     },
     /// The response could not be decoded or does not match the request.
-    #[error("invalid response from node {node}, the request may have taken effect: {why}")]
-    Unreadable {
+    #[error("invalid response from node {node}, the request may have taken effect: {reason}")]
+    InvalidResponse {
         /// The target node.
         node: NodeId,
         /// Description of the defect.
-        why: Arc<str>,
+        reason: Arc<str>,
     },
 }
 
 impl Error {
     /// Returns whether the request may have taken effect. If so, only idempotent requests are safe to retry.
     /// If not, the request had no effect and never will.
-    pub fn may_have_happened(&self) -> bool {
+    pub fn is_outcome_unknown(&self) -> bool {
         match self {
             Self::NoAddress { .. }
             | Self::Unreachable { .. }
             | Self::Overloaded { .. }
             | Self::TooLarge { .. } => false,
-            Self::Refused { refusal, .. } => refusal.may_have_happened(),
-            Self::Timeout { .. } | Self::Lost { .. } | Self::Lacking { .. } | Self::Unreadable { .. } => true,
+            Self::Refused { refusal, .. } => refusal.is_outcome_unknown(),
+            Self::Timeout { .. }
+            | Self::ConnectionLost { .. }
+            | Self::LogLoss { .. }
+            | Self::InvalidResponse { .. } => true,
         }
     }
 }

@@ -14,30 +14,30 @@
 //! A [`Transport`] provides the byte streams. Mutual TLS wraps them before the hello, and everything above it
 //! is generic over `AsyncRead` and `AsyncWrite`.
 
-pub(crate) mod acquaintances;
 mod counters;
 mod error;
 mod incoming;
-mod log_limit;
+mod log_limiter;
 mod options;
 mod outgoing;
 mod refusal;
+pub(crate) mod registry;
 mod snapshot;
 pub(crate) mod stream;
 pub mod tls;
 mod transport;
 pub(crate) mod wire;
 
-pub use acquaintances::{Acquaintances, Unreadable};
 pub use counters::{Counters, Direction};
 pub use error::Error;
-pub use incoming::{Answer, Called, Handler, Server, ServerHandle};
+pub use incoming::{CallResponder, Handler, IncomingCall, Server, ServerHandle};
 pub use options::Options;
-pub(crate) use outgoing::Absentees;
-pub use outgoing::{Network, Networks, Peers};
+pub(crate) use outgoing::RefusedDialTimes;
+pub use outgoing::{Network, NetworkFactory, Peers};
 pub use refusal::Refusal;
+pub use registry::{PeerRegistry, RegistryReadError};
 pub use snapshot::{SnapshotSink, SnapshotSource};
-pub use stream::Kind;
+pub use stream::FrameKind;
 pub use tls::{Credentials, Tls};
 pub use transport::{Listener, Stream, Tcp, Transport};
 

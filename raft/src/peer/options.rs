@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Acquaintances, Tcp, Tls, Transport};
+use super::{PeerRegistry, Tcp, Tls, Transport};
 use crate::types::NodeId;
 
 /// Transport options. Size limits must be the same on all nodes of a cluster.
@@ -14,7 +14,7 @@ pub struct Options {
     /// This node's id.
     pub node: NodeId,
     /// Data directory instance ids of this node and its peers.
-    pub acquaintances: Acquaintances,
+    pub registry: PeerRegistry,
     /// Source of connections. Defaults to TCP.
     pub transport: Arc<dyn Transport>,
     /// Mutual TLS. Disabled by default.
@@ -57,7 +57,7 @@ pub struct Options {
     /// Maximum incoming connections in total.
     pub connections_max: usize,
     /// Maximum incoming connections per source address that have not completed the hello.
-    pub newcomers_max: usize,
+    pub pending_handshakes_max: usize,
 }
 
 impl Options {
@@ -67,7 +67,7 @@ impl Options {
         Self {
             cluster: cluster.into(),
             node,
-            acquaintances: Acquaintances::in_memory(node),
+            registry: PeerRegistry::in_memory(node),
             transport: Arc::new(Tcp),
             tls: None,
             frame_bytes_max: 8 * MIB,
@@ -88,7 +88,7 @@ impl Options {
             snapshot_install_timeout: Duration::from_secs(60),
             snapshots_max: 4,
             connections_max: 256,
-            newcomers_max: 32,
+            pending_handshakes_max: 32,
         }
     }
 }

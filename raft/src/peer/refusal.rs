@@ -3,7 +3,7 @@
 use bincode::{Decode, Encode};
 
 /// Maximum length of a failure reason in bytes. Longer ones are truncated.
-const WHY_BYTES_MAX: usize = 512;
+const REASON_BYTES_MAX: usize = 512;
 
 /// Response of a node that did not execute a request, or did not complete it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
@@ -22,7 +22,7 @@ pub enum Refusal {
     Stopping,
     /// An earlier append in the pipeline failed. May have been executed.
     #[error("an earlier append in the pipeline failed")]
-    BehindFailed,
+    PipelineFailed,
     /// The deadline expired during execution. May have been executed.
     #[error("the request deadline expired")]
     Expired,
@@ -30,26 +30,26 @@ pub enum Refusal {
     #[error("the request was dropped without a response")]
     Abandoned,
     /// Execution failed. May have been partly or fully executed.
-    #[error("the request failed: {why}")]
+    #[error("the request failed: {reason}")]
     Failed {
         /// Description of the failure.
-        why: String,
+        reason: String,
     },
 }
 
 impl Refusal {
     /// Creates a [`Refusal::Failed`], truncating the reason to 512 bytes.
-    pub fn failed(why: impl ToString) -> Self {
-        let mut why = why.to_string();
-        why.truncate(why.floor_char_boundary(WHY_BYTES_MAX));
-        Self::Failed { why }
+    pub fn failed(reason: impl ToString) -> Self {
+        let mut reason = reason.to_string();
+        reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
+        Self::Failed { reason }
     }
 
     /// Returns whether the request may have taken effect despite the refusal.
-    pub fn may_have_happened(&self) -> bool {
+    pub fn is_outcome_unknown(&self) -> bool {
         match self {
             Self::UnknownShard | Self::UnknownKind | Self::Busy | Self::Stopping => false,
-            Self::BehindFailed | Self::Expired | Self::Abandoned | Self::Failed { .. } => true,
+            Self::PipelineFailed | Self::Expired | Self::Abandoned | Self::Failed { .. } => true,
         }
     }
 }

@@ -40,7 +40,7 @@ pub struct Tcp;
 
 impl Transport for Tcp {
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Stream>> {
-        Box::pin(async move { halves(TcpStream::connect(address).await?) })
+        Box::pin(async move { split_stream(TcpStream::connect(address).await?) })
     }
 }
 
@@ -48,7 +48,7 @@ impl Listener for TcpListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>> {
         Box::pin(async {
             let (stream, from) = TcpListener::accept(self).await?;
-            Ok((halves(stream)?, from))
+            Ok((split_stream(stream)?, from))
         })
     }
 
@@ -72,7 +72,7 @@ impl<L: Listener> Listener for Option<L> {
 }
 
 /// Splits a TCP stream and disables Nagle's algorithm, since frames are always written whole.
-fn halves(stream: TcpStream) -> io::Result<Stream> {
+fn split_stream(stream: TcpStream) -> io::Result<Stream> {
     stream.set_nodelay(true)?;
     let (reader, writer) = stream.into_split();
     Ok(Stream { reader: Box::new(reader), writer: Box::new(writer) })

@@ -1,11 +1,11 @@
 //! Routes requests from any node to the leader of their shard.
 
 mod forward;
-mod lapse;
+mod leader_cache;
+mod pause_detector;
 mod router;
-mod standing;
 
-pub use forward::{Forward, ForwardReply, Forwarder};
-pub use lapse::Lapses;
+pub use forward::{ForwardRequest, ForwardResponse, Forwarder};
+pub use leader_cache::LeaderCache;
+pub use pause_detector::PauseDetector;
 pub use router::{Route, Router};
-pub use standing::Standings;

@@ -2,7 +2,7 @@
 
 use super::Sample;
 use crate::peer::Refusal;
-use crate::peer::stream::{Dismissal, Hello, Kind};
+use crate::peer::stream::{FrameKind, Hello, HelloRejection};
 
 pub(super) fn samples() -> Vec<Sample> {
     let hello = Hello {
@@ -14,24 +14,25 @@ pub(super) fn samples() -> Vec<Sample> {
         instance: 1 << 90,
     };
     let welcome = Hello { from: 300, to: 1, ..hello.clone() };
-    let dismissal = Dismissal { reason: "node 1 belongs to another cluster".to_owned(), stranger: false };
+    let rejection =
+        HelloRejection { reason: "node 1 belongs to another cluster".to_owned(), is_permanent: false };
     let refusals = [
         ("refusal: unknown shard", Refusal::UnknownShard),
         ("refusal: unknown kind", Refusal::UnknownKind),
         ("refusal: busy", Refusal::Busy),
         ("refusal: stopping", Refusal::Stopping),
-        ("refusal: behind failed", Refusal::BehindFailed),
+        ("refusal: behind failed", Refusal::PipelineFailed),
         ("refusal: expired", Refusal::Expired),
         ("refusal: abandoned", Refusal::Abandoned),
         ("refusal: failed", Refusal::failed("the disk is full")),
     ];
     let mut samples = vec![
-        Sample::coded(Kind::Hello, "hello", hello),
-        Sample::coded(Kind::Welcome, "welcome", welcome),
-        Sample::coded(Kind::TurnedAway, "turned away", dismissal),
-        Sample::bare(Kind::Ping, "ping", &[]),
-        Sample::bare(Kind::Pong, "pong", &[]),
+        Sample::with_codec(FrameKind::Hello, "hello", hello),
+        Sample::with_codec(FrameKind::Welcome, "welcome", welcome),
+        Sample::with_codec(FrameKind::Reject, "turned away", rejection),
+        Sample::raw(FrameKind::Ping, "ping", &[]),
+        Sample::raw(FrameKind::Pong, "pong", &[]),
     ];
-    samples.extend(refusals.map(|(name, refusal)| Sample::coded(Kind::Refusal, name, refusal)));
+    samples.extend(refusals.map(|(name, refusal)| Sample::with_codec(FrameKind::Refusal, name, refusal)));
     samples
 }

@@ -4,14 +4,14 @@
 //! encoding of a released message therefore requires a new message kind or protocol version.
 
 mod calls;
+mod golden;
 mod handshake;
-mod kept;
 mod raft;
 mod sample;
 mod snapshots;
 mod tests;
 
-use sample::{Sample, shared};
+use sample::{Sample, fixtures};
 
 /// Returns the encoded frame of every sample.
 pub(crate) fn frames() -> Vec<Vec<u8>> {

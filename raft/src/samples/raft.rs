@@ -8,8 +8,8 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
-use super::{Sample, shared};
-use crate::peer::stream::Kind;
+use super::{Sample, fixtures};
+use crate::peer::stream::FrameKind;
 use crate::peer::wire;
 use crate::types::{Entry, LogId, Payload, Types, Vote};
 
@@ -20,34 +20,34 @@ pub(super) fn samples() -> Vec<Sample> {
     let payloads = [
         EntryPayload::Blank,
         EntryPayload::Normal(Payload::from(Bytes::from_static(b"a batch"))),
-        EntryPayload::Membership(shared::membership()),
+        EntryPayload::Membership(fixtures::membership()),
         EntryPayload::Normal(Payload::from(Bytes::from_static(b"another"))),
     ];
-    let (prev, committed) = (Some(shared::id(3, 2, 7)), Some(shared::id(3, 2, 6)));
+    let (prev, committed) = (Some(fixtures::id(3, 2, 7)), Some(fixtures::id(3, 2, 6)));
     let entries =
-        (8..).zip(payloads).map(|(index, payload)| Entry { log_id: shared::id(4, 1, index), payload });
-    let vote = shared::granted(5, 1);
+        (8..).zip(payloads).map(|(index, payload)| Entry { log_id: fixtures::id(4, 1, index), payload });
+    let vote = fixtures::committed_vote(5, 1);
     let mut samples = vec![
-        append(Kind::Append, "append", (70_000, vote, prev, committed, entries.collect())),
-        append(Kind::Append, "append: the first", (1, vote, None, None, vec![first()])),
-        append(Kind::Heartbeat, "heartbeat", (2, vote, prev, committed, Vec::new())),
+        append(FrameKind::Append, "append", (70_000, vote, prev, committed, entries.collect())),
+        append(FrameKind::Append, "append: the first", (1, vote, None, None, vec![first_entry()])),
+        append(FrameKind::Heartbeat, "heartbeat", (2, vote, prev, committed, Vec::new())),
     ];
-    samples.extend(append_answers());
+    samples.extend(append_responses());
     samples.extend(votes());
     samples.extend(transfers());
-    samples.push(Sample::bare(Kind::ShowVote, "show the vote", &[]));
+    samples.push(Sample::raw(FrameKind::GetVote, "show the vote", &[]));
     samples.extend([
-        Sample::coded(Kind::Answer, "a vote that is shown", wire::VoteShown(Some(vote.into()))),
-        Sample::coded(Kind::Answer, "a vote that is shown: none", wire::VoteShown(None)),
+        Sample::with_codec(FrameKind::Response, "a vote that is shown", wire::CurrentVote(Some(vote.into()))),
+        Sample::with_codec(FrameKind::Response, "a vote that is shown: none", wire::CurrentVote(None)),
     ]);
     samples
 }
 
-fn first() -> Entry {
-    Entry { log_id: shared::id(1, 1, 0), payload: EntryPayload::Membership(shared::membership()) }
+fn first_entry() -> Entry {
+    Entry { log_id: fixtures::id(1, 1, 0), payload: EntryPayload::Membership(fixtures::membership()) }
 }
 
-fn append(kind: Kind, name: &'static str, append: Append) -> Sample {
+fn append(kind: FrameKind, name: &'static str, append: Append) -> Sample {
     let encode = |(stream, vote, prev, committed, entries): &Append| {
         let append = AppendEntriesRequest {
             vote: *vote,
@@ -61,56 +61,68 @@ fn append(kind: Kind, name: &'static str, append: Append) -> Sample {
         let (stream, append) = wire::decode_append(bytes.clone(), 1).unwrap();
         (stream, append.vote, append.prev_log_id, append.leader_commit, append.entries)
     };
-    Sample::of(kind, name, append, encode, decode)
+    Sample::new(kind, name, append, encode, decode)
 }
 
 /// Creates a sample of an openraft message that is encoded as the wire type `W`.
-fn mirrored<M, W>(kind: Kind, name: &'static str, message: M) -> Sample
+fn via_wire_type<M, W>(kind: FrameKind, name: &'static str, message: M) -> Sample
 where
     M: Clone + PartialEq + std::fmt::Debug + From<W> + 'static,
     W: From<M> + Encode + Decode<()> + 'static,
 {
     let encode = |message: &M| wire::encode(&W::from(message.clone()));
     let decode = |bytes: &Bytes| M::from(wire::decode::<W>(bytes).unwrap());
-    Sample::of(kind, name, message, encode, decode)
+    Sample::new(kind, name, message, encode, decode)
 }
 
-fn append_answers() -> impl Iterator<Item = Sample> {
-    let answers: [(&str, StreamAppendResult<Types>); 4] = [
+fn append_responses() -> impl Iterator<Item = Sample> {
+    let responses: [(&str, StreamAppendResult<Types>); 4] = [
         ("answer to an append: matches nothing", Ok(None)),
-        ("answer to an append: matches", Ok(Some(shared::id(1, 2, 3)))),
-        ("answer to an append: conflict", Err(StreamAppendError::Conflict(shared::id(4, 5, 600)))),
+        ("answer to an append: matches", Ok(Some(fixtures::id(1, 2, 3)))),
+        ("answer to an append: conflict", Err(StreamAppendError::Conflict(fixtures::id(4, 5, 600)))),
         ("answer to an append: higher vote", Err(StreamAppendError::HigherVote(Vote::new(7, 8)))),
     ];
-    answers.into_iter().map(|(name, answer)| mirrored::<_, wire::AppendAnswer>(Kind::Answer, name, answer))
+    responses
+        .into_iter()
+        .map(|(name, response)| via_wire_type::<_, wire::AppendResponse>(FrameKind::Response, name, response))
 }
 
 fn votes() -> [Sample; 4] {
     let request = |last| VoteRequest::<Types>::new(Vote::new(7, 8), last);
-    let transferred = VoteRequest { leadership_transfer: true, ..request(Some(shared::id(1, 2, 3))) };
-    let granted = VoteResponse::<Types>::new(shared::granted(9, 1), Some(shared::id(1, 2, 3)), true);
+    let transferred = VoteRequest { leadership_transfer: true, ..request(Some(fixtures::id(1, 2, 3))) };
+    let granted =
+        VoteResponse::<Types>::new(fixtures::committed_vote(9, 1), Some(fixtures::id(1, 2, 3)), true);
     let denied = VoteResponse::<Types>::new(Vote::new(9, 1), None, false);
     [
-        mirrored::<_, wire::VoteRequest>(Kind::Vote, "vote", transferred),
-        mirrored::<_, wire::VoteRequest>(Kind::PreVote, "pre-vote", request(None)),
-        mirrored::<_, wire::VoteAnswer>(Kind::Answer, "answer to a vote: granted", granted),
-        mirrored::<_, wire::VoteAnswer>(Kind::Answer, "answer to a vote: denied", denied),
+        via_wire_type::<_, wire::VoteRequest>(FrameKind::Vote, "vote", transferred),
+        via_wire_type::<_, wire::VoteRequest>(FrameKind::PreVote, "pre-vote", request(None)),
+        via_wire_type::<_, wire::VoteResponse>(FrameKind::Response, "answer to a vote: granted", granted),
+        via_wire_type::<_, wire::VoteResponse>(FrameKind::Response, "answer to a vote: denied", denied),
     ]
 }
 
 fn transfers() -> [Sample; 4] {
-    let transfer = TransferLeaderRequest::<Types>::new(shared::granted(9, 1), 2, Some(shared::id(1, 2, 3)));
-    let answers: [TransferLeaderResponse<Types>; 3] = [
+    let transfer =
+        TransferLeaderRequest::<Types>::new(fixtures::committed_vote(9, 1), 2, Some(fixtures::id(1, 2, 3)));
+    let responses: [TransferLeaderResponse<Types>; 3] = [
         Ok(()),
-        Err(TransferLeaderError::VoteChanged { expected: shared::granted(1, 2), actual: Vote::new(3, 4) }),
-        Err(TransferLeaderError::LogNotFlushed { expected: Some(shared::id(1, 2, 3)), actual: None }),
+        Err(TransferLeaderError::VoteChanged {
+            expected: fixtures::committed_vote(1, 2),
+            actual: Vote::new(3, 4),
+        }),
+        Err(TransferLeaderError::LogNotFlushed { expected: Some(fixtures::id(1, 2, 3)), actual: None }),
     ];
-    let [accepted, changed, behind] = answers;
-    let answer = |name, answer| mirrored::<_, wire::TransferAnswer>(Kind::Answer, name, answer);
+    let [accepted, changed, not_flushed] = responses;
+    let response =
+        |name, response| via_wire_type::<_, wire::TransferResponse>(FrameKind::Response, name, response);
     [
-        mirrored::<_, wire::TransferLeader>(Kind::TransferLeader, "transfer of leadership", transfer),
-        answer("answer to a transfer: accepted", accepted),
-        answer("answer to a transfer: vote changed", changed),
-        answer("answer to a transfer: log not flushed", behind),
+        via_wire_type::<_, wire::TransferLeader>(
+            FrameKind::TransferLeader,
+            "transfer of leadership",
+            transfer,
+        ),
+        response("answer to a transfer: accepted", accepted),
+        response("answer to a transfer: vote changed", changed),
+        response("answer to a transfer: log not flushed", not_flushed),
     ]
 }

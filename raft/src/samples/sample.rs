@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use engine::codec;
 use smallvec::smallvec;
 
-use crate::peer::stream::{Body, Frame, Header, Kind, Outgoing};
+use crate::peer::stream::{Body, Frame, FrameKind, Header, OutgoingFrame};
 use crate::peer::{CallKind, wire};
 
 /// A named sample frame.
@@ -22,25 +22,25 @@ pub(super) struct Sample {
 
 impl Sample {
     /// Creates a sample with a custom encoder and decoder.
-    pub(super) fn of<M: PartialEq + Debug + 'static>(
-        kind: Kind,
+    pub(super) fn new<M: PartialEq + Debug + 'static>(
+        kind: FrameKind,
         name: &'static str,
         message: M,
         encode: impl Fn(&M) -> Body,
         decode: impl Fn(&Bytes) -> M + 'static,
     ) -> Sample {
-        let body = joined(encode(&message));
+        let body = concat(encode(&message));
         let check = Box::new(move |bytes: &Bytes| assert_eq!(decode(bytes), message, "{name}"));
         Sample { name, header: header(kind), body, check }
     }
 
     /// Creates a sample that uses the standard codec.
-    pub(super) fn coded<M>(kind: Kind, name: &'static str, message: M) -> Sample
+    pub(super) fn with_codec<M>(kind: FrameKind, name: &'static str, message: M) -> Sample
     where
         M: bincode::Encode + bincode::Decode<()> + PartialEq + Debug + 'static,
     {
         let decode = |bytes: &Bytes| codec::decode::<M>(bytes).unwrap();
-        Sample::of(kind, name, message, |message| wire::encode(message), decode)
+        Sample::new(kind, name, message, |message| wire::encode(message), decode)
     }
 
     /// Creates a sample RPC request, whose body starts with the call kind.
@@ -54,44 +54,46 @@ impl Sample {
             assert_eq!(bytes[0], call.0, "{name}");
             codec::decode::<M>(&bytes[1..]).unwrap()
         };
-        Sample::of(Kind::Call, name, message, encode, decode)
+        Sample::new(FrameKind::Call, name, message, encode, decode)
     }
 
     /// Creates a sample whose body is only `prefix`.
-    pub(super) fn bare(kind: Kind, name: &'static str, prefix: &'static [u8]) -> Sample {
-        Sample::of(kind, name, Bytes::from_static(prefix), |body| smallvec![body.clone()], Bytes::clone)
+    pub(super) fn raw(kind: FrameKind, name: &'static str, prefix: &'static [u8]) -> Sample {
+        Sample::new(kind, name, Bytes::from_static(prefix), |body| smallvec![body.clone()], Bytes::clone)
     }
 
     /// Encodes the whole frame with the current encoder.
     pub(super) fn bytes(&self) -> Vec<u8> {
-        let (head, body) = Outgoing::new(self.header, smallvec![self.body.clone()]).into_parts();
+        let (head, body) = OutgoingFrame::new(self.header, smallvec![self.body.clone()]).into_parts();
         head.into_iter().chain(body.into_iter().flatten()).collect()
     }
 
     /// Asserts that a decoded frame matches this sample.
-    pub(super) fn matches(&self, frame: &Frame) {
+    pub(super) fn assert_matches(&self, frame: &Frame) {
         assert_eq!(frame.header, self.header, "{}", self.name);
         (self.check)(&frame.body);
     }
 }
 
 /// Returns a header for `kind`. Responses and connection-level frames have no shard or timeout.
-fn header(kind: Kind) -> Header {
+fn header(kind: FrameKind) -> Header {
     match kind {
-        Kind::Hello | Kind::Welcome | Kind::TurnedAway => Header::bare(kind, 0),
-        Kind::Ping | Kind::Pong | Kind::Answer | Kind::Refusal => Header::bare(kind, 77),
+        FrameKind::Hello | FrameKind::Welcome | FrameKind::Reject => Header::bare(kind, 0),
+        FrameKind::Ping | FrameKind::Pong | FrameKind::Response | FrameKind::Refusal => {
+            Header::bare(kind, 77)
+        }
         _ => Header::new(kind, 513, 77, Duration::from_millis(250)),
     }
 }
 
-fn joined(body: Body) -> Bytes {
+fn concat(body: Body) -> Bytes {
     let mut bytes = BytesMut::new();
     body.iter().for_each(|part| bytes.extend_from_slice(part));
     bytes.freeze()
 }
 
 /// Values used by several samples.
-pub(super) mod shared {
+pub(super) mod fixtures {
     use std::collections::{BTreeMap, BTreeSet};
 
     use openraft::{BasicNode, Membership};
@@ -102,7 +104,7 @@ pub(super) mod shared {
         LogId { leader_id: LeaderId { term, node_id: node }, index }
     }
 
-    pub(in crate::samples) fn granted(term: u64, node: u64) -> Vote {
+    pub(in crate::samples) fn committed_vote(term: u64, node: u64) -> Vote {
         Vote::new_committed(term, node)
     }
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::kept::kept;
+use super::golden::load_golden;
 use super::samples;
-use crate::peer::stream::{Frame, FrameReader, Kind};
+use crate::peer::stream::{Frame, FrameKind, FrameReader};
 
 async fn read(bytes: &[u8]) -> Frame {
     let mut reader = FrameReader::new(bytes, 1 << 20, Arc::default());
@@ -15,22 +15,23 @@ async fn read(bytes: &[u8]) -> Frame {
 }
 
 #[tokio::test]
-async fn what_was_sent_ever_is_read_and_what_is_sent_is_as_it_was() {
+async fn messages_match_golden_samples() {
     let samples = samples();
-    let kept = kept(&samples);
+    let golden = load_golden(&samples);
     for sample in &samples {
-        let bytes = kept.get(sample.name).unwrap_or_else(|| panic!("no golden sample for {:?}", sample.name));
-        sample.matches(&read(bytes).await);
+        let bytes =
+            golden.get(sample.name).unwrap_or_else(|| panic!("no golden sample for {:?}", sample.name));
+        sample.assert_matches(&read(bytes).await);
         assert_eq!(sample.bytes(), *bytes, "{}: encoding differs from the golden sample", sample.name);
     }
     let names: BTreeSet<&str> = samples.iter().map(|sample| sample.name).collect();
     assert_eq!(names.len(), samples.len(), "sample names must be unique");
-    assert!(kept.keys().all(|name| names.contains(&**name)), "every golden frame must have a sample");
+    assert!(golden.keys().all(|name| names.contains(&**name)), "every golden frame must have a sample");
 }
 
 #[test]
-fn there_is_a_sample_of_every_kind_of_frame() {
+fn every_frame_kind_has_a_sample() {
     let kinds: BTreeSet<u8> = samples().iter().map(|sample| sample.header.kind as u8).collect();
-    let all: BTreeSet<u8> = (0..=u8::MAX).filter(|&byte| Kind::from_byte(byte).is_some()).collect();
+    let all: BTreeSet<u8> = (0..=u8::MAX).filter(|&byte| FrameKind::from_byte(byte).is_some()).collect();
     assert_eq!(kinds, all);
 }

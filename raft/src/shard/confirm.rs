@@ -6,80 +6,80 @@
 
 use engine::LogTime;
 
+use super::inflight_keys::Waiter;
 use super::request::Reply;
-use super::twins::Waiter;
 
 pub(super) const UNCONFIRMED_MAX: usize = 200_000;
 
 /// A decided reply that is waiting for a leadership check.
 #[derive(Debug)]
-pub(super) struct Decision<R> {
+pub(super) struct PendingReply<R> {
     pub(super) waiter: Waiter<R>,
     pub(super) reply: Reply,
 }
 
 /// Replies waiting for the current or the next round.
 #[derive(Debug)]
-pub(super) struct Confirm<R> {
+pub(super) struct ConfirmQueue<R> {
     round: u64,
-    running: bool,
-    served: Vec<Decision<R>>,
-    next: Vec<Decision<R>>,
+    is_running: bool,
+    current: Vec<PendingReply<R>>,
+    next: Vec<PendingReply<R>>,
 }
 
-impl<R> Default for Confirm<R> {
-    fn default() -> Confirm<R> {
-        Confirm { round: 0, running: false, served: Vec::new(), next: Vec::new() }
+impl<R> Default for ConfirmQueue<R> {
+    fn default() -> ConfirmQueue<R> {
+        ConfirmQueue { round: 0, is_running: false, current: Vec::new(), next: Vec::new() }
     }
 }
 
-impl<R> Confirm<R> {
+impl<R> ConfirmQueue<R> {
     pub(super) fn is_full(&self) -> bool {
-        self.served.len() + self.next.len() >= UNCONFIRMED_MAX
+        self.current.len() + self.next.len() >= UNCONFIRMED_MAX
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.served.is_empty() && self.next.is_empty()
+        self.current.is_empty() && self.next.is_empty()
     }
 
     /// Queues a reply for the next round.
-    pub(super) fn add(&mut self, decision: Decision<R>) {
-        self.next.push(decision);
+    pub(super) fn push(&mut self, pending: PendingReply<R>) {
+        self.next.push(pending);
     }
 
     /// Starts a round for all waiting replies and returns its number. Returns `None` if a round is running or
     /// nothing is waiting.
-    pub(super) fn begin(&mut self) -> Option<u64> {
-        if self.running || self.next.is_empty() {
+    pub(super) fn start_round(&mut self) -> Option<u64> {
+        if self.is_running || self.next.is_empty() {
             return None;
         }
         self.round += 1;
-        self.running = true;
-        self.served.append(&mut self.next);
+        self.is_running = true;
+        self.current.append(&mut self.next);
         Some(self.round)
     }
 
     /// Finishes `round` and returns its replies. If it failed, they wait for the next round instead.
-    pub(super) fn end(&mut self, round: u64, led: bool) -> Vec<Decision<R>> {
+    pub(super) fn finish_round(&mut self, round: u64, is_leader: bool) -> Vec<PendingReply<R>> {
         if round != self.round {
             return Vec::new();
         }
-        self.running = false;
-        let served = std::mem::take(&mut self.served);
-        if led {
-            return served;
+        self.is_running = false;
+        let current = std::mem::take(&mut self.current);
+        if is_leader {
+            return current;
         }
-        self.next.splice(0..0, served);
+        self.next.splice(0..0, current);
         Vec::new()
     }
 
     /// Removes the replies whose deadline has passed.
-    pub(super) fn overdue(&mut self, now: LogTime) -> Vec<Decision<R>> {
-        let late = |decision: &mut Decision<R>| decision.waiter.not_after < now;
-        self.served.extract_if(.., late).chain(self.next.extract_if(.., late)).collect()
+    pub(super) fn take_expired(&mut self, now: LogTime) -> Vec<PendingReply<R>> {
+        let is_expired = |pending: &mut PendingReply<R>| pending.waiter.not_after < now;
+        self.current.extract_if(.., is_expired).chain(self.next.extract_if(.., is_expired)).collect()
     }
 
-    pub(super) fn drain(&mut self) -> Vec<Decision<R>> {
-        self.served.drain(..).chain(self.next.drain(..)).collect()
+    pub(super) fn drain(&mut self) -> Vec<PendingReply<R>> {
+        self.current.drain(..).chain(self.next.drain(..)).collect()
     }
 }

@@ -8,9 +8,9 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use engine::Shard;
 use tokio::sync::oneshot;
 
-use super::clock::micros;
+use super::clock::boot_us;
 use super::core::Core;
-use super::message::{Committed, Message};
+use super::message::{CommittedEntry, Message};
 use super::reply::ReplyTo;
 use super::request::Request;
 use crate::types::LogId;
@@ -18,25 +18,25 @@ use crate::types::LogId;
 /// Queue length beyond which requests are shed. Draining a full queue takes tens of milliseconds.
 const REQUESTS_MAX: usize = 100_000;
 /// Number of requests after which the actor yields its thread, so that load does not delay heartbeats.
-pub(super) const REQUESTS_AT_ONCE: usize = 4_096;
+pub(super) const REQUESTS_PER_TURN: usize = 4_096;
 /// Size up to which separately queued requests are grouped, to amortize prefetching and clock reads.
-const LOT: usize = 1_024;
+const GROUP_MAX: usize = 1_024;
 
 /// Internal work, handled before any client request.
 pub enum Work {
     /// Applies committed entries.
     Committed {
         /// The entries, in log order.
-        entries: Vec<Committed>,
+        entries: Vec<CommittedEntry>,
         /// Total payload size of the entries.
         bytes: u64,
         /// Signaled once the entries are applied.
         done: oneshot::Sender<()>,
     },
     /// Passes a message to the core.
-    Tell(Message<ReplyTo>),
+    Message(Message<ReplyTo>),
     /// Replaces the state with one loaded from a snapshot.
-    Install {
+    InstallSnapshot {
         /// The loaded state.
         engine: Box<Shard>,
         /// The last entry that the state includes.
@@ -45,7 +45,7 @@ pub enum Work {
         done: oneshot::Sender<()>,
     },
     /// Reports the size in bytes of a saved snapshot.
-    Saved(u64),
+    SnapshotSaved(u64),
     /// Runs a closure on the core.
     Inspect(Inspection),
     /// Stops the actor.
@@ -58,29 +58,29 @@ pub type Inspection = Box<dyn FnOnce(&Core<ReplyTo>) + Send>;
 /// The work and request queues of one actor. Wakeups are coalesced until the actor drains them.
 pub struct Inbox {
     work: Mutex<VecDeque<Work>>,
-    requests: Mutex<Waiting>,
+    requests: Mutex<RequestQueue>,
     woken: AtomicBool,
-    wake: OnceLock<Box<dyn Fn() + Send + Sync>>,
+    waker: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
 /// Consecutive requests that the actor admits together.
-pub(super) struct Arrivals {
+pub(super) struct RequestGroup {
     /// Arrival time of the first request, as [`super::clock::ClockReading::boot_us`].
-    pub(super) since: u64,
+    pub(super) arrived_at: u64,
     /// Whether this node was confirmed as leader after the requests were made.
-    pub(super) confirmed: bool,
+    pub(super) is_confirmed: bool,
     pub(super) requests: Vec<(Request, ReplyTo)>,
 }
 
 #[derive(Default)]
-struct Waiting {
-    lots: VecDeque<Arrivals>,
+struct RequestQueue {
+    groups: VecDeque<RequestGroup>,
     count: usize,
 }
 
-impl Waiting {
+impl RequestQueue {
     /// Appends as many of `requests` as fit.
-    fn take_in(&mut self, requests: impl ExactSizeIterator<Item = (Request, ReplyTo)>, confirmed: bool) {
+    fn extend(&mut self, requests: impl ExactSizeIterator<Item = (Request, ReplyTo)>, is_confirmed: bool) {
         let count = requests.len().min(REQUESTS_MAX - self.count);
         if count == 0 {
             return;
@@ -88,14 +88,16 @@ impl Waiting {
         self.count += count;
         let requests = requests.take(count);
         match self
-            .lots
+            .groups
             .back_mut()
-            .filter(|lot| lot.confirmed == confirmed && lot.requests.len() + count <= LOT)
+            .filter(|group| group.is_confirmed == is_confirmed && group.requests.len() + count <= GROUP_MAX)
         {
-            Some(lot) => lot.requests.extend(requests),
-            None => {
-                self.lots.push_back(Arrivals { since: micros(), confirmed, requests: requests.collect() })
-            }
+            Some(group) => group.requests.extend(requests),
+            None => self.groups.push_back(RequestGroup {
+                arrived_at: boot_us(),
+                is_confirmed,
+                requests: requests.collect(),
+            }),
         }
     }
 }
@@ -106,7 +108,7 @@ impl Default for Inbox {
             work: Mutex::default(),
             requests: Mutex::default(),
             woken: AtomicBool::new(false),
-            wake: OnceLock::new(),
+            waker: OnceLock::new(),
         }
     }
 }
@@ -114,25 +116,25 @@ impl Default for Inbox {
 impl Inbox {
     /// Runs `read` on the core and returns its result, or `None` if the actor has stopped. `read` must be
     /// fast, because it blocks the shard.
-    pub async fn look<T: Send + 'static>(
+    pub async fn inspect<T: Send + 'static>(
         &self,
-        look: impl FnOnce(&Core<ReplyTo>) -> T + Send + 'static,
+        read: impl FnOnce(&Core<ReplyTo>) -> T + Send + 'static,
     ) -> Option<T> {
-        let (tell, told) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         // The caller may have stopped waiting.
-        self.push(Work::Inspect(Box::new(move |core| drop(tell.send(look(core))))));
-        told.await.ok()
+        self.push_work(Work::Inspect(Box::new(move |core| drop(sender.send(read(core))))));
+        receiver.await.ok()
     }
 
     /// Sets the callback that wakes the actor. Must be called once, when the actor starts.
-    pub fn on_wake(&self, wake: impl Fn() + Send + Sync + 'static) {
-        assert!(self.wake.set(Box::new(wake)).is_ok(), "an inbox belongs to one actor");
+    pub fn set_waker(&self, waker: impl Fn() + Send + Sync + 'static) {
+        assert!(self.waker.set(Box::new(waker)).is_ok(), "an inbox belongs to one actor");
         self.wake();
     }
 
     /// Queues internal work. The queue is bounded by its senders: each either waits for completion or sends
     /// one item per batch, round, snapshot or leader change.
-    pub fn push(&self, work: Work) {
+    pub fn push_work(&self, work: Work) {
         locked(&self.work).push_back(work);
         self.wake();
     }
@@ -147,28 +149,28 @@ impl Inbox {
 
     /// Queues `requests` and returns those that do not fit. `is_confirmed` means that this node was confirmed
     /// as their leader after they were made.
-    pub fn request_all<I>(&self, mut requests: I, confirmed: bool) -> I
+    pub fn request_all<I>(&self, mut requests: I, is_confirmed: bool) -> I
     where
         I: ExactSizeIterator<Item = (Request, ReplyTo)>,
     {
-        locked(&self.requests).take_in(&mut requests, confirmed);
+        locked(&self.requests).extend(&mut requests, is_confirmed);
         self.wake();
         requests
     }
 
     fn wake(&self) {
         if !self.woken.swap(true, Ordering::AcqRel)
-            && let Some(wake) = self.wake.get()
+            && let Some(waker) = self.waker.get()
         {
-            wake();
-        } else if self.wake.get().is_none() {
+            waker();
+        } else if self.waker.get().is_none() {
             // No waker yet. Setting one triggers a wakeup.
             self.woken.store(false, Ordering::Release);
         }
     }
 
     /// Re-enables wakeups. The actor calls this before it drains the queues.
-    pub(super) fn listen(&self) {
+    pub(super) fn rearm(&self) {
         self.woken.store(false, Ordering::Release);
     }
 
@@ -177,15 +179,15 @@ impl Inbox {
     }
 
     /// Takes the oldest groups until they total `limit` requests. Also returns whether more are queued.
-    pub(super) fn take_requests(&self, most: usize) -> (Vec<Arrivals>, bool) {
-        let mut waiting = locked(&self.requests);
-        let (mut lots, mut count) = (Vec::new(), 0);
-        while let Some(lot) = waiting.lots.pop_front_if(|_| count < most) {
-            count += lot.requests.len();
-            lots.push(lot);
+    pub(super) fn take_requests(&self, limit: usize) -> (Vec<RequestGroup>, bool) {
+        let mut queue = locked(&self.requests);
+        let (mut groups, mut count) = (Vec::new(), 0);
+        while let Some(group) = queue.groups.pop_front_if(|_| count < limit) {
+            count += group.requests.len();
+            groups.push(group);
         }
-        waiting.count -= count;
-        (lots, !waiting.lots.is_empty())
+        queue.count -= count;
+        (groups, !queue.groups.is_empty())
     }
 }
 
@@ -199,13 +201,13 @@ mod tests {
     use engine::{LogTime, Query, ReservationId};
 
     use super::*;
-    use crate::shard::request::{Ask, Leadership};
+    use crate::shard::request::{LeaderTerm, ShardOp};
 
     fn request(number: usize) -> (Request, ReplyTo) {
-        let ask = Ask::Query(Query::Reservation(ReservationId::default(), None));
-        let leadership = Leadership { term: 1, node: 1 };
+        let op = ShardOp::Query(Query::Reservation(ReservationId::default(), None));
+        let leader_term = LeaderTerm { term: 1, node: 1 };
         let not_after = LogTime(number as u64);
-        (Request { ask, leadership, sent_at: LogTime(0), not_after }, ReplyTo::caller().0)
+        (Request { op, leader_term, sent_at: LogTime(0), not_after }, ReplyTo::local().0)
     }
 
     fn numbers(requests: &[(Request, ReplyTo)]) -> impl Iterator<Item = usize> {
@@ -213,18 +215,19 @@ mod tests {
     }
 
     #[test]
-    fn small_calls_go_together_but_never_the_confirmed_with_others() {
+    fn groups_merge_only_with_same_confirmation() {
         let inbox = Inbox::default();
-        for (call, confirmed) in [(0..2, true), (2..3, true), (3..4, false), (4..6, false), (6..7, true)] {
-            assert_eq!(inbox.request_all(call.map(request), confirmed).len(), 0);
+        for (call, is_confirmed) in [(0..2, true), (2..3, true), (3..4, false), (4..6, false), (6..7, true)] {
+            assert_eq!(inbox.request_all(call.map(request), is_confirmed).len(), 0);
         }
-        let (lots, _) = inbox.take_requests(REQUESTS_AT_ONCE);
-        let lots: Vec<_> = lots.iter().map(|lot| (numbers(&lot.requests).collect(), lot.confirmed)).collect();
-        assert_eq!(lots, [(vec![0, 1, 2], true), (vec![3, 4, 5], false), (vec![6], true)]);
+        let (groups, _) = inbox.take_requests(REQUESTS_PER_TURN);
+        let groups: Vec<_> =
+            groups.iter().map(|group| (numbers(&group.requests).collect(), group.is_confirmed)).collect();
+        assert_eq!(groups, [(vec![0, 1, 2], true), (vec![3, 4, 5], false), (vec![6], true)]);
     }
 
     #[test]
-    fn a_crowd_is_taken_in_turns_in_the_order_in_which_it_came_and_up_to_a_bound() {
+    fn queue_is_bounded_fifo_drained_in_turns() {
         let inbox = Inbox::default();
         for number in 0..3_000 {
             let (request, reply) = request(number);
@@ -235,15 +238,15 @@ mod tests {
         let (one_more, reply) = request(0);
         assert!(inbox.request(one_more, reply).is_err());
         let take = || {
-            let (lots, is_rest) = inbox.take_requests(REQUESTS_AT_ONCE);
-            (lots.iter().flat_map(|lot| numbers(&lot.requests)).collect::<Vec<_>>(), is_rest)
+            let (groups, has_more) = inbox.take_requests(REQUESTS_PER_TURN);
+            (groups.iter().flat_map(|group| numbers(&group.requests)).collect::<Vec<_>>(), has_more)
         };
         assert_eq!(take(), ((0..REQUESTS_MAX).collect(), false), "a group is never split");
-        for number in 0..REQUESTS_AT_ONCE + 2 * LOT {
+        for number in 0..REQUESTS_PER_TURN + 2 * GROUP_MAX {
             let (request, reply) = request(number);
             assert!(inbox.request(request, reply).is_ok());
         }
-        assert_eq!(take(), ((0..REQUESTS_AT_ONCE).collect(), true));
-        assert_eq!(take(), ((REQUESTS_AT_ONCE..REQUESTS_AT_ONCE + 2 * LOT).collect(), false));
+        assert_eq!(take(), ((0..REQUESTS_PER_TURN).collect(), true));
+        assert_eq!(take(), ((REQUESTS_PER_TURN..REQUESTS_PER_TURN + 2 * GROUP_MAX).collect(), false));
     }
 }

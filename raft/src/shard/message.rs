@@ -4,54 +4,54 @@ use std::sync::Arc;
 
 use engine::{Event, LogTime};
 
-use super::clock::{Moment, NodeTime};
-use super::request::{Leadership, Reply, Request};
+use super::clock::{ClockReading, NodeTime};
+use super::request::{LeaderTerm, Reply, Request};
 use super::stats::Stage;
-use crate::entry::Numbered;
+use crate::entry::NumberedBatch;
 use crate::types::{LogId, Payload};
 
 /// Input to the core. `R` is the reply handle type.
 #[derive(Debug)]
 pub enum Message<R> {
     /// The shard's known leader changed. It may be this node or another.
-    Follows(Option<Leadership>),
+    LeaderChanged(Option<LeaderTerm>),
     /// This node became the leader, or stopped leading (`None`).
-    Leadership(Option<Leadership>),
+    LocalLeaderChanged(Option<LeaderTerm>),
     /// Committed entries, in log order.
-    Committed(Vec<Committed>),
+    Committed(Vec<CommittedEntry>),
     /// Client requests, in arrival order.
     Requests {
         /// Arrival time of the first request, as [`ClockReading::boot_us`].
-        arrived: u64,
+        arrived_at: u64,
         /// Whether this node was confirmed as leader of the addressed term after the requests were made.
-        confirmed: bool,
+        is_confirmed: bool,
         /// The requests and their reply handles.
         requests: Vec<(Request, R)>,
     },
     /// A batch proposed by this node did not reach the log, or may not have.
-    Lost {
+    BatchLost {
         /// The batch's nonce.
         nonce: u64,
         /// Whether the batch is definitely in no log.
-        certainly: bool,
+        is_certain: bool,
     },
     /// A round of the leadership check finished.
-    Confirmed {
+    CheckFinished {
         /// The round number.
         round: u64,
         /// The term in which the round started.
-        leadership: Leadership,
+        leader_term: LeaderTerm,
         /// Whether a quorum confirmed this node as leader after the round started.
-        led: bool,
+        is_leader: bool,
     },
     /// Times reported by a quorum that includes this node. Empty if no quorum responded.
-    Estimates(Vec<NodeTime>),
+    NodeTimes(Vec<NodeTime>),
     /// The shard's leader reported its log time.
-    Heard {
+    LeaderTime {
         /// The leader's term.
-        leadership: Leadership,
+        leader_term: LeaderTerm,
         /// The reported time.
-        log: LogTime,
+        log_time: LogTime,
     },
     /// A timer tick.
     Tick,
@@ -59,11 +59,11 @@ pub enum Message<R> {
 
 /// A committed entry.
 #[derive(Clone, Debug)]
-pub struct Committed {
+pub struct CommittedEntry {
     /// The entry's position in the log and its proposer.
     pub log_id: LogId,
     /// The batch, or `None` for a blank or membership entry.
-    pub batch: Option<Arc<Numbered>>,
+    pub batch: Option<Arc<NumberedBatch>>,
 }
 
 /// Side effect that the core requests.
@@ -74,29 +74,29 @@ pub enum Action<R> {
         /// The batch's nonce.
         nonce: u64,
         /// The term to propose in.
-        leadership: Leadership,
+        leader_term: LeaderTerm,
         /// The encoded batch.
-        entry: Payload,
+        payload: Payload,
         /// Number of commands in the batch.
         commands: usize,
     },
     /// Starts a round of the leadership check.
-    Confirm {
+    CheckLeadership {
         /// The round number.
         round: u64,
         /// The term to confirm.
-        leadership: Leadership,
+        leader_term: LeaderTerm,
     },
     /// Polls a quorum for their times.
-    Estimate,
+    PollNodeTimes,
     /// Polls the remote leader for its log time.
-    Listen(Leadership),
+    PollLeaderTime(LeaderTerm),
     /// Sends a reply.
     Reply(R, Reply),
     /// Publishes new events. `None` means that events occurred but were not collected.
     Publish(Option<Vec<Event>>),
     /// Records the latency of attempts that completed a stage.
-    Passed {
+    RecordStage {
         /// The completed stage.
         stage: Stage,
         /// Time spent in the stage.
@@ -109,7 +109,7 @@ pub enum Action<R> {
 /// The current time and the action buffer for one call into the core.
 pub struct Context<'a, R> {
     /// The current time.
-    pub at: Moment,
+    pub at: ClockReading,
     /// Actions to perform, in order.
     pub actions: &'a mut Vec<Action<R>>,
 }
@@ -120,18 +120,18 @@ impl<R> Context<'_, R> {
     }
 
     /// Records that `attempts` attempts completed `stage`, which they entered at `started_at`.
-    pub(super) fn passed(&mut self, stage: Stage, since: u64, attempts: usize) {
+    pub(super) fn record_stage(&mut self, stage: Stage, started_at: u64, attempts: usize) {
         if attempts > 0 {
-            let micros = self.at.micros.saturating_sub(since);
-            self.actions.push(Action::Passed { stage, micros, attempts });
+            let micros = self.at.boot_us.saturating_sub(started_at);
+            self.actions.push(Action::RecordStage { stage, micros, attempts });
         }
     }
 
     /// Records the queue latency of attempts that were just proposed or decided. Runs of equal arrival times
     /// are recorded together.
-    pub(super) fn dequeued(&mut self, arrivals: &[u64]) {
-        for together in arrivals.chunk_by(|one, next| one == next) {
-            self.passed(Stage::Queue, together[0], together.len());
+    pub(super) fn record_dequeued(&mut self, arrivals: &[u64]) {
+        for run in arrivals.chunk_by(|one, next| one == next) {
+            self.record_stage(Stage::Queue, run[0], run.len());
         }
     }
 }

@@ -4,29 +4,29 @@ use std::collections::BTreeMap;
 
 use engine::{LogTime, ProductId};
 
-use super::flights::Item;
+use super::inflight::PendingProposal;
 
 /// Maximum number of parked attempts per shard.
 pub(super) const PARKED_MAX: usize = 100_000;
 
 /// Per-product FIFO queues of parked attempts, with a deadline index. Only heads are reevaluated.
 #[derive(Debug)]
-pub(super) struct Parked<R> {
+pub(super) struct ParkedAttempts<R> {
     /// Each queue is keyed by ticket, which increases with arrival order.
-    queues: BTreeMap<ProductId, BTreeMap<u64, Item<R>>>,
+    queues: BTreeMap<ProductId, BTreeMap<u64, PendingProposal<R>>>,
     /// One entry per parked attempt.
     deadlines: BTreeMap<(LogTime, u64), ProductId>,
     next_ticket: u64,
 }
 
-impl<R> Default for Parked<R> {
-    fn default() -> Parked<R> {
-        Parked { queues: BTreeMap::new(), deadlines: BTreeMap::new(), next_ticket: 0 }
+impl<R> Default for ParkedAttempts<R> {
+    fn default() -> ParkedAttempts<R> {
+        ParkedAttempts { queues: BTreeMap::new(), deadlines: BTreeMap::new(), next_ticket: 0 }
     }
 }
 
-impl<R> Parked<R> {
-    pub(super) fn holds(&self, product: &ProductId) -> bool {
+impl<R> ParkedAttempts<R> {
+    pub(super) fn has_product(&self, product: &ProductId) -> bool {
         self.queues.contains_key(product)
     }
 
@@ -39,11 +39,11 @@ impl<R> Parked<R> {
     }
 
     /// Appends an attempt to its product's queue in O(log n).
-    pub(super) fn park(&mut self, product: ProductId, item: Item<R>) {
+    pub(super) fn park(&mut self, product: ProductId, pending: PendingProposal<R>) {
         let ticket = self.next_ticket;
         self.next_ticket += 1;
-        self.deadlines.insert((item.proposal.not_after, ticket), product.clone());
-        self.queues.entry(product).or_default().insert(ticket, item);
+        self.deadlines.insert((pending.proposal.not_after, ticket), product.clone());
+        self.queues.entry(product).or_default().insert(ticket, pending);
     }
 
     /// Returns the products that have parked attempts.
@@ -51,40 +51,40 @@ impl<R> Parked<R> {
         self.queues.keys().cloned().collect()
     }
 
-    pub(super) fn head(&self, product: &ProductId) -> Option<&Item<R>> {
-        self.queues.get(product)?.first_key_value().map(|(_, item)| item)
+    pub(super) fn head(&self, product: &ProductId) -> Option<&PendingProposal<R>> {
+        self.queues.get(product)?.first_key_value().map(|(_, pending)| pending)
     }
 
     /// Removes the head of the product's queue in O(log n).
-    pub(super) fn pop(&mut self, product: &ProductId) -> Option<Item<R>> {
+    pub(super) fn pop(&mut self, product: &ProductId) -> Option<PendingProposal<R>> {
         let ticket = *self.queues.get(product)?.first_key_value()?.0;
-        let item = self.take(product, ticket)?;
-        self.deadlines.remove(&(item.proposal.not_after, ticket));
-        Some(item)
+        let pending = self.take(product, ticket)?;
+        self.deadlines.remove(&(pending.proposal.not_after, ticket));
+        Some(pending)
     }
 
     /// Removes the attempts whose deadline has passed, in O(log n) each.
-    pub(super) fn overdue(&mut self, now: LogTime) -> Vec<Item<R>> {
-        let mut late = Vec::new();
+    pub(super) fn take_expired(&mut self, now: LogTime) -> Vec<PendingProposal<R>> {
+        let mut expired = Vec::new();
         while let Some(first) = self.deadlines.first_entry().filter(|first| first.key().0 < now) {
             let ((_, ticket), product) = first.remove_entry();
-            late.extend(self.take(&product, ticket));
+            expired.extend(self.take(&product, ticket));
         }
-        late
+        expired
     }
 
-    pub(super) fn drain(&mut self) -> Vec<Item<R>> {
+    pub(super) fn drain(&mut self) -> Vec<PendingProposal<R>> {
         self.deadlines.clear();
         std::mem::take(&mut self.queues).into_values().flat_map(BTreeMap::into_values).collect()
     }
 
-    fn take(&mut self, product: &ProductId, ticket: u64) -> Option<Item<R>> {
+    fn take(&mut self, product: &ProductId, ticket: u64) -> Option<PendingProposal<R>> {
         let queue = self.queues.get_mut(product)?;
-        let item = queue.remove(&ticket);
+        let pending = queue.remove(&ticket);
         if queue.is_empty() {
             self.queues.remove(product);
         }
-        item
+        pending
     }
 }
 
@@ -93,50 +93,51 @@ mod tests {
     use engine::command::Cancel;
     use engine::{Command, Proposal, ReservationId};
 
-    use super::super::flights::Stake;
+    use super::super::inflight::ProposalMeta;
     use super::*;
 
     fn product(name: &str) -> ProductId {
         name.parse().expect("valid id")
     }
 
-    fn item(number: u8, not_after: u64) -> Item<()> {
+    fn pending(number: u8, not_after: u64) -> PendingProposal<()> {
         let command = Command::Cancel(Cancel { reservation: ReservationId([number; 16]), buyer: None });
-        Item {
+        PendingProposal {
             proposal: Proposal { command, key: None, not_after: LogTime(not_after) },
-            stake: Stake { waiter: None, claim: None, arrived: 0, pays: false },
+            meta: ProposalMeta { waiter: None, claim: None, arrived_at: 0, has_payment_slot: false },
         }
     }
 
-    fn numbers(items: &[Item<()>]) -> Vec<u64> {
-        items.iter().map(|item| item.proposal.not_after.0).collect()
+    fn deadlines(items: &[PendingProposal<()>]) -> Vec<u64> {
+        items.iter().map(|pending| pending.proposal.not_after.0).collect()
     }
 
     #[test]
-    fn the_overdue_leave_and_the_others_keep_their_order() {
-        let mut parked = Parked::default();
+    fn expiry_preserves_order_of_remaining_attempts() {
+        let mut parked = ParkedAttempts::default();
         for (name, number, not_after) in
             [("b", 1, 50), ("a", 2, 10), ("a", 3, 40), ("a", 4, 20), ("b", 5, 20), ("a", 6, 30)]
         {
-            parked.park(product(name), item(number, not_after));
+            parked.park(product(name), pending(number, not_after));
         }
         assert_eq!(
-            numbers(&parked.overdue(LogTime(20))),
+            deadlines(&parked.take_expired(LogTime(20))),
             [10],
             "at its deadline an attempt may still be admitted"
         );
-        assert_eq!(numbers(&parked.overdue(LogTime(21))), [20, 20]);
-        assert_eq!((parked.len(), numbers(&parked.overdue(LogTime(21)))), (3, vec![]));
+        assert_eq!(deadlines(&parked.take_expired(LogTime(21))), [20, 20]);
+        assert_eq!((parked.len(), deadlines(&parked.take_expired(LogTime(21)))), (3, vec![]));
         let order: Vec<u64> =
-            std::iter::from_fn(|| parked.pop(&product("a")).map(|item| item.proposal.not_after.0)).collect();
+            std::iter::from_fn(|| parked.pop(&product("a")).map(|pending| pending.proposal.not_after.0))
+                .collect();
         assert_eq!(order, [40, 30], "arrival order");
-        assert!(!parked.holds(&product("a")) && parked.holds(&product("b")));
+        assert!(!parked.has_product(&product("a")) && parked.has_product(&product("b")));
         assert_eq!(
-            (parked.len(), numbers(&parked.overdue(LogTime(41)))),
+            (parked.len(), deadlines(&parked.take_expired(LogTime(41)))),
             (1, vec![]),
             "popped attempts do not expire"
         );
-        assert_eq!(numbers(&parked.drain()), [50]);
-        assert_eq!((parked.len(), parked.overdue(LogTime(u64::MAX)).len()), (0, 0));
+        assert_eq!(deadlines(&parked.drain()), [50]);
+        assert_eq!((parked.len(), parked.take_expired(LogTime(u64::MAX)).len()), (0, 0));
     }
 }

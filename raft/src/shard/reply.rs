@@ -11,83 +11,87 @@ use super::request::Reply;
 pub struct ReplyTo(Option<Target>);
 
 enum Target {
-    Caller(oneshot::Sender<Reply>),
+    Local(oneshot::Sender<Reply>),
     /// A forwarded batch of one request, which needs no shared state.
-    Alone(Done),
-    Frame(Arc<Frame>, usize),
+    Single(OnComplete),
+    Group(Arc<ReplyGroup>, usize),
 }
 
-struct Frame(Mutex<Slots>);
+struct ReplyGroup(Mutex<Slots>);
 
 struct Slots {
     replies: Vec<Reply>,
     missing: usize,
-    done: Option<Done>,
+    on_complete: Option<OnComplete>,
 }
 
 /// Callback that receives all replies of a forwarded batch.
-type Done = Box<dyn FnOnce(Vec<Reply>) + Send>;
+type OnComplete = Box<dyn FnOnce(Vec<Reply>) + Send>;
 
 impl ReplyTo {
     /// Creates a handle for a local caller, and the receiver for its reply.
-    pub fn caller() -> (ReplyTo, oneshot::Receiver<Reply>) {
+    pub fn local() -> (ReplyTo, oneshot::Receiver<Reply>) {
         let (sender, receiver) = oneshot::channel();
-        (ReplyTo(Some(Target::Caller(sender))), receiver)
+        (ReplyTo(Some(Target::Local(sender))), receiver)
     }
 
     /// Creates handles for `count` requests. The last handle to reply calls `on_complete` with all replies in
     /// order. If `count` is zero, it is never called.
-    pub fn frame(
+    pub fn group(
         count: usize,
-        done: impl FnOnce(Vec<Reply>) + Send + 'static,
+        on_complete: impl FnOnce(Vec<Reply>) + Send + 'static,
     ) -> impl ExactSizeIterator<Item = ReplyTo> {
-        let done: Done = Box::new(done);
-        let (mut alone, frame) =
-            if count == 1 { (Some(done), None) } else { (None, Some(Frame::new(count, done))) };
-        (0..count).map(move |place| match &frame {
-            Some(frame) => ReplyTo(Some(Target::Frame(Arc::clone(frame), place))),
-            None => ReplyTo(alone.take().map(Target::Alone)),
+        let on_complete: OnComplete = Box::new(on_complete);
+        let (mut single, group) = if count == 1 {
+            (Some(on_complete), None)
+        } else {
+            (None, Some(ReplyGroup::new(count, on_complete)))
+        };
+        (0..count).map(move |index| match &group {
+            Some(group) => ReplyTo(Some(Target::Group(Arc::clone(group), index))),
+            None => ReplyTo(single.take().map(Target::Single)),
         })
     }
 
     /// Sends the reply.
     pub fn send(mut self, reply: Reply) {
-        self.settle(reply);
+        self.complete(reply);
     }
 
-    fn settle(&mut self, reply: Reply) {
+    fn complete(&mut self, reply: Reply) {
         match self.0.take() {
             None => {}
             // The caller may have stopped waiting.
-            Some(Target::Caller(sender)) => drop(sender.send(reply)),
-            Some(Target::Alone(done)) => done(vec![reply]),
-            Some(Target::Frame(frame, place)) => frame.settle(place, reply),
+            Some(Target::Local(sender)) => drop(sender.send(reply)),
+            Some(Target::Single(on_complete)) => on_complete(vec![reply]),
+            Some(Target::Group(group, index)) => group.complete(index, reply),
         }
     }
 }
 
 impl Drop for ReplyTo {
     fn drop(&mut self) {
-        self.settle(Reply::Unknown);
+        self.complete(Reply::Unknown);
     }
 }
 
-impl Frame {
-    fn new(count: usize, done: Done) -> Arc<Frame> {
-        let slots = Slots { replies: vec![Reply::Unknown; count], missing: count, done: Some(done) };
-        Arc::new(Frame(Mutex::new(slots)))
+impl ReplyGroup {
+    fn new(count: usize, on_complete: OnComplete) -> Arc<ReplyGroup> {
+        let slots =
+            Slots { replies: vec![Reply::Unknown; count], missing: count, on_complete: Some(on_complete) };
+        Arc::new(ReplyGroup(Mutex::new(slots)))
     }
 
-    fn settle(&self, place: usize, reply: Reply) {
+    fn complete(&self, index: usize, reply: Reply) {
         let mut slots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        slots.replies[place] = reply;
+        slots.replies[index] = reply;
         slots.missing -= 1;
         if slots.missing == 0
-            && let Some(done) = slots.done.take()
+            && let Some(on_complete) = slots.on_complete.take()
         {
             let replies = std::mem::take(&mut slots.replies);
             drop(slots);
-            done(replies);
+            on_complete(replies);
         }
     }
 }
@@ -101,35 +105,35 @@ impl fmt::Debug for ReplyTo {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::request::Obstacle;
+    use crate::shard::request::NotExecutedReason;
 
-    const TOO_LATE: Reply = Reply::NotDone(Obstacle::TooLate);
+    const EXPIRED: Reply = Reply::NotExecuted(NotExecutedReason::Expired);
 
     #[test]
-    fn a_dropped_reply_is_unknown_and_a_frame_waits_for_all() {
-        let (done, replies) = std::sync::mpsc::channel();
-        let mut targets = ReplyTo::frame(2, move |replies| done.send(replies).expect("receiver is alive"));
+    fn group_waits_for_all_and_drop_sends_unknown() {
+        let (sender, replies) = std::sync::mpsc::channel();
+        let mut targets = ReplyTo::group(2, move |replies| sender.send(replies).expect("receiver is alive"));
         let first = targets.next().expect("two handles");
         drop(targets.next());
         assert!(replies.try_recv().is_err());
-        first.send(TOO_LATE);
+        first.send(EXPIRED);
         let replies = replies.try_recv().expect("both replies were sent");
-        assert!(matches!(replies[..], [Reply::NotDone(_), Reply::Unknown]));
+        assert!(matches!(replies[..], [Reply::NotExecuted(_), Reply::Unknown]));
 
-        let (target, mut receiver) = ReplyTo::caller();
+        let (target, mut receiver) = ReplyTo::local();
         drop(target);
         assert_eq!(receiver.try_recv(), Ok(Reply::Unknown));
     }
 
     #[test]
-    fn a_frame_of_one_is_answered_once_and_one_of_none_never() {
-        let replies_to = |count, end: fn(ReplyTo)| {
-            let (done, replies) = std::sync::mpsc::channel();
-            ReplyTo::frame(count, move |replies| done.send(replies).expect("receiver is alive"))
-                .for_each(end);
+    fn single_group_completes_once_and_empty_never() {
+        let replies_to = |count, finish: fn(ReplyTo)| {
+            let (sender, replies) = std::sync::mpsc::channel();
+            ReplyTo::group(count, move |replies| sender.send(replies).expect("receiver is alive"))
+                .for_each(finish);
             replies.try_iter().collect::<Vec<_>>()
         };
-        assert_eq!(replies_to(1, |target| target.send(TOO_LATE)), [[TOO_LATE]]);
+        assert_eq!(replies_to(1, |target| target.send(EXPIRED)), [[EXPIRED]]);
         assert_eq!(replies_to(1, drop), [[Reply::Unknown]]);
         assert!(replies_to(0, drop).is_empty());
     }

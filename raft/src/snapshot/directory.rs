@@ -13,7 +13,7 @@ use super::file::SnapshotFile;
 use crate::disk::{Disk, File};
 
 /// File name suffix of a snapshot that is being written.
-const UNFINISHED: &str = ".unfinished";
+const TEMP_SUFFIX: &str = ".unfinished";
 
 /// A node's snapshot directory.
 pub(super) struct Directory {
@@ -21,7 +21,7 @@ pub(super) struct Directory {
     path: PathBuf,
     /// Current snapshots that have been verified or written since the directory was opened.
     current: Mutex<BTreeMap<ShardId, SnapshotFile>>,
-    started: AtomicU64,
+    next_temp_id: AtomicU64,
 }
 
 impl Directory {
@@ -29,13 +29,18 @@ impl Directory {
     pub(super) fn open(disk: Arc<dyn Disk>, dir: &Path) -> Result<Directory, Error> {
         disk.create_dir(dir).map_err(Error::io("create", dir))?;
         for name in disk.list(dir).map_err(Error::io("list", dir))? {
-            if name.ends_with(UNFINISHED) {
+            if name.ends_with(TEMP_SUFFIX) {
                 let path = dir.join(name);
                 disk.remove(&path).map_err(Error::io("remove", path))?;
             }
         }
         disk.sync_dir(dir).map_err(Error::sync(dir))?;
-        Ok(Directory { disk, path: dir.to_owned(), current: Mutex::default(), started: AtomicU64::new(0) })
+        Ok(Directory {
+            disk,
+            path: dir.to_owned(),
+            current: Mutex::default(),
+            next_temp_id: AtomicU64::new(0),
+        })
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -43,20 +48,20 @@ impl Directory {
     }
 
     /// Creates a temporary file for a new snapshot and returns it with its path.
-    pub(super) fn begin(&self, shard: ShardId) -> Result<(Arc<dyn File>, PathBuf), Error> {
-        let number = self.started.fetch_add(1, Relaxed);
-        let path = self.path.join(format!("shard-{:05}.{number}{UNFINISHED}", shard.0));
+    pub(super) fn create_temp(&self, shard: ShardId) -> Result<(Arc<dyn File>, PathBuf), Error> {
+        let number = self.next_temp_id.fetch_add(1, Relaxed);
+        let path = self.path.join(format!("shard-{:05}.{number}{TEMP_SUFFIX}", shard.0));
         let file = self.disk.create(&path).map_err(Error::io("create", &path))?;
         Ok((file, path))
     }
 
     /// Returns the current snapshot of `shard`, verifying the whole file on first access.
     pub(super) fn current(&self, shard: ShardId) -> Result<Option<SnapshotFile>, Error> {
-        if let Some(known) = self.known().get(&shard) {
-            return Ok(Some(known.clone()));
+        if let Some(cached) = self.lock_current().get(&shard) {
+            return Ok(Some(cached.clone()));
         }
-        match SnapshotFile::open(&*self.disk, &self.path_of(shard), shard) {
-            Ok(file) => Ok(Some(self.known().entry(shard).or_insert(file).clone())),
+        match SnapshotFile::open(&*self.disk, &self.current_path(shard), shard) {
+            Ok(file) => Ok(Some(self.lock_current().entry(shard).or_insert(file).clone())),
             Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
@@ -64,15 +69,15 @@ impl Directory {
 
     /// Makes the synced file at `path` the current snapshot. Returns `false` and changes nothing if a newer
     /// snapshot exists.
-    pub(super) fn put(&self, shard: ShardId, path: &Path, file: &SnapshotFile) -> Result<bool, Error> {
+    pub(super) fn publish(&self, shard: ShardId, path: &Path, file: &SnapshotFile) -> Result<bool, Error> {
         self.current(shard)?;
-        let mut known = self.known();
-        if known.get(&shard).is_some_and(|known| known.meta().last_log_id > file.meta().last_log_id) {
+        let mut cached = self.lock_current();
+        if cached.get(&shard).is_some_and(|cached| cached.meta().last_log_id > file.meta().last_log_id) {
             return Ok(false);
         }
-        self.disk.rename(path, &self.path_of(shard)).map_err(Error::io("rename", path))?;
+        self.disk.rename(path, &self.current_path(shard)).map_err(Error::io("rename", path))?;
         self.disk.sync_dir(&self.path).map_err(Error::sync(&self.path))?;
-        known.insert(shard, file.clone());
+        cached.insert(shard, file.clone());
         Ok(true)
     }
 
@@ -86,11 +91,11 @@ impl Directory {
     }
 
     /// Returns the path of the current snapshot of `shard`.
-    pub(super) fn path_of(&self, shard: ShardId) -> PathBuf {
+    pub(super) fn current_path(&self, shard: ShardId) -> PathBuf {
         self.path.join(format!("shard-{:05}.snapshot", shard.0))
     }
 
-    fn known(&self) -> MutexGuard<'_, BTreeMap<ShardId, SnapshotFile>> {
+    fn lock_current(&self) -> MutexGuard<'_, BTreeMap<ShardId, SnapshotFile>> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

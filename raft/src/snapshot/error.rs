@@ -9,10 +9,10 @@ use crate::disk;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A file system operation failed.
-    #[error("cannot {what} {path}: {source}", path = .path.display())]
+    #[error("cannot {action} {path}: {source}", path = .path.display())]
     Io {
         /// The operation that failed.
-        what: &'static str,
+        action: &'static str,
         /// The file or directory.
         path: PathBuf,
         /// The underlying error.
@@ -28,18 +28,18 @@ pub enum Error {
     },
     /// The file is corrupt.
     #[error(
-        "snapshot {path} is corrupt at byte {offset}: {what}; if it is part of a backup, use another \
+        "snapshot {path} is corrupt at byte {offset}: {reason}; if it is part of a backup, use another \
          backup; if it belongs to a node, replace that node with a new one (the other nodes continue \
          without it)",
         path = .path.display()
     )]
-    Damaged {
+    Corrupt {
         /// The snapshot file.
         path: PathBuf,
         /// The byte offset in the file.
         offset: u64,
         /// A description of the corruption.
-        what: String,
+        reason: String,
     },
     /// The file was written by a newer version.
     #[error("{path} has format {found}, but this version supports format {known}; run a newer version", path = .path.display())]
@@ -57,7 +57,7 @@ impl From<Error> for io::Error {
     fn from(error: Error) -> io::Error {
         let kind = match &error {
             Error::Io { source, .. } | Error::Sync { source, .. } => source.kind(),
-            Error::Damaged { .. } | Error::UnknownFormat { .. } => io::ErrorKind::InvalidData,
+            Error::Corrupt { .. } | Error::UnknownFormat { .. } => io::ErrorKind::InvalidData,
         };
         io::Error::new(kind, error)
     }
@@ -65,15 +65,15 @@ impl From<Error> for io::Error {
 
 impl Error {
     /// Returns `true` if the error indicates a lack of disk space, in which case a retry may succeed.
-    pub fn is_full(&self) -> bool {
+    pub fn is_out_of_space(&self) -> bool {
         let (Error::Io { source, .. } | Error::Sync { source, .. }) = self else { return false };
-        disk::is_full(source)
+        disk::is_out_of_space(source)
     }
 
     /// Returns a `map_err` adapter for a file system operation.
-    pub(super) fn io(what: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
+    pub(super) fn io(action: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
         let path = path.into();
-        move |source| Error::Io { what, path, source }
+        move |source| Error::Io { action, path, source }
     }
 
     /// Returns a `map_err` adapter for a sync.

@@ -9,8 +9,8 @@
 
 use engine::{ShardId, codec};
 
-use crate::mirror;
 use crate::types::SnapshotMeta;
+use crate::wire_types;
 
 /// The format version that is written, and the newest that can be read.
 pub(super) const FORMAT: u32 = 1;
@@ -28,7 +28,7 @@ const FOOTER_MAGIC: [u8; 8] = *b"FLASHEND";
 
 /// Returns the encoded header and its checksum, which seeds all other checksums.
 pub(super) fn encode_header(shard: ShardId, meta: &SnapshotMeta) -> (Vec<u8>, u32) {
-    let meta = codec::encode(&mirror::SnapshotMeta::from(meta));
+    let meta = codec::encode(&wire_types::SnapshotMeta::from(meta));
     let meta_bytes = u32::try_from(meta.len()).expect("metadata is smaller than 4 GiB");
     let mut bytes = MAGIC.to_vec();
     bytes.extend_from_slice(&FORMAT.to_le_bytes());
@@ -43,38 +43,39 @@ pub(super) fn encode_header(shard: ShardId, meta: &SnapshotMeta) -> (Vec<u8>, u3
 
 /// An error decoding a header or footer.
 #[derive(Debug)]
-pub(super) enum Wrong {
-    Format(u32),
-    Damaged(&'static str),
+pub(super) enum LayoutError {
+    UnknownFormat(u32),
+    Corrupt(&'static str),
 }
 
 /// Returns the total header length, given its first [`PREFIX_BYTES`] bytes.
-pub(super) fn header_bytes(prefix: &[u8; PREFIX_BYTES]) -> Result<usize, Wrong> {
+pub(super) fn header_bytes(prefix: &[u8; PREFIX_BYTES]) -> Result<usize, LayoutError> {
     if prefix[..8] != MAGIC {
-        return Err(Wrong::Damaged("not a snapshot file"));
+        return Err(LayoutError::Corrupt("not a snapshot file"));
     }
-    let word = |at: usize| u32::from_le_bytes([prefix[at], prefix[at + 1], prefix[at + 2], prefix[at + 3]]);
-    let meta_bytes = word(16) as usize;
-    if word(8) != FORMAT {
-        return Err(Wrong::Format(word(8)));
+    let read_u32 =
+        |pos: usize| u32::from_le_bytes([prefix[pos], prefix[pos + 1], prefix[pos + 2], prefix[pos + 3]]);
+    let meta_bytes = read_u32(16) as usize;
+    if read_u32(8) != FORMAT {
+        return Err(LayoutError::UnknownFormat(read_u32(8)));
     }
     if meta_bytes > META_BYTES_MAX {
-        return Err(Wrong::Damaged("header length exceeds the maximum"));
+        return Err(LayoutError::Corrupt("header length exceeds the maximum"));
     }
     Ok(PREFIX_BYTES + meta_bytes + CHECKSUM_BYTES)
 }
 
 /// Decodes a complete header into its shard, metadata and checksum.
-pub(super) fn decode_header(header: &[u8]) -> Result<(ShardId, SnapshotMeta, u32), Wrong> {
+pub(super) fn decode_header(header: &[u8]) -> Result<(ShardId, SnapshotMeta, u32), LayoutError> {
     let (covered, stored) = header.split_at(header.len() - CHECKSUM_BYTES);
     let crc = crc32c::crc32c(covered);
     if crc.to_le_bytes() != *stored {
-        return Err(Wrong::Damaged("header checksum mismatch"));
+        return Err(LayoutError::Corrupt("header checksum mismatch"));
     }
     let shard = ShardId(u16::from_le_bytes([covered[12], covered[13]]));
-    let mirror: mirror::SnapshotMeta =
-        codec::decode(&covered[PREFIX_BYTES..]).map_err(|_| Wrong::Damaged("cannot decode metadata"))?;
-    let meta = mirror.try_into().map_err(|_| Wrong::Damaged("invalid membership"))?;
+    let decoded: wire_types::SnapshotMeta = codec::decode(&covered[PREFIX_BYTES..])
+        .map_err(|_| LayoutError::Corrupt("cannot decode metadata"))?;
+    let meta = decoded.try_into().map_err(|_| LayoutError::Corrupt("invalid membership"))?;
     Ok((shard, meta, crc))
 }
 
@@ -83,23 +84,23 @@ pub(super) fn chunk_checksum(header_crc: u32, number: u64, content: &[u8]) -> u3
     crc32c::crc32c_append(crc32c::crc32c_append(header_crc, &number.to_le_bytes()), content)
 }
 
-pub(super) fn encode_footer(header_crc: u32, content_bytes: u64, total: u32) -> Vec<u8> {
+pub(super) fn encode_footer(header_crc: u32, content_bytes: u64, total_crc: u32) -> Vec<u8> {
     let mut bytes = FOOTER_MAGIC.to_vec();
     bytes.extend_from_slice(&content_bytes.to_le_bytes());
-    bytes.extend_from_slice(&total.to_le_bytes());
+    bytes.extend_from_slice(&total_crc.to_le_bytes());
     bytes.extend_from_slice(&crc32c::crc32c_append(header_crc, &bytes).to_le_bytes());
     bytes
 }
 
 /// Decodes a footer into the content length and the checksum of all chunk checksums.
-pub(super) fn decode_footer(header_crc: u32, footer: &[u8; FOOTER_BYTES]) -> Result<(u64, u32), Wrong> {
+pub(super) fn decode_footer(header_crc: u32, footer: &[u8; FOOTER_BYTES]) -> Result<(u64, u32), LayoutError> {
     let checksum = crc32c::crc32c_append(header_crc, &footer[..20]);
     if footer[..8] != FOOTER_MAGIC || checksum.to_le_bytes() != footer[20..] {
-        return Err(Wrong::Damaged("footer checksum mismatch"));
+        return Err(LayoutError::Corrupt("footer checksum mismatch"));
     }
     let content = u64::from_le_bytes(footer[8..16].try_into().expect("eight bytes"));
-    let total = u32::from_le_bytes(footer[16..20].try_into().expect("four bytes"));
-    Ok((content, total))
+    let total_crc = u32::from_le_bytes(footer[16..20].try_into().expect("four bytes"));
+    Ok((content, total_crc))
 }
 
 /// Returns the size of `content_bytes` of content plus its chunk checksums, or `None` on overflow.

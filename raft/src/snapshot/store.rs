@@ -10,14 +10,14 @@ use super::error::Error;
 use super::file::SnapshotFile;
 use super::writer::SnapshotWriter;
 use crate::disk::Disk;
-use crate::leisure::Haste;
+use crate::io_throttle::ThrottleBypass;
 use crate::types::SnapshotMeta;
 
 /// A node's snapshots, with at most one current file per shard. Clones share the store.
 #[derive(Clone)]
 pub struct SnapshotStore {
     directory: Arc<Directory>,
-    haste: Haste,
+    throttle_bypass: ThrottleBypass,
 }
 
 impl SnapshotStore {
@@ -26,7 +26,10 @@ impl SnapshotStore {
     ///
     /// The caller must have exclusive use of the directory; see [`crate::data_dir::DataDir`].
     pub fn open(disk: Arc<dyn Disk>, dir: &Path) -> Result<SnapshotStore, Error> {
-        Ok(SnapshotStore { directory: Arc::new(Directory::open(disk, dir)?), haste: Haste::default() })
+        Ok(SnapshotStore {
+            directory: Arc::new(Directory::open(disk, dir)?),
+            throttle_bypass: ThrottleBypass::default(),
+        })
     }
 
     /// Returns the snapshot directory.
@@ -35,8 +38,8 @@ impl SnapshotStore {
     }
 
     /// Returns the handle that disables write throttling while a snapshot is needed urgently.
-    pub(crate) fn haste(&self) -> &Haste {
-        &self.haste
+    pub(crate) fn throttle_bypass(&self) -> &ThrottleBypass {
+        &self.throttle_bypass
     }
 
     /// Starts writing a snapshot of `shard`. Several snapshots can be written concurrently.

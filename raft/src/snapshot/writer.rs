@@ -10,13 +10,13 @@ use super::error::Error;
 use super::file::{Inner, SnapshotFile};
 use super::layout::{self, CHUNK_BYTES};
 use crate::disk::File;
-use crate::leisure;
+use crate::io_throttle;
 use crate::types::SnapshotMeta;
 
 /// Writes are multiples of this size, so they consist of whole blocks and can use direct I/O.
-const PIECE_BYTES: usize = leisure::PIECE_BYTES as usize;
+const WRITE_UNIT_BYTES: usize = io_throttle::WRITE_CHUNK_BYTES as usize;
 /// Buffer size that triggers a write, unless the caller flushes earlier.
-const WRITE_BYTES: usize = 256 << 10;
+const FLUSH_THRESHOLD_BYTES: usize = 256 << 10;
 /// Bytes written between syncs, so that the log's small syncs never queue behind a whole snapshot.
 const SYNC_EVERY_BYTES: u64 = 8 << 20;
 
@@ -28,16 +28,16 @@ pub struct SnapshotWriter {
     path: PathBuf,
     meta: SnapshotMeta,
     header_crc: u32,
-    chunks_at: u64,
+    chunks_offset: u64,
     /// Bytes written to the file so far. `buffer` holds the bytes that follow.
     written: u64,
     buffer: Vec<u8>,
     /// Running checksum of the current chunk.
     checksum: u32,
-    total: u32,
+    total_crc: u32,
     content_bytes: u64,
     unsynced_bytes: u64,
-    finished: bool,
+    is_published: bool,
 }
 
 impl SnapshotWriter {
@@ -46,10 +46,10 @@ impl SnapshotWriter {
         shard: ShardId,
         meta: SnapshotMeta,
     ) -> Result<SnapshotWriter, Error> {
-        let (file, path) = directory.begin(shard)?;
+        let (file, path) = directory.create_temp(shard)?;
         let (mut buffer, header_crc) = layout::encode_header(shard, &meta);
-        let chunks_at = buffer.len() as u64;
-        buffer.reserve(WRITE_BYTES + CHUNK_BYTES);
+        let chunks_offset = buffer.len() as u64;
+        buffer.reserve(FLUSH_THRESHOLD_BYTES + CHUNK_BYTES);
         Ok(SnapshotWriter {
             directory,
             shard,
@@ -57,14 +57,14 @@ impl SnapshotWriter {
             path,
             meta,
             header_crc,
-            chunks_at,
+            chunks_offset,
             written: 0,
             buffer,
             checksum: layout::chunk_checksum(header_crc, 0, &[]),
-            total: header_crc,
+            total_crc: header_crc,
             content_bytes: 0,
             unsynced_bytes: 0,
-            finished: false,
+            is_published: false,
         })
     }
 
@@ -74,16 +74,16 @@ impl SnapshotWriter {
     /// After an I/O error, such as a full disk, the writer is unusable and must be dropped.
     pub fn write(&mut self, mut bytes: &[u8]) -> Result<(), Error> {
         while !bytes.is_empty() {
-            let (now, later) = bytes.split_at(bytes.len().min(CHUNK_BYTES - self.chunk_bytes()));
-            self.buffer.extend_from_slice(now);
-            self.checksum = crc32c::crc32c_append(self.checksum, now);
-            self.content_bytes += now.len() as u64;
-            bytes = later;
+            let (head, tail) = bytes.split_at(bytes.len().min(CHUNK_BYTES - self.chunk_bytes()));
+            self.buffer.extend_from_slice(head);
+            self.checksum = crc32c::crc32c_append(self.checksum, head);
+            self.content_bytes += head.len() as u64;
+            bytes = tail;
             if self.chunk_bytes() == 0 {
-                self.end_chunk();
+                self.finish_chunk();
             }
-            if self.buffer.len() >= WRITE_BYTES {
-                self.write_pieces()?;
+            if self.buffer.len() >= FLUSH_THRESHOLD_BYTES {
+                self.flush_blocks()?;
             }
         }
         Ok(())
@@ -97,21 +97,21 @@ impl SnapshotWriter {
     /// only the directory sync failed, either snapshot may be current after a restart.
     pub fn finish(mut self) -> Result<SnapshotFile, Error> {
         if self.chunk_bytes() > 0 {
-            self.end_chunk();
+            self.finish_chunk();
         }
-        self.buffer.extend(layout::encode_footer(self.header_crc, self.content_bytes, self.total));
+        self.buffer.extend(layout::encode_footer(self.header_crc, self.content_bytes, self.total_crc));
         self.write_at(self.written, &self.buffer)?;
         self.file.sync().map_err(Error::sync(&self.path))?;
-        let content = Inner {
+        let inner = Inner {
             file: Arc::clone(&self.file),
-            path: self.directory.path_of(self.shard),
+            path: self.directory.current_path(self.shard),
             meta: self.meta.clone(),
             header_crc: self.header_crc,
-            chunks_at: self.chunks_at,
+            chunks_offset: self.chunks_offset,
             content_bytes: self.content_bytes,
         };
-        let file = SnapshotFile::new(content);
-        self.finished = self.directory.put(self.shard, &self.path, &file)?;
+        let file = SnapshotFile::new(inner);
+        self.is_published = self.directory.publish(self.shard, &self.path, &file)?;
         Ok(file)
     }
 
@@ -120,10 +120,10 @@ impl SnapshotWriter {
         usize::try_from(self.content_bytes % CHUNK_BYTES as u64).expect("offset within a chunk fits in usize")
     }
 
-    fn end_chunk(&mut self) {
+    fn finish_chunk(&mut self) {
         let checksum = self.checksum.to_le_bytes();
         self.buffer.extend(checksum);
-        self.total = crc32c::crc32c_append(self.total, &checksum);
+        self.total_crc = crc32c::crc32c_append(self.total_crc, &checksum);
         let chunks = self.content_bytes.div_ceil(CHUNK_BYTES as u64);
         self.checksum = layout::chunk_checksum(self.header_crc, chunks, &[]);
     }
@@ -133,8 +133,8 @@ impl SnapshotWriter {
     ///
     /// # Errors
     /// See [`SnapshotWriter::write`].
-    pub fn write_pieces(&mut self) -> Result<(), Error> {
-        let bytes = self.buffer.len() / PIECE_BYTES * PIECE_BYTES;
+    pub fn flush_blocks(&mut self) -> Result<(), Error> {
+        let bytes = self.buffer.len() / WRITE_UNIT_BYTES * WRITE_UNIT_BYTES;
         if bytes == 0 {
             return Ok(());
         }
@@ -156,7 +156,7 @@ impl SnapshotWriter {
 
 impl Drop for SnapshotWriter {
     fn drop(&mut self) {
-        if !self.finished {
+        if !self.is_published {
             self.directory.discard(&self.path);
         }
     }

@@ -5,14 +5,14 @@ use std::time::Duration;
 use futures_util::TryStreamExt;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use raft::disk::SimDisk;
-use raft::log::{Drive, Options};
+use raft::log::{Options, WriteMode};
 
 use crate::support::*;
 
 #[tokio::test]
-async fn what_was_written_is_there_after_reopening() {
+async fn state_survives_reopen() {
     let disk = SimDisk::new();
-    let log = open(&disk, Drive::Threads).unwrap();
+    let log = open(&disk, WriteMode::Threads).unwrap();
     let mut one = shard(&log, 1);
     one.save_vote(&vote(3)).await.unwrap();
     append(&mut one, entries(3, 0..10, 100)).await.unwrap();
@@ -23,7 +23,7 @@ async fn what_was_written_is_there_after_reopening() {
     let before = all(&mut one).await;
     log.close().await;
 
-    let log = open(&disk, Drive::Threads).unwrap();
+    let log = open(&disk, WriteMode::Threads).unwrap();
     let mut one = shard(&log, 1);
     assert_eq!(all(&mut one).await, before);
     assert_eq!(before.iter().map(|entry| entry.log_id.index).collect::<Vec<_>>(), [2, 3, 4, 5, 6, 7, 8]);
@@ -34,35 +34,35 @@ async fn what_was_written_is_there_after_reopening() {
 }
 
 #[tokio::test]
-async fn entries_are_readable_before_and_acknowledged_only_after_the_sync() {
+async fn entries_are_readable_before_sync_and_acknowledged_after() {
     let disk = SimDisk::new();
-    let log = open(&disk, Drive::Threads).unwrap();
+    let log = open(&disk, WriteMode::Threads).unwrap();
     let mut one = shard(&log, 1);
     append(&mut one, entries(1, 0..1, 10)).await.unwrap();
 
-    let held = hold_syncs(&disk);
+    let stall = stall_syncs(&disk);
     let mut synced = start_append(&mut one, entries(1, 1..3, 10)).await.unwrap();
     assert_eq!(last(&mut one).await, Some(id(1, 2)));
     assert_eq!(all(&mut one).await.len(), 3);
     assert!(synced.try_recv().is_err(), "append must not be acknowledged before the sync returns");
-    drop(held);
+    drop(stall);
     synced.await.unwrap().unwrap();
 }
 
 #[tokio::test]
-async fn what_arrives_during_a_sync_shares_the_next_one() {
+async fn appends_during_sync_share_next_frame() {
     let disk = SimDisk::new();
-    let log = open(&disk, Drive::Threads).unwrap();
+    let log = open(&disk, WriteMode::Threads).unwrap();
     append(&mut shard(&log, 0), entries(1, 0..1, 10)).await.unwrap();
 
-    let held = hold_syncs(&disk);
+    let stall = stall_syncs(&disk);
     let mut waiting = Vec::new();
     for number in 0..20 {
         let first = u64::from(number == 0);
         waiting.push(start_append(&mut shard(&log, number), entries(1, first..first + 2, 10)).await.unwrap());
     }
     let before = (disk.writes(), log.stats().frames);
-    drop(held);
+    drop(stall);
     for synced in waiting {
         synced.await.unwrap().unwrap();
     }
@@ -72,9 +72,9 @@ async fn what_arrives_during_a_sync_shares_the_next_one() {
 }
 
 #[tokio::test]
-async fn a_frame_costs_one_write_and_one_sync() {
+async fn frame_costs_one_write_and_one_sync() {
     let disk = SimDisk::new();
-    let log = open(&disk, Drive::Caller).unwrap();
+    let log = open(&disk, WriteMode::Caller).unwrap();
     let mut one = shard(&log, 1);
     append(&mut one, entries(1, 0..1, 10)).await.unwrap();
     let (writes, syncs, frames) = (disk.writes(), disk.syncs(), log.stats().frames);
@@ -85,9 +85,9 @@ async fn a_frame_costs_one_write_and_one_sync() {
 }
 
 #[tokio::test]
-async fn saving_the_commit_costs_no_write_and_rides_along_with_the_next() {
+async fn commit_index_is_written_with_next_record() {
     let disk = SimDisk::new();
-    let log = open(&disk, Drive::Caller).unwrap();
+    let log = open(&disk, WriteMode::Caller).unwrap();
     let mut one = shard(&log, 1);
     append(&mut one, entries(1, 0..5, 10)).await.unwrap();
     let writes = disk.writes();
@@ -96,23 +96,23 @@ async fn saving_the_commit_costs_no_write_and_rides_along_with_the_next() {
     append(&mut one, entries(1, 5..6, 10)).await.unwrap();
     disk.crash(1);
 
-    let log = open(&disk, Drive::Caller).unwrap();
+    let log = open(&disk, WriteMode::Caller).unwrap();
     assert_eq!(shard(&log, 1).read_committed().await.unwrap(), Some(id(1, 3)));
 }
 
 #[tokio::test]
-async fn what_replaces_an_entry_on_its_way_is_not_taken_for_it() {
+async fn replacement_is_not_confused_with_truncated_queued_entry() {
     let disk = SimDisk::new();
-    let log = open_with(&disk, Options { cache_bytes: 0, ..options(Drive::Threads) }).unwrap();
+    let log = open_with(&disk, Options { cache_bytes: 0, ..options(WriteMode::Threads) }).unwrap();
     let mut one = shard(&log, 1);
     append(&mut one, entries(1, 0..1, 100)).await.unwrap();
-    let held = hold_syncs(&disk);
+    let stall = stall_syncs(&disk);
     let first = start_append(&mut one, entries(1, 1..4, 100)).await.unwrap();
     let mut other = one.clone();
     let mut truncated = Box::pin(other.truncate_after(Some(id(1, 0))));
     assert!(futures_util::poll!(&mut truncated).is_pending(), "truncation must wait for the sync");
     let second = start_append(&mut one, entries(2, 1..4, 100)).await.unwrap();
-    drop(held);
+    drop(stall);
     truncated.await.unwrap();
     first.await.unwrap().unwrap();
     assert_eq!(one.try_get_log_entries(1..).await.unwrap(), entries(2, 1..4, 100));
@@ -125,22 +125,22 @@ async fn what_replaces_an_entry_on_its_way_is_not_taken_for_it() {
 /// Truncation must be durable on return, because a snapshot that replaces the entries may reach the disk
 /// before the next frame.
 #[tokio::test]
-async fn what_was_truncated_is_gone_after_a_crash() {
+async fn truncation_survives_crash() {
     let disk = SimDisk::new();
-    let log = open(&disk, Drive::Threads).unwrap();
+    let log = open(&disk, WriteMode::Threads).unwrap();
     let mut one = shard(&log, 1);
     append(&mut one, entries(1, 0..4, 100)).await.unwrap();
     one.truncate_after(Some(id(1, 1))).await.unwrap();
     disk.crash(1);
     drop(log);
-    let log = open(&disk, Drive::Threads).unwrap();
+    let log = open(&disk, WriteMode::Threads).unwrap();
     assert_eq!(last(&mut shard(&log, 1)).await, Some(id(1, 1)));
 }
 
 #[tokio::test]
-async fn shards_do_not_mix() {
+async fn shards_are_isolated() {
     let disk = SimDisk::new();
-    let log = open(&disk, Drive::Threads).unwrap();
+    let log = open(&disk, WriteMode::Threads).unwrap();
     let appending = (0..50_u16).map(|number| {
         let mut shard = shard(&log, number);
         tokio::spawn(async move {
@@ -154,7 +154,7 @@ async fn shards_do_not_mix() {
     }
     log.close().await;
 
-    let log = open(&disk, Drive::Threads).unwrap();
+    let log = open(&disk, WriteMode::Threads).unwrap();
     for number in 0..50 {
         assert_eq!(
             all(&mut shard(&log, number)).await,
@@ -165,16 +165,16 @@ async fn shards_do_not_mix() {
 }
 
 #[tokio::test]
-async fn what_left_memory_is_read_from_segments() {
+async fn evicted_entries_are_read_from_segments() {
     let disk = SimDisk::new();
-    let log = open_with(&disk, Options { cache_bytes: 20_000, ..options(Drive::Threads) }).unwrap();
+    let log = open_with(&disk, Options { cache_bytes: 20_000, ..options(WriteMode::Threads) }).unwrap();
     let (mut one, mut two) = (shard(&log, 1), shard(&log, 2));
     for index in 0..200 {
         append(&mut one, entries(1, index..index + 1, 1000)).await.unwrap();
         append(&mut two, entries(2, index..index + 1, 100)).await.unwrap();
     }
     let stats = log.stats();
-    assert!(stats.recent_bytes <= 20_000, "{stats:?}");
+    assert!(stats.cached_bytes <= 20_000, "{stats:?}");
     assert_eq!(all(&mut one).await, entries(1, 0..200, 1000));
     assert_eq!(all(&mut two).await, entries(2, 0..200, 100));
     assert_eq!(one.try_get_log_entries(17..=18).await.unwrap(), entries(1, 17..19, 1000));
@@ -182,9 +182,9 @@ async fn what_left_memory_is_read_from_segments() {
 }
 
 #[tokio::test]
-async fn a_limited_read_stops_at_four_megabytes_but_gives_one_entry() {
+async fn limited_read_stops_at_4_mib_but_returns_at_least_one_entry() {
     let disk = SimDisk::new();
-    let big = Options { segment_bytes: 16 << 20, cache_bytes: 6 << 20, ..options(Drive::Caller) };
+    let big = Options { segment_bytes: 16 << 20, cache_bytes: 6 << 20, ..options(WriteMode::Caller) };
     let log = open_with(&disk, big).unwrap();
     let mut one = shard(&log, 1);
     for index in 0..8 {
@@ -202,25 +202,25 @@ async fn a_limited_read_stops_at_four_megabytes_but_gives_one_entry() {
 }
 
 #[tokio::test]
-async fn a_large_append_takes_several_frames_and_is_acknowledged_after_the_last() {
+async fn multi_frame_append_is_acknowledged_after_last_frame() {
     let disk = SimDisk::new();
-    let log = open(&disk, Drive::Threads).unwrap();
+    let log = open(&disk, WriteMode::Threads).unwrap();
     let mut one = shard(&log, 1);
     append(&mut one, entries(1, 0..400, 1000)).await.unwrap();
     disk.crash(7);
 
-    let log = open(&disk, Drive::Threads).unwrap();
+    let log = open(&disk, WriteMode::Threads).unwrap();
     assert_eq!(all(&mut shard(&log, 1)).await, entries(1, 0..400, 1000));
 }
 
 #[tokio::test]
-async fn what_does_not_follow_or_is_too_large_is_refused_without_effect() {
+async fn out_of_sequence_or_oversized_append_is_rejected() {
     let disk = SimDisk::new();
-    let log = open(&disk, Drive::Threads).unwrap();
+    let log = open(&disk, WriteMode::Threads).unwrap();
     let mut one = shard(&log, 1);
     append(&mut one, entries(1, 0..3, 10)).await.unwrap();
-    for wrong in [entries(1, 4..6, 10), entries(1, 2..4, 10), entries(1, 3..4, SEGMENT as usize)] {
-        let error = start_append(&mut one, wrong).await.unwrap_err();
+    for invalid in [entries(1, 4..6, 10), entries(1, 2..4, 10), entries(1, 3..4, SEGMENT as usize)] {
+        let error = start_append(&mut one, invalid).await.unwrap_err();
         assert_eq!(error.kind(), std::io::ErrorKind::InvalidInput, "{error}");
     }
     append(&mut one, entries(1, 3..4, 10)).await.unwrap();
@@ -228,11 +228,11 @@ async fn what_does_not_follow_or_is_too_large_is_refused_without_effect() {
 }
 
 #[tokio::test]
-async fn a_full_queue_makes_callers_wait_and_not_memory_grow() {
+async fn full_queue_applies_backpressure() {
     let disk = SimDisk::new();
-    let log = open_with(&disk, Options { queue_bytes: 10_000, ..options(Drive::Threads) }).unwrap();
+    let log = open_with(&disk, Options { queue_bytes: 10_000, ..options(WriteMode::Threads) }).unwrap();
     append(&mut shard(&log, 0), entries(1, 0..1, 10)).await.unwrap();
-    let held = hold_syncs(&disk);
+    let stall = stall_syncs(&disk);
     let started: Vec<_> = (1..30_u16)
         .map(|number| {
             let mut shard = shard(&log, number);
@@ -254,16 +254,16 @@ async fn a_full_queue_makes_callers_wait_and_not_memory_grow() {
         async move { last(&mut shard).await.is_some() }
     }));
     assert_eq!(accepted.await.into_iter().filter(|accepted| *accepted).count(), 9);
-    drop(held);
+    drop(stall);
     for task in started {
         task.await.unwrap().unwrap();
     }
 }
 
 #[tokio::test]
-async fn a_closed_log_refuses() {
+async fn closed_log_rejects_writes() {
     let disk = SimDisk::new();
-    let log = open(&disk, Drive::Threads).unwrap();
+    let log = open(&disk, WriteMode::Threads).unwrap();
     let mut one = shard(&log, 1);
     append(&mut one, entries(1, 0..1, 10)).await.unwrap();
     log.close().await;

@@ -5,15 +5,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use raft::disk::{Disk, RealDisk, SimDisk};
-use raft::log::{Drive, Log, Options};
+use raft::log::{Log, Options, WriteMode};
 
 use crate::support::*;
 
 #[tokio::test]
-async fn purging_frees_segments_and_their_files_are_used_again() {
-    for drive in [Drive::Threads, Drive::Caller] {
+async fn purge_frees_and_recycles_segments() {
+    for write_mode in [WriteMode::Threads, WriteMode::Caller] {
         let disk = SimDisk::new();
-        let log = open(&disk, drive).unwrap();
+        let log = open(&disk, write_mode).unwrap();
         let mut one = shard(&log, 1);
         for index in 0..300 {
             append(&mut one, entries(1, index..index + 1, 5000)).await.unwrap();
@@ -27,16 +27,16 @@ async fn purging_frees_segments_and_their_files_are_used_again() {
         assert!(segments(&disk)[0].to_str().unwrap() > "/node/log/00000000000000000020.log");
 
         disk.crash(1);
-        let log = open(&disk, drive).unwrap();
+        let log = open(&disk, write_mode).unwrap();
         assert_eq!(all(&mut shard(&log, 1)).await, entries(1, 290..300, 5000));
     }
 }
 
 #[tokio::test]
-async fn the_real_disk_rotates_frees_and_refuses_damage_too() {
-    let temporary = tempfile::tempdir().unwrap();
-    let dir = temporary.path().join("node/log");
-    let open = || Log::open(Arc::new(RealDisk), &dir, options(Drive::Threads));
+async fn real_disk_rotates_frees_and_detects_corruption() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir.path().join("node/log");
+    let open = || Log::open(Arc::new(RealDisk), &dir, options(WriteMode::Threads));
     let log = open().unwrap();
     let mut one = shard(&log, 1);
     for index in 0..60 {
@@ -56,29 +56,29 @@ async fn the_real_disk_rotates_frees_and_refuses_damage_too() {
 }
 
 #[tokio::test]
-async fn what_an_earlier_life_of_a_file_left_never_comes_up() {
+async fn stale_frames_in_recycled_segment_are_ignored() {
     let disk = SimDisk::new();
-    let log = open(&disk, Drive::Caller).unwrap();
+    let log = open(&disk, WriteMode::Caller).unwrap();
     let mut one = shard(&log, 1);
     for index in 0..100 {
         append(&mut one, entries(1, index..index + 1, 5000)).await.unwrap();
         one.purge(id(1, index)).await.unwrap();
     }
-    let used_again = segments(&disk).into_iter().next_back().unwrap();
-    assert!(frames(&disk, &used_again).len() > 1, "segment file should have been recycled");
+    let recycled = segments(&disk).into_iter().next_back().unwrap();
+    assert!(frames(&disk, &recycled).len() > 1, "segment file should have been recycled");
     let writes = disk.writes();
     drop(log);
     assert_eq!(disk.writes(), writes + 1, "closing should write only the shutdown marker");
-    let log = open(&disk, Drive::Caller).unwrap();
+    let log = open(&disk, WriteMode::Caller).unwrap();
     assert_eq!(all(&mut shard(&log, 1)).await, []);
     assert_eq!(last(&mut shard(&log, 1)).await, Some(id(1, 99)));
 }
 
 #[tokio::test]
 async fn idle_shards_do_not_pin_segments() {
-    for (drive, cache_bytes) in [(Drive::Threads, 1 << 20), (Drive::Caller, 0)] {
+    for (write_mode, cache_bytes) in [(WriteMode::Threads, 1 << 20), (WriteMode::Caller, 0)] {
         let disk = SimDisk::new();
-        let log = open_with(&disk, Options { cache_bytes, ..options(drive) }).unwrap();
+        let log = open_with(&disk, Options { cache_bytes, ..options(write_mode) }).unwrap();
         for number in 2..12 {
             let mut idle = shard(&log, number);
             idle.save_vote(&vote(u64::from(number))).await.unwrap();
@@ -90,27 +90,27 @@ async fn idle_shards_do_not_pin_segments() {
             busy.purge(id(1, index)).await.unwrap();
         }
         assert!(log.stats().segments <= 6, "{:?}", log.stats());
-        assert!(log.stats().entries_again >= 30, "{:?}", log.stats());
+        assert!(log.stats().entries_relocated >= 30, "{:?}", log.stats());
         let mut idle = shard(&log, 7);
         assert_eq!(all(&mut idle).await, entries(7, 5..8, 700));
         append(&mut idle, entries(7, 8..9, 700)).await.unwrap();
         disk.crash(9);
         drop(log);
 
-        let log = open(&disk, drive).unwrap();
+        let log = open(&disk, write_mode).unwrap();
         for number in 2..12_u16 {
             let mut idle = shard(&log, number);
-            let upto = if number == 7 { 9 } else { 8 };
-            assert_eq!(all(&mut idle).await, entries(u64::from(number), 5..upto, 700));
+            let end = if number == 7 { 9 } else { 8 };
+            assert_eq!(all(&mut idle).await, entries(u64::from(number), 5..end, 700));
             assert_eq!(idle.read_vote().await.unwrap(), Some(vote(u64::from(number))));
         }
     }
 }
 
 #[tokio::test]
-async fn one_idle_shard_with_much_to_keep_does_not_pin_what_others_freed() {
+async fn large_idle_shard_does_not_pin_segments() {
     let disk = SimDisk::new();
-    let log = open_with(&disk, Options { cache_bytes: 0, ..options(Drive::Caller) }).unwrap();
+    let log = open_with(&disk, Options { cache_bytes: 0, ..options(WriteMode::Caller) }).unwrap();
     let mut idle = shard(&log, 2);
     append(&mut idle, entries(2, 0..50, 1000)).await.unwrap();
     let mut busy = shard(&log, 1);
@@ -123,20 +123,20 @@ async fn one_idle_shard_with_much_to_keep_does_not_pin_what_others_freed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn readers_see_what_was_there_while_segments_are_freed_and_used_again() {
+async fn reads_are_consistent_during_segment_recycling() {
     let disk = SimDisk::new();
-    let log = open_with(&disk, Options { cache_bytes: 0, ..options(Drive::Threads) }).unwrap();
+    let log = open_with(&disk, Options { cache_bytes: 0, ..options(WriteMode::Threads) }).unwrap();
     let mut one = shard(&log, 1);
     append(&mut one, entries(1, 0..10, 3000)).await.unwrap();
     let (mut reader, reads) = (one.clone(), Arc::new(AtomicU64::new(0)));
-    let counted = Arc::clone(&reads);
+    let read_count = Arc::clone(&reads);
     let reading = tokio::spawn(async move {
         loop {
             let read = reader.try_get_log_entries(..).await.unwrap();
             let Some(first) = read.first() else { return };
             let first = first.log_id.index;
             assert_eq!(read, entries(1, first..first + read.len() as u64, 3000));
-            counted.fetch_add(1, Ordering::Relaxed);
+            read_count.fetch_add(1, Ordering::Relaxed);
         }
     });
     let mut index = 10;
@@ -150,28 +150,29 @@ async fn readers_see_what_was_there_while_segments_are_freed_and_used_again() {
 }
 
 #[tokio::test]
-async fn a_new_length_of_segments_takes_effect_with_the_next_one() {
+async fn new_segment_size_applies_to_next_segment() {
     let disk = SimDisk::new();
-    let log = open(&disk, Drive::Threads).unwrap();
+    let log = open(&disk, WriteMode::Threads).unwrap();
     append(&mut shard(&log, 1), entries(1, 0..3, 1000)).await.unwrap();
     log.close().await;
 
-    let log = open_with(&disk, Options { segment_bytes: 4 * SEGMENT, ..options(Drive::Threads) }).unwrap();
+    let log =
+        open_with(&disk, Options { segment_bytes: 4 * SEGMENT, ..options(WriteMode::Threads) }).unwrap();
     append(&mut shard(&log, 1), entries(1, 3..60, 4000)).await.unwrap();
     append(&mut shard(&log, 1), entries(1, 60..61, 100_000)).await.unwrap();
     log.close().await;
-    let log = open(&disk, Drive::Threads).unwrap();
+    let log = open(&disk, WriteMode::Threads).unwrap();
     assert_eq!(all(&mut shard(&log, 1)).await.len(), 61);
 }
 
 #[tokio::test]
-async fn names_that_are_not_the_logs_are_left_alone_and_its_own_leftovers_removed() {
+async fn open_removes_temp_files_and_keeps_unrelated_files() {
     let disk = SimDisk::new();
-    drop(open(&disk, Drive::Caller).unwrap());
+    drop(open(&disk, WriteMode::Caller).unwrap());
     for name in ["unfinished", "spare", "notes.txt"] {
         disk.create(&dir().join(name)).unwrap();
     }
-    drop(open(&disk, Drive::Caller).unwrap());
+    drop(open(&disk, WriteMode::Caller).unwrap());
     let names = disk.list(&dir()).unwrap();
     assert_eq!(names, ["00000000000000000001.log", "made", "notes.txt"]);
 }

@@ -5,36 +5,36 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use raft::disk::RealDisk;
-use raft::log::{Drive, Log, Options};
+use raft::log::{Log, Options, WriteMode};
 
 use crate::support::*;
 
 async fn measure(shards: u16, appends: u64, entry_bytes: usize) {
     let dir = tempfile::tempdir().unwrap();
-    let options = Options { drive: Drive::Threads, ..Options::default() };
+    let options = Options { write_mode: WriteMode::Threads, ..Options::default() };
     let log = Log::open(Arc::new(RealDisk), &dir.path().join("log"), options).unwrap();
-    let started = Instant::now();
-    let writing = (0..shards).map(|number| {
+    let started_at = Instant::now();
+    let tasks = (0..shards).map(|number| {
         let mut shard = shard(&log, number);
         tokio::spawn(async move {
             let mut micros = Vec::new();
             for index in 0..appends {
-                let started = Instant::now();
+                let started_at = Instant::now();
                 append(&mut shard, entries(1, index..index + 1, entry_bytes)).await.unwrap();
-                micros.push(started.elapsed().as_micros());
+                micros.push(started_at.elapsed().as_micros());
             }
             micros
         })
     });
-    let writing: Vec<_> = writing.collect();
+    let tasks: Vec<_> = tasks.collect();
     let mut micros = Vec::new();
-    for task in writing {
+    for task in tasks {
         micros.extend(task.await.unwrap());
     }
-    let (took, stats) = (started.elapsed(), log.stats());
+    let (elapsed, stats) = (started_at.elapsed(), log.stats());
     micros.sort_unstable();
     let [p50, p99] = [50, 99].map(|percent| micros[(micros.len() - 1) * percent / 100]);
-    let per_second = u128::from(appends) * u128::from(shards) * 1_000_000 / took.as_micros();
+    let per_second = u128::from(appends) * u128::from(shards) * 1_000_000 / elapsed.as_micros();
     let per_frame = stats.records / stats.frames;
     let sync = stats.syncs.sum() / stats.frames;
     eprintln!(

@@ -11,13 +11,13 @@ use std::io;
 
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use raft::disk::SimDisk;
-use raft::log::{Drive, Log, Options, ShardLog};
+use raft::log::{Log, Options, ShardLog, WriteMode};
 use raft::types::{Entry, LogId, Vote};
 
 use crate::support::*;
 
 const SHARDS: u16 = 3;
-const FIRST: &str = "00000000000000000001.log";
+const FIRST_SEGMENT: &str = "00000000000000000001.log";
 
 #[derive(Clone, Default, PartialEq)]
 struct Model {
@@ -57,13 +57,13 @@ struct History {
 }
 
 impl History {
-    fn now(&self) -> Model {
+    fn current(&self) -> Model {
         self.states.last().cloned().unwrap_or_default()
     }
 
     /// Records one step, preceded by the commit index if that has changed.
     fn step(&mut self, change: impl FnOnce(&mut Model)) {
-        let mut state = self.now();
+        let mut state = self.current();
         if self.states.is_empty() {
             self.states.push(state.clone());
         }
@@ -80,103 +80,104 @@ impl History {
     }
 
     /// Checks that `recovered` is an allowed state and restarts the history from it.
-    fn accept(&mut self, found: Model) -> Result<(), String> {
+    fn accept(&mut self, recovered: Model) -> Result<(), String> {
         if self.states.is_empty() {
             self.states.push(Model::default());
         }
-        if !self.states[self.acknowledged..].contains(&found) {
+        if !self.states[self.acknowledged..].contains(&recovered) {
             let expected: String =
                 self.states[self.acknowledged..].iter().map(|state| format!("\n{state}")).collect();
             return Err(format!(
-                "recovered\n{found}\nbut expected one of these states since the last \
+                "recovered\n{recovered}\nbut expected one of these states since the last \
                  acknowledgement:{expected}"
             ));
         }
-        *self = History { committed: found.committed, states: vec![found], acknowledged: 0 };
+        *self = History { committed: recovered.committed, states: vec![recovered], acknowledged: 0 };
         Ok(())
     }
 }
 
 struct Run {
     disk: SimDisk,
-    drive: Drive,
-    dice: Dice,
+    write_mode: WriteMode,
+    rng: SeededRng,
     term: u64,
     shards: BTreeMap<u16, History>,
-    fatal: Fatal,
-    happened: Happened,
+    fatal: FatalErrors,
+    coverage: Coverage,
 }
 
 /// Counts of the events that the runs must trigger for the test to be meaningful.
 #[derive(Debug, Default)]
-struct Happened {
+struct Coverage {
     failures: usize,
     power_cuts: usize,
-    entries_again: u64,
+    entries_relocated: u64,
     entries_reread: u64,
     segments_freed: usize,
 }
 
 impl Run {
-    fn new(seed: u64, drive: Drive) -> Run {
-        let (fatal, happened) = (Fatal::default(), Happened::default());
+    fn new(seed: u64, write_mode: WriteMode) -> Run {
+        let (fatal, coverage) = (FatalErrors::default(), Coverage::default());
         Run {
             disk: SimDisk::new(),
-            drive,
-            dice: Dice(seed),
+            write_mode,
+            rng: SeededRng(seed),
             term: 1,
             shards: BTreeMap::new(),
             fatal,
-            happened,
+            coverage,
         }
     }
 
     fn options(&self) -> Options {
         let (cache_bytes, frame_bytes_max) = (5000, 12 << 10);
-        Options { cache_bytes, frame_bytes_max, on_fatal: self.fatal.hook(), ..options(self.drive) }
+        Options { cache_bytes, frame_bytes_max, on_fatal: self.fatal.hook(), ..options(self.write_mode) }
     }
 
-    fn count(&mut self, log: &Log) {
+    fn record_coverage(&mut self, log: &Log) {
         let stats = log.stats();
-        self.happened.power_cuts += usize::from(self.disk.power_is_off());
-        self.happened.entries_again += stats.entries_again;
-        self.happened.entries_reread += stats.entries_reread;
-        self.happened.failures = self.fatal.messages().len();
+        self.coverage.power_cuts += usize::from(self.disk.is_powered_off());
+        self.coverage.entries_relocated += stats.entries_relocated;
+        self.coverage.entries_reread += stats.entries_reread;
+        self.coverage.failures = self.fatal.messages().len();
         let first = segments(&self.disk).first().cloned();
-        self.happened.segments_freed += usize::from(first.is_some_and(|first| !first.ends_with(FIRST)));
+        self.coverage.segments_freed +=
+            usize::from(first.is_some_and(|first| !first.ends_with(FIRST_SEGMENT)));
     }
 
     /// Opens the log, sometimes after crashing during earlier attempts, and checks it against the model.
     async fn open(&mut self) -> Result<Log, String> {
-        while self.dice.roll(4) == 0 {
-            self.disk.cut_power_after(self.dice.roll(12));
+        while self.rng.below(4) == 0 {
+            self.disk.cut_power_after(self.rng.below(12));
             drop(open_with(&self.disk, self.options()));
-            self.disk.crash(self.dice.roll(u64::MAX));
+            self.disk.crash(self.rng.below(u64::MAX));
         }
         let log = open_with(&self.disk, self.options()).map_err(|error| error.to_string())?;
         for number in 0..SHARDS {
-            let found = look(&mut shard(&log, number)).await.map_err(|error| error.to_string())?;
-            let accepted = self.shards.entry(number).or_default().accept(found);
-            accepted.map_err(|what| format!("shard {number}: {what}"))?;
+            let recovered = read_state(&mut shard(&log, number)).await.map_err(|error| error.to_string())?;
+            let accepted = self.shards.entry(number).or_default().accept(recovered);
+            accepted.map_err(|reason| format!("shard {number}: {reason}"))?;
         }
         Ok(log)
     }
 
     /// Runs a random number of random operations, stopping early if the log fails.
-    async fn work(&mut self, log: &Log) {
-        let calls = 5 + self.dice.roll(60);
-        for _ in 0..calls {
-            let number = u16::try_from(self.dice.roll(u64::from(SHARDS))).unwrap();
-            if self.call(number, &mut shard(log, number)).await.is_err() {
+    async fn run_operations(&mut self, log: &Log) {
+        let operations = 5 + self.rng.below(60);
+        for _ in 0..operations {
+            let number = u16::try_from(self.rng.below(u64::from(SHARDS))).unwrap();
+            if self.random_operation(number, &mut shard(log, number)).await.is_err() {
                 return;
             }
         }
     }
 
-    async fn call(&mut self, number: u16, log: &mut ShardLog) -> io::Result<()> {
+    async fn random_operation(&mut self, number: u16, log: &mut ShardLog) -> io::Result<()> {
         let history = self.shards.entry(number).or_default();
-        let state = history.now();
-        match self.dice.roll(12) {
+        let state = history.current();
+        match self.rng.below(12) {
             0 => {
                 self.term += 1;
                 let vote = vote(self.term);
@@ -189,16 +190,16 @@ impl Run {
                 log.save_committed(state.last()).await?;
             }
             3 if !state.entries.is_empty() => {
-                let at = usize::try_from(self.dice.roll(state.entries.len() as u64)).unwrap();
-                let upto = state.entries[at].log_id;
+                let pos = usize::try_from(self.rng.below(state.entries.len() as u64)).unwrap();
+                let last_purged = state.entries[pos].log_id;
                 history.step(|model| {
-                    model.purged = Some(upto);
-                    model.entries.drain(..=at);
+                    model.purged = Some(last_purged);
+                    model.entries.drain(..=pos);
                 });
-                log.purge(upto).await?;
+                log.purge(last_purged).await?;
             }
             4 if !state.entries.is_empty() => {
-                let kept = usize::try_from(self.dice.roll(state.entries.len() as u64)).unwrap();
+                let kept = usize::try_from(self.rng.below(state.entries.len() as u64)).unwrap();
                 let after = state.entries.get(kept).map(|entry| entry.log_id);
                 history.step(|model| model.entries.truncate(kept + 1));
                 self.term += 1;
@@ -216,16 +217,16 @@ impl Run {
 
     async fn append(&mut self, number: u16, log: &mut ShardLog) -> io::Result<()> {
         let history = self.shards.entry(number).or_default();
-        let next = history.now().next();
-        let count = 1 + self.dice.roll(6);
-        let bytes = usize::try_from(self.dice.roll(4000)).unwrap();
+        let next = history.current().next();
+        let count = 1 + self.rng.below(6);
+        let bytes = usize::try_from(self.rng.below(4000)).unwrap();
         let new = entries(self.term, next..next + count, bytes);
         for entry in &new {
             history.step(|model| model.entries.push(entry.clone()));
         }
-        let waits = self.dice.roll(3) > 0;
+        let waits_for_sync = self.rng.below(3) > 0;
         let synced = start_append(log, new).await?;
-        if waits {
+        if waits_for_sync {
             synced.await.expect("sync callback always runs")?;
             history.acknowledge();
         }
@@ -233,57 +234,57 @@ impl Run {
     }
 }
 
-async fn look(log: &mut ShardLog) -> io::Result<Model> {
+async fn read_state(log: &mut ShardLog) -> io::Result<Model> {
     let purged = log.get_log_state().await?.last_purged_log_id;
     let entries = log.try_get_log_entries(..).await?;
     Ok(Model { vote: log.read_vote().await?, committed: log.read_committed().await?, purged, entries })
 }
 
 /// Runs a node through several restarts, each after a random clean shutdown, kill or power loss.
-async fn live(seed: u64, drive: Drive) -> Result<Happened, String> {
-    let mut run = Run::new(seed, drive);
+async fn run_seed(seed: u64, write_mode: WriteMode) -> Result<Coverage, String> {
+    let mut run = Run::new(seed, write_mode);
     for _ in 0..6 {
         let log = run.open().await?;
-        match run.dice.roll(4) {
-            0 => run.disk.cut_power_after(run.dice.roll(80)),
-            1 => run.disk.fail_sync_after(run.dice.roll(40)),
+        match run.rng.below(4) {
+            0 => run.disk.cut_power_after(run.rng.below(80)),
+            1 => run.disk.fail_sync_after(run.rng.below(40)),
             _ => {}
         }
-        run.work(&log).await;
-        run.count(&log);
-        match run.dice.roll(3) {
+        run.run_operations(&log).await;
+        run.record_coverage(&log);
+        match run.rng.below(3) {
             0 => {
                 log.close().await;
-                run.closed();
+                run.record_close();
                 run.restart();
             }
-            1 => run.die_then_drop(log, SimDisk::kill),
+            1 => run.fail_then_drop(log, SimDisk::kill),
             _ => {
-                let seed = run.dice.roll(u64::MAX);
-                run.die_then_drop(log, |disk| disk.crash(seed));
+                let seed = run.rng.below(u64::MAX);
+                run.fail_then_drop(log, |disk| disk.crash(seed));
             }
         }
         // Recovery must rely only on data on the device, not on the page cache, so its result must survive a
         // power loss.
-        if run.dice.roll(2) == 0 {
+        if run.rng.below(2) == 0 {
             drop(run.open().await?);
-            run.disk.crash(run.dice.roll(u64::MAX));
+            run.disk.crash(run.rng.below(u64::MAX));
         }
     }
     run.open().await?;
-    Ok(run.happened)
+    Ok(run.coverage)
 }
 
 impl Run {
-    fn die_then_drop(&self, log: Log, die: impl FnOnce(&SimDisk)) {
-        die(&self.disk);
+    fn fail_then_drop(&self, log: Log, fail: impl FnOnce(&SimDisk)) {
+        fail(&self.disk);
         drop(log);
     }
 
     /// Restarts the process, or the machine if its power was cut. Clears any injected faults.
     fn restart(&mut self) {
-        if self.disk.power_is_off() {
-            self.disk.crash(self.dice.roll(u64::MAX));
+        if self.disk.is_powered_off() {
+            self.disk.crash(self.rng.below(u64::MAX));
         } else {
             self.disk.kill();
         }
@@ -291,7 +292,7 @@ impl Run {
 
     /// Records that closing writes each shard's commit index. The step is not acknowledged, because a failed
     /// log skips it.
-    fn closed(&mut self) {
+    fn record_close(&mut self) {
         for history in self.shards.values_mut() {
             history.step(|_| {});
         }
@@ -299,35 +300,36 @@ impl Run {
 }
 
 /// Returns the seed range from `LOG_CRASH_SEEDS=first..last`, or `default` if it is unset.
-fn seeds(usual: std::ops::Range<u64>) -> std::ops::Range<u64> {
-    let Ok(asked) = std::env::var("LOG_CRASH_SEEDS") else { return usual };
-    let (first, last) = asked.split_once("..").expect("LOG_CRASH_SEEDS must have the form first..last");
+fn seeds(default: std::ops::Range<u64>) -> std::ops::Range<u64> {
+    let Ok(range) = std::env::var("LOG_CRASH_SEEDS") else { return default };
+    let (first, last) = range.split_once("..").expect("LOG_CRASH_SEEDS must have the form first..last");
     first.parse().unwrap()..last.parse().unwrap()
 }
 
-async fn live_many(seeds: std::ops::Range<u64>, drive: Drive) {
-    let mut all = Happened::default();
+async fn run_seeds(seeds: std::ops::Range<u64>, write_mode: WriteMode) {
+    let mut total = Coverage::default();
     for seed in seeds {
-        let happened = live(seed, drive).await.unwrap_or_else(|what| panic!("seed {seed}: {what}"));
-        all.failures += happened.failures;
-        all.power_cuts += happened.power_cuts;
-        all.entries_again += happened.entries_again;
-        all.entries_reread += happened.entries_reread;
-        all.segments_freed += happened.segments_freed;
+        let coverage =
+            run_seed(seed, write_mode).await.unwrap_or_else(|reason| panic!("seed {seed}: {reason}"));
+        total.failures += coverage.failures;
+        total.power_cuts += coverage.power_cuts;
+        total.entries_relocated += coverage.entries_relocated;
+        total.entries_reread += coverage.entries_reread;
+        total.segments_freed += coverage.segments_freed;
     }
-    let Happened { failures, power_cuts, entries_again, entries_reread, segments_freed } = all;
+    let Coverage { failures, power_cuts, entries_relocated, entries_reread, segments_freed } = total;
     assert!(
-        failures > 0 && power_cuts > 0 && entries_again > 0 && entries_reread > 0 && segments_freed > 0,
-        "{all:?}"
+        failures > 0 && power_cuts > 0 && entries_relocated > 0 && entries_reread > 0 && segments_freed > 0,
+        "{total:?}"
     );
 }
 
 #[tokio::test]
-async fn nothing_acknowledged_is_lost_and_nothing_else_comes_up() {
-    live_many(seeds(0..300), Drive::Caller).await;
+async fn recovery_matches_model() {
+    run_seeds(seeds(0..300), WriteMode::Caller).await;
 }
 
 #[tokio::test]
-async fn the_same_with_threads() {
-    live_many(seeds(1_000..1_060), Drive::Threads).await;
+async fn recovery_matches_model_with_threads() {
+    run_seeds(seeds(1_000..1_060), WriteMode::Threads).await;
 }

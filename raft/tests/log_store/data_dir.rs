@@ -18,7 +18,7 @@ fn owner(cluster: &str, node: u64) -> Owner {
 }
 
 #[test]
-fn the_number_of_shards_is_part_of_the_owner() {
+fn shard_count_mismatch_is_rejected() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
     DataDir::open(&disk, path(), &owner("shop", 3)).unwrap();
     let other = Owner { shards: 4, ..owner("shop", 3) };
@@ -27,83 +27,83 @@ fn the_number_of_shards_is_part_of_the_owner() {
 }
 
 #[test]
-fn a_directory_keeps_its_owner_and_instance() {
+fn owner_and_instance_persist() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
-    let made = DataDir::open(&disk, path(), &owner("shop", 3)).unwrap().instance();
-    assert_eq!(DataDir::open(&disk, path(), &owner("shop", 3)).unwrap().instance(), made);
+    let created = DataDir::open(&disk, path(), &owner("shop", 3)).unwrap().instance();
+    assert_eq!(DataDir::open(&disk, path(), &owner("shop", 3)).unwrap().instance(), created);
     for (cluster, node) in [("shop", 4), ("other", 3)] {
         let error = DataDir::open(&disk, path(), &owner(cluster, node)).err().unwrap();
         let message = error.to_string();
-        assert!(matches!(error, Error::Foreign { .. }), "{message}");
+        assert!(matches!(error, Error::WrongOwner { .. }), "{message}");
         assert!(message.contains("\"shop\"") && message.contains(cluster), "{message}");
         assert!(message.contains("node 3") && message.contains(&format!("node {node}")), "{message}");
     }
 }
 
 #[test]
-fn a_crash_while_it_is_made_leaves_it_usable_or_unmade() {
+fn creation_is_crash_atomic() {
     for seed in 0..200 {
         let sim = SimDisk::new();
         let disk: Arc<dyn Disk> = Arc::new(sim.clone());
-        sim.cut_power_after(Dice(seed).roll(8));
-        let made = DataDir::open(&disk, path(), &owner("shop", 3)).ok().map(|dir| dir.instance());
+        sim.cut_power_after(SeededRng(seed).below(8));
+        let created = DataDir::open(&disk, path(), &owner("shop", 3)).ok().map(|dir| dir.instance());
         sim.crash(seed);
-        let found = DataDir::open(&disk, path(), &owner("shop", 3))
+        let reopened = DataDir::open(&disk, path(), &owner("shop", 3))
             .unwrap_or_else(|error| panic!("seed {seed}: {error}"));
-        if let Some(made) = made {
-            assert_eq!(found.instance(), made, "seed {seed}");
+        if let Some(created) = created {
+            assert_eq!(reopened.instance(), created, "seed {seed}");
         }
     }
 }
 
 #[test]
-fn one_process_at_a_time() {
+fn directory_lock_is_exclusive() {
     let dir = tempfile::tempdir().unwrap();
     for disk in [Arc::new(RealDisk) as Arc<dyn Disk>, Arc::new(SimDisk::new())] {
-        let held = DataDir::open(&disk, dir.path(), &owner("shop", 1)).unwrap();
+        let guard = DataDir::open(&disk, dir.path(), &owner("shop", 1)).unwrap();
         let error = DataDir::open(&disk, dir.path(), &owner("shop", 1)).err().unwrap();
         assert!(matches!(error, Error::InUse { .. }), "{error}");
         assert_eq!(error.to_string().lines().count(), 1);
-        drop(held);
+        drop(guard);
         DataDir::open(&disk, dir.path(), &owner("shop", 1)).unwrap();
     }
 }
 
 #[test]
-fn damage_and_data_without_an_owner_refuse() {
+fn corrupt_or_missing_identity_fails_open() {
     let sim = SimDisk::new();
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());
     let dir = DataDir::open(&disk, path(), &owner("shop", 1)).unwrap();
-    assert!(dir.log().starts_with(path()) && dir.snapshots().starts_with(path()));
-    disk.create_dir(&dir.log()).unwrap();
-    disk.create(&dir.log().join("00000000000000000001.log")).unwrap();
+    assert!(dir.log_dir().starts_with(path()) && dir.snapshot_dir().starts_with(path()));
+    disk.create_dir(&dir.log_dir()).unwrap();
+    disk.create(&dir.log_dir().join("00000000000000000001.log")).unwrap();
     drop(dir);
     let identity = path().join("identity");
     for bit in 0..sim.bytes(&identity).len() * 8 {
         sim.flip_bit(&identity, bit / 8, u8::try_from(bit % 8).unwrap());
         let error = DataDir::open(&disk, path(), &owner("shop", 1)).err().unwrap();
-        assert!(matches!(error, Error::Damaged { .. }), "bit {bit}: {error}");
+        assert!(matches!(error, Error::Corrupt { .. }), "bit {bit}: {error}");
         sim.flip_bit(&identity, bit / 8, u8::try_from(bit % 8).unwrap());
     }
     disk.remove(&identity).unwrap();
     let error = DataDir::open(&disk, path(), &owner("shop", 1)).err().unwrap();
-    assert!(matches!(error, Error::Unidentified { what: "a log", .. }), "{error}");
+    assert!(matches!(error, Error::MissingIdentity { what: "a log", .. }), "{error}");
 }
 
 #[test]
-fn a_log_that_was_begun_and_is_gone_refuses() {
+fn deleted_log_fails_open() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
     let data = DataDir::open(&disk, path(), &owner("shop", 3)).unwrap();
     drop(data);
     let data = DataDir::open(&disk, path(), &owner("shop", 3)).expect("no log has been created yet");
-    drop(Log::open(Arc::clone(&disk), &data.log(), Options::default()).unwrap());
-    data.log_begun(&*disk).unwrap();
+    drop(Log::open(Arc::clone(&disk), &data.log_dir(), Options::default()).unwrap());
+    data.mark_log_created(&*disk).unwrap();
     drop(data);
     drop(DataDir::open(&disk, path(), &owner("shop", 3)).expect("an empty log is accepted"));
     for name in disk.list(&path().join("log")).unwrap() {
         disk.remove(&path().join("log").join(name)).unwrap();
     }
     let error = DataDir::open(&disk, path(), &owner("shop", 3)).err().unwrap();
-    assert!(matches!(error, Error::LogGone { .. }), "{error}");
+    assert!(matches!(error, Error::MissingLog { .. }), "{error}");
     assert!(error.to_string().contains("/node/log has no segments"), "{error}");
 }

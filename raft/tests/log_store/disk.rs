@@ -12,7 +12,7 @@ fn read(disk: &dyn Disk, path: &Path) -> Vec<u8> {
     bytes
 }
 
-fn keeps_the_contract(disk: &dyn Disk, dir: &Path) {
+fn check_contract(disk: &dyn Disk, dir: &Path) {
     let (one, two) = (dir.join("one"), dir.join("two"));
     assert_eq!(disk.list(dir).unwrap_err().kind(), ErrorKind::NotFound);
     assert_eq!(disk.create(&one).err().unwrap().kind(), ErrorKind::NotFound);
@@ -22,10 +22,10 @@ fn keeps_the_contract(disk: &dyn Disk, dir: &Path) {
 
     let file = disk.create(&one).unwrap();
     assert!(file.is_empty().unwrap());
-    file.prewrite(0, 100_000).unwrap();
+    file.zero_fill(0, 100_000).unwrap();
     file.write_at(99_998, b"tail").unwrap();
     file.sync().unwrap();
-    file.forget_cached().unwrap();
+    file.drop_cache().unwrap();
     assert_eq!(file.len().unwrap(), 100_002);
     let mut bytes = [9; 6];
     file.read_at(99_996, &mut bytes).unwrap();
@@ -39,9 +39,9 @@ fn keeps_the_contract(disk: &dyn Disk, dir: &Path) {
     {
         let written = &bytes[from..from + length];
         file.write_at(offset, written).unwrap();
-        let mut found = vec![0; length];
-        file.read_at(offset, &mut found).unwrap();
-        assert!(found == written, "{length} bytes at {offset}");
+        let mut actual = vec![0; length];
+        file.read_at(offset, &mut actual).unwrap();
+        assert!(actual == written, "{length} bytes at {offset}");
     }
 
     disk.create(&two).unwrap().write_at(0, b"two").unwrap();
@@ -54,22 +54,22 @@ fn keeps_the_contract(disk: &dyn Disk, dir: &Path) {
     disk.remove(&one).unwrap();
     assert_eq!(disk.remove(&one).unwrap_err().kind(), ErrorKind::NotFound);
 
-    let held = disk.lock(&dir.join("lock")).unwrap();
+    let guard = disk.lock(&dir.join("lock")).unwrap();
     assert_eq!(disk.lock(&dir.join("lock")).err().unwrap().kind(), ErrorKind::WouldBlock);
-    drop(held);
+    drop(guard);
     disk.lock(&dir.join("lock")).unwrap();
 }
 
 #[test]
-fn both_disks_keep_the_contract() {
+fn both_disks_satisfy_contract() {
     let dir = tempfile::tempdir().unwrap();
-    keeps_the_contract(&RealDisk, &dir.path().join("a/b"));
-    keeps_the_contract(&SimDisk::new(), Path::new("/a/b"));
+    check_contract(&RealDisk, &dir.path().join("a/b"));
+    check_contract(&SimDisk::new(), Path::new("/a/b"));
 }
 
 #[test]
-fn a_crash_keeps_what_was_synced_and_anything_of_the_rest() {
-    let (mut lost, mut torn, mut kept, mut unnamed) = (0, 0, 0, 0);
+fn crash_keeps_synced_data_and_randomizes_the_rest() {
+    let (mut lost, mut torn, mut kept, mut lost_names) = (0, 0, 0, 0);
     for seed in 0..200 {
         let disk = SimDisk::new();
         let (dir, path, new) = (Path::new("/a"), Path::new("/a/file"), Path::new("/a/new"));
@@ -90,16 +90,16 @@ fn a_crash_keeps_what_was_synced_and_anything_of_the_rest() {
             all if all == [2; 2048] => kept += 1,
             _ => torn += 1,
         }
-        unnamed += usize::from(disk.open(new).is_err());
+        lost_names += usize::from(disk.open(new).is_err());
     }
     assert!(
-        lost > 20 && kept > 20 && torn > 50 && (50..150).contains(&unnamed),
-        "{lost} {kept} {torn} {unnamed}"
+        lost > 20 && kept > 20 && torn > 50 && (50..150).contains(&lost_names),
+        "{lost} {kept} {torn} {lost_names}"
     );
 }
 
 #[test]
-fn what_a_failed_sync_covered_is_shown_until_somebody_looks_at_the_device() {
+fn failed_sync_data_is_visible_until_cache_is_dropped() {
     let disk = SimDisk::new();
     disk.create_dir(Path::new("/a")).unwrap();
     let file = disk.create(Path::new("/a/file")).unwrap();
@@ -110,12 +110,12 @@ fn what_a_failed_sync_covered_is_shown_until_somebody_looks_at_the_device() {
     assert!(file.sync().is_err());
     file.sync().unwrap();
     assert_eq!(read(&disk, Path::new("/a/file")), b"failed");
-    file.forget_cached().unwrap();
+    file.drop_cache().unwrap();
     assert_eq!(read(&disk, Path::new("/a/file")), b"synced");
 }
 
 #[test]
-fn a_process_can_do_nothing_after_the_crash_that_killed_it() {
+fn killed_process_cannot_use_disk() {
     let disk = SimDisk::new();
     let process = disk.process();
     process.create_dir(Path::new("/a")).unwrap();

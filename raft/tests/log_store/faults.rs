@@ -7,15 +7,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use openraft::storage::RaftLogStorage;
 use raft::disk::{Disk, File, Lock, SimDisk};
-use raft::log::{Drive, Log, Options};
+use raft::log::{Log, Options, WriteMode};
 
 use crate::support::*;
 
 #[tokio::test]
-async fn a_failed_sync_tells_everybody_and_ends_the_log_once() {
-    for drive in [Drive::Threads, Drive::Caller] {
-        let (disk, fatal) = (SimDisk::new(), Fatal::default());
-        let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(drive) }).unwrap();
+async fn failed_sync_fails_log_and_calls_hook_once() {
+    for write_mode in [WriteMode::Threads, WriteMode::Caller] {
+        let (disk, fatal) = (SimDisk::new(), FatalErrors::default());
+        let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(write_mode) }).unwrap();
         let (mut one, mut two) = (shard(&log, 1), shard(&log, 2));
         append(&mut one, entries(1, 0..3, 100)).await.unwrap();
         disk.fail_next_sync_of(&segments(&disk)[0]);
@@ -29,28 +29,28 @@ async fn a_failed_sync_tells_everybody_and_ends_the_log_once() {
 
         // The page cache still holds the failed frame. Recovery may return it, but then it must be durable.
         disk.kill();
-        let log = open(&disk, drive).unwrap();
-        let shown = all(&mut shard(&log, 1)).await;
-        assert_eq!(shown[..3], entries(1, 0..3, 100));
+        let log = open(&disk, write_mode).unwrap();
+        let recovered = all(&mut shard(&log, 1)).await;
+        assert_eq!(recovered[..3], entries(1, 0..3, 100));
         disk.crash(3);
         drop(log);
-        let log = open(&disk, drive).unwrap();
-        assert_eq!(all(&mut shard(&log, 1)).await, shown);
+        let log = open(&disk, write_mode).unwrap();
+        assert_eq!(all(&mut shard(&log, 1)).await, recovered);
     }
 }
 
 #[tokio::test]
-async fn all_that_waited_for_a_failed_sync_are_told() {
-    let (disk, fatal) = (SimDisk::new(), Fatal::default());
-    let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(Drive::Threads) }).unwrap();
+async fn failed_sync_fails_all_waiters() {
+    let (disk, fatal) = (SimDisk::new(), FatalErrors::default());
+    let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(WriteMode::Threads) }).unwrap();
     append(&mut shard(&log, 0), entries(1, 0..1, 100)).await.unwrap();
-    let held = hold_syncs(&disk);
+    let stall = stall_syncs(&disk);
     let mut waiting = Vec::new();
     for number in 1..10 {
         waiting.push(start_append(&mut shard(&log, number), entries(1, 0..5, 100)).await.unwrap());
     }
     disk.fail_next_sync_of(&segments(&disk)[0]);
-    drop(held);
+    drop(stall);
     for synced in waiting {
         assert!(synced.await.expect("sync callback always runs").is_err());
     }
@@ -59,13 +59,13 @@ async fn all_that_waited_for_a_failed_sync_are_told() {
 }
 
 #[tokio::test]
-async fn a_full_disk_stops_the_log_only_when_no_segment_is_left() {
-    for drive in [Drive::Threads, Drive::Caller] {
-        let (disk, fatal) = (SimDisk::new(), Fatal::default());
-        let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(drive) }).unwrap();
+async fn full_disk_fails_log_only_when_segments_run_out() {
+    for write_mode in [WriteMode::Threads, WriteMode::Caller] {
+        let (disk, fatal) = (SimDisk::new(), FatalErrors::default());
+        let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(write_mode) }).unwrap();
         let mut one = shard(&log, 1);
         append(&mut one, entries(1, 0..1, 100)).await.unwrap();
-        disk.set_capacity(Some(2 * SEGMENT as usize + TALLY));
+        disk.set_capacity(Some(2 * SEGMENT as usize + HIGH_WATER_MARK_BYTES));
         let mut written = 1;
         while append(&mut one, entries(1, written..written + 1, 5000)).await.is_ok() {
             written += 1;
@@ -76,32 +76,32 @@ async fn a_full_disk_stops_the_log_only_when_no_segment_is_left() {
 
         disk.set_capacity(None);
         disk.crash(5);
-        let log = open(&disk, drive).unwrap();
+        let log = open(&disk, write_mode).unwrap();
         assert_eq!(all(&mut shard(&log, 1)).await.len() as u64, written);
     }
 }
 
 #[tokio::test]
-async fn a_shortage_is_told_while_there_is_a_segment_left_and_passes_when_there_is_room() {
-    let (disk, fatal) = (SimDisk::new(), Fatal::default());
-    let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(Drive::Threads) }).unwrap();
-    let (mut one, mut shortage) = (shard(&log, 1), log.shortage());
+async fn allocation_error_is_published_early_and_clears() {
+    let (disk, fatal) = (SimDisk::new(), FatalErrors::default());
+    let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(WriteMode::Threads) }).unwrap();
+    let (mut one, mut allocation_error) = (shard(&log, 1), log.allocation_error());
     append(&mut one, entries(1, 0..1, 100)).await.unwrap();
-    disk.set_capacity(Some(2 * SEGMENT as usize + TALLY));
+    disk.set_capacity(Some(2 * SEGMENT as usize + HIGH_WATER_MARK_BYTES));
     let mut written = 1;
     while segments_in_use(&log) == 1 {
         append(&mut one, entries(1, written..written + 1, 5000)).await.unwrap();
         written += 1;
     }
-    let why = shortage.wait_for(Option::is_some).await.unwrap().clone().unwrap();
-    assert!(why.contains("cannot allocate"), "{why}");
+    let reason = allocation_error.wait_for(Option::is_some).await.unwrap().clone().unwrap();
+    assert!(reason.contains("cannot allocate"), "{reason}");
     // Most of the segment is still free: it has 16 pages and each entry uses two.
     for _ in 0..5 {
         append(&mut one, entries(1, written..written + 1, 5000)).await.unwrap();
         written += 1;
     }
     disk.set_capacity(None);
-    assert_eq!(*shortage.wait_for(Option::is_none).await.unwrap(), None);
+    assert_eq!(*allocation_error.wait_for(Option::is_none).await.unwrap(), None);
     append(&mut one, entries(1, written..written + 40, 5000)).await.unwrap();
     drop((one, log));
     assert!(fatal.messages().is_empty(), "{:?}", fatal.messages());
@@ -112,51 +112,52 @@ fn segments_in_use(log: &Log) -> u64 {
 }
 
 #[tokio::test]
-async fn a_full_disk_does_not_matter_while_segments_are_used_again() {
-    for drive in [Drive::Threads, Drive::Caller] {
+async fn recycling_needs_no_free_space() {
+    for write_mode in [WriteMode::Threads, WriteMode::Caller] {
         let disk = SimDisk::new();
-        let log = open(&disk, drive).unwrap();
+        let log = open(&disk, write_mode).unwrap();
         let mut one = shard(&log, 1);
         for index in 0..200 {
             append(&mut one, entries(1, index..index + 1, 5000)).await.unwrap();
             one.purge(id(1, index)).await.unwrap();
             if index == 50 {
                 // Leave space only for the existing segments and one that may be being allocated.
-                disk.set_capacity(Some(4 * SEGMENT as usize + TALLY));
+                disk.set_capacity(Some(4 * SEGMENT as usize + HIGH_WATER_MARK_BYTES));
             }
         }
     }
 }
 
 /// A disk that fails on demand.
-struct Ill {
+struct FaultyDisk {
     disk: SimDisk,
     /// Makes syncs panic.
-    panics: Arc<AtomicBool>,
+    panic_on_sync: Arc<AtomicBool>,
     /// Makes writes fail for files created while it is set.
-    refuses: Arc<AtomicBool>,
+    fail_writes: Arc<AtomicBool>,
 }
 
-struct IllFile {
+struct FaultyFile {
     file: Arc<dyn File>,
-    panics: Arc<AtomicBool>,
-    refuses: bool,
+    panic_on_sync: Arc<AtomicBool>,
+    fail_writes: bool,
 }
 
-impl Ill {
-    fn new() -> Ill {
-        Ill { disk: SimDisk::new(), panics: Arc::default(), refuses: Arc::default() }
+impl FaultyDisk {
+    fn new() -> FaultyDisk {
+        FaultyDisk { disk: SimDisk::new(), panic_on_sync: Arc::default(), fail_writes: Arc::default() }
     }
 }
 
-impl Disk for Ill {
+impl Disk for FaultyDisk {
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
         self.disk.create_dir(dir)
     }
     fn create(&self, path: &Path) -> io::Result<Arc<dyn File>> {
         let file = self.disk.create(path)?;
-        let (panics, refuses) = (Arc::clone(&self.panics), self.refuses.load(Ordering::SeqCst));
-        Ok(Arc::new(IllFile { file, panics, refuses }))
+        let (panic_on_sync, fail_writes) =
+            (Arc::clone(&self.panic_on_sync), self.fail_writes.load(Ordering::SeqCst));
+        Ok(Arc::new(FaultyFile { file, panic_on_sync, fail_writes }))
     }
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>> {
         self.disk.open(path)
@@ -178,22 +179,22 @@ impl Disk for Ill {
     }
 }
 
-impl File for IllFile {
+impl File for FaultyFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         self.file.read_at(offset, buffer)
     }
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        if self.refuses {
+        if self.fail_writes {
             return Err(io::Error::other("injected write failure"));
         }
         self.file.write_at(offset, bytes)
     }
     fn sync(&self) -> io::Result<()> {
-        assert!(!self.panics.load(Ordering::SeqCst), "injected sync panic");
+        assert!(!self.panic_on_sync.load(Ordering::SeqCst), "injected sync panic");
         self.file.sync()
     }
-    fn forget_cached(&self) -> io::Result<()> {
-        self.file.forget_cached()
+    fn drop_cache(&self) -> io::Result<()> {
+        self.file.drop_cache()
     }
     fn len(&self) -> io::Result<u64> {
         self.file.len()
@@ -201,14 +202,14 @@ impl File for IllFile {
 }
 
 #[tokio::test]
-async fn a_panicking_writer_leaves_nobody_waiting() {
-    let (disk, fatal) = (Ill::new(), Fatal::default());
-    let panics = Arc::clone(&disk.panics);
-    let options = Options { on_fatal: fatal.hook(), ..options(Drive::Threads) };
+async fn writer_panic_fails_all_waiters() {
+    let (disk, fatal) = (FaultyDisk::new(), FatalErrors::default());
+    let panic_on_sync = Arc::clone(&disk.panic_on_sync);
+    let options = Options { on_fatal: fatal.hook(), ..options(WriteMode::Threads) };
     let log = Log::open(Arc::new(disk), &dir(), options).unwrap();
     let mut one = shard(&log, 1);
     append(&mut one, entries(1, 0..1, 100)).await.unwrap();
-    panics.store(true, Ordering::SeqCst);
+    panic_on_sync.store(true, Ordering::SeqCst);
     assert!(append(&mut one, entries(1, 1..2, 100)).await.is_err());
     assert!(append(&mut one, entries(1, 2..3, 100)).await.is_err());
     drop(log);
@@ -216,14 +217,15 @@ async fn a_panicking_writer_leaves_nobody_waiting() {
 }
 
 #[tokio::test]
-async fn a_segment_that_cannot_be_made_on_an_ill_disk_ends_the_log_and_is_no_want_of_room() {
-    for drive in [Drive::Threads, Drive::Caller] {
-        let (disk, fatal) = (Ill::new(), Fatal::default());
-        let refuses = Arc::clone(&disk.refuses);
+async fn allocation_io_error_is_fatal_and_not_reported_as_full_disk() {
+    for write_mode in [WriteMode::Threads, WriteMode::Caller] {
+        let (disk, fatal) = (FaultyDisk::new(), FatalErrors::default());
+        let fail_writes = Arc::clone(&disk.fail_writes);
         let log =
-            Log::open(Arc::new(disk), &dir(), Options { on_fatal: fatal.hook(), ..options(drive) }).unwrap();
+            Log::open(Arc::new(disk), &dir(), Options { on_fatal: fatal.hook(), ..options(write_mode) })
+                .unwrap();
         let mut one = shard(&log, 1);
-        refuses.store(true, Ordering::SeqCst);
+        fail_writes.store(true, Ordering::SeqCst);
         let mut written = 0;
         while append(&mut one, entries(1, written..written + 1, 5000)).await.is_ok() {
             written += 1;

@@ -2,11 +2,11 @@
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 mod basics;
-mod clean_stop;
+mod clean_shutdown;
 mod cleaning;
+mod corruption;
 mod cost;
 mod crash;
-mod damage;
 mod data_dir;
 mod disk;
 mod faults;

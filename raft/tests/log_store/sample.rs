@@ -7,12 +7,12 @@ use bytes::Bytes;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use openraft::{BasicNode, EntryPayload, Membership};
 use raft::disk::{Disk, SimDisk};
-use raft::log::Drive;
+use raft::log::WriteMode;
 use raft::types::{Entry, Payload};
 
 use crate::support::*;
 
-fn sample() -> PathBuf {
+fn sample_path() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/samples/log-format-1.bin")
 }
 
@@ -21,7 +21,7 @@ fn membership() -> Membership<u64, BasicNode> {
     Membership::new(vec![[1, 2].into(), [1, 2, 3].into()], std::collections::BTreeMap::from(nodes)).unwrap()
 }
 
-fn kept() -> Vec<Entry> {
+fn expected_entries() -> Vec<Entry> {
     vec![
         Entry { log_id: id(1, 2), payload: EntryPayload::Membership(membership()) },
         Entry { log_id: id(4, 3), payload: EntryPayload::Blank },
@@ -33,10 +33,10 @@ fn kept() -> Vec<Entry> {
 }
 
 /// Returns the golden shutdown marker for the sample log. `WRITE_SAMPLES=1` creates it if it is missing.
-fn mark_sample(disk: &SimDisk) -> Vec<u8> {
+fn marker_sample(disk: &SimDisk) -> Vec<u8> {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/samples/closed-format-1.bin");
     if !path.exists() && std::env::var_os("WRITE_SAMPLES").is_some() {
-        drop(open(disk, Drive::Caller).unwrap());
+        drop(open(disk, WriteMode::Caller).unwrap());
         fs::write(&path, disk.bytes(&dir().join("closed"))).unwrap();
     }
     fs::read(path).unwrap()
@@ -45,59 +45,59 @@ fn mark_sample(disk: &SimDisk) -> Vec<u8> {
 fn restore_log(disk: &SimDisk) {
     disk.create_dir(&dir()).unwrap();
     // The sample omits the segment's trailing zeros.
-    let mut bytes = fs::read(sample()).unwrap();
+    let mut bytes = fs::read(sample_path()).unwrap();
     bytes.resize(SEGMENT as usize, 0);
     disk.create(&dir().join("00000000000000000001.log")).unwrap().write_at(0, &bytes).unwrap();
 }
 
 async fn check(disk: &SimDisk) {
-    let log = open(disk, Drive::Caller).unwrap();
+    let log = open(disk, WriteMode::Caller).unwrap();
     let mut seven = shard(&log, 7);
-    assert_eq!(all(&mut seven).await, kept());
+    assert_eq!(all(&mut seven).await, expected_entries());
     assert_eq!(seven.read_vote().await.unwrap(), Some(vote(4)));
     assert_eq!(seven.read_committed().await.unwrap(), Some(id(1, 2)));
     assert_eq!(purged(&mut seven).await, Some(id(1, 1)));
 }
 
 #[tokio::test]
-async fn format_1_is_read() {
+async fn reads_format_1() {
     let disk = SimDisk::new();
     restore_log(&disk);
     check(&disk).await;
 }
 
 #[tokio::test]
-async fn the_mark_of_format_1_is_read_and_heeded() {
+async fn reads_and_enforces_format_1_marker() {
     let disk = SimDisk::new();
     restore_log(&disk);
-    let mark = dir().join("closed");
-    let kept = mark_sample(&disk);
-    disk.create(&mark).unwrap().write_at(0, &kept).unwrap();
+    let marker_path = dir().join("closed");
+    let golden = marker_sample(&disk);
+    disk.create(&marker_path).unwrap().write_at(0, &golden).unwrap();
     check(&disk).await;
-    assert_eq!(disk.bytes(&mark), kept, "the same log end must produce the same marker bytes");
+    assert_eq!(disk.bytes(&marker_path), golden, "the same log end must produce the same marker bytes");
     disk.flip_bit(&segments(&disk)[0], frames(&disk, &segments(&disk)[0]).last().unwrap().0, 0);
-    assert!(open(&disk, Drive::Caller).is_err());
+    assert!(open(&disk, WriteMode::Caller).is_err());
 }
 
 /// Run manually for a new format, after incrementing the format version and updating the sample's file name.
 #[tokio::test]
 #[ignore = "writes a sample into the source tree"]
-async fn write_a_sample() {
+async fn write_sample() {
     let disk = SimDisk::new();
-    let log = open(&disk, Drive::Caller).unwrap();
+    let log = open(&disk, WriteMode::Caller).unwrap();
     let mut seven = shard(&log, 7);
     seven.save_vote(&vote(4)).await.unwrap();
     append(&mut seven, entries(1, 0..2, 50)).await.unwrap();
-    append(&mut seven, kept()[..1].to_vec()).await.unwrap();
+    append(&mut seven, expected_entries()[..1].to_vec()).await.unwrap();
     append(&mut seven, entries(1, 3..9, 50)).await.unwrap();
     seven.truncate_after(Some(id(1, 2))).await.unwrap();
     seven.save_committed(Some(id(1, 2))).await.unwrap();
     seven.purge(id(1, 1)).await.unwrap();
-    append(&mut seven, kept()[1..].to_vec()).await.unwrap();
+    append(&mut seven, expected_entries()[1..].to_vec()).await.unwrap();
     drop(log);
     let mut bytes = disk.bytes(&segments(&disk)[0]);
     let used = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
     bytes.truncate(used);
-    fs::write(sample(), bytes).unwrap();
+    fs::write(sample_path(), bytes).unwrap();
     check(&disk).await;
 }

@@ -12,22 +12,22 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, StorageError};
 use raft::disk::{Disk, RealDisk, SimDisk};
-use raft::log::{Drive, Log, Options, ShardLog};
+use raft::log::{Log, Options, ShardLog, WriteMode};
 use raft::types::{LogId, SnapshotMeta, StoredMembership, Types};
 
 use crate::support::*;
 
 /// A state machine that tracks only the last applied id and membership. Its snapshots contain only metadata.
 #[derive(Clone, Default)]
-struct Machine {
+struct StubStateMachine {
     applied: Option<LogId>,
     membership: StoredMembership,
     snapshot: Arc<std::sync::Mutex<Option<SnapshotMeta>>>,
 }
 
-impl RaftStateMachine<Types> for Machine {
+impl RaftStateMachine<Types> for StubStateMachine {
     type SnapshotData = ();
-    type SnapshotBuilder = Machine;
+    type SnapshotBuilder = StubStateMachine;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         Ok((self.applied, self.membership.clone()))
@@ -49,7 +49,7 @@ impl RaftStateMachine<Types> for Machine {
         Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> Machine {
+    async fn get_snapshot_builder(&mut self) -> StubStateMachine {
         self.clone()
     }
 
@@ -65,7 +65,7 @@ impl RaftStateMachine<Types> for Machine {
     }
 }
 
-impl RaftSnapshotBuilder<Types> for Machine {
+impl RaftSnapshotBuilder<Types> for StubStateMachine {
     type SnapshotData = ();
 
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, ()>> {
@@ -79,25 +79,25 @@ impl RaftSnapshotBuilder<Types> for Machine {
 struct Builder {
     disk: Arc<dyn Disk>,
     dir: tempfile::TempDir,
-    drive: Drive,
+    write_mode: WriteMode,
     reopens: bool,
     built: AtomicU64,
 }
 
 impl Builder {
-    fn new(disk: impl Disk, drive: Drive, reopens: bool) -> Builder {
+    fn new(disk: impl Disk, write_mode: WriteMode, reopens: bool) -> Builder {
         let dir = tempfile::tempdir().unwrap();
-        Builder { disk: Arc::new(disk), dir, drive, reopens, built: AtomicU64::new(0) }
+        Builder { disk: Arc::new(disk), dir, write_mode, reopens, built: AtomicU64::new(0) }
     }
 
     fn open(&self, dir: &Path) -> Log {
-        let options = Options { cache_bytes: 200, ..options(self.drive) };
+        let options = Options { cache_bytes: 200, ..options(self.write_mode) };
         Log::open(Arc::clone(&self.disk), dir, options).unwrap()
     }
 }
 
-impl StoreBuilder<Types, ShardLog, Machine, Log> for Builder {
-    async fn build(&self) -> Result<(Log, ShardLog, Machine), StorageError<Types>> {
+impl StoreBuilder<Types, ShardLog, StubStateMachine, Log> for Builder {
+    async fn build(&self) -> Result<(Log, ShardLog, StubStateMachine), StorageError<Types>> {
         let number = self.built.fetch_add(1, Ordering::Relaxed);
         let dir = self.dir.path().join(number.to_string());
         let mut log = self.open(&dir);
@@ -107,21 +107,21 @@ impl StoreBuilder<Types, ShardLog, Machine, Log> for Builder {
             log = self.open(&dir);
         }
         let store = shard(&log, 1);
-        Ok((log, store, Machine::default()))
+        Ok((log, store, StubStateMachine::default()))
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn openrafts_suite_passes_on_the_real_disk() {
-    Suite::test_all(Builder::new(RealDisk, Drive::Threads, false)).await.unwrap();
+async fn openraft_suite_passes_on_real_disk() {
+    Suite::test_all(Builder::new(RealDisk, WriteMode::Threads, false)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn openrafts_suite_passes_on_a_log_opened_again() {
-    Suite::test_all(Builder::new(RealDisk, Drive::Threads, true)).await.unwrap();
+async fn openraft_suite_passes_after_reopen() {
+    Suite::test_all(Builder::new(RealDisk, WriteMode::Threads, true)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn openrafts_suite_passes_without_threads() {
-    Suite::test_all(Builder::new(SimDisk::new(), Drive::Caller, true)).await.unwrap();
+async fn openraft_suite_passes_without_threads() {
+    Suite::test_all(Builder::new(SimDisk::new(), WriteMode::Caller, true)).await.unwrap();
 }

@@ -10,21 +10,21 @@ use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::OneshotReceiverOf;
 use raft::disk::SimDisk;
-use raft::log::{Drive, Error, Log, OnFatal, Options, ShardLog};
+use raft::log::{Error, Log, OnFatal, Options, ShardLog, WriteMode};
 use raft::types::{Entry, LeaderId, LogId, Payload, Types, Vote};
 
 /// Page size, which is also the size of a segment header.
 pub(crate) const PAGE: usize = 4096;
 /// Size of the high-water mark file.
-pub(crate) const TALLY: usize = 2 * PAGE;
+pub(crate) const HIGH_WATER_MARK_BYTES: usize = 2 * PAGE;
 /// The minimum segment size, so that tests rotate segments often.
 pub(crate) const SEGMENT: u32 = 64 << 10;
 
 /// Collects the errors passed to the log's fatal-error hook.
 #[derive(Clone, Default)]
-pub(crate) struct Fatal(Arc<Mutex<Vec<String>>>);
+pub(crate) struct FatalErrors(Arc<Mutex<Vec<String>>>);
 
-impl Fatal {
+impl FatalErrors {
     pub(crate) fn messages(&self) -> Vec<String> {
         self.0.lock().unwrap().clone()
     }
@@ -35,22 +35,22 @@ impl Fatal {
     }
 }
 
-pub(crate) fn options(drive: Drive) -> Options {
+pub(crate) fn options(write_mode: WriteMode) -> Options {
     let on_fatal = OnFatal::call(|error| eprintln!("fatal log error: {error}"));
-    Options { segment_bytes: SEGMENT, cache_bytes: 1 << 20, drive, on_fatal, ..Options::default() }
+    Options { segment_bytes: SEGMENT, cache_bytes: 1 << 20, write_mode, on_fatal, ..Options::default() }
 }
 
 /// Stalls all syncs until dropped. The guard keeps a failing test from hanging when it closes the log.
-pub(crate) struct HeldSyncs(SimDisk);
+pub(crate) struct StalledSyncs(SimDisk);
 
-pub(crate) fn hold_syncs(disk: &SimDisk) -> HeldSyncs {
-    disk.hold_syncs();
-    HeldSyncs(disk.clone())
+pub(crate) fn stall_syncs(disk: &SimDisk) -> StalledSyncs {
+    disk.stall_syncs();
+    StalledSyncs(disk.clone())
 }
 
-impl Drop for HeldSyncs {
+impl Drop for StalledSyncs {
     fn drop(&mut self) {
-        self.0.release_syncs();
+        self.0.resume_syncs();
     }
 }
 
@@ -58,8 +58,8 @@ pub(crate) fn dir() -> PathBuf {
     PathBuf::from("/node/log")
 }
 
-pub(crate) fn open(disk: &SimDisk, drive: Drive) -> Result<Log, Error> {
-    open_with(disk, options(drive))
+pub(crate) fn open(disk: &SimDisk, write_mode: WriteMode) -> Result<Log, Error> {
+    open_with(disk, options(write_mode))
 }
 
 pub(crate) fn open_with(disk: &SimDisk, options: Options) -> Result<Log, Error> {
@@ -109,7 +109,7 @@ pub(crate) async fn append(log: &mut ShardLog, entries: Vec<Entry>) -> Result<()
 /// Creates a log with 40 entries across several segments. Its last frame spans several pages.
 pub(crate) async fn several_segments() -> (SimDisk, Log) {
     let disk = SimDisk::new();
-    let log = open(&disk, Drive::Caller).unwrap();
+    let log = open(&disk, WriteMode::Caller).unwrap();
     let mut one = shard(&log, 1);
     for index in 0..40 {
         append(&mut one, entries(1, index..index + 1, 8000)).await.unwrap();
@@ -138,21 +138,21 @@ pub(crate) fn segments(disk: &SimDisk) -> Vec<PathBuf> {
 /// Returns the offset and length of every frame in a segment, identified by its magic bytes only.
 pub(crate) fn frames(disk: &SimDisk, segment: &Path) -> Vec<(usize, usize)> {
     let bytes = disk.bytes(segment);
-    let is_frame = |at: &usize| bytes[*at..].starts_with(b"FRAM");
-    let len = |at: usize| {
-        let body = u32::from_le_bytes(bytes[at + 16..at + 20].try_into().unwrap()) as usize;
+    let is_frame = |offset: &usize| bytes[*offset..].starts_with(b"FRAM");
+    let len = |offset: usize| {
+        let body = u32::from_le_bytes(bytes[offset + 16..offset + 20].try_into().unwrap()) as usize;
         (32 + body).next_multiple_of(PAGE)
     };
-    (PAGE..bytes.len()).step_by(PAGE).filter(is_frame).map(|at| (at, len(at))).collect()
+    (PAGE..bytes.len()).step_by(PAGE).filter(is_frame).map(|offset| (offset, len(offset))).collect()
 }
 
 /// A seeded pseudorandom number generator.
-pub(crate) struct Dice(pub(crate) u64);
+pub(crate) struct SeededRng(pub(crate) u64);
 
-impl Dice {
-    pub(crate) fn roll(&mut self, sides: u64) -> u64 {
+impl SeededRng {
+    pub(crate) fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         let mixed = (self.0 ^ (self.0 >> 29)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        (mixed ^ (mixed >> 32)) % sides
+        (mixed ^ (mixed >> 32)) % bound
     }
 }

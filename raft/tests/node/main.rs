@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 mod cluster;
-mod figures;
+mod fast_failover;
+mod metrics;
 mod reports;
-mod succession;
 mod upgrade;

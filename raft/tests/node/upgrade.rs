@@ -8,38 +8,38 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::command::{PutProduct, Reserve};
-use engine::{Command, Description, OrderId, ReservationId, Scope, Settled};
+use engine::{Command, CommandResult, Description, IdempotencyScope, OrderId, ReservationId};
 use raft::node::{Error, Node};
-use raft::shard::gate::Open;
-use raft::shard::request::Ask;
+use raft::shard::payment_admission::AdmitAll;
+use raft::shard::request::ShardOp;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
-use crate::cluster::{SHARD, config, product, stats, until};
+use crate::cluster::{SHARD, config, product, stats, wait_until};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Environment variable that passes the data directory and the node addresses to [`an_older_node`].
-const OLDER: &str = "FLASHSALE_TEST_OLDER_NODE";
+const OLDER_NODE_ENV: &str = "FLASHSALE_TEST_OLDER_NODE";
 
 type Addresses = BTreeMap<u64, String>;
 
-struct Rolling {
+struct UpgradeCluster {
     addresses: Addresses,
     data: TempDir,
     nodes: BTreeMap<u64, Node>,
     sold: Cell<u64>,
 }
 
-async fn start(node: u64, rules: u16, addresses: &Addresses, data: &Path) -> Result<Node, Error> {
+async fn start_node(node: u64, rules: u16, addresses: &Addresses, data: &Path) -> Result<Node, Error> {
     let listener = TcpListener::bind(&addresses[&node]).await.unwrap();
     let config = raft::node::Config { rules, ..config(node, addresses.clone(), data) };
-    Node::start(config, listener, Arc::new(Open)).await
+    Node::start(config, listener, Arc::new(AdmitAll)).await
 }
 
-impl Rolling {
+impl UpgradeCluster {
     /// Starts three nodes that support version 1, and puts a product with ample stock.
-    async fn start() -> Rolling {
+    async fn start() -> UpgradeCluster {
         let mut listeners = Vec::new();
         for _ in 0..3 {
             listeners.push(TcpListener::bind("127.0.0.1:0").await.unwrap());
@@ -49,22 +49,23 @@ impl Rolling {
         let data = tempfile::tempdir().unwrap();
         let mut nodes = BTreeMap::new();
         for node in 1..=3 {
-            nodes.insert(node, start(node, 1, &addresses, data.path()).await.unwrap());
+            nodes.insert(node, start_node(node, 1, &addresses, data.path()).await.unwrap());
         }
         let stocked = Description { stock: 1_000_000, ..product(0).description };
         let put = Command::PutProduct(Box::new(PutProduct { description: stocked, ..product(0) }));
-        let done = nodes[&1].ask(SHARD, Ask::Command(put, None), Instant::now() + PATIENCE).await;
-        assert!(matches!(done, Ok(Settled::Done { .. })), "{done:?}");
-        Rolling { addresses, data, nodes, sold: Cell::new(0) }
+        let result =
+            nodes[&1].request(SHARD, ShardOp::Command(put, None), Instant::now() + TEST_TIMEOUT).await;
+        assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
+        UpgradeCluster { addresses, data, nodes, sold: Cell::new(0) }
     }
 
     /// Restarts `node` with support up to version `rules`, while selling through another node.
     async fn upgrade(&mut self, node: u64, rules: u16) {
         let leaving = self.nodes.remove(&node).unwrap();
         let restarted = async {
-            leaving.hand_over().await;
+            leaving.transfer_leadership().await;
             leaving.stop().await;
-            start(node, rules, &self.addresses, self.data.path()).await.unwrap()
+            start_node(node, rules, &self.addresses, self.data.path()).await.unwrap()
         };
         tokio::pin!(restarted);
         let restarted = loop {
@@ -91,14 +92,14 @@ impl Rolling {
             reference: None,
             purchase: false,
         };
-        let scope = Scope { principal: buyer, route: "POST".into(), key: "1".into() };
-        let ask = Ask::Command(Command::Reserve(reserve), Some(scope));
-        let by = self.nodes.values().next_back().unwrap();
+        let scope = IdempotencyScope { principal: buyer, route: "POST".into(), key: "1".into() };
+        let op = ShardOp::Command(Command::Reserve(reserve), Some(scope));
+        let via = self.nodes.values().next_back().unwrap();
         // Retry with the same key after an indefinite result, as clients do.
-        until("a unit is reserved", async || {
-            match by.ask(SHARD, ask.clone(), Instant::now() + PATIENCE).await {
-                Ok(Settled::Done { .. }) => true,
-                Ok(Settled::Refused(refusal)) => panic!("buyer {number} was refused: {refusal:?}"),
+        wait_until("a unit is reserved", async || {
+            match via.request(SHARD, op.clone(), Instant::now() + TEST_TIMEOUT).await {
+                Ok(CommandResult::Done { .. }) => true,
+                Ok(CommandResult::Refused(refusal)) => panic!("buyer {number} was refused: {refusal:?}"),
                 Err(_) => false,
             }
         })
@@ -111,32 +112,33 @@ impl Rolling {
     }
 
     /// Waits until every node has applied all sales, and asserts that their state hashes match.
-    async fn agree(&self) {
+    async fn assert_consistent(&self) {
         let last = self.nodes.values().map(|node| stats(node).applied_index()).max().unwrap();
-        until("all nodes have applied the last entry", async || {
+        wait_until("all nodes have applied the last entry", async || {
             self.nodes.values().all(|node| stats(node).applied_index() >= last)
         })
         .await;
         let reports = self.nodes[&1].reports(SHARD, true, None).await;
-        let hashes = |place: usize| reports[place].audited.as_ref().unwrap().hashes.clone();
+        let hashes = |replica: usize| reports[replica].audited.as_ref().unwrap().hashes.clone();
         assert_eq!(reports.len(), 3);
         let first: BTreeMap<u64, u64> = hashes(0).into_iter().collect();
         assert!(first.contains_key(&last));
-        for place in 1..3 {
-            let common: Vec<_> = hashes(place).into_iter().filter(|(at, _)| first.contains_key(at)).collect();
-            assert!(common.iter().any(|(at, _)| *at == last));
-            assert!(common.iter().all(|(at, hash)| first[at] == *hash));
+        for replica in 1..3 {
+            let common: Vec<_> =
+                hashes(replica).into_iter().filter(|(index, _)| first.contains_key(index)).collect();
+            assert!(common.iter().any(|(index, _)| *index == last));
+            assert!(common.iter().all(|(index, hash)| first[index] == *hash));
         }
     }
 }
 
 #[tokio::test(flavor = "local")]
-async fn newer_rules_come_into_force_with_the_last_node_that_knows_them_and_leave_older_ones_behind() {
-    let mut cluster = Rolling::start().await;
+async fn new_rules_activate_after_last_upgrade_and_block_downgrade() {
+    let mut cluster = UpgradeCluster::start().await;
     cluster.upgrade(2, 2).await;
     cluster.upgrade(1, 2).await;
     // If version 2 were already active, node 3 would have exited this process.
-    until("node 1 leads again and has polled both peers", async || {
+    wait_until("node 1 leads again and has polled both peers", async || {
         cluster.sell().await;
         stats(&cluster.nodes[&1]).agreed_rules() == 1
     })
@@ -144,34 +146,33 @@ async fn newer_rules_come_into_force_with_the_last_node_that_knows_them_and_leav
     assert_eq!(cluster.rules(), [1, 1, 1]);
 
     cluster.upgrade(3, 2).await;
-    until("version 2 is active on all nodes", async || {
+    wait_until("version 2 is active on all nodes", async || {
         cluster.sell().await;
         cluster.rules() == [2, 2, 2]
     })
     .await;
     cluster.sell().await;
-    cluster.agree().await;
+    cluster.assert_consistent().await;
 
     // An old node exits when it finds the new version in its log.
     cluster.nodes.remove(&2).unwrap().stop().await;
-    let said = older_node(&cluster).await;
-    assert!(said.contains("shard 0 requires rules version 2 from "), "{said}");
+    let stdout = run_older_node(&cluster).await;
+    assert!(stdout.contains("shard 0 requires rules version 2 from "), "{stdout}");
     assert!(
-        said.contains("this node supports only versions 1 to 1")
-            && said.contains("start this node with a newer flashsale")
+        stdout.contains("this node supports only versions 1 to 1")
+            && stdout.contains("start this node with a newer flashsale")
     );
 
     // An old node fails to start when it finds the new version in its snapshot.
     let third = cluster.nodes.remove(&3).unwrap();
-    let back = start(2, 2, &cluster.addresses, cluster.data.path()).await.unwrap();
-    cluster.nodes.insert(2, back);
-    third.snapshot(SHARD, Instant::now() + PATIENCE).await.unwrap();
+    let restarted = start_node(2, 2, &cluster.addresses, cluster.data.path()).await.unwrap();
+    cluster.nodes.insert(2, restarted);
+    third.snapshot(SHARD, Instant::now() + TEST_TIMEOUT).await.unwrap();
     third.stop().await;
-    let refused = start(3, 1, &cluster.addresses, cluster.data.path()).await.err().unwrap().to_string();
+    let error = start_node(3, 1, &cluster.addresses, cluster.data.path()).await.err().unwrap().to_string();
     assert!(
-        refused
-            .contains("needs rules version 2, but this build supports 1 to 1; upgrade to a newer flashsale"),
-        "{refused}"
+        error.contains("needs rules version 2, but this build supports 1 to 1; upgrade to a newer flashsale"),
+        "{error}"
     );
     cluster.sell().await;
     for node in std::mem::take(&mut cluster.nodes).into_values() {
@@ -180,27 +181,27 @@ async fn newer_rules_come_into_force_with_the_last_node_that_knows_them_and_leav
 }
 
 /// Runs node 2 with version 1 in a child process, asserts that it exits with status 1 and returns its output.
-async fn older_node(cluster: &Rolling) -> String {
+async fn run_older_node(cluster: &UpgradeCluster) -> String {
     let addresses = cluster.addresses.values().cloned().collect::<Vec<_>>().join(" ");
     let mut process = Process::new(std::env::current_exe().unwrap());
     process
         .args(["--exact", "upgrade::an_older_node", "--ignored", "--nocapture"])
-        .env(OLDER, format!("{} {addresses}", cluster.data.path().display()))
+        .env(OLDER_NODE_ENV, format!("{} {addresses}", cluster.data.path().display()))
         .env("NO_COLOR", "1")
         .stderr(Stdio::null());
-    let ended = tokio::task::spawn_blocking(move || process.output()).await.unwrap().unwrap();
-    let said = String::from_utf8(ended.stdout).unwrap();
-    assert_eq!(ended.status.code(), Some(1), "{said}");
-    said
+    let output = tokio::task::spawn_blocking(move || process.output()).await.unwrap().unwrap();
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{stdout}");
+    stdout
 }
 
 #[tokio::test(flavor = "local")]
 #[ignore = "runs as a child process of the test above"]
 async fn an_older_node() {
-    let Ok(told) = std::env::var(OLDER) else { return };
-    let (data, addresses) = told.split_once(' ').unwrap();
+    let Ok(value) = std::env::var(OLDER_NODE_ENV) else { return };
+    let (data, addresses) = value.split_once(' ').unwrap();
     let addresses: Addresses = (1..).zip(addresses.split(' ').map(str::to_owned)).collect();
     tracing_subscriber::fmt().init();
-    let _node = start(2, 1, &addresses, Path::new(data)).await.unwrap();
-    until("the node exits this process", async || false).await;
+    let _node = start_node(2, 1, &addresses, Path::new(data)).await.unwrap();
+    wait_until("the node exits this process", async || false).await;
 }

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use crate::support::handler::SHARD;
-use crate::support::machine::MemorySnapshot;
-use crate::support::node::{A_MOMENT, Cluster};
-use crate::support::until;
+use crate::support::node::{Cluster, QUIET_PERIOD};
+use crate::support::state_machine::MemorySnapshot;
+use crate::support::wait_until;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use openraft::Vote;
 use openraft::async_runtime::WatchReceiver;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::VoteRequest;
-use raft::members::Roster;
-use raft::peer::{Direction, Kind, Networks};
+use raft::members::SharedMembership;
+use raft::peer::{Direction, FrameKind, NetworkFactory};
 use raft::types::{NodeId, Payload};
 use tokio::time::{Instant, sleep};
 
@@ -24,7 +24,7 @@ fn payload(text: &str) -> Payload {
 impl Cluster {
     /// Writes through the current leader, retrying until the write is acknowledged.
     async fn write(&self, payload: &Payload) {
-        until("a write is acknowledged", async || {
+        wait_until("a write is acknowledged", async || {
             let leader = self.leader().await;
             let written = self.nodes[&leader].raft.client_write(payload.clone());
             tokio::time::timeout(Duration::from_secs(2), written).await.is_ok_and(|written| written.is_ok())
@@ -33,14 +33,14 @@ impl Cluster {
     }
 
     /// Waits until `node` has applied exactly `payloads`, ignoring consecutive duplicates.
-    async fn applied(&self, node: NodeId, payloads: &[Payload]) {
-        let mut seen = Vec::new();
-        let wanted: Vec<Bytes> = payloads.iter().map(|payload| payload.bytes.clone()).collect();
-        until("the node has applied all payloads", async || {
-            seen = self.nodes[&node].disk.machine.payloads();
+    async fn wait_applied(&self, node: NodeId, payloads: &[Payload]) {
+        let mut actual = Vec::new();
+        let expected: Vec<Bytes> = payloads.iter().map(|payload| payload.bytes.clone()).collect();
+        wait_until("the node has applied all payloads", async || {
+            actual = self.nodes[&node].disk.state_machine.payloads();
             // A retried write can appear in the log twice.
-            seen.dedup();
-            seen == wanted
+            actual.dedup();
+            actual == expected
         })
         .await;
     }
@@ -58,36 +58,36 @@ async fn three_nodes_elect_a_leader_and_replicate_in_order() {
         written.unwrap().unwrap();
     }
     for node in 1..=3 {
-        cluster.applied(node, &payloads).await;
+        cluster.wait_applied(node, &payloads).await;
     }
-    let appends = cluster.nodes[&leader].peers.counters().frames(Direction::Out, Kind::Append);
+    let appends = cluster.nodes[&leader].peers.counters().frames(Direction::Out, FrameKind::Append);
     assert!(appends > 0, "appends are pipelined, not sent as single requests");
     cluster.stop_all().await;
 }
 
 #[tokio::test]
-async fn leadership_is_transferred_at_once() {
+async fn leadership_transfer_is_faster_than_election() {
     let cluster = Cluster::start(3).await;
     cluster.write(&payload("before")).await;
     let old = cluster.leader().await;
     let new = (1..=3).find(|&node| node != old).unwrap();
-    let began = Instant::now();
+    let started_at = Instant::now();
     cluster.nodes[&old].raft.trigger().transfer_leader(new).await.unwrap();
-    until("the target is the leader", async || cluster.nodes[&new].raft.is_leader()).await;
+    wait_until("the target is the leader", async || cluster.nodes[&new].raft.is_leader()).await;
     assert!(
-        began.elapsed() < Duration::from_millis(600),
+        started_at.elapsed() < Duration::from_millis(600),
         "should be faster than an election: {:?}",
-        began.elapsed()
+        started_at.elapsed()
     );
-    let transfers = cluster.nodes[&new].server.counters().frames(Direction::In, Kind::TransferLeader);
+    let transfers = cluster.nodes[&new].server.counters().frames(Direction::In, FrameKind::TransferLeader);
     assert!(transfers > 0);
     cluster.write(&payload("after")).await;
-    cluster.applied(old, &[payload("before"), payload("after")]).await;
+    cluster.wait_applied(old, &[payload("before"), payload("after")]).await;
     cluster.stop_all().await;
 }
 
 #[tokio::test]
-async fn a_pre_vote_of_a_stale_node_is_refused_and_changes_nothing() {
+async fn stale_pre_vote_is_denied_without_election() {
     let mut cluster = Cluster::start(3).await;
     cluster.write(&payload("one")).await;
     let leader = cluster.leader().await;
@@ -99,17 +99,18 @@ async fn a_pre_vote_of_a_stale_node_is_refused_and_changes_nothing() {
     // Send the pre-vote that the stale node would send, with its outdated last log id.
     let last = disk.log.entries().last().unwrap().log_id;
     let peers = raft::peer::Peers::new(crate::support::options(stale), cluster.addresses.clone());
-    let mut networks = Networks::<MemorySnapshot>::new(peers.clone(), SHARD, Roster::default());
+    let mut factory =
+        NetworkFactory::<MemorySnapshot>::new(peers.clone(), SHARD, SharedMembership::default());
     let other = (1..=3).find(|&node| node != leader && node != stale).unwrap();
-    let mut network = networks.new_client(other, &openraft::BasicNode::default()).await;
-    let ask = VoteRequest::new(Vote::new(term + 1, stale), Some(last));
-    let answer = network.pre_vote(ask.clone(), RPCOption::new(Duration::from_secs(5))).await.unwrap();
-    assert!(!answer.vote_granted, "{answer}");
+    let mut network = factory.new_client(other, &openraft::BasicNode::default()).await;
+    let request = VoteRequest::new(Vote::new(term + 1, stale), Some(last));
+    let response = network.pre_vote(request.clone(), RPCOption::new(Duration::from_secs(5))).await.unwrap();
+    assert!(!response.vote_granted, "{response}");
     peers.shutdown().await;
 
     cluster.restart(stale, disk).await;
-    cluster.applied(stale, &[payload("one"), payload("two")]).await;
-    sleep(A_MOMENT).await;
+    cluster.wait_applied(stale, &[payload("one"), payload("two")]).await;
+    sleep(QUIET_PERIOD).await;
     for node in cluster.nodes.values() {
         assert_eq!(node.raft.metrics().borrow_watched().current_term, term, "no election was started");
     }
@@ -117,13 +118,13 @@ async fn a_pre_vote_of_a_stale_node_is_refused_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_far_behind_gets_a_snapshot_in_pieces() {
+async fn lagging_node_receives_chunked_snapshot() {
     let mut cluster = Cluster::start(3).await;
     let mut payloads = vec![payload("small")];
     cluster.write(&payloads[0]).await;
     let leader = cluster.leader().await;
-    let behind = (1..=3).find(|&node| node != leader).unwrap();
-    let disk = cluster.stop(behind).await;
+    let lagging = (1..=3).find(|&node| node != leader).unwrap();
+    let disk = cluster.stop(lagging).await;
     for letter in ['a', 'b', 'c', 'd'] {
         payloads.push(payload(&letter.to_string().repeat(700_000)));
         cluster.write(payloads.last().unwrap()).await;
@@ -132,28 +133,31 @@ async fn a_node_that_is_far_behind_gets_a_snapshot_in_pieces() {
     let raft = &cluster.nodes[&leader].raft;
     let last = raft.metrics().borrow_watched().last_applied.unwrap().index;
     raft.trigger().snapshot().await.unwrap();
-    until("the snapshot is built", async || {
+    wait_until("the snapshot is built", async || {
         raft.metrics().borrow_watched().snapshot.is_some_and(|at| at.index >= last)
     })
     .await;
     raft.trigger().purge_log(last).await.unwrap();
     let log = &cluster.nodes[&leader].disk.log;
-    until("the log is purged", async || log.first_index().is_none_or(|first| first > 3)).await;
+    wait_until("the log is purged", async || log.first_index().is_none_or(|first| first > 3)).await;
 
-    cluster.restart(behind, disk).await;
-    cluster.applied(behind, &payloads).await;
-    assert_eq!(cluster.nodes[&behind].disk.machine.installed(), 1);
-    let counters = cluster.nodes[&behind].server.counters();
-    assert!(counters.frames(Direction::In, Kind::SnapshotChunk) >= 10, "2.8 MB requires at least ten chunks");
-    assert_eq!(cluster.nodes[&behind].handler.receiving(), 0);
+    cluster.restart(lagging, disk).await;
+    cluster.wait_applied(lagging, &payloads).await;
+    assert_eq!(cluster.nodes[&lagging].disk.state_machine.snapshots_installed(), 1);
+    let counters = cluster.nodes[&lagging].server.counters();
+    assert!(
+        counters.frames(Direction::In, FrameKind::SnapshotChunk) >= 10,
+        "2.8 MB requires at least ten chunks"
+    );
+    assert_eq!(cluster.nodes[&lagging].handler.active_transfers(), 0);
     payloads.push(payload("afterwards"));
     cluster.write(payloads.last().unwrap()).await;
-    cluster.applied(behind, &payloads).await;
+    cluster.wait_applied(lagging, &payloads).await;
     cluster.stop_all().await;
 }
 
 #[tokio::test]
-async fn a_cluster_survives_the_loss_of_each_node_in_turn() {
+async fn cluster_survives_repeated_leader_loss() {
     let mut cluster = Cluster::start(3).await;
     let mut payloads = Vec::new();
     for round in 0..4_u64 {
@@ -164,10 +168,10 @@ async fn a_cluster_survives_the_loss_of_each_node_in_turn() {
         cluster.restart(victim, disk).await;
         payloads.push(payload(&format!("with {round}")));
         cluster.write(payloads.last().unwrap()).await;
-        cluster.applied(victim, &payloads).await;
+        cluster.wait_applied(victim, &payloads).await;
     }
     for node in 1..=3 {
-        cluster.applied(node, &payloads).await;
+        cluster.wait_applied(node, &payloads).await;
     }
     cluster.stop_all().await;
 }

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use crate::support::handler::{ECHO, SHARD, SLEEP};
-use crate::support::node::{ANYWHERE, Disk, Node, listen, peers, server};
-use crate::support::random::Random;
+use crate::support::node::{ANY_PORT, Disk, Node, listen, peers_for, start_server};
+use crate::support::random::SeededRng;
 use crate::support::raw::{frame, read_frame, recorded_hello, write_until_closed};
-use crate::support::{PATIENCE, options, until, within_ms};
+use crate::support::{TEST_TIMEOUT, deadline_in_ms, options, wait_until};
 use bytes::Bytes;
-use raft::peer::{Error, Kind, Options, ServerHandle};
+use raft::peer::{Error, FrameKind, Options, ServerHandle};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
@@ -18,34 +18,34 @@ async fn connect(server: &ServerHandle) -> TcpStream {
 }
 
 /// Connects, sends `hello` and waits for the welcome frame.
-async fn greeted(server: &ServerHandle, hello: &[u8]) -> TcpStream {
+async fn connect_with_hello(server: &ServerHandle, hello: &[u8]) -> TcpStream {
     let mut stream = connect(server).await;
     stream.write_all(hello).await.unwrap();
     let (kind, _, _) = read_frame(&mut stream).await;
-    assert_eq!(kind, Kind::Welcome as u8);
+    assert_eq!(kind, FrameKind::Welcome as u8);
     stream
 }
 
 /// Asserts that the server responds to a well-behaved peer.
 async fn assert_serves(server: &ServerHandle) {
-    let peers = peers(options(1), 2, server.address());
-    let answer = peers.call(2, 0, ECHO, Bytes::new(), within_ms(5_000)).await;
-    assert!(answer.is_ok(), "{answer:?}");
+    let peers = peers_for(options(1), 2, server.address());
+    let response = peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(5_000)).await;
+    assert!(response.is_ok(), "{response:?}");
     peers.shutdown().await;
 }
 
 #[tokio::test]
-async fn random_bytes_instead_of_a_hello_are_turned_away() {
-    let (server, _) = server(options(2), ANYWHERE).await;
+async fn random_bytes_instead_of_hello_are_rejected() {
+    let (server, _) = start_server(options(2), ANY_PORT).await;
     for seed in 0..200 {
-        let bytes = Random(seed).bytes(400);
+        let bytes = SeededRng(seed).bytes(400);
         let mut stream = connect(&server).await;
         // If the bytes look like the start of a frame, the server waits until the hello timeout. EOF avoids
         // that.
         stream.write_all(&bytes).await.ok();
         stream.shutdown().await.ok();
-        let mut said = Vec::new();
-        let closed = timeout(PATIENCE, stream.read_to_end(&mut said)).await;
+        let mut received = Vec::new();
+        let closed = timeout(TEST_TIMEOUT, stream.read_to_end(&mut received)).await;
         assert!(closed.is_ok(), "seed {seed}: {bytes:?}");
     }
     assert_eq!(server.counters().connected(), 0);
@@ -54,14 +54,14 @@ async fn random_bytes_instead_of_a_hello_are_turned_away() {
 }
 
 #[tokio::test]
-async fn random_frames_behind_a_hello_are_answered_or_end_the_connection() {
-    let node = Node::start(2, ANYWHERE, Disk::default(), &[].into()).await;
+async fn random_frames_are_answered_or_close_connection() {
+    let node = Node::start(2, ANY_PORT, Disk::default(), &[].into()).await;
     let server = &node.server;
     let hello = recorded_hello(1, 2).await;
     let kinds = [1, 2, 3, 4, 5, 16, 17, 18, 19, 20, 21, 22, 23, 24, 32, 64, 65, 0, 99, 255];
     for seed in 0..400 {
-        let mut random = Random(seed);
-        let mut stream = greeted(server, &hello).await;
+        let mut random = SeededRng(seed);
+        let mut stream = connect_with_hello(server, &hello).await;
         for _ in 0..4 {
             let kind = kinds[usize::try_from(random.next()).unwrap() % kinds.len()];
             let body = random.bytes(200);
@@ -70,8 +70,8 @@ async fn random_frames_behind_a_hello_are_answered_or_end_the_connection() {
         // End with a truncated frame.
         stream.write_all(&frame(32, SHARD, 1, 50, &[0; 100])[..30]).await.ok();
         stream.shutdown().await.ok();
-        let mut said = Vec::new();
-        assert!(timeout(PATIENCE, stream.read_to_end(&mut said)).await.is_ok(), "seed {seed}");
+        let mut received = Vec::new();
+        assert!(timeout(TEST_TIMEOUT, stream.read_to_end(&mut received)).await.is_ok(), "seed {seed}");
     }
     assert_eq!(server.counters().connected(), 400);
     assert!(server.counters().malformed() > 300, "{} of 400", server.counters().malformed());
@@ -81,30 +81,30 @@ async fn random_frames_behind_a_hello_are_answered_or_end_the_connection() {
 }
 
 #[tokio::test]
-async fn a_changed_byte_in_a_hello_never_confuses_a_node() {
-    let (server, _) = server(options(2), ANYWHERE).await;
+async fn corrupt_hello_does_not_break_server() {
+    let (server, _) = start_server(options(2), ANY_PORT).await;
     let hello = recorded_hello(1, 2).await;
-    for at in 4..hello.len() {
+    for offset in 4..hello.len() {
         let mut changed = hello.clone();
-        changed[at] ^= 0x41;
+        changed[offset] ^= 0x41;
         let mut stream = connect(&server).await;
         stream.write_all(&changed).await.unwrap();
         stream.shutdown().await.unwrap();
-        let mut said = Vec::new();
-        assert!(timeout(PATIENCE, stream.read_to_end(&mut said)).await.is_ok(), "byte {at}");
+        let mut received = Vec::new();
+        assert!(timeout(TEST_TIMEOUT, stream.read_to_end(&mut received)).await.is_ok(), "byte {offset}");
     }
     assert_serves(&server).await;
     server.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_frame_over_the_limit_ends_the_connection_before_it_has_come() {
-    let (server, _) = server(options(2), ANYWHERE).await;
+async fn invalid_frame_length_closes_connection_immediately() {
+    let (server, _) = start_server(options(2), ANY_PORT).await;
     let hello = recorded_hello(1, 2).await;
     for length in [0_u32, 14, (8 << 20) + 1, u32::MAX] {
-        let mut stream = greeted(&server, &hello).await;
-        let said = write_until_closed(&mut stream, &length.to_le_bytes()).await;
-        assert!(said.is_empty());
+        let mut stream = connect_with_hello(&server, &hello).await;
+        let received = write_until_closed(&mut stream, &length.to_le_bytes()).await;
+        assert!(received.is_empty());
     }
     assert_eq!(server.counters().malformed(), 4);
     assert_serves(&server).await;
@@ -112,95 +112,95 @@ async fn a_frame_over_the_limit_ends_the_connection_before_it_has_come() {
 }
 
 #[tokio::test]
-async fn who_says_nothing_is_closed_at_the_deadline_of_the_hello() {
-    let (server, _) = server(options(2), ANYWHERE).await;
-    let began = Instant::now();
+async fn silent_peer_is_closed_at_hello_timeout() {
+    let (server, _) = start_server(options(2), ANY_PORT).await;
+    let started_at = Instant::now();
     let mut silent = connect(&server).await;
     write_until_closed(&mut silent, &[]).await;
-    assert!(began.elapsed() >= Duration::from_millis(400), "{:?}", began.elapsed());
+    assert!(started_at.elapsed() >= Duration::from_millis(400), "{:?}", started_at.elapsed());
     let mut slow = connect(&server).await;
     write_until_closed(&mut slow, &[40, 0, 0]).await;
-    assert_eq!(server.counters().turned_away(), 2);
+    assert_eq!(server.counters().connect_failures(), 2);
     server.shutdown().await;
 }
 
 #[tokio::test]
-async fn who_falls_silent_after_the_hello_is_closed_too() {
-    let (server, _) = server(options(2), ANYWHERE).await;
-    let mut stream = greeted(&server, &recorded_hello(1, 2).await).await;
+async fn idle_peer_is_closed_after_hello() {
+    let (server, _) = start_server(options(2), ANY_PORT).await;
+    let mut stream = connect_with_hello(&server, &recorded_hello(1, 2).await).await;
     write_until_closed(&mut stream, &[]).await;
     assert_eq!(server.counters().disconnected(), 1);
     server.shutdown().await;
 }
 
 #[tokio::test]
-async fn connections_are_bounded_and_room_comes_back() {
-    let (server, _) = server(Options { connections_max: 3, ..options(2) }, ANYWHERE).await;
+async fn connection_limit_is_enforced_and_released() {
+    let (server, _) = start_server(Options { connections_max: 3, ..options(2) }, ANY_PORT).await;
     let hello = recorded_hello(1, 2).await;
     let mut held = Vec::new();
     for _ in 0..3 {
-        held.push(greeted(&server, &hello).await);
+        held.push(connect_with_hello(&server, &hello).await);
     }
     let mut fourth = connect(&server).await;
     assert!(write_until_closed(&mut fourth, &[]).await.is_empty());
-    assert_eq!(server.counters().turned_away(), 1);
+    assert_eq!(server.counters().connect_failures(), 1);
     drop(held);
-    until("all slots are released", async || server.counters().disconnected() == 3).await;
+    wait_until("all slots are released", async || server.counters().disconnected() == 3).await;
     assert_serves(&server).await;
     server.shutdown().await;
 }
 
 #[tokio::test]
-async fn who_asks_without_reading_the_answers_is_held_up_and_costs_no_memory() {
+async fn peer_that_never_reads_is_throttled_and_closed() {
     let limits = Options { calls_max: 4, write_timeout: Duration::from_millis(500), ..options(2) };
-    let (server, handler) = server(limits, ANYWHERE).await;
-    let mut stream = greeted(&server, &recorded_hello(1, 2).await).await;
+    let (server, handler) = start_server(limits, ANY_PORT).await;
+    let mut stream = connect_with_hello(&server, &recorded_hello(1, 2).await).await;
     let call = frame(32, 0, 1, 60_000, &[&[ECHO.0][..], &[7; 1 << 20]].concat());
-    let asking = async { while stream.write_all(&call).await.is_ok() {} };
-    let closed = timeout(PATIENCE, asking).await;
+    let flood = async { while stream.write_all(&call).await.is_ok() {} };
+    let closed = timeout(TEST_TIMEOUT, flood).await;
     assert!(closed.is_ok(), "the server closes a connection that it cannot write to");
-    assert!(handler.at_work_max() <= 4);
+    assert!(handler.running_max() <= 4);
     assert_serves(&server).await;
     server.shutdown().await;
 }
 
 #[tokio::test]
-async fn an_answer_that_is_none_ends_the_connection_of_the_one_who_asked() {
-    let listener = listen(ANYWHERE).await;
+async fn invalid_response_closes_client_connection() {
+    let listener = listen(ANY_PORT).await;
     let address = listener.local_addr().unwrap();
     let hello = recorded_hello(1, 2).await;
     let welcome = {
-        let (server, _) = server(options(2), ANYWHERE).await;
+        let (server, _) = start_server(options(2), ANY_PORT).await;
         let mut stream = connect(&server).await;
         stream.write_all(&hello).await.unwrap();
         let (_, _, body) = read_frame(&mut stream).await;
         server.shutdown().await;
-        frame(Kind::Welcome as u8, 0, 0, 0, &body)
+        frame(FrameKind::Welcome as u8, 0, 0, 0, &body)
     };
-    let answers =
+    let responses =
         [frame(32, 0, 1, 0, b"a call"), frame(65, 0, 1, 0, b"\x01\xff"), vec![255; 30], vec![1, 2, 3]];
-    let answering = tokio::spawn(async move {
-        for answer in answers {
+    let fake_server = tokio::spawn(async move {
+        for response in responses {
             let (mut stream, _) = listener.accept().await.unwrap();
             read_frame(&mut stream).await;
             stream.write_all(&welcome).await.unwrap();
-            while read_frame(&mut stream).await.0 != Kind::Call as u8 {}
-            stream.write_all(&answer).await.unwrap();
+            while read_frame(&mut stream).await.0 != FrameKind::Call as u8 {}
+            stream.write_all(&response).await.unwrap();
             stream.shutdown().await.unwrap();
         }
     });
-    let peers = peers(options(1), 2, address);
+    let peers = peers_for(options(1), 2, address);
     for _ in 0..4 {
         let mut outcome = None;
-        until("a call reaches the server", async || {
-            outcome = peers.call(2, 0, SLEEP, Bytes::new(), within_ms(5_000)).await.err();
+        wait_until("a call reaches the server", async || {
+            outcome = peers.call(2, 0, SLEEP, Bytes::new(), deadline_in_ms(5_000)).await.err();
             !matches!(outcome, Some(Error::Unreachable { .. }))
         })
         .await;
         let error = outcome.unwrap();
-        assert!(matches!(error, Error::Lost { .. }) && error.may_have_happened(), "{error}");
+        assert!(matches!(error, Error::ConnectionLost { .. }) && error.is_outcome_unknown(), "{error}");
     }
     assert_eq!(peers.counters().malformed(), 3, "the last response is truncated, not malformed");
     peers.shutdown().await;
-    answering.await.unwrap();
+    fake_server.await.unwrap();
 }

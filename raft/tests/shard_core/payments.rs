@@ -4,53 +4,53 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use engine::limits::PROVIDER_GRACE;
-use engine::{AccountName, PaymentMode, Span};
-use raft::shard::gate::Gate;
+use engine::{AccountName, LogDuration, PaymentMode};
 use raft::shard::message::Message;
-use raft::shard::request::{Obstacle, Reply};
+use raft::shard::payment_admission::PaymentAdmission;
+use raft::shard::request::{NotExecutedReason, Reply};
 
 use crate::harness::Harness;
-use crate::{is_done, not_done};
+use crate::{is_done, is_not_executed};
 
 /// Payment admission that a test can close. Counts the slots that were granted and not released.
 #[derive(Default)]
-struct Shutter {
-    shut: AtomicBool,
-    expected: AtomicI64,
+struct FakeAdmission {
+    closed: AtomicBool,
+    slots: AtomicI64,
 }
 
-impl Shutter {
-    fn expects(&self) -> i64 {
-        self.expected.load(Ordering::Relaxed)
+impl FakeAdmission {
+    fn slots_held(&self) -> i64 {
+        self.slots.load(Ordering::Relaxed)
     }
 }
 
-impl Gate for Shutter {
-    fn admits(&self, account: &AccountName, within: Span) -> bool {
-        let until_released = Span(60_000 + PROVIDER_GRACE.0);
-        assert_eq!((&**account, within), ("main", until_released));
-        let admits = !self.shut.load(Ordering::Relaxed);
-        self.expected.fetch_add(i64::from(admits), Ordering::Relaxed);
-        admits
+impl PaymentAdmission for FakeAdmission {
+    fn try_admit(&self, account: &AccountName, timeout: LogDuration) -> bool {
+        let until_released = LogDuration(60_000 + PROVIDER_GRACE.0);
+        assert_eq!((&**account, timeout), ("main", until_released));
+        let is_admitted = !self.closed.load(Ordering::Relaxed);
+        self.slots.fetch_add(i64::from(is_admitted), Ordering::Relaxed);
+        is_admitted
     }
 
-    fn forgoes(&self, account: &AccountName) {
+    fn release(&self, account: &AccountName) {
         assert_eq!(&**account, "main");
-        self.expected.fetch_sub(1, Ordering::Relaxed);
+        self.slots.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-fn leading(gate: &Arc<Shutter>, stock: u64) -> Harness {
-    let mut shard = Harness::behind(Arc::<Shutter>::clone(gate));
+fn leader_with(admission: &Arc<FakeAdmission>, stock: u64) -> Harness {
+    let mut shard = Harness::with_payment_admission(Arc::<FakeAdmission>::clone(admission));
     shard.elect();
     shard.commit_all();
-    shard.put_paid("shoe", stock, PaymentMode::Provider);
+    shard.put_with_payment("shoe", stock, PaymentMode::Provider);
     shard
 }
 
 #[test]
-fn a_purchase_in_flight_counts_like_any_other_attempt() {
-    let mut shard = leading(&Arc::default(), 1);
+fn inflight_purchase_claims_stock() {
+    let mut shard = leader_with(&Arc::default(), 1);
     shard.purchase("a", "shoe", "ann", "1");
     shard.flush();
     shard.reserve("b", "bob", "1");
@@ -58,22 +58,22 @@ fn a_purchase_in_flight_counts_like_any_other_attempt() {
     shard.flush();
     assert_eq!(shard.proposed.len(), 1, "the unit is claimed, so the other attempts are parked");
     shard.commit();
-    shard.confirm(true);
+    shard.finish_check(true);
     assert!(is_done(shard.replies.get("a"), false));
     assert!(crate::is_sold_out(shard.replies.get("b")) && crate::is_sold_out(shard.replies.get("c")));
     assert_eq!(shard.core.engine().tasks(None).count(), 1);
 }
 
 #[test]
-fn a_payment_that_would_come_too_late_is_shed_and_an_answer_that_is_known_is_given() {
-    let gate = Arc::<Shutter>::default();
-    let mut shard = leading(&gate, 5);
+fn closed_admission_sheds_purchases_but_not_replays_or_holds() {
+    let admission = Arc::<FakeAdmission>::default();
+    let mut shard = leader_with(&admission, 5);
     shard.purchase("a", "shoe", "ann", "1");
     shard.flush();
     shard.commit();
-    gate.shut.store(true, Ordering::Relaxed);
+    admission.closed.store(true, Ordering::Relaxed);
     shard.purchase("b", "shoe", "bob", "1");
-    assert!(not_done(shard.replies.get("b"), Obstacle::Overloaded));
+    assert!(is_not_executed(shard.replies.get("b"), NotExecutedReason::Overloaded));
     shard.purchase("again", "shoe", "ann", "1");
     assert!(is_done(shard.replies.get("again"), true));
     shard.reserve("c", "cyd", "1");
@@ -83,94 +83,94 @@ fn a_payment_that_would_come_too_late_is_shed_and_an_answer_that_is_known_is_giv
 }
 
 #[test]
-fn what_will_be_refused_anyway_is_refused_behind_a_shut_gate_too() {
-    let gate = Arc::<Shutter>::default();
-    let mut shard = leading(&gate, 1);
+fn refusal_precedes_payment_admission() {
+    let admission = Arc::<FakeAdmission>::default();
+    let mut shard = leader_with(&admission, 1);
     shard.reserve("a", "ann", "1");
     shard.flush();
     shard.commit();
-    gate.shut.store(true, Ordering::Relaxed);
+    admission.closed.store(true, Ordering::Relaxed);
     shard.purchase("b", "shoe", "bob", "1");
     shard.flush();
-    shard.confirm(true);
+    shard.finish_check(true);
     assert!(crate::is_sold_out(shard.replies.get("b")), "{:?}", shard.replies.get("b"));
 }
 
 #[test]
-fn a_payment_that_was_let_in_and_refused_is_expected_no_more() {
-    let gate = Arc::<Shutter>::default();
-    let mut shard = leading(&gate, 1);
+fn refused_purchase_releases_its_slot() {
+    let admission = Arc::<FakeAdmission>::default();
+    let mut shard = leader_with(&admission, 1);
     for (name, buyer) in [("a", "ann"), ("b", "bob"), ("c", "cyd")] {
         shard.purchase(name, "shoe", buyer, "1");
     }
     shard.flush();
-    assert_eq!(gate.expects(), 3, "two purchases are parked behind the one in flight");
+    assert_eq!(admission.slots_held(), 3, "two purchases are parked behind the one in flight");
     shard.commit();
-    shard.confirm(true);
+    shard.finish_check(true);
     assert!(is_done(shard.replies.get("a"), false) && crate::is_sold_out(shard.replies.get("c")));
-    assert_eq!(gate.expects(), 1, "only the successful purchase keeps its slot");
+    assert_eq!(admission.slots_held(), 1, "only the successful purchase keeps its slot");
 }
 
 #[test]
-fn of_two_payments_for_one_hold_in_flight_one_is_expected() {
-    let gate = Arc::<Shutter>::default();
-    let mut shard = leading(&gate, 1);
+fn competing_payments_for_one_hold_keep_one_slot() {
+    let admission = Arc::<FakeAdmission>::default();
+    let mut shard = leader_with(&admission, 1);
     let reservation = shard.hold("h", "ann", "1");
     shard.pay("a", reservation, "ann", "1");
     shard.pay("b", reservation, "ann", "2");
     shard.flush();
-    assert_eq!(gate.expects(), 2, "either payment could still succeed");
+    assert_eq!(admission.slots_held(), 2, "either payment could still succeed");
     shard.commit();
     assert!(is_done(shard.replies.get("a"), false));
     assert!(matches!(shard.replies.get("b"), Some(Reply::Refused(_))), "{:?}", shard.replies.get("b"));
-    assert_eq!(gate.expects(), 1);
+    assert_eq!(admission.slots_held(), 1);
     shard.pay("c", reservation, "ann", "3");
     assert_eq!(
-        gate.expects(),
+        admission.slots_held(),
         1,
         "a payment that is certain to be refused neither takes nor releases a slot"
     );
     shard.flush();
     shard.commit();
-    assert_eq!(gate.expects(), 1);
+    assert_eq!(admission.slots_held(), 1);
 }
 
 #[test]
-fn what_is_lost_for_certain_is_expected_no_more_and_what_may_have_happened_is() {
-    for (certainly, expected) in [(true, 0), (false, 1)] {
-        let gate = Arc::<Shutter>::default();
-        let mut shard = leading(&gate, 5);
+fn lost_proposal_releases_slot_only_if_certain() {
+    for (is_certain, expected) in [(true, 0), (false, 1)] {
+        let admission = Arc::<FakeAdmission>::default();
+        let mut shard = leader_with(&admission, 5);
         shard.purchase("a", "shoe", "ann", "1");
         shard.flush();
-        shard.lose(certainly);
-        assert_eq!(gate.expects(), expected, "is_certain: {certainly}");
+        shard.lose_proposal(is_certain);
+        assert_eq!(admission.slots_held(), expected, "is_certain: {is_certain}");
     }
 }
 
 #[test]
-fn who_waits_in_vain_is_expected_no_more() {
-    let begun = || {
-        let gate = Arc::<Shutter>::default();
-        let mut shard = leading(&gate, 1);
+fn unproposed_purchase_releases_its_slot() {
+    let setup = || {
+        let admission = Arc::<FakeAdmission>::default();
+        let mut shard = leader_with(&admission, 1);
         shard.purchase("in flight", "shoe", "ann", "1");
         shard.flush();
         shard.purchase("parked", "shoe", "bob", "1");
-        assert_eq!(gate.expects(), 2);
-        (gate, shard)
+        assert_eq!(admission.slots_held(), 2);
+        (admission, shard)
     };
-    let (gate, mut shard) = begun();
-    shard.pass(6_000);
-    assert!(not_done(shard.replies.get("parked"), Obstacle::TooLate));
-    assert_eq!(gate.expects(), 1, "the in-flight purchase may still commit");
+    let (admission, mut shard) = setup();
+    shard.advance_ms(6_000);
+    assert!(is_not_executed(shard.replies.get("parked"), NotExecutedReason::Expired));
+    assert_eq!(admission.slots_held(), 1, "the in-flight purchase may still commit");
 
-    let (gate, mut shard) = begun();
-    shard.tell(Message::Leadership(None));
-    assert!(not_done(shard.replies.get("parked"), Obstacle::NotLeader));
-    assert_eq!(gate.expects(), 1, "the in-flight purchase may still commit");
+    let (admission, mut shard) = setup();
+    shard.handle(Message::LocalLeaderChanged(None));
+    assert!(is_not_executed(shard.replies.get("parked"), NotExecutedReason::NotLeader));
+    assert_eq!(admission.slots_held(), 1, "the in-flight purchase may still commit");
 
-    let gate = Arc::<Shutter>::default();
-    let mut shard = leading(&gate, 5);
+    let admission = Arc::<FakeAdmission>::default();
+    let mut shard = leader_with(&admission, 5);
     shard.purchase("unproposed", "shoe", "ann", "1");
-    shard.tell(Message::Leadership(None));
-    assert_eq!(gate.expects(), 0, "a purchase that was never proposed cannot commit");
+    shard.handle(Message::LocalLeaderChanged(None));
+    assert_eq!(admission.slots_held(), 0, "a purchase that was never proposed cannot commit");
 }

@@ -6,7 +6,7 @@ use raft::snapshot::Error;
 use crate::support::*;
 
 #[test]
-fn after_a_crash_the_new_snapshot_or_its_predecessor_is_current_and_whole() {
+fn snapshot_replacement_is_crash_atomic() {
     for operations in 0..40 {
         for seed in 0..8 {
             let disk = SimDisk::new();
@@ -30,7 +30,7 @@ fn after_a_crash_the_new_snapshot_or_its_predecessor_is_current_and_whole() {
 }
 
 #[test]
-fn a_failed_sync_leaves_the_predecessor() {
+fn failed_sync_keeps_previous_snapshot() {
     for syncs in 0..2 {
         let disk = SimDisk::new();
         let store = open(&disk);
@@ -47,7 +47,7 @@ fn a_failed_sync_leaves_the_predecessor() {
 }
 
 #[test]
-fn a_full_disk_is_an_error_that_passes() {
+fn full_disk_error_is_retryable() {
     let disk = SimDisk::new();
     let store = open(&disk);
     write(&store, 1, &content(1, 100_000)).unwrap();

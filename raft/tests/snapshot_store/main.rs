@@ -1,8 +1,8 @@
 //! Snapshot store tests: corruption detection, atomic replacement and reads of superseded files.
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
+mod corruption;
 mod crash;
-mod damage;
 mod sample;
 mod store;
 mod support;

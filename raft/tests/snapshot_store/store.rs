@@ -14,14 +14,14 @@ const CHUNK: usize = 64 << 10;
 const WRITE: usize = 256 << 10;
 
 #[test]
-fn content_of_any_length_reads_back() {
+fn content_of_any_length_round_trips() {
     for bytes in
         [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 3 * CHUNK + 17, WRITE - 1, WRITE, 3 * WRITE + 17, 40 * WRITE]
     {
         let disk = SimDisk::new();
         let written = write(&open(&disk), 9, &content(1, bytes)).unwrap();
-        let found = open(&disk).current(SHARD).unwrap().unwrap();
-        for file in [written, found] {
+        let reopened = open(&disk).current(SHARD).unwrap().unwrap();
+        for file in [written, reopened] {
             assert_eq!(file.meta(), &meta(9));
             assert_eq!((file.len(), file.is_empty()), (bytes as u64, bytes == 0));
             assert_eq!(read(&file), content(1, bytes), "{bytes}");
@@ -30,15 +30,15 @@ fn content_of_any_length_reads_back() {
 }
 
 #[test]
-fn small_pieces_are_written_only_on_demand_and_read_back_the_same() {
-    let writes = |is_asked| {
+fn small_writes_happen_only_on_explicit_flush() {
+    let writes = |flush_eagerly| {
         let (disk, all) = (SimDisk::new(), content(1, 4 * WRITE));
         let mut writer = open(&disk).create(SHARD, meta(9)).unwrap();
         let before = disk.writes();
         for bytes in all.chunks(1_000) {
             writer.write(bytes).unwrap();
-            if is_asked {
-                writer.write_pieces().unwrap();
+            if flush_eagerly {
+                writer.flush_blocks().unwrap();
             }
         }
         let writes = disk.writes() - before;
@@ -49,7 +49,7 @@ fn small_pieces_are_written_only_on_demand_and_read_back_the_same() {
 }
 
 #[test]
-fn any_piece_can_be_read() {
+fn any_range_can_be_read() {
     let disk = SimDisk::new();
     let all = content(2, 2 * CHUNK + 100);
     let file = write(&open(&disk), 9, &all).unwrap();
@@ -62,7 +62,7 @@ fn any_piece_can_be_read() {
 }
 
 #[test]
-fn a_superseded_snapshot_stays_readable_while_it_is_held() {
+fn superseded_snapshot_stays_readable_while_open() {
     for disk in [Arc::new(RealDisk) as Arc<dyn Disk>, Arc::new(SimDisk::new())] {
         let dir = tempfile::tempdir().unwrap();
         let store = SnapshotStore::open(disk, dir.path()).unwrap();
@@ -75,7 +75,7 @@ fn a_superseded_snapshot_stays_readable_while_it_is_held() {
 }
 
 #[test]
-fn an_older_snapshot_that_is_finished_late_does_not_replace_a_newer_one() {
+fn older_snapshot_does_not_replace_newer() {
     let disk = SimDisk::new();
     let store = open(&disk);
     let mut late = store.create(SHARD, meta(1)).unwrap();
@@ -90,7 +90,7 @@ fn an_older_snapshot_that_is_finished_late_does_not_replace_a_newer_one() {
 }
 
 #[test]
-fn shards_have_their_own_and_a_mixed_up_file_is_noticed() {
+fn snapshot_of_another_shard_is_rejected() {
     let disk = SimDisk::new();
     let store = open(&disk);
     write(&store, 5, b"seven").unwrap();
@@ -102,7 +102,7 @@ fn shards_have_their_own_and_a_mixed_up_file_is_noticed() {
 }
 
 #[test]
-fn an_abandoned_snapshot_leaves_nothing_and_leftovers_are_removed_at_open() {
+fn temp_files_are_removed_on_drop_and_open() {
     let disk = SimDisk::new();
     let store = open(&disk);
     let mut abandoned = store.create(SHARD, meta(1)).unwrap();
@@ -120,7 +120,7 @@ fn an_abandoned_snapshot_leaves_nothing_and_leftovers_are_removed_at_open() {
 }
 
 #[test]
-fn a_snapshot_without_entries_or_members_is_one() {
+fn empty_snapshot_round_trips() {
     let disk = SimDisk::new();
     open(&disk).create(SHARD, SnapshotMeta::default()).unwrap().finish().unwrap();
     assert_eq!(open(&disk).current(SHARD).unwrap().unwrap().meta(), &SnapshotMeta::default());

@@ -39,7 +39,7 @@ pub(crate) fn meta(index: u64) -> SnapshotMeta {
 
 /// Returns test content that varies with the offset and with `salt`.
 pub(crate) fn content(salt: u8, bytes: usize) -> Vec<u8> {
-    (0..bytes).map(|at| salt ^ u8::try_from((at * 31 + at / 251) % 256).unwrap()).collect()
+    (0..bytes).map(|offset| salt ^ u8::try_from((offset * 31 + offset / 251) % 256).unwrap()).collect()
 }
 
 /// Writes a snapshot in slices of increasing length.
@@ -48,9 +48,9 @@ pub(crate) fn write(store: &SnapshotStore, index: u64, content: &[u8]) -> Result
     let mut rest = content;
     let mut len = 1;
     while !rest.is_empty() {
-        let (now, later) = rest.split_at(len.min(rest.len()));
-        writer.write(now)?;
-        (rest, len) = (later, len * 3 + 1);
+        let (head, tail) = rest.split_at(len.min(rest.len()));
+        writer.write(head)?;
+        (rest, len) = (tail, len * 3 + 1);
     }
     writer.finish()
 }

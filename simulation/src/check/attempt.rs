@@ -2,10 +2,10 @@
 
 use engine::Command;
 use engine::command::Reserve;
-use raft::shard::request::Ask;
+use raft::shard::request::ShardOp;
 
 /// Returns the reservation that `command` requests, if any.
-pub(crate) fn wanted(command: &Command) -> Option<&Reserve> {
+pub(crate) fn from_command(command: &Command) -> Option<&Reserve> {
     match command {
         Command::Reserve(reserve) => Some(reserve),
         Command::Purchase(purchase) => Some(&purchase.reserve),
@@ -14,9 +14,9 @@ pub(crate) fn wanted(command: &Command) -> Option<&Reserve> {
 }
 
 /// Returns the reservation that `op` requests, if any.
-pub(crate) fn asked<K>(ask: &Ask<K>) -> Option<&Reserve> {
-    match ask {
-        Ask::Command(command, _) => wanted(command),
-        Ask::Query(_) => None,
+pub(crate) fn from_op<K>(op: &ShardOp<K>) -> Option<&Reserve> {
+    match op {
+        ShardOp::Command(command, _) => from_command(command),
+        ShardOp::Query(_) => None,
     }
 }

@@ -3,19 +3,19 @@
 //! The invariants I1 to I12 are listed in `docs/reliability.md`.
 
 mod attempt;
-mod course;
+mod buyer_limit;
+mod checker;
+mod expiry;
+mod fairness;
 mod history;
-mod keys;
-mod linear;
-mod mark;
-mod money;
-mod nothing;
-mod order;
-mod punctual;
-mod taken;
-mod units;
-mod watch;
+mod idempotency;
+mod inventory;
+mod linearizability;
+mod not_executed;
+mod payments;
+mod reference;
+mod write_id;
 
+pub(crate) use checker::InvariantChecker;
 pub(crate) use history::History;
-pub(crate) use money::{charged_twice, is_settled};
-pub(crate) use watch::Watch;
+pub(crate) use payments::{duplicate_charges, is_settled};

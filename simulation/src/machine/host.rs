@@ -7,135 +7,135 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::ShardId;
-use raft::shard::clock::Moment;
-use raft::shard::message::Committed;
+use raft::shard::clock::ClockReading;
+use raft::shard::message::CommittedEntry;
 use raft::shard::reply::ReplyTo;
 use raft::shard::request::Request;
 use raft::types::LogId;
 
-use super::life::Life;
-use crate::chance::Chance;
-use crate::check::Watch;
-use crate::clock::{Clock, EPOCH};
-use crate::strike::Strike;
+use super::liveness::Liveness;
+use crate::check::InvariantChecker;
+use crate::clock::{EPOCH, SimClock};
+use crate::fault_stats::FaultHandle;
+use crate::rng::SimRng;
 
 /// A machine's sync latency and wall-clock offset, which outlive its processes.
 #[derive(Debug)]
-pub(crate) struct Pace {
+pub(crate) struct MachineTiming {
     /// Minimum and maximum duration of a log write and its sync, in milliseconds.
-    sync: Cell<(u64, u64)>,
-    stalled: RefCell<Option<Strike>>,
+    sync_latency: Cell<(u64, u64)>,
+    stall_fault: RefCell<Option<FaultHandle>>,
     /// Error of the wall clock, in milliseconds.
     wall_offset: Cell<i64>,
-    set: RefCell<Option<Strike>>,
-    chance: Chance,
+    wall_clock_fault: RefCell<Option<FaultHandle>>,
+    rng: SimRng,
 }
 
 /// Sync latency of a healthy disk.
-const SYNC: (u64, u64) = (1, 3);
+const SYNC_LATENCY_MS: (u64, u64) = (1, 3);
 /// Duration of work on a blocking thread.
-const LABOUR: (u64, u64) = (1, 40);
+const BLOCKING_WORK_MS: (u64, u64) = (1, 40);
 
-impl Pace {
-    pub(crate) fn new(chance: Chance) -> Rc<Pace> {
-        Rc::new(Pace {
-            sync: Cell::new(SYNC),
-            stalled: RefCell::default(),
+impl MachineTiming {
+    pub(crate) fn new(rng: SimRng) -> Rc<MachineTiming> {
+        Rc::new(MachineTiming {
+            sync_latency: Cell::new(SYNC_LATENCY_MS),
+            stall_fault: RefCell::default(),
             wall_offset: Cell::new(0),
-            set: RefCell::default(),
-            chance,
+            wall_clock_fault: RefCell::default(),
+            rng,
         })
     }
 
     /// Slows syncs down to `sync_latency`.
-    pub(crate) fn stall(&self, sync: (u64, u64), strike: Strike) {
-        self.sync.set(sync);
-        self.stalled.replace(Some(strike));
+    pub(crate) fn stall_disk(&self, sync_latency: (u64, u64), fault: FaultHandle) {
+        self.sync_latency.set(sync_latency);
+        self.stall_fault.replace(Some(fault));
     }
 
     /// Restores normal sync latency.
-    pub(crate) fn unstall(&self) {
-        self.sync.set(SYNC);
-        self.stalled.replace(None);
+    pub(crate) fn unstall_disk(&self) {
+        self.sync_latency.set(SYNC_LATENCY_MS);
+        self.stall_fault.replace(None);
     }
 
     /// Offsets the wall clock by `offset` milliseconds.
-    pub(crate) fn set_wall(&self, offset: i64, strike: Strike) {
+    pub(crate) fn skew_wall_clock(&self, offset: i64, fault: FaultHandle) {
         self.wall_offset.set(offset);
-        self.set.replace(Some(strike));
+        self.wall_clock_fault.replace(Some(fault));
     }
 
     /// Restores the correct wall-clock time.
-    pub(crate) fn right_wall(&self) {
+    pub(crate) fn reset_wall_clock(&self) {
         self.wall_offset.set(0);
-        self.set.replace(None);
+        self.wall_clock_fault.replace(None);
     }
 
-    fn wall(&self, right: u64) -> u64 {
-        self.set.borrow().iter().for_each(Strike::lands);
-        right.saturating_add_signed(self.wall_offset.get())
+    fn read_wall_clock(&self, true_time: u64) -> u64 {
+        self.wall_clock_fault.borrow().iter().for_each(FaultHandle::mark_effective);
+        true_time.saturating_add_signed(self.wall_offset.get())
     }
 }
 
 /// Difference in uptime between consecutive machines, so that their monotonic clocks cannot be compared by
 /// accident.
-const ON_FOR_LONGER: u64 = 3_600_000;
+const UPTIME_STEP_MS: u64 = 3_600_000;
 
 /// The simulated host of one process.
-pub(crate) struct Host {
+pub(crate) struct SimHost {
     pub(crate) node: u64,
-    pub(crate) clock: Clock,
-    pub(crate) pace: Rc<Pace>,
-    pub(crate) life: Arc<Life>,
-    pub(crate) watch: Rc<RefCell<Watch>>,
+    pub(crate) clock: SimClock,
+    pub(crate) timing: Rc<MachineTiming>,
+    pub(crate) liveness: Arc<Liveness>,
+    pub(crate) checker: Rc<RefCell<InvariantChecker>>,
 }
 
-impl Host {
-    fn draw(&self, (least, most): (u64, u64)) -> Duration {
-        Duration::from_millis(self.pace.chance.within(least..=most))
+impl SimHost {
+    fn random_duration(&self, (min, max): (u64, u64)) -> Duration {
+        Duration::from_millis(self.timing.rng.in_range(min..=max))
     }
 }
 
-impl raft::simulation::Host for Host {
-    fn now(&self) -> Moment {
-        let boot = self.clock.now() + self.node * ON_FOR_LONGER;
-        let wall = self.pace.wall(EPOCH + self.clock.now());
-        Moment { boot, wall, micros: boot * 1_000 }
+impl raft::simulation::Host for SimHost {
+    fn now(&self) -> ClockReading {
+        let boot_ms = self.clock.now() + self.node * UPTIME_STEP_MS;
+        let wall_ms = self.timing.read_wall_clock(EPOCH + self.clock.now());
+        ClockReading { boot_ms, wall_ms, boot_us: boot_ms * 1_000 }
     }
 
-    fn labour(&self) -> Duration {
-        self.draw(LABOUR)
+    fn blocking_delay(&self) -> Duration {
+        self.random_duration(BLOCKING_WORK_MS)
     }
 
-    fn sync(&self) -> Duration {
-        self.pace.stalled.borrow().iter().for_each(Strike::lands);
-        self.draw(self.pace.sync.get())
+    fn sync_delay(&self) -> Duration {
+        self.timing.stall_fault.borrow().iter().for_each(FaultHandle::mark_effective);
+        self.random_duration(self.timing.sync_latency.get())
     }
 
-    fn end(&self) {
-        self.life.end("terminated by the node");
+    fn terminate(&self) {
+        self.liveness.terminate("terminated by the node");
     }
 
-    fn arrived(&self, shard: ShardId, requests: &[(Request, ReplyTo)]) {
+    fn on_requests(&self, shard: ShardId, requests: &[(Request, ReplyTo)]) {
         let requests = requests.iter().map(|(request, _)| request);
-        self.watch.borrow_mut().arrived(self.node, shard, requests);
+        self.checker.borrow_mut().on_requests(self.node, shard, requests);
     }
 
-    fn applied(&self, shard: ShardId, entry: &Committed, hash: u64) {
-        if self.life.is_alive() {
-            self.watch.borrow_mut().applied(self.node, shard, entry, hash);
+    fn on_applied(&self, shard: ShardId, entry: &CommittedEntry, hash: u64) {
+        if self.liveness.is_alive() {
+            self.checker.borrow_mut().on_applied(self.node, shard, entry, hash);
         }
     }
 
-    fn restored(&self, shard: ShardId, applied: LogId, hash: u64) {
-        if self.life.is_alive() {
-            self.watch.borrow_mut().restored(self.node, shard, applied, hash);
+    fn on_restored(&self, shard: ShardId, applied: LogId, hash: u64) {
+        if self.liveness.is_alive() {
+            self.checker.borrow_mut().on_snapshot_restored(self.node, shard, applied, hash);
         }
     }
 
-    fn installed(&self, shard: ShardId, applied: LogId, hash: u64) {
-        if self.life.is_alive() {
-            self.watch.borrow_mut().installed(self.node, shard, applied, hash);
+    fn on_installed(&self, shard: ShardId, applied: LogId, hash: u64) {
+        if self.liveness.is_alive() {
+            self.checker.borrow_mut().on_snapshot_installed(self.node, shard, applied, hash);
         }
     }
 }

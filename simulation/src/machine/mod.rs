@@ -1,14 +1,14 @@
 //! Simulated machines. Each has a disk that outlives its processes, a wall clock, and at most one node
 //! process.
 
-mod door;
+mod client_network;
 mod host;
-mod life;
+mod liveness;
 mod process;
-mod standing;
+mod sim_machine;
 
-pub(crate) use door::{Door, Mail, Said};
-pub(crate) use host::Pace;
-pub(crate) use life::{CrashedAt, Life, Lives};
-pub(crate) use process::{Process, Stage};
-pub(crate) use standing::{Around, End, Machine};
+pub(crate) use client_network::{ClientLink, ClientNetwork, ClientResult};
+pub(crate) use host::MachineTiming;
+pub(crate) use liveness::{CrashPoint, LiveProcesses, Liveness};
+pub(crate) use process::{NodeState, SimProcess};
+pub(crate) use sim_machine::{CrashKind, MachineEnv, SimMachine};

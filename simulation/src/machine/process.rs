@@ -6,92 +6,99 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cashier::Cashier;
+use cashier::PaymentWorker;
 use raft::log::OnFatal;
-use raft::node::{Config, Ground, Node};
-use raft::shard::gate::{Open, SharedGate};
+use raft::node::{Config, Env, Node};
+use raft::shard::payment_admission::{AdmitAll, SharedPaymentAdmission};
 
-use super::host::Host;
-use super::life::Life;
-use crate::bank::Bank;
-use crate::clockwork::Clockwork;
+use super::host::SimHost;
+use super::liveness::Liveness;
 use crate::network::Dialer;
+use crate::provider::SimProvider;
+use crate::stepped_runtime::SteppedRuntime;
 
 /// A node and its payment worker.
-pub(crate) struct Process {
-    runtime: Clockwork,
-    host: Rc<Host>,
-    node: Rc<RefCell<Stage>>,
-    cashier: Rc<RefCell<Option<Cashier>>>,
+pub(crate) struct SimProcess {
+    runtime: SteppedRuntime,
+    host: Rc<SimHost>,
+    state: Rc<RefCell<NodeState>>,
+    payment_worker: Rc<RefCell<Option<PaymentWorker>>>,
     jobs: Rc<Cell<usize>>,
 }
 
 /// The lifecycle state of the node.
 #[derive(Clone)]
-pub(crate) enum Stage {
+pub(crate) enum NodeState {
     Starting,
     Up(Arc<Node>),
     /// Startup failed with this error.
     Failed(String),
-    Leaving,
+    Stopping,
     /// Graceful shutdown has completed.
     Stopped,
 }
 
-impl Process {
+impl SimProcess {
     /// Starts a node in `env`, with a payment worker if there is a `provider`.
     pub(crate) fn start(
-        host: Rc<Host>,
-        ground: Ground,
+        host: Rc<SimHost>,
+        env: Env,
         dialer: &Dialer,
         config: Config,
-        bank: Option<Rc<Bank>>,
-    ) -> Process {
-        let (runtime, node) = (Clockwork::new(), Rc::new(RefCell::new(Stage::Starting)));
-        let (listening, stage) = (dialer.listen(), Rc::clone(&node));
-        let cashier = Rc::<RefCell<Option<Cashier>>>::default();
-        let (life, employed) = (Arc::clone(&host.life), Rc::clone(&cashier));
-        let _entered = raft::simulation::enter(host.clone());
+        provider: Option<Rc<SimProvider>>,
+    ) -> SimProcess {
+        let (runtime, state) = (SteppedRuntime::new(), Rc::new(RefCell::new(NodeState::Starting)));
+        let (listener, task_state) = (dialer.listen(), Rc::clone(&state));
+        let payment_worker = Rc::<RefCell<Option<PaymentWorker>>>::default();
+        let (liveness, worker_slot) = (Arc::clone(&host.liveness), Rc::clone(&payment_worker));
+        let _host_guard = raft::simulation::enter(host.clone());
         runtime.spawn(async move {
-            let till = bank.map(|bank| bank.till(&life));
-            let gate = till.as_ref().map_or_else(|| Arc::new(Open) as SharedGate, |till| till.gate());
-            match Node::start_on(ground, config, listening, gate).await {
+            let provider_handle = provider.map(|provider| provider.provider_handle(&liveness));
+            let admission = provider_handle.as_ref().map_or_else(
+                || Arc::new(AdmitAll) as SharedPaymentAdmission,
+                |provider_handle| provider_handle.admission(),
+            );
+            match Node::start_with_env(env, config, listener, admission).await {
                 Ok(started) => {
                     let started = Arc::new(started);
-                    *employed.borrow_mut() = till.map(|till| Cashier::employ(till, &started));
-                    *stage.borrow_mut() = Stage::Up(started);
+                    *worker_slot.borrow_mut() = provider_handle
+                        .map(|provider_handle| PaymentWorker::start(provider_handle, &started));
+                    *task_state.borrow_mut() = NodeState::Up(started);
                 }
-                Err(error) => *stage.borrow_mut() = Stage::Failed(error.to_string()),
+                Err(error) => *task_state.borrow_mut() = NodeState::Failed(error.to_string()),
             }
         });
-        Process { runtime, host, node, cashier, jobs: Rc::default() }
+        SimProcess { runtime, host, state, payment_worker, jobs: Rc::default() }
     }
 
     /// Returns a handler for fatal log errors that terminates the process.
-    pub(crate) fn on_fatal(life: &Arc<Life>) -> OnFatal {
-        let life = Arc::clone(life);
-        OnFatal::call(move |error| life.end(&format!("fatal log error: {error}")))
+    pub(crate) fn on_fatal(liveness: &Arc<Liveness>) -> OnFatal {
+        let liveness = Arc::clone(liveness);
+        OnFatal::call(move |error| liveness.terminate(&format!("fatal log error: {error}")))
     }
 
     /// Advances time by one millisecond.
     pub(crate) fn step(&mut self) {
-        let _entered = raft::simulation::enter(self.host.clone());
+        let _host_guard = raft::simulation::enter(self.host.clone());
         self.runtime.step();
     }
 
     /// Resumes after a pause of `millis`. Timers that expired during the pause fire late.
-    pub(crate) fn wake_after(&mut self, millis: u64) {
-        let _entered = raft::simulation::enter(self.host.clone());
-        self.runtime.wake_after(millis);
+    pub(crate) fn resume_after(&mut self, millis: u64) {
+        let _host_guard = raft::simulation::enter(self.host.clone());
+        self.runtime.resume_after(millis);
     }
 
-    pub(crate) fn stage(&self) -> Stage {
-        self.node.borrow().clone()
+    pub(crate) fn state(&self) -> NodeState {
+        self.state.borrow().clone()
     }
 
     /// Spawns `job` on the node. Returns `false` if the node is not up.
-    pub(crate) fn run<F: Future<Output = ()> + 'static>(&self, job: impl FnOnce(Arc<Node>) -> F) -> bool {
-        let Stage::Up(node) = self.stage() else { return false };
+    pub(crate) fn spawn_job<F: Future<Output = ()> + 'static>(
+        &self,
+        job: impl FnOnce(Arc<Node>) -> F,
+    ) -> bool {
+        let NodeState::Up(node) = self.state() else { return false };
         let (jobs, job) = (Rc::clone(&self.jobs), job(node));
         jobs.set(jobs.get() + 1);
         self.runtime.spawn(async move {
@@ -103,32 +110,32 @@ impl Process {
 
     /// Starts a graceful shutdown: transfers leadership, waits for running jobs and stops the node. Returns
     /// `false` if the node is not up.
-    pub(crate) fn leave(&self) -> bool {
-        let Stage::Up(node) = self.stage() else { return false };
-        self.node.replace(Stage::Leaving);
-        let (jobs, stage) = (Rc::clone(&self.jobs), Rc::clone(&self.node));
-        let cashier = self.cashier.take();
+    pub(crate) fn shut_down(&self) -> bool {
+        let NodeState::Up(node) = self.state() else { return false };
+        self.state.replace(NodeState::Stopping);
+        let (jobs, state) = (Rc::clone(&self.jobs), Rc::clone(&self.state));
+        let payment_worker = self.payment_worker.take();
         self.runtime.spawn(async move {
-            node.hand_over().await;
-            let mut looks = tokio::time::interval(Duration::from_millis(5));
+            node.transfer_leadership().await;
+            let mut poll_interval = tokio::time::interval(Duration::from_millis(5));
             while jobs.get() > 0 {
-                looks.tick().await;
+                poll_interval.tick().await;
             }
-            if let Some(cashier) = cashier {
-                cashier.dismiss().await;
+            if let Some(payment_worker) = payment_worker {
+                payment_worker.shutdown().await;
             }
             let node = Arc::into_inner(node).expect("finished jobs hold no reference to the node");
             node.stop().await;
-            *stage.borrow_mut() = Stage::Stopped;
+            *state.borrow_mut() = NodeState::Stopped;
         });
         true
     }
 
     /// Drops the process's tasks. It must already be terminated, so that destructors have no external effect.
-    pub(crate) fn end(self) {
-        let Process { runtime, host, node, cashier, .. } = self;
-        let _entered = raft::simulation::enter(host);
-        runtime.end();
-        drop((node, cashier));
+    pub(crate) fn destroy(self) {
+        let SimProcess { runtime, host, state, payment_worker, .. } = self;
+        let _host_guard = raft::simulation::enter(host);
+        runtime.shutdown();
+        drop((state, payment_worker));
     }
 }

@@ -6,107 +6,107 @@ use super::pipe::Pipe;
 
 /// A pair of pipes between two nodes.
 #[derive(Debug)]
-pub(super) struct Connection {
+pub(super) struct SimConnection {
     pub(super) pipes: [Arc<Pipe>; 2],
-    phase: Phase,
+    state: ConnectionState,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Phase {
-    Whole,
+enum ConnectionState {
+    Open,
     /// Data from one side is held back until `until`, when the connection resets for that side.
     Stalled {
         until: u64,
-        break_: Break,
+        reset: OneSidedReset,
     },
     /// One side has seen the reset. The other sees it at `noticed_at`.
-    Broken {
+    HalfOpen {
         noticed_at: u64,
     },
 }
 
 /// A reset that one side sees before the other.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Break {
+pub(super) struct OneSidedReset {
     /// The node that sees the reset first.
-    pub(super) first: u64,
+    pub(super) first_node: u64,
     /// Delay until that node's in-flight data reaches its peer, in milliseconds.
-    pub(super) late_by: u64,
+    pub(super) delivery_delay: u64,
     /// Further delay until the peer sees the reset.
-    pub(super) noticed_after: u64,
+    pub(super) notice_delay: u64,
 }
 
-impl Connection {
-    pub(super) fn new(pipes: [Arc<Pipe>; 2]) -> Connection {
-        Connection { pipes, phase: Phase::Whole }
+impl SimConnection {
+    pub(super) fn new(pipes: [Arc<Pipe>; 2]) -> SimConnection {
+        SimConnection { pipes, state: ConnectionState::Open }
     }
 
     /// Returns the node that dialed and the node that accepted.
-    pub(super) fn ends(&self) -> (u64, u64) {
-        let [there, _] = &self.pipes;
-        (there.from, there.to)
+    pub(super) fn endpoints(&self) -> (u64, u64) {
+        let [outbound, _] = &self.pipes;
+        (outbound.from, outbound.to)
     }
 
-    pub(super) fn concerns(&self, node: u64) -> bool {
-        let (one, other) = self.ends();
-        node == one || node == other
+    pub(super) fn involves(&self, node: u64) -> bool {
+        let (dialer, acceptor) = self.endpoints();
+        node == dialer || node == acceptor
     }
 
-    pub(super) fn other(&self, node: u64) -> u64 {
-        let (one, other) = self.ends();
-        if node == one { other } else { one }
+    pub(super) fn peer_of(&self, node: u64) -> u64 {
+        let (dialer, acceptor) = self.endpoints();
+        if node == dialer { acceptor } else { dialer }
     }
 
     /// Returns whether only one side has seen a reset.
-    pub(super) fn is_breaking(&self) -> bool {
-        matches!(self.phase, Phase::Broken { .. })
+    pub(super) fn is_half_open(&self) -> bool {
+        matches!(self.state, ConnectionState::HalfOpen { .. })
     }
 
     /// Returns whether the connection is stalled or half-open.
-    pub(super) fn is_torn(&self) -> bool {
-        !matches!(self.phase, Phase::Whole)
+    pub(super) fn is_faulted(&self) -> bool {
+        !matches!(self.state, ConnectionState::Open)
     }
 
     /// Returns whether data in `pipe` is being held back.
-    pub(super) fn holds(&self, pipe: &Pipe) -> bool {
-        matches!(self.phase, Phase::Stalled { break_, .. } if break_.first == pipe.from)
+    pub(super) fn is_stalled(&self, pipe: &Pipe) -> bool {
+        matches!(self.state, ConnectionState::Stalled { reset, .. } if reset.first_node == pipe.from)
     }
 
     /// Resets the connection for both sides.
     pub(super) fn reset(&mut self) {
-        self.phase = Phase::Whole;
+        self.state = ConnectionState::Open;
         self.pipes.iter().for_each(|pipe| pipe.reset());
     }
 
     /// Holds back data from `reset.first_node` until `until`, then resets the connection for that node.
-    pub(super) fn stall(&mut self, until: u64, break_: Break) {
-        self.phase = Phase::Stalled { until, break_ };
+    pub(super) fn stall(&mut self, until: u64, reset: OneSidedReset) {
+        self.state = ConnectionState::Stalled { until, reset };
     }
 
     /// Resets the connection for `reset.first_node` only, leaving it half-open.
-    pub(super) fn break_for(&mut self, now: u64, break_: Break) {
-        let arrives = now + break_.late_by;
-        self.phase = Phase::Broken { noticed_at: arrives + break_.noticed_after };
+    pub(super) fn reset_one_side(&mut self, now: u64, reset: OneSidedReset) {
+        let arrives_at = now + reset.delivery_delay;
+        self.state = ConnectionState::HalfOpen { noticed_at: arrives_at + reset.notice_delay };
         for pipe in &self.pipes {
-            if pipe.from == break_.first {
-                pipe.break_behind_reader(arrives);
+            if pipe.from == reset.first_node {
+                pipe.reset_for_writer(arrives_at);
             } else {
-                pipe.break_behind_writer();
+                pipe.reset_for_reader();
             }
         }
     }
 
     /// Applies the state changes that are due at `now`. Returns `false` once the connection can be discarded.
-    pub(super) fn goes_on(&mut self, now: u64) -> bool {
-        match self.phase {
-            Phase::Broken { noticed_at } if noticed_at <= now => {
+    pub(super) fn advance(&mut self, now: u64) -> bool {
+        match self.state {
+            ConnectionState::HalfOpen { noticed_at } if noticed_at <= now => {
                 self.reset();
                 return false;
             }
-            Phase::Broken { .. } => return true,
-            Phase::Stalled { until, break_ } if until <= now => self.break_for(now, break_),
-            Phase::Stalled { .. } | Phase::Whole => {}
+            ConnectionState::HalfOpen { .. } => return true,
+            ConnectionState::Stalled { until, reset } if until <= now => self.reset_one_side(now, reset),
+            ConnectionState::Stalled { .. } | ConnectionState::Open => {}
         }
-        self.is_breaking() || self.pipes.iter().any(|pipe| !pipe.is_over())
+        self.is_half_open() || self.pipes.iter().any(|pipe| !pipe.is_closed())
     }
 }

@@ -10,25 +10,25 @@ use futures_util::future::BoxFuture;
 use raft::peer::{Listener, Stream, Transport};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-use super::pipe::{Pipe, Reader, Writer};
-use super::traffic::Network;
-use crate::machine::{Life, Lives};
+use super::pipe::{Pipe, PipeReader, PipeWriter};
+use super::sim_network::SimNetwork;
+use crate::machine::{LiveProcesses, Liveness};
 
 const PORT: u16 = 9_000;
 
 /// Returns the peer address of `node`.
 pub(crate) fn address(node: u64) -> SocketAddr {
-    let last = u8::try_from(node).expect("node ids fit in u8");
-    SocketAddr::from((Ipv4Addr::new(10, 0, 0, last), PORT))
+    let last_octet = u8::try_from(node).expect("node ids fit in u8");
+    SocketAddr::from((Ipv4Addr::new(10, 0, 0, last_octet), PORT))
 }
 
 /// The peer transport of one process.
 #[derive(Clone)]
 pub(crate) struct Dialer {
     node: u64,
-    life: Arc<Life>,
-    lives: Lives,
-    network: Network,
+    liveness: Arc<Liveness>,
+    processes: LiveProcesses,
+    network: SimNetwork,
 }
 
 impl std::fmt::Debug for Dialer {
@@ -38,15 +38,20 @@ impl std::fmt::Debug for Dialer {
 }
 
 impl Dialer {
-    pub(crate) fn new(node: u64, life: Arc<Life>, lives: Lives, network: Network) -> Dialer {
-        Dialer { node, life, lives, network }
+    pub(crate) fn new(
+        node: u64,
+        liveness: Arc<Liveness>,
+        processes: LiveProcesses,
+        network: SimNetwork,
+    ) -> Dialer {
+        Dialer { node, liveness, processes, network }
     }
 
     /// Starts listening for peer connections.
-    pub(crate) fn listen(&self) -> Listening {
+    pub(crate) fn listen(&self) -> SimListener {
         let (incoming, connections) = unbounded_channel();
         self.network.listen(self.node, incoming);
-        Listening { node: self.node, connections }
+        SimListener { node: self.node, connections }
     }
 
     async fn connect(&self, to: u64) -> io::Result<Stream> {
@@ -57,20 +62,24 @@ impl Dialer {
         tokio::time::sleep(Duration::from_millis(2)).await;
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let incoming = self.network.listener(to).ok_or_else(refused)?;
-        let other = self.lives.of(to).ok_or_else(refused)?;
-        if !self.life.acts() {
+        let peer_liveness = self.processes.get(to).ok_or_else(refused)?;
+        if !self.liveness.try_send() {
             pending::<()>().await;
         }
-        let (there, back) = (Pipe::new(self.node, to), Pipe::new(to, self.node));
-        self.network.add([Arc::clone(&there), Arc::clone(&back)]);
-        let taken = self.stream(&back, &there, &other);
-        incoming.send((taken, address(self.node))).map_err(|_| refused())?;
-        Ok(self.stream(&there, &back, &self.life))
+        let (outbound, inbound) = (Pipe::new(self.node, to), Pipe::new(to, self.node));
+        self.network.add([Arc::clone(&outbound), Arc::clone(&inbound)]);
+        let accepted = self.stream(&inbound, &outbound, &peer_liveness);
+        incoming.send((accepted, address(self.node))).map_err(|_| refused())?;
+        Ok(self.stream(&outbound, &inbound, &self.liveness))
     }
 
-    fn stream(&self, out: &Arc<Pipe>, back: &Arc<Pipe>, life: &Arc<Life>) -> Stream {
-        let writer = Writer { pipe: Arc::clone(out), network: self.network.clone(), life: Arc::clone(life) };
-        Stream { reader: Box::new(Reader(Arc::clone(back))), writer: Box::new(writer) }
+    fn stream(&self, outbound: &Arc<Pipe>, inbound: &Arc<Pipe>, liveness: &Arc<Liveness>) -> Stream {
+        let writer = PipeWriter {
+            pipe: Arc::clone(outbound),
+            network: self.network.clone(),
+            liveness: Arc::clone(liveness),
+        };
+        Stream { reader: Box::new(PipeReader(Arc::clone(inbound))), writer: Box::new(writer) }
     }
 }
 
@@ -85,12 +94,12 @@ impl Transport for Dialer {
 }
 
 /// The peer listener of one process.
-pub(crate) struct Listening {
+pub(crate) struct SimListener {
     node: u64,
     connections: UnboundedReceiver<(Stream, SocketAddr)>,
 }
 
-impl Listener for Listening {
+impl Listener for SimListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>> {
         Box::pin(async {
             match self.connections.recv().await {

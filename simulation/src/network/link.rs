@@ -2,50 +2,51 @@
 
 use std::collections::BTreeMap;
 
-use crate::chance::Chance;
-use crate::strike::Strike;
+use crate::fault_stats::FaultHandle;
+use crate::rng::SimRng;
 
 /// The current behavior of a link, with the faults that caused it.
 #[derive(Clone, Debug)]
-pub(crate) struct Weather {
+pub(crate) struct LinkConditions {
     /// Set while the link is cut. Data is held rather than dropped, because TCP would retransmit it.
-    pub(crate) cut: Option<Strike>,
+    pub(crate) cut: Option<FaultHandle>,
     /// Minimum and maximum latency in milliseconds.
     pub(crate) latency: (u64, u64),
-    pub(crate) slowed: Option<Strike>,
+    pub(crate) delay_fault: Option<FaultHandle>,
     /// Percentage of segments that are lost and arrive only after retransmission.
     pub(crate) loss_percent: u64,
-    pub(crate) loses: Option<Strike>,
+    pub(crate) loss_fault: Option<FaultHandle>,
 }
 
-const FAIR: Weather = Weather { cut: None, latency: (1, 2), slowed: None, loss_percent: 0, loses: None };
+const HEALTHY: LinkConditions =
+    LinkConditions { cut: None, latency: (1, 2), delay_fault: None, loss_percent: 0, loss_fault: None };
 /// Minimum and maximum delay before a lost segment is retransmitted.
-pub(crate) const RESENT_AFTER: (u64, u64) = (200, 600);
+pub(crate) const RETRANSMIT_DELAY_MS: (u64, u64) = (200, 600);
 
-fn land(strike: Option<&Strike>) {
-    strike.into_iter().for_each(Strike::lands);
+fn mark_effective(fault: Option<&FaultHandle>) {
+    fault.into_iter().for_each(FaultHandle::mark_effective);
 }
 
 /// The conditions of all links, keyed by sender and receiver.
 #[derive(Debug, Default)]
-pub(crate) struct Links(BTreeMap<(u64, u64), Weather>);
+pub(crate) struct Links(BTreeMap<(u64, u64), LinkConditions>);
 
 impl Links {
-    fn weather(&self, from: u64, to: u64) -> &Weather {
-        self.0.get(&(from, to)).unwrap_or(&FAIR)
+    fn conditions(&self, from: u64, to: u64) -> &LinkConditions {
+        self.0.get(&(from, to)).unwrap_or(&HEALTHY)
     }
 
     pub(crate) fn is_cut(&self, from: u64, to: u64) -> bool {
-        self.weather(from, to).cut.is_some()
+        self.conditions(from, to).cut.is_some()
     }
 
     /// Records that a cut blocked traffic, which makes the fault effective.
-    pub(crate) fn held(&self, from: u64, to: u64) {
-        land(self.weather(from, to).cut.as_ref());
+    pub(crate) fn record_blocked(&self, from: u64, to: u64) {
+        mark_effective(self.conditions(from, to).cut.as_ref());
     }
 
-    pub(crate) fn change(&mut self, from: u64, to: u64, change: impl FnOnce(&mut Weather)) {
-        change(self.0.entry((from, to)).or_insert(FAIR));
+    pub(crate) fn update(&mut self, from: u64, to: u64, update: impl FnOnce(&mut LinkConditions)) {
+        update(self.0.entry((from, to)).or_insert(HEALTHY));
     }
 
     /// Restores all links to health.
@@ -54,14 +55,15 @@ impl Links {
     }
 
     /// Returns a random delay for a segment that is sent now.
-    pub(crate) fn delay(&self, from: u64, to: u64, chance: &Chance) -> u64 {
-        let weather = self.weather(from, to);
-        let (least, most) = weather.latency;
-        let lost = weather.loss_percent > 0 && chance.percent(weather.loss_percent);
-        let again = if lost { chance.within(RESENT_AFTER.0..=RESENT_AFTER.1) } else { 0 };
-        let under_way = chance.within(least..=most);
-        land(weather.loses.as_ref().filter(|_| lost));
-        land(weather.slowed.as_ref().filter(|_| under_way > FAIR.latency.1));
-        under_way + again
+    pub(crate) fn delay(&self, from: u64, to: u64, rng: &SimRng) -> u64 {
+        let conditions = self.conditions(from, to);
+        let (min, max) = conditions.latency;
+        let is_lost = conditions.loss_percent > 0 && rng.percent(conditions.loss_percent);
+        let retransmit_delay =
+            if is_lost { rng.in_range(RETRANSMIT_DELAY_MS.0..=RETRANSMIT_DELAY_MS.1) } else { 0 };
+        let latency = rng.in_range(min..=max);
+        mark_effective(conditions.loss_fault.as_ref().filter(|_| is_lost));
+        mark_effective(conditions.delay_fault.as_ref().filter(|_| latency > HEALTHY.latency.1));
+        latency + retransmit_delay
     }
 }

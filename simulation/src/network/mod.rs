@@ -5,8 +5,8 @@ mod connection;
 mod dial;
 mod link;
 mod pipe;
-mod traffic;
+mod sim_network;
 
 pub(crate) use dial::{Dialer, address};
-pub(crate) use link::{RESENT_AFTER, Weather};
-pub(crate) use traffic::{Delivered, Network};
+pub(crate) use link::{LinkConditions, RETRANSMIT_DELAY_MS};
+pub(crate) use sim_network::{SegmentDelivery, SimNetwork};

@@ -9,8 +9,8 @@ use std::task::{Context, Poll, Waker};
 use bytes::{Buf, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::traffic::Network;
-use crate::machine::Life;
+use super::sim_network::SimNetwork;
+use crate::machine::Liveness;
 
 /// Maximum number of unread bytes before the writer blocks.
 const WINDOW_BYTES: usize = 1 << 20;
@@ -20,38 +20,38 @@ const WINDOW_BYTES: usize = 1 << 20;
 pub(crate) struct Pipe {
     pub(crate) from: u64,
     pub(crate) to: u64,
-    state: Mutex<State>,
+    state: Mutex<PipeState>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct PipeState {
     /// Segments with their arrival times.
-    under_way: VecDeque<(u64, Bytes)>,
+    in_flight: VecDeque<(u64, Bytes)>,
     arrived: VecDeque<Bytes>,
-    bytes: usize,
+    unread_bytes: usize,
     /// The writer closed the pipe. Data in flight is still delivered.
-    finished: bool,
+    is_write_closed: bool,
     /// The reader was dropped.
-    unread: bool,
+    is_read_closed: bool,
     /// Which sides have seen a reset. Data in flight is lost, or arrives late at a reader that has not seen
     /// it yet.
-    broken: Broken,
-    reader: Option<Waker>,
-    writer: Option<Waker>,
+    reset: ResetStatus,
+    read_waker: Option<Waker>,
+    write_waker: Option<Waker>,
 }
 
 /// The reset status of each side of a pipe.
 #[derive(Clone, Copy, Debug, Default)]
-struct Broken {
+struct ResetStatus {
     for_reader: bool,
     for_writer: bool,
     /// The writer has not seen the reset, so its writes succeed but are discarded.
-    unnoticed: bool,
+    discards_writes: bool,
 }
 
-impl State {
+impl PipeState {
     fn wake(&mut self) {
-        self.reader.take().into_iter().chain(self.writer.take()).for_each(Waker::wake);
+        self.read_waker.take().into_iter().chain(self.write_waker.take()).for_each(Waker::wake);
     }
 }
 
@@ -60,7 +60,7 @@ impl Pipe {
         Arc::new(Pipe { from, to, state: Mutex::default() })
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, PipeState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -68,12 +68,12 @@ impl Pipe {
     pub(crate) fn deliver(&self, now: u64) -> usize {
         let mut state = self.state();
         let mut bytes = 0;
-        while let Some((_, segment)) = state.under_way.pop_front_if(|(at, _)| *at <= now) {
+        while let Some((_, segment)) = state.in_flight.pop_front_if(|(arrives_at, _)| *arrives_at <= now) {
             bytes += segment.len();
             state.arrived.push_back(segment);
         }
-        if bytes > 0 || state.finished {
-            state.reader.take().into_iter().for_each(Waker::wake);
+        if bytes > 0 || state.is_write_closed {
+            state.read_waker.take().into_iter().for_each(Waker::wake);
         }
         bytes
     }
@@ -81,46 +81,46 @@ impl Pipe {
     /// Resets the pipe for both sides.
     pub(crate) fn reset(&self) {
         let mut state = self.state();
-        state.broken = Broken { for_reader: true, for_writer: true, unnoticed: false };
-        state.under_way.clear();
+        state.reset = ResetStatus { for_reader: true, for_writer: true, discards_writes: false };
+        state.in_flight.clear();
         state.wake();
     }
 
     /// Resets the pipe for the writer only. Data in flight still reaches the reader, no earlier than
     /// `arrives_at`.
-    pub(crate) fn break_behind_reader(&self, arrives: u64) {
+    pub(crate) fn reset_for_writer(&self, arrives_at: u64) {
         let mut state = self.state();
-        state.broken.for_writer = true;
-        state.under_way.iter_mut().for_each(|(at, _)| *at = arrives.max(*at));
+        state.reset.for_writer = true;
+        state.in_flight.iter_mut().for_each(|(due, _)| *due = arrives_at.max(*due));
         state.wake();
     }
 
     /// Resets the pipe for the reader only. The writer does not notice.
-    pub(crate) fn break_behind_writer(&self) {
+    pub(crate) fn reset_for_reader(&self) {
         let mut state = self.state();
-        state.broken = Broken { for_reader: true, unnoticed: true, ..state.broken };
-        state.under_way.clear();
+        state.reset = ResetStatus { for_reader: true, discards_writes: true, ..state.reset };
+        state.in_flight.clear();
         state.wake();
     }
 
     /// Returns whether a segment is due at `now`.
     pub(crate) fn is_due(&self, now: u64) -> bool {
-        self.state().under_way.front().is_some_and(|(at, _)| *at <= now)
+        self.state().in_flight.front().is_some_and(|(arrives_at, _)| *arrives_at <= now)
     }
 
     /// Returns whether the pipe can deliver no more data.
-    pub(crate) fn is_over(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         let state = self.state();
-        state.broken.for_reader
-            || state.unread
-            || (state.finished && state.under_way.is_empty() && state.arrived.is_empty())
+        state.reset.for_reader
+            || state.is_read_closed
+            || (state.is_write_closed && state.in_flight.is_empty() && state.arrived.is_empty())
     }
 }
 
 /// The read half of a pipe.
-pub(crate) struct Reader(pub(crate) Arc<Pipe>);
+pub(crate) struct PipeReader(pub(crate) Arc<Pipe>);
 
-impl AsyncRead for Reader {
+impl AsyncRead for PipeReader {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -131,59 +131,59 @@ impl AsyncRead for Reader {
             let count = first.len().min(buffer.remaining());
             buffer.put_slice(&first[..count]);
             first.advance(count);
-            state.bytes -= count;
+            state.unread_bytes -= count;
             if !first.is_empty() {
                 state.arrived.push_front(first);
             }
-            state.writer.take().into_iter().for_each(Waker::wake);
+            state.write_waker.take().into_iter().for_each(Waker::wake);
             return Poll::Ready(Ok(()));
         }
-        if state.broken.for_reader {
+        if state.reset.for_reader {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         }
-        if state.finished && state.under_way.is_empty() {
+        if state.is_write_closed && state.in_flight.is_empty() {
             return Poll::Ready(Ok(()));
         }
-        state.reader = Some(cx.waker().clone());
+        state.read_waker = Some(cx.waker().clone());
         Poll::Pending
     }
 }
 
-impl Drop for Reader {
+impl Drop for PipeReader {
     fn drop(&mut self) {
         let mut state = self.0.state();
-        state.unread = true;
+        state.is_read_closed = true;
         state.wake();
     }
 }
 
 /// The write half of a pipe. Writes are discarded once the owning process has crashed.
-pub(crate) struct Writer {
+pub(crate) struct PipeWriter {
     pub(crate) pipe: Arc<Pipe>,
-    pub(crate) network: Network,
-    pub(crate) life: Arc<Life>,
+    pub(crate) network: SimNetwork,
+    pub(crate) liveness: Arc<Liveness>,
 }
 
-impl AsyncWrite for Writer {
+impl AsyncWrite for PipeWriter {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        if !self.life.acts() {
+        if !self.liveness.try_send() {
             return Poll::Ready(Ok(bytes.len()));
         }
-        let at = self.network.arrival(self.pipe.from, self.pipe.to);
+        let arrives_at = self.network.arrival_time(self.pipe.from, self.pipe.to);
         let mut state = self.pipe.state();
-        if state.broken.unnoticed {
+        if state.reset.discards_writes {
             return Poll::Ready(Ok(bytes.len()));
         }
-        if state.broken.for_writer || state.unread {
+        if state.reset.for_writer || state.is_read_closed {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
-        if state.bytes >= WINDOW_BYTES {
-            state.writer = Some(cx.waker().clone());
+        if state.unread_bytes >= WINDOW_BYTES {
+            state.write_waker = Some(cx.waker().clone());
             return Poll::Pending;
         }
-        let at = state.under_way.back().map_or(at, |(before, _)| at.max(*before));
-        state.bytes += bytes.len();
-        state.under_way.push_back((at, Bytes::copy_from_slice(bytes)));
+        let arrives_at = state.in_flight.back().map_or(arrives_at, |(previous, _)| arrives_at.max(*previous));
+        state.unread_bytes += bytes.len();
+        state.in_flight.push_back((arrives_at, Bytes::copy_from_slice(bytes)));
         Poll::Ready(Ok(bytes.len()))
     }
 
@@ -192,26 +192,26 @@ impl AsyncWrite for Writer {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.finish();
+        self.close();
         Poll::Ready(Ok(()))
     }
 }
 
-impl Writer {
+impl PipeWriter {
     /// Closes the pipe, so that the reader sees EOF after the remaining data. Does nothing for a crashed
     /// process, whose peer sees a reset or silence instead.
-    fn finish(&self) {
-        if self.life.is_alive() {
+    fn close(&self) {
+        if self.liveness.is_alive() {
             let mut state = self.pipe.state();
             // A connection that was reset does not deliver EOF.
-            state.finished |= !state.broken.for_writer;
+            state.is_write_closed |= !state.reset.for_writer;
             state.wake();
         }
     }
 }
 
-impl Drop for Writer {
+impl Drop for PipeWriter {
     fn drop(&mut self) {
-        self.finish();
+        self.close();
     }
 }

@@ -1,10 +1,10 @@
 //! The top level of the simulation: steps machines, network, clients and faults together, one millisecond at
 //! a time.
 
-mod calm;
+mod final_checks;
 mod nemesis;
 mod plan;
 #[expect(clippy::module_inception, reason = "the module is named after its main type")]
 mod world;
 
-pub(crate) use world::{Report, World};
+pub(crate) use world::{RunReport, World};

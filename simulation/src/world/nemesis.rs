@@ -4,276 +4,308 @@ use std::collections::BTreeSet;
 
 use raft::disk::SimDisk;
 
-use super::plan::{Fault, Plan};
-use super::world::{Ward, World};
-use crate::bank::Weather;
-use crate::chance::Chance;
-use crate::machine::{End, Machine, Process, Stage};
-use crate::network::{self, RESENT_AFTER};
-use crate::strike::Strike;
+use super::plan::{FaultKind, RunPlan};
+use super::world::{NodeSlot, World};
+use crate::fault_stats::FaultHandle;
+use crate::machine::{CrashKind, NodeState, SimMachine, SimProcess};
+use crate::network::{self, RETRANSMIT_DELAY_MS};
+use crate::provider::ProviderConditions;
+use crate::rng::SimRng;
 
-const HOUR: i64 = 3_600_000;
+const HOUR_MS: i64 = 3_600_000;
 
 /// The fault injector.
 pub(crate) struct Nemesis {
-    chance: Chance,
-    faults: Vec<Fault>,
-    between: (u64, u64),
-    lasting: u64,
-    next_at: u64,
+    rng: SimRng,
+    faults: Vec<FaultKind>,
+    fault_interval: (u64, u64),
+    duration_factor: u64,
+    next_fault_at: u64,
     /// Scheduled repairs with their due times.
-    lifts: Vec<(u64, Lift)>,
+    repairs: Vec<(u64, Repair)>,
     /// The only node whose wall clock is skewed in this run.
-    untimely: Option<u64>,
+    skewed_node: Option<u64>,
 }
 
 /// A fault to undo.
 #[derive(Clone, Copy, Debug)]
-enum Lift {
+enum Repair {
     Links,
     Sync(u64),
     Capacity(u64),
-    Bank,
+    Provider,
 }
 
 impl Nemesis {
-    pub(crate) fn new(chance: Chance, plan: &Plan) -> Nemesis {
-        let next_at = 1_500 + chance.below(1_000);
-        let (faults, between, lasting) = (plan.faults.clone(), plan.between, plan.lasting);
-        Nemesis { chance, faults, between, lasting, next_at, lifts: Vec::new(), untimely: None }
+    pub(crate) fn new(rng: SimRng, plan: &RunPlan) -> Nemesis {
+        let next_fault_at = 1_500 + rng.below(1_000);
+        let (faults, fault_interval, duration_factor) =
+            (plan.faults.clone(), plan.fault_interval, plan.duration_factor);
+        Nemesis {
+            rng,
+            faults,
+            fault_interval,
+            duration_factor,
+            next_fault_at,
+            repairs: Vec::new(),
+            skewed_node: None,
+        }
     }
 
     /// Applies the repairs that are due and injects a fault if one is due.
-    pub(crate) fn act(&mut self, world: &mut World) {
+    pub(crate) fn step(&mut self, world: &mut World) {
         let now = world.clock.now();
-        let due = self.lifts.extract_if(.., |(at, _)| *at <= now).collect::<Vec<_>>();
-        due.into_iter().for_each(|(_, lift)| self.lift(world, lift));
-        if now >= self.next_at {
-            let fault = *self.chance.pick(&self.faults);
-            let strike = world.toll.draw(fault.name());
-            world.watch.borrow_mut().punctual.well_since = None;
-            self.strike(world, fault, strike);
-            self.next_at = now + self.chance.within(self.between.0..=self.between.1);
+        let due = self.repairs.extract_if(.., |(at, _)| *at <= now).collect::<Vec<_>>();
+        due.into_iter().for_each(|(_, repair)| self.repair(world, repair));
+        if now >= self.next_fault_at {
+            let fault = *self.rng.choose(&self.faults);
+            let handle = world.fault_stats.register(fault.name());
+            world.checker.borrow_mut().expiry.healthy_since = None;
+            self.inject(world, fault, handle);
+            self.next_fault_at = now + self.rng.in_range(self.fault_interval.0..=self.fault_interval.1);
         }
-        self.tell_whether_well(world);
+        self.update_health(world);
     }
 
     /// Heals all faults except wall-clock skew, and schedules stopped nodes to restart.
-    pub(crate) fn relent(&mut self, world: &mut World) {
-        world.story.tell(format_args!("healing faults"));
-        world.network.clear();
-        world.network.forget_broken();
-        self.lift(world, Lift::Bank);
+    pub(crate) fn heal_all(&mut self, world: &mut World) {
+        world.timeline.log(format_args!("healing faults"));
+        world.network.heal_links();
+        world.network.reset_faulted_connections();
+        self.repair(world, Repair::Provider);
         let now = world.clock.now();
-        for ward in &mut world.wards {
-            ward.full = false;
-            ward.machine.disk.set_capacity(None);
-            ward.machine.disk.fail_sync_after(u64::MAX);
-            if matches!(ward.machine.stage(), Some(Stage::Leaving)) {
+        for slot in &mut world.slots {
+            slot.is_disk_full = false;
+            slot.machine.disk.set_capacity(None);
+            slot.machine.disk.fail_sync_after(u64::MAX);
+            if matches!(slot.machine.state(), Some(NodeState::Stopping)) {
                 // A graceful shutdown can last as long as a request, which must not count against the
                 // recovery deadline.
-                ward.machine.end(End::Kill);
+                slot.machine.crash(CrashKind::Kill);
             }
-            if ward.machine.is_up() {
-                ward.machine.disk.cut_power_after(u64::MAX);
-                ward.machine.life().limit(u64::MAX);
+            if slot.machine.is_up() {
+                slot.machine.disk.cut_power_after(u64::MAX);
+                slot.machine.liveness().crash_after_sends(u64::MAX);
             } else {
-                ward.start_at = Some(now);
+                slot.start_at = Some(now);
             }
-            ward.machine.wake();
-            ward.machine.pace.unstall();
+            slot.machine.resume();
+            slot.machine.timing.unstall_disk();
         }
-        self.lifts.clear();
+        self.repairs.clear();
     }
 
-    fn tell_whether_well(&self, world: &World) {
-        let all_serve = world.wards.iter().all(|ward| ward.machine.serves());
-        let punctual = &mut world.watch.borrow_mut().punctual;
-        let well = self.lifts.is_empty() && all_serve;
-        punctual.well_since = if well { punctual.well_since.or(Some(world.clock.now())) } else { None };
+    fn update_health(&self, world: &World) {
+        let are_all_serving = world.slots.iter().all(|slot| slot.machine.is_serving());
+        let expiry = &mut world.checker.borrow_mut().expiry;
+        let is_healthy = self.repairs.is_empty() && are_all_serving;
+        expiry.healthy_since =
+            if is_healthy { expiry.healthy_since.or(Some(world.clock.now())) } else { None };
     }
 
-    fn lift(&mut self, world: &mut World, lift: Lift) {
-        world.story.tell(format_args!("repaired: {lift:?}"));
-        match lift {
-            Lift::Links => world.network.clear(),
-            Lift::Bank => self.reach(world, Weather::FAIR),
-            Lift::Sync(node) => self.machine(world, node).pace.unstall(),
-            Lift::Capacity(node) => {
-                let ward = self.ward(world, node);
-                (ward.full, ward.refuses) = (false, None);
+    fn repair(&mut self, world: &mut World, repair: Repair) {
+        world.timeline.log(format_args!("repaired: {repair:?}"));
+        match repair {
+            Repair::Links => world.network.heal_links(),
+            Repair::Provider => self.set_provider_conditions(world, ProviderConditions::HEALTHY),
+            Repair::Sync(node) => self.machine(world, node).timing.unstall_disk(),
+            Repair::Capacity(node) => {
+                let slot = self.slot(world, node);
+                (slot.is_disk_full, slot.disk_full_fault) = (false, None);
                 self.machine(world, node).disk.set_capacity(None);
             }
         }
     }
 
-    fn reach(&self, world: &World, weather: Weather) {
-        if let Some(bank) = &world.bank {
-            bank.counter().change(weather);
+    fn set_provider_conditions(&self, world: &World, conditions: ProviderConditions) {
+        if let Some(provider) = &world.provider {
+            provider.link().set_conditions(conditions);
         }
     }
 
     /// Applies `conditions` to the provider link and schedules their repair.
-    fn reach_for_now(&mut self, world: &World, weather: Weather) {
-        self.reach(world, weather);
-        self.later(world, 500, 6_000, Lift::Bank);
+    fn degrade_provider_link(&mut self, world: &World, conditions: ProviderConditions) {
+        self.set_provider_conditions(world, conditions);
+        self.schedule_repair(world, 500, 6_000, Repair::Provider);
     }
 
-    fn ward<'a>(&self, world: &'a mut World, node: u64) -> &'a mut Ward {
-        let ward = world.wards.iter_mut().find(|ward| ward.machine.node == node);
-        ward.expect("every node has a slot")
+    fn slot<'a>(&self, world: &'a mut World, node: u64) -> &'a mut NodeSlot {
+        let slot = world.slots.iter_mut().find(|slot| slot.machine.node == node);
+        slot.expect("every node has a slot")
     }
 
-    fn machine<'a>(&self, world: &'a mut World, node: u64) -> &'a mut Machine {
-        &mut self.ward(world, node).machine
+    fn machine<'a>(&self, world: &'a mut World, node: u64) -> &'a mut SimMachine {
+        &mut self.slot(world, node).machine
     }
 
-    fn later(&mut self, world: &World, least: u64, most: u64, lift: Lift) {
-        let at = world.clock.now() + self.chance.within(least..=most * self.lasting);
-        self.lifts.push((at, lift));
+    fn schedule_repair(&mut self, world: &World, min: u64, max: u64, repair: Repair) {
+        let at = world.clock.now() + self.rng.in_range(min..=max * self.duration_factor);
+        self.repairs.push((at, repair));
     }
 
-    fn strike(&mut self, world: &mut World, fault: Fault, strike: Strike) {
-        let node = *self.chance.pick(&world.plan.nodes);
-        world.story.tell(format_args!("injecting {fault:?}, node {node}"));
+    fn inject(&mut self, world: &mut World, fault: FaultKind, handle: FaultHandle) {
+        let node = *self.rng.choose(&world.plan.nodes);
+        world.timeline.log(format_args!("injecting {fault:?}, node {node}"));
         match fault {
-            Fault::Kill => {
-                if self.end(world, node, End::Kill) {
-                    strike.lands();
+            FaultKind::Kill => {
+                if self.crash(world, node, CrashKind::Kill) {
+                    handle.mark_effective();
                 }
             }
-            Fault::Power if self.chance.percent(50) => {
-                let seed = self.chance.next();
-                if self.end(world, node, End::Power(seed)) {
-                    strike.lands();
+            FaultKind::PowerLoss if self.rng.percent(50) => {
+                let seed = self.rng.next_u64();
+                if self.crash(world, node, CrashKind::PowerLoss(seed)) {
+                    handle.mark_effective();
                 }
             }
-            Fault::Power => {
-                let (seed, after) = (self.chance.next(), self.chance.below(40));
-                self.lay(world, node, End::Power(seed), strike, after);
+            FaultKind::PowerLoss => {
+                let (seed, after) = (self.rng.next_u64(), self.rng.below(40));
+                self.schedule_crash(world, node, CrashKind::PowerLoss(seed), handle, after);
             }
-            Fault::KillAtDisk => {
-                let after = self.chance.below(40);
-                self.lay(world, node, End::Kill, strike, after);
+            FaultKind::KillBeforeDiskOp => {
+                let after = self.rng.below(40);
+                self.schedule_crash(world, node, CrashKind::Kill, handle, after);
             }
-            Fault::KillAtAct => {
-                let acts = self.chance.below(60);
-                let ward = self.ward(world, node);
-                ward.machine.life().limit(acts);
-                ward.at_act = Some(strike);
+            FaultKind::KillBeforeSend => {
+                let sends = self.rng.below(60);
+                let slot = self.slot(world, node);
+                slot.machine.liveness().crash_after_sends(sends);
+                slot.send_crash_fault = Some(handle);
             }
-            Fault::Several => self.several(world, node, &strike),
-            Fault::Restart => {
-                if self.machine(world, node).process().is_some_and(Process::leave) {
-                    strike.lands();
+            FaultKind::CrashSeveral => self.crash_several(world, node, &handle),
+            FaultKind::Restart => {
+                if self.machine(world, node).process().is_some_and(SimProcess::shut_down) {
+                    handle.mark_effective();
                 }
             }
-            Fault::Pause => {
-                let until = world.clock.now() + self.chance.within(100..=4_000 * self.lasting);
-                self.machine(world, node).pause(until, strike);
+            FaultKind::Pause => {
+                let until = world.clock.now() + self.rng.in_range(100..=4_000 * self.duration_factor);
+                self.machine(world, node).pause(until, handle);
             }
-            Fault::Isolate => {
+            FaultKind::Isolate => {
                 let side = self.minority(world, node);
-                self.cut(world, &strike, |from, to| side.contains(&from) != side.contains(&to));
+                self.cut(world, &handle, |from, to| side.contains(&from) != side.contains(&to));
             }
-            Fault::OneWay => {
-                let hears = self.chance.percent(50);
+            FaultKind::OneWay => {
+                let blocks_outbound = self.rng.percent(50);
                 let side = self.minority(world, node);
-                self.cut(world, &strike, |from, to| {
-                    side.contains(&from) == hears && side.contains(&to) != hears
+                self.cut(world, &handle, |from, to| {
+                    side.contains(&from) == blocks_outbound && side.contains(&to) != blocks_outbound
                 });
             }
-            Fault::Bridge => self.cut(world, &strike, |from, to| from != node && to != node),
-            Fault::Delay => {
-                let most = self.chance.within(5..=200);
-                self.slow(world, most);
-                self.weather(world, node, |weather| {
-                    (weather.latency, weather.slowed) = ((1, most), Some(strike.clone()));
+            FaultKind::Bridge => self.cut(world, &handle, |from, to| from != node && to != node),
+            FaultKind::Delay => {
+                let max = self.rng.in_range(5..=200);
+                self.record_max_delay(world, max);
+                self.degrade_links(world, node, |conditions| {
+                    (conditions.latency, conditions.delay_fault) = ((1, max), Some(handle.clone()));
                 });
             }
-            Fault::Loss => {
-                let percent = self.chance.within(2..=30);
-                self.slow(world, RESENT_AFTER.1);
-                self.weather(world, node, |weather| {
-                    (weather.loss_percent, weather.loses) = (percent, Some(strike.clone()));
+            FaultKind::Loss => {
+                let percent = self.rng.in_range(2..=30);
+                self.record_max_delay(world, RETRANSMIT_DELAY_MS.1);
+                self.degrade_links(world, node, |conditions| {
+                    (conditions.loss_percent, conditions.loss_fault) = (percent, Some(handle.clone()));
                 });
             }
-            Fault::Reset => {
-                if world.network.tear(node) {
-                    strike.lands();
+            FaultKind::Reset => {
+                if world.network.break_connections(node) {
+                    handle.mark_effective();
                 }
             }
-            Fault::Stall => {
-                let longest = self.chance.within(500..=5_000);
-                self.machine(world, node).pace.stall((longest / 2, longest), strike);
-                self.later(world, 500, 5_000, Lift::Sync(node));
+            FaultKind::DiskStall => {
+                let longest = self.rng.in_range(500..=5_000);
+                self.machine(world, node).timing.stall_disk((longest / 2, longest), handle);
+                self.schedule_repair(world, 500, 5_000, Repair::Sync(node));
             }
-            Fault::SyncFails => {
-                let after = self.chance.below(20);
-                let ward = self.ward(world, node);
-                ward.excused = true;
-                ward.sync_fails = Some((ward.machine.disk.failed_syncs(), strike));
-                ward.machine.disk.fail_sync_after(after);
+            FaultKind::SyncFailure => {
+                let after = self.rng.below(20);
+                let slot = self.slot(world, node);
+                slot.may_exit = true;
+                slot.sync_fault = Some((slot.machine.disk.failed_syncs(), handle));
+                slot.machine.disk.fail_sync_after(after);
             }
-            Fault::Full => {
-                let ward = self.ward(world, node);
-                (ward.excused, ward.full) = (true, true);
-                let disk = ward.machine.disk.clone();
-                ward.refuses = Some((disk.refused_writes(), strike));
-                disk.set_capacity(Some(self.used(&disk)));
-                self.later(world, 500, 4_000, Lift::Capacity(node));
+            FaultKind::DiskFull => {
+                let slot = self.slot(world, node);
+                (slot.may_exit, slot.is_disk_full) = (true, true);
+                let disk = slot.machine.disk.clone();
+                slot.disk_full_fault = Some((disk.refused_writes(), handle));
+                disk.set_capacity(Some(self.nearly_full_capacity(&disk)));
+                self.schedule_repair(world, 500, 4_000, Repair::Capacity(node));
             }
-            Fault::WallClock => {
-                let by = *self.chance.pick(&[-24 * HOUR, -HOUR, HOUR, 24 * HOUR, -30_000, 30_000, 0]);
+            FaultKind::WallClock => {
+                let offset =
+                    *self.rng.choose(&[-24 * HOUR_MS, -HOUR_MS, HOUR_MS, 24 * HOUR_MS, -30_000, 30_000, 0]);
                 // Skew only one node per run. Two wrong clocks that agree cannot be detected, and a reading
                 // from one node's skewed clock may still be in flight when another node's clock is skewed.
-                let node = *self.untimely.get_or_insert(node);
-                let pace = &self.machine(world, node).pace;
-                match by {
-                    0 => pace.right_wall(),
-                    by => pace.set_wall(by, strike),
+                let node = *self.skewed_node.get_or_insert(node);
+                let timing = &self.machine(world, node).timing;
+                match offset {
+                    0 => timing.reset_wall_clock(),
+                    offset => timing.skew_wall_clock(offset, handle),
                 }
             }
-            Fault::BankAway => {
-                self.reach_for_now(world, Weather { away: true, fault: Some(strike), ..Weather::FAIR });
+            FaultKind::ProviderUnreachable => {
+                self.degrade_provider_link(
+                    world,
+                    ProviderConditions {
+                        is_unreachable: true,
+                        fault: Some(handle),
+                        ..ProviderConditions::HEALTHY
+                    },
+                );
             }
-            Fault::BankSlow => {
-                let most = self.chance.within(500..=8_000);
-                let weather = Weather { under_way: (5, most), fault: Some(strike), ..Weather::FAIR };
-                self.reach_for_now(world, weather);
+            FaultKind::ProviderDelay => {
+                let max = self.rng.in_range(500..=8_000);
+                let conditions = ProviderConditions {
+                    latency: (5, max),
+                    fault: Some(handle),
+                    ..ProviderConditions::HEALTHY
+                };
+                self.degrade_provider_link(world, conditions);
             }
-            Fault::BankLoses => {
-                let lost_percent = self.chance.within(5..=50);
-                self.reach_for_now(world, Weather { lost_percent, fault: Some(strike), ..Weather::FAIR });
+            FaultKind::ProviderLoss => {
+                let loss_percent = self.rng.in_range(5..=50);
+                self.degrade_provider_link(
+                    world,
+                    ProviderConditions { loss_percent, fault: Some(handle), ..ProviderConditions::HEALTHY },
+                );
             }
         }
     }
 
     /// Widens the expiry check's tolerance for message delays of up to `millis`.
-    fn slow(&self, world: &World, millis: u64) {
-        let slowest = &mut world.watch.borrow_mut().punctual.slowest;
-        *slowest = (*slowest).max(millis);
+    fn record_max_delay(&self, world: &World, millis: u64) {
+        let max_delay = &mut world.checker.borrow_mut().expiry.max_delay;
+        *max_delay = (*max_delay).max(millis);
     }
 
-    fn used(&self, disk: &SimDisk) -> usize {
+    fn nearly_full_capacity(&self, disk: &SimDisk) -> usize {
         let bytes: usize = disk.files().iter().map(|path| disk.bytes(path).len()).sum();
-        bytes + usize::try_from(self.chance.below(100_000)).expect("the margin fits in usize")
+        bytes + usize::try_from(self.rng.below(100_000)).expect("the margin fits in usize")
     }
 
     /// Crashes a node now and schedules its restart. Returns whether it was up.
-    fn end(&mut self, world: &mut World, node: u64, how: End) -> bool {
-        let start_at = world.clock.now() + self.chance.within(20..=3_000 * self.lasting);
-        let ward = self.ward(world, node);
-        ward.start_at.get_or_insert(start_at);
-        ward.machine.end(how)
+    fn crash(&mut self, world: &mut World, node: u64, kind: CrashKind) -> bool {
+        let start_at = world.clock.now() + self.rng.in_range(20..=3_000 * self.duration_factor);
+        let slot = self.slot(world, node);
+        slot.start_at.get_or_insert(start_at);
+        slot.machine.crash(kind)
     }
 
     /// Schedules a crash after `after` more disk operations.
-    fn lay(&mut self, world: &mut World, node: u64, how: End, strike: Strike, after: u64) {
-        let ward = self.ward(world, node);
-        if ward.machine.is_up() {
-            (ward.planned, ward.at_disk) = (how, Some(strike));
-            ward.machine.disk.cut_power_after(after);
+    fn schedule_crash(
+        &mut self,
+        world: &mut World,
+        node: u64,
+        kind: CrashKind,
+        handle: FaultHandle,
+        after: u64,
+    ) {
+        let slot = self.slot(world, node);
+        if slot.machine.is_up() {
+            (slot.crash_kind, slot.disk_crash_fault) = (kind, Some(handle));
+            slot.machine.disk.cut_power_after(after);
         }
     }
 
@@ -281,40 +313,45 @@ impl Nemesis {
     /// followers on its side.
     fn minority(&self, world: &World, node: u64) -> BTreeSet<u64> {
         let nodes = &world.plan.nodes;
-        let side = (1..nodes.len() / 2).map(|_| *self.chance.pick(nodes)).chain([node]).collect();
-        world.story.tell(format_args!("minority: {side:?}"));
+        let side = (1..nodes.len() / 2).map(|_| *self.rng.choose(nodes)).chain([node]).collect();
+        world.timeline.log(format_args!("minority: {side:?}"));
         side
     }
 
-    fn several(&mut self, world: &mut World, spared: u64, strike: &Strike) {
-        let all = self.chance.percent(50);
-        let power = self.chance.percent(50);
-        let mut ended = 0;
+    fn crash_several(&mut self, world: &mut World, spared: u64, handle: &FaultHandle) {
+        let crashes_all = self.rng.percent(50);
+        let is_power_loss = self.rng.percent(50);
+        let mut crashed = 0;
         let spared = self.minority(world, spared);
-        for node in world.plan.nodes.clone().into_iter().filter(|node| all || !spared.contains(node)) {
-            let seed = self.chance.next();
-            ended += u32::from(self.end(world, node, if power { End::Power(seed) } else { End::Kill }));
+        for node in world.plan.nodes.clone().into_iter().filter(|node| crashes_all || !spared.contains(node))
+        {
+            let seed = self.rng.next_u64();
+            crashed += u32::from(self.crash(
+                world,
+                node,
+                if is_power_loss { CrashKind::PowerLoss(seed) } else { CrashKind::Kill },
+            ));
         }
-        if ended >= 2 {
-            strike.lands();
+        if crashed >= 2 {
+            handle.mark_effective();
         }
     }
 
-    fn cut(&mut self, world: &World, strike: &Strike, cuts: impl Fn(u64, u64) -> bool) {
-        for (from, to) in pairs(&world.plan.nodes).filter(|&(from, to)| cuts(from, to)) {
-            world.network.change(from, to, |weather| weather.cut = Some(strike.clone()));
+    fn cut(&mut self, world: &World, handle: &FaultHandle, should_cut: impl Fn(u64, u64) -> bool) {
+        for (from, to) in pairs(&world.plan.nodes).filter(|&(from, to)| should_cut(from, to)) {
+            world.network.update_link(from, to, |conditions| conditions.cut = Some(handle.clone()));
         }
-        self.later(world, 200, 6_000, Lift::Links);
+        self.schedule_repair(world, 200, 6_000, Repair::Links);
     }
 
-    fn weather(&mut self, world: &World, node: u64, change: impl Fn(&mut network::Weather)) {
-        let everywhere = self.chance.percent(40);
+    fn degrade_links(&mut self, world: &World, node: u64, update: impl Fn(&mut network::LinkConditions)) {
+        let everywhere = self.rng.percent(40);
         for (from, to) in
             pairs(&world.plan.nodes).filter(|&(from, to)| everywhere || from == node || to == node)
         {
-            world.network.change(from, to, &change);
+            world.network.update_link(from, to, &update);
         }
-        self.later(world, 500, 6_000, Lift::Links);
+        self.schedule_repair(world, 500, 6_000, Repair::Links);
     }
 }
 

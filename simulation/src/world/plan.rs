@@ -8,23 +8,23 @@ use std::collections::BTreeSet;
 use raft::node::{Config, Timing};
 use std::time::Duration;
 
-use crate::bank::mishaps;
-use crate::chance::Chance;
 use crate::network::address;
+use crate::provider::fault_script;
+use crate::rng::SimRng;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Fault {
+pub(crate) enum FaultKind {
     /// `kill -9` of a node between two steps.
     Kill,
     /// `kill -9` just before an upcoming write, sync or rename.
-    KillAtDisk,
+    KillBeforeDiskOp,
     /// `kill -9` just before an upcoming message or response.
-    KillAtAct,
+    KillBeforeSend,
     /// A machine loses power, immediately or before an upcoming disk operation.
-    Power,
+    PowerLoss,
     /// A majority of the nodes, or all of them, crash at the same time.
-    Several,
+    CrashSeveral,
     /// A node shuts down gracefully and restarts.
     Restart,
     /// A node's process is paused.
@@ -42,99 +42,100 @@ pub(crate) enum Fault {
     /// All connections of a node break.
     Reset,
     /// Syncs on one disk take seconds.
-    Stall,
+    DiskStall,
     /// A sync fails.
-    SyncFails,
+    SyncFailure,
     /// A disk is full.
-    Full,
+    DiskFull,
     /// A wall clock is skewed by 30 seconds, an hour or a day, or is corrected.
     WallClock,
     /// The provider is unreachable.
-    BankAway,
+    ProviderUnreachable,
     /// The provider link has a latency of seconds.
-    BankSlow,
+    ProviderDelay,
     /// The provider link loses requests and responses.
-    BankLoses,
+    ProviderLoss,
 }
 
-const ALL: [Fault; 17] = [
-    Fault::Kill,
-    Fault::KillAtDisk,
-    Fault::KillAtAct,
-    Fault::Power,
-    Fault::Several,
-    Fault::Restart,
-    Fault::Pause,
-    Fault::Isolate,
-    Fault::OneWay,
-    Fault::Bridge,
-    Fault::Delay,
-    Fault::Loss,
-    Fault::Reset,
-    Fault::Stall,
-    Fault::SyncFails,
-    Fault::Full,
-    Fault::WallClock,
+const CLUSTER_FAULTS: [FaultKind; 17] = [
+    FaultKind::Kill,
+    FaultKind::KillBeforeDiskOp,
+    FaultKind::KillBeforeSend,
+    FaultKind::PowerLoss,
+    FaultKind::CrashSeveral,
+    FaultKind::Restart,
+    FaultKind::Pause,
+    FaultKind::Isolate,
+    FaultKind::OneWay,
+    FaultKind::Bridge,
+    FaultKind::Delay,
+    FaultKind::Loss,
+    FaultKind::Reset,
+    FaultKind::DiskStall,
+    FaultKind::SyncFailure,
+    FaultKind::DiskFull,
+    FaultKind::WallClock,
 ];
 
 /// A single node has no links. It must also trust its wall clock after a restart, because it has no other.
-const SINGLE_NODE: [Fault; 9] = [
-    Fault::Kill,
-    Fault::KillAtDisk,
-    Fault::KillAtAct,
-    Fault::Power,
-    Fault::Restart,
-    Fault::Pause,
-    Fault::Stall,
-    Fault::SyncFails,
-    Fault::Full,
+const SINGLE_NODE_FAULTS: [FaultKind; 9] = [
+    FaultKind::Kill,
+    FaultKind::KillBeforeDiskOp,
+    FaultKind::KillBeforeSend,
+    FaultKind::PowerLoss,
+    FaultKind::Restart,
+    FaultKind::Pause,
+    FaultKind::DiskStall,
+    FaultKind::SyncFailure,
+    FaultKind::DiskFull,
 ];
 
 /// Faults that apply only to runs with a payment provider.
-const AT_THE_BANK: [Fault; 3] = [Fault::BankAway, Fault::BankSlow, Fault::BankLoses];
+const PROVIDER_FAULTS: [FaultKind; 3] =
+    [FaultKind::ProviderUnreachable, FaultKind::ProviderDelay, FaultKind::ProviderLoss];
 
-impl Fault {
+impl FaultKind {
     /// Returns the name used in the report's counters.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Fault::Kill => "kill",
-            Fault::KillAtDisk => "kill at the disk",
-            Fault::KillAtAct => "kill at an act",
-            Fault::Power => "power",
-            Fault::Several => "several at once",
-            Fault::Restart => "restart",
-            Fault::Pause => "pause",
-            Fault::Isolate => "isolate",
-            Fault::OneWay => "one way",
-            Fault::Bridge => "bridge",
-            Fault::Delay => "delay",
-            Fault::Loss => "loss",
-            Fault::Reset => "reset",
-            Fault::Stall => "stalled disk",
-            Fault::SyncFails => "sync fails",
-            Fault::Full => "disk full",
-            Fault::WallClock => "wall clock",
-            Fault::BankAway => "bank away",
-            Fault::BankSlow => "bank slow",
-            Fault::BankLoses => "bank loses",
+            FaultKind::Kill => "kill",
+            FaultKind::KillBeforeDiskOp => "kill at the disk",
+            FaultKind::KillBeforeSend => "kill at an act",
+            FaultKind::PowerLoss => "power",
+            FaultKind::CrashSeveral => "several at once",
+            FaultKind::Restart => "restart",
+            FaultKind::Pause => "pause",
+            FaultKind::Isolate => "isolate",
+            FaultKind::OneWay => "one way",
+            FaultKind::Bridge => "bridge",
+            FaultKind::Delay => "delay",
+            FaultKind::Loss => "loss",
+            FaultKind::Reset => "reset",
+            FaultKind::DiskStall => "stalled disk",
+            FaultKind::SyncFailure => "sync fails",
+            FaultKind::DiskFull => "disk full",
+            FaultKind::WallClock => "wall clock",
+            FaultKind::ProviderUnreachable => "bank away",
+            FaultKind::ProviderDelay => "bank slow",
+            FaultKind::ProviderLoss => "bank loses",
         }
     }
 }
 
 /// The parameters of a run.
 #[derive(Clone, Debug)]
-pub(crate) struct Plan {
+pub(crate) struct RunPlan {
     pub(crate) nodes: Vec<u64>,
     pub(crate) shards: u16,
     pub(crate) buyers: u64,
     /// Duration of the fault injection phase.
-    pub(crate) stormy_for: u64,
-    pub(crate) faults: Vec<Fault>,
+    pub(crate) fault_phase_ms: u64,
+    pub(crate) faults: Vec<FaultKind>,
     /// Minimum and maximum time between faults, in milliseconds.
-    pub(crate) between: (u64, u64),
+    pub(crate) fault_interval: (u64, u64),
     /// Multiplier for the maximum duration of a fault. In a few runs, faults last tens of seconds.
-    pub(crate) lasting: u64,
-    pub(crate) bank: Option<BankPlan>,
+    pub(crate) duration_factor: u64,
+    pub(crate) provider: Option<ProviderPlan>,
     segment_bytes: u32,
     cache_bytes: usize,
     snapshot_log_bytes: u64,
@@ -143,55 +144,55 @@ pub(crate) struct Plan {
 
 /// The payment provider parameters of a run.
 #[derive(Clone, Debug)]
-pub(crate) struct BankPlan {
+pub(crate) struct ProviderPlan {
     /// Faults inside the provider simulator.
-    pub(crate) mishaps: String,
+    pub(crate) fault_script: String,
     /// Whether nodes may time out calls that the provider is still processing.
-    pub(crate) short_patience: bool,
+    pub(crate) has_short_timeouts: bool,
 }
 
-impl BankPlan {
-    fn of(chance: &Chance) -> BankPlan {
-        BankPlan { mishaps: mishaps(chance), short_patience: chance.percent(50) }
+impl ProviderPlan {
+    fn random(rng: &SimRng) -> ProviderPlan {
+        ProviderPlan { fault_script: fault_script(rng), has_short_timeouts: rng.percent(50) }
     }
 }
 
 /// Percentage of runs with long faults, and the duration multiplier in those runs.
-const LASTING_PERCENT: u64 = 10;
-const LASTING: u64 = 8;
+const LONG_FAULTS_PERCENT: u64 = 10;
+const LONG_FAULTS_FACTOR: u64 = 8;
 
-impl Plan {
-    pub(crate) fn of(chance: &Chance, nodes: u64) -> Plan {
-        let possible: &[Fault] = if nodes == 1 { &SINGLE_NODE } else { &ALL };
-        let mut faults: BTreeSet<Fault> = BTreeSet::new();
-        let kinds = chance.within(2..=7);
+impl RunPlan {
+    pub(crate) fn random(rng: &SimRng, nodes: u64) -> RunPlan {
+        let possible: &[FaultKind] = if nodes == 1 { &SINGLE_NODE_FAULTS } else { &CLUSTER_FAULTS };
+        let mut faults: BTreeSet<FaultKind> = BTreeSet::new();
+        let kinds = rng.in_range(2..=7);
         while (faults.len() as u64) < kinds {
-            faults.insert(*chance.pick(possible));
+            faults.insert(*rng.choose(possible));
         }
-        let bank = chance.percent(50).then(|| BankPlan::of(chance));
-        if bank.is_some() {
-            faults.extend(AT_THE_BANK.iter().filter(|_| chance.percent(40)));
+        let provider = rng.percent(50).then(|| ProviderPlan::random(rng));
+        if provider.is_some() {
+            faults.extend(PROVIDER_FAULTS.iter().filter(|_| rng.percent(40)));
         }
-        let shortest = *chance.pick(&[150, 400, 1_000]);
-        let lasting = if chance.percent(LASTING_PERCENT) { LASTING } else { 1 };
-        Plan {
+        let min_interval = *rng.choose(&[150, 400, 1_000]);
+        let duration_factor = if rng.percent(LONG_FAULTS_PERCENT) { LONG_FAULTS_FACTOR } else { 1 };
+        RunPlan {
             nodes: (1..=nodes).collect(),
-            shards: u16::try_from(chance.within(1..=3)).expect("the shard count fits in u16"),
-            buyers: chance.within(10..=40),
-            stormy_for: chance.within(8_000..=20_000) * lasting.min(3),
-            lasting,
+            shards: u16::try_from(rng.in_range(1..=3)).expect("the shard count fits in u16"),
+            buyers: rng.in_range(10..=40),
+            fault_phase_ms: rng.in_range(8_000..=20_000) * duration_factor.min(3),
+            duration_factor,
             faults: faults.into_iter().collect(),
-            between: (shortest, shortest * 4),
-            bank,
-            segment_bytes: *chance.pick(&[64 << 10, 128 << 10, 1 << 20]),
-            cache_bytes: *chance.pick(&[4 << 10, 64 << 10, 4 << 20]),
-            snapshot_log_bytes: *chance.pick(&[4 << 10, 16 << 10, 64 << 10, 1 << 20]),
-            kept_entries: *chance.pick(&[0, 4, 32, Config::KEPT_ENTRIES]),
+            fault_interval: (min_interval, min_interval * 4),
+            provider,
+            segment_bytes: *rng.choose(&[64 << 10, 128 << 10, 1 << 20]),
+            cache_bytes: *rng.choose(&[4 << 10, 64 << 10, 4 << 20]),
+            snapshot_log_bytes: *rng.choose(&[4 << 10, 16 << 10, 64 << 10, 1 << 20]),
+            kept_entries: *rng.choose(&[0, 4, 32, Config::RETAINED_ENTRIES]),
         }
     }
 
     /// Returns the configuration of `node`.
-    pub(crate) fn config(&self, node: u64) -> Config {
+    pub(crate) fn node_config(&self, node: u64) -> Config {
         let millis = Duration::from_millis;
         Config {
             cluster: "simulated".to_owned(),
@@ -204,7 +205,7 @@ impl Plan {
             segment_bytes: self.segment_bytes,
             cache_bytes: self.cache_bytes,
             snapshot_log_bytes: self.snapshot_log_bytes,
-            kept_entries: self.kept_entries,
+            retained_entries: self.kept_entries,
             rules: engine::RULES,
         }
     }

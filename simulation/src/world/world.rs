@@ -6,82 +6,85 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
-use super::calm;
+use super::final_checks;
 use super::nemesis::Nemesis;
-use super::plan::Plan;
-use crate::bank::Bank;
-use crate::chance::Chance;
-use crate::check::{History, Watch, charged_twice};
-use crate::clock::Clock;
-use crate::crowd::{Crowd, Shelf, Town};
-use crate::machine::{Around, CrashedAt, Door, End, Lives, Machine, Mail, Pace, Stage};
-use crate::network::{Delivered, Network};
+use super::plan::RunPlan;
+use crate::check::{History, InvariantChecker, duplicate_charges};
+use crate::clients::{ClientDriver, ClientEnv, SimCatalog};
+use crate::clock::SimClock;
+use crate::fault_stats::{FaultHandle, FaultStats};
+use crate::machine::{
+    ClientLink, ClientNetwork, CrashKind, CrashPoint, LiveProcesses, MachineEnv, MachineTiming, NodeState,
+    SimMachine,
+};
+use crate::network::{SegmentDelivery, SimNetwork};
 use crate::panics;
-use crate::story::Story;
-use crate::strike::{Strike, Toll};
-use crate::watchdog::Pulse;
+use crate::provider::SimProvider;
+use crate::rng::SimRng;
+use crate::timeline::RunTimeline;
+use crate::watchdog::Watchdog;
 
 /// Interval between checks of the provider's ledger.
-const BOOKS_EVERY: u64 = 100;
+const LEDGER_CHECK_INTERVAL_MS: u64 = 100;
 
 /// A machine with its pending faults and restart time.
-pub(crate) struct Ward {
-    pub(crate) machine: Machine,
+pub(crate) struct NodeSlot {
+    pub(crate) machine: SimMachine,
     /// The kind of crash to apply when a scheduled crash occurs.
-    pub(crate) planned: End,
+    pub(crate) crash_kind: CrashKind,
     /// Whether a disk fault allows this process to exit or fail to start.
-    pub(crate) excused: bool,
-    pub(crate) full: bool,
+    pub(crate) may_exit: bool,
+    pub(crate) is_disk_full: bool,
     /// Crashes scheduled before a disk operation and before a send.
-    pub(crate) at_disk: Option<Strike>,
-    pub(crate) at_act: Option<Strike>,
+    pub(crate) disk_crash_fault: Option<FaultHandle>,
+    pub(crate) send_crash_fault: Option<FaultHandle>,
     /// The pending sync-failure and disk-full faults, each with the disk's failure count at injection.
-    pub(crate) sync_fails: Option<(u64, Strike)>,
-    pub(crate) refuses: Option<(u64, Strike)>,
+    pub(crate) sync_fault: Option<(u64, FaultHandle)>,
+    pub(crate) disk_full_fault: Option<(u64, FaultHandle)>,
     /// Time of the next start.
     pub(crate) start_at: Option<u64>,
 }
 
-impl Ward {
+impl NodeSlot {
     /// Marks disk faults as effective if the disk's failure counts have increased.
-    fn look_at_disk(&self) {
+    fn record_disk_faults(&self) {
         let disk = &self.machine.disk;
-        let sync_failed = self.sync_fails.iter().filter(|(before, _)| disk.failed_syncs() > *before);
-        let was_full = self.refuses.iter().filter(|(before, _)| disk.refused_writes() > *before);
-        sync_failed.chain(was_full).for_each(|(_, strike)| strike.lands());
+        let sync_failed = self.sync_fault.iter().filter(|(before, _)| disk.failed_syncs() > *before);
+        let was_full = self.disk_full_fault.iter().filter(|(before, _)| disk.refused_writes() > *before);
+        sync_failed.chain(was_full).for_each(|(_, fault)| fault.mark_effective());
     }
 
     /// Marks the fault that scheduled this crash as effective.
-    fn ran_into(&self, crash: CrashedAt) {
-        let laid = match crash {
-            CrashedAt::Disk => &self.at_disk,
-            CrashedAt::Act => &self.at_act,
+    fn record_crash(&self, crash: CrashPoint) {
+        let fault = match crash {
+            CrashPoint::Disk => &self.disk_crash_fault,
+            CrashPoint::Network => &self.send_crash_fault,
         };
-        laid.iter().for_each(Strike::lands);
+        fault.iter().for_each(FaultHandle::mark_effective);
     }
 }
 
 /// All simulated components of one run.
 pub(crate) struct World {
-    pub(crate) plan: Plan,
-    pub(crate) clock: Clock,
-    pub(crate) story: Rc<Story>,
-    pub(crate) toll: Toll,
-    pub(crate) network: Network,
-    pub(crate) watch: Rc<RefCell<Watch>>,
+    pub(crate) plan: RunPlan,
+    pub(crate) clock: SimClock,
+    pub(crate) timeline: Rc<RunTimeline>,
+    pub(crate) fault_stats: FaultStats,
+    pub(crate) network: SimNetwork,
+    pub(crate) checker: Rc<RefCell<InvariantChecker>>,
     pub(crate) history: Rc<History>,
-    pub(crate) wards: Vec<Ward>,
-    pub(crate) crowd: Crowd,
-    pub(crate) bank: Option<Rc<Bank>>,
-    mail: Rc<Mail>,
-    pulse: Pulse,
-    order: Chance,
-    restarts: Chance,
+    pub(crate) slots: Vec<NodeSlot>,
+    pub(crate) clients: ClientDriver,
+    pub(crate) provider: Option<Rc<SimProvider>>,
+    client_network: Rc<ClientNetwork>,
+    watchdog: Watchdog,
+    step_order_rng: SimRng,
+    restart_rng: SimRng,
 }
 
 /// The result of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Report {
+pub(crate) struct RunReport {
     pub(crate) seed: u64,
     /// Hash of all events, which is the same for the same seed and build.
     pub(crate) trace: u64,
@@ -95,185 +98,205 @@ pub(crate) struct Report {
 
 impl World {
     /// Builds the simulation for `seed`. If `is_verbose`, the timeline is printed during the run.
-    pub(crate) fn of(seed: u64, nodes: u64, aloud: bool) -> World {
-        let (chance, clock) = (Chance::new(seed), Clock::default());
-        let plan = Plan::of(&chance.fork("plan"), nodes);
-        let story = Rc::new(Story::new(clock.clone(), aloud));
-        let watch = Rc::new(RefCell::new(Watch::new(clock.clone(), Rc::clone(&story), plan.shards)));
-        let history = History::new(clock.clone(), Rc::clone(&story), Rc::clone(&watch));
-        let network = Network::new(chance.fork("network"));
-        let bank = plan
-            .bank
-            .as_ref()
-            .map(|bank| Bank::open(clock.clone(), &chance.fork("bank"), &bank.mishaps, bank.short_patience));
-        let mail = Mail::new(clock.clone(), chance.fork("mail"));
-        let around = Around {
+    pub(crate) fn new(seed: u64, nodes: u64, is_verbose: bool) -> World {
+        let (rng, clock) = (SimRng::new(seed), SimClock::default());
+        let plan = RunPlan::random(&rng.fork("plan"), nodes);
+        let timeline = Rc::new(RunTimeline::new(clock.clone(), is_verbose));
+        let checker =
+            Rc::new(RefCell::new(InvariantChecker::new(clock.clone(), Rc::clone(&timeline), plan.shards)));
+        let history = History::new(clock.clone(), Rc::clone(&timeline), Rc::clone(&checker));
+        let network = SimNetwork::new(rng.fork("network"));
+        let provider = plan.provider.as_ref().map(|provider| {
+            SimProvider::new(
+                clock.clone(),
+                &rng.fork("bank"),
+                &provider.fault_script,
+                provider.has_short_timeouts,
+            )
+        });
+        let client_network = ClientNetwork::new(clock.clone(), rng.fork("mail"));
+        let machine_env = MachineEnv {
             clock: clock.clone(),
             network: network.clone(),
-            lives: Lives::default(),
-            watch: Rc::clone(&watch),
-            bank: bank.clone(),
+            processes: LiveProcesses::default(),
+            checker: Rc::clone(&checker),
+            provider: provider.clone(),
         };
-        let ward = |node| Ward {
-            machine: Machine::new(
-                plan.config(node),
-                Pace::new(chance.fork(&format!("pace {node}"))),
-                around.clone(),
+        let new_slot = |node| NodeSlot {
+            machine: SimMachine::new(
+                plan.node_config(node),
+                MachineTiming::new(rng.fork(&format!("pace {node}"))),
+                machine_env.clone(),
             ),
-            planned: End::Kill,
-            excused: false,
-            full: false,
-            at_disk: None,
-            at_act: None,
-            sync_fails: None,
-            refuses: None,
+            crash_kind: CrashKind::Kill,
+            may_exit: false,
+            is_disk_full: false,
+            disk_crash_fault: None,
+            send_crash_fault: None,
+            sync_fault: None,
+            disk_full_fault: None,
             start_at: Some(0),
         };
-        let wards = plan.nodes.iter().copied().map(ward).collect();
-        let town = Town {
+        let slots = plan.nodes.iter().copied().map(new_slot).collect();
+        let client_env = ClientEnv {
             clock: clock.clone(),
-            door: Door(Rc::clone(&mail)),
+            link: ClientLink(Rc::clone(&client_network)),
             history: Rc::clone(&history),
-            shelf: Rc::new(Shelf::of(&chance.fork("shelf"), plan.shards, bank.is_some())),
+            catalog: Rc::new(SimCatalog::random(&rng.fork("shelf"), plan.shards, provider.is_some())),
             nodes: plan.nodes.clone(),
-            bank: bank.clone(),
+            provider: provider.clone(),
             orders: RefCell::default(),
         };
-        let crowd = Crowd::gather(town, plan.buyers, &chance.fork("crowd"));
-        story.tell(format_args!("seed {seed}: {plan:?}"));
-        let pulse = Pulse::default();
-        pulse.watch();
-        let (order, restarts) = (chance.fork("order"), chance.fork("restarts"));
+        let clients = ClientDriver::new(client_env, plan.buyers, &rng.fork("crowd"));
+        timeline.log(format_args!("seed {seed}: {plan:?}"));
+        let watchdog = Watchdog::default();
+        watchdog.start();
+        let (step_order_rng, restart_rng) = (rng.fork("order"), rng.fork("restarts"));
         World {
             plan,
             clock,
-            story,
-            toll: Toll::default(),
+            timeline,
+            fault_stats: FaultStats::default(),
             network,
-            watch,
+            checker,
             history,
-            wards,
-            crowd,
-            bank,
-            mail,
-            pulse,
-            order,
-            restarts,
+            slots,
+            clients,
+            provider,
+            client_network,
+            watchdog,
+            step_order_rng,
+            restart_rng,
         }
     }
 
     /// Runs the fault injection phase and the final checks.
-    pub(crate) fn run(mut self, seed: u64) -> Report {
-        let mut nemesis = Nemesis::new(Chance::new(seed).fork("nemesis"), &self.plan);
-        while self.clock.now() < self.plan.stormy_for && self.is_sound() {
-            nemesis.act(&mut self);
+    pub(crate) fn run(mut self, seed: u64) -> RunReport {
+        let mut nemesis = Nemesis::new(SimRng::new(seed).fork("nemesis"), &self.plan);
+        while self.clock.now() < self.plan.fault_phase_ms && self.is_passing() {
+            nemesis.step(&mut self);
             self.tick();
         }
-        nemesis.relent(&mut self);
-        if self.is_sound() {
-            calm::end(&mut self);
+        nemesis.heal_all(&mut self);
+        if self.is_passing() {
+            final_checks::run(&mut self);
         }
         self.report(seed)
     }
 
     /// Returns whether there is no violation so far. A run stops at the first one, because later events only
     /// obscure it.
-    pub(crate) fn is_sound(&self) -> bool {
-        self.watch.borrow().violations().is_empty()
+    pub(crate) fn is_passing(&self) -> bool {
+        self.checker.borrow().violations().is_empty()
     }
 
     /// Advances time by one millisecond.
     pub(crate) fn tick(&mut self) {
         self.clock.advance();
-        self.pulse.beat();
+        self.watchdog.heartbeat();
         let now = self.clock.now();
-        for Delivered { from, to, bytes, is_belated } in self.network.advance(now) {
-            self.story.trace_numbers(&[3, from, to, bytes as u64]);
-            self.story.count_more(
+        for SegmentDelivery { from, to, bytes, is_stale } in self.network.advance(now) {
+            self.timeline.hash_numbers(&[3, from, to, bytes as u64]);
+            self.timeline.increment_by(
                 "bytes of a connection that a newer one had replaced",
-                if is_belated { bytes as u64 } else { 0 },
+                if is_stale { bytes as u64 } else { 0 },
             );
         }
-        self.deliver();
-        let mut order: Vec<usize> = (0..self.wards.len()).collect();
-        self.order.shuffle(&mut order);
-        for at in order {
-            self.wards[at].machine.step();
-            self.look_after(at);
+        self.deliver_client_traffic();
+        let mut order: Vec<usize> = (0..self.slots.len()).collect();
+        self.step_order_rng.shuffle(&mut order);
+        for index in order {
+            self.slots[index].machine.step();
+            self.supervise(index);
         }
-        self.crowd.step();
-        if let Some(bank) = &self.bank {
-            bank.step();
-            if now.is_multiple_of(BOOKS_EVERY) {
-                let violations = charged_twice(&bank.ledger());
-                violations.into_iter().for_each(|what| self.watch.borrow_mut().violated(what));
+        self.clients.step();
+        if let Some(provider) = &self.provider {
+            provider.step();
+            if now.is_multiple_of(LEDGER_CHECK_INTERVAL_MS) {
+                let violations = duplicate_charges(&provider.ledger());
+                violations
+                    .into_iter()
+                    .for_each(|violation| self.checker.borrow_mut().report_violation(violation));
             }
         }
         for panic in panics::take() {
-            self.watch.borrow_mut().violated(format!("panic: {panic}"));
+            self.checker.borrow_mut().report_violation(format!("panic: {panic}"));
         }
     }
 
-    fn deliver(&mut self) {
-        let machines: Vec<&Machine> = self.wards.iter().map(|ward| &ward.machine).collect();
-        self.mail.deliver(&machines);
+    fn deliver_client_traffic(&mut self) {
+        let machines: Vec<&SimMachine> = self.slots.iter().map(|slot| &slot.machine).collect();
+        self.client_network.deliver(&machines);
     }
 
     /// Cleans up the machine's process if it has ended, and starts a new one when that is due.
-    fn look_after(&mut self, at: usize) {
-        let (now, restart_in) = (self.clock.now(), self.restarts.within(20..=2_500));
-        let ward = &mut self.wards[at];
-        let node = ward.machine.node;
-        ward.look_at_disk();
-        if ward.machine.has_fallen() {
-            let (cause, crash) = (ward.machine.life().ended_by(), ward.machine.life().crashed_at());
-            crash.into_iter().for_each(|crash| ward.ran_into(crash));
-            self.story.tell(format_args!("node {node} is down: {cause} ({:?})", ward.planned));
-            if crash.is_none() && !ward.excused {
-                self.watch.borrow_mut().violated(format!("node {node} exited unexpectedly: {cause}"));
+    fn supervise(&mut self, index: usize) {
+        let (now, restart_in) = (self.clock.now(), self.restart_rng.in_range(20..=2_500));
+        let slot = &mut self.slots[index];
+        let node = slot.machine.node;
+        slot.record_disk_faults();
+        if slot.machine.has_crashed() {
+            let (cause, crash) =
+                (slot.machine.liveness().exit_cause(), slot.machine.liveness().crash_point());
+            crash.into_iter().for_each(|crash| slot.record_crash(crash));
+            self.timeline.log(format_args!("node {node} is down: {cause} ({:?})", slot.crash_kind));
+            if crash.is_none() && !slot.may_exit {
+                self.checker
+                    .borrow_mut()
+                    .report_violation(format!("node {node} exited unexpectedly: {cause}"));
             }
-            ward.machine.end(ward.planned);
-            ward.start_at.get_or_insert(now + restart_in);
+            slot.machine.crash(slot.crash_kind);
+            slot.start_at.get_or_insert(now + restart_in);
         }
-        match ward.machine.stage() {
-            Some(Stage::Failed(why)) => {
-                self.story.tell(format_args!("node {node} failed to start: {why}"));
-                if !ward.excused {
-                    self.watch.borrow_mut().violated(format!("node {node} failed to start: {why}"));
+        match slot.machine.state() {
+            Some(NodeState::Failed(reason)) => {
+                self.timeline.log(format_args!("node {node} failed to start: {reason}"));
+                if !slot.may_exit {
+                    self.checker
+                        .borrow_mut()
+                        .report_violation(format!("node {node} failed to start: {reason}"));
                 }
-                ward.machine.end(End::Kill);
-                ward.start_at = Some(now + restart_in);
+                slot.machine.crash(CrashKind::Kill);
+                slot.start_at = Some(now + restart_in);
             }
-            Some(Stage::Stopped) => {
-                self.story.tell(format_args!("node {node} shut down gracefully"));
-                ward.machine.end(End::Kill);
-                ward.start_at.get_or_insert(now + restart_in);
+            Some(NodeState::Stopped) => {
+                self.timeline.log(format_args!("node {node} shut down gracefully"));
+                slot.machine.crash(CrashKind::Kill);
+                slot.start_at.get_or_insert(now + restart_in);
             }
             _ => {}
         }
-        if ward.start_at.is_some_and(|start_at| start_at <= now) && !ward.machine.is_up() {
-            self.start(at);
+        if slot.start_at.is_some_and(|start_at| start_at <= now) && !slot.machine.is_up() {
+            self.start_node(index);
         }
     }
 
-    fn start(&mut self, at: usize) {
-        let ward = &mut self.wards[at];
-        self.story.tell(format_args!("node {} is starting", ward.machine.node));
-        self.story.count("starts");
+    fn start_node(&mut self, index: usize) {
+        let slot = &mut self.slots[index];
+        self.timeline.log(format_args!("node {} is starting", slot.machine.node));
+        self.timeline.increment("starts");
         // Faults scheduled for the previous process do not carry over, but a full disk stays full.
-        (ward.planned, ward.start_at, ward.excused) = (End::Kill, None, ward.full);
-        (ward.at_disk, ward.at_act, ward.sync_fails) = (None, None, None);
-        ward.machine.disk.fail_sync_after(u64::MAX);
-        ward.machine.start();
+        (slot.crash_kind, slot.start_at, slot.may_exit) = (CrashKind::Kill, None, slot.is_disk_full);
+        (slot.disk_crash_fault, slot.send_crash_fault, slot.sync_fault) = (None, None, None);
+        slot.machine.disk.fail_sync_after(u64::MAX);
+        slot.machine.start();
     }
 
-    fn report(self, seed: u64) -> Report {
-        let violations = self.watch.borrow().violations().to_vec();
-        let story = if violations.is_empty() { Vec::new() } else { self.story.lines() };
+    fn report(self, seed: u64) -> RunReport {
+        let violations = self.checker.borrow().violations().to_vec();
+        let timeline = if violations.is_empty() { Vec::new() } else { self.timeline.lines() };
         let mut counts: BTreeMap<String, u64> =
-            self.story.counts().into_iter().map(|(kind, count)| (kind.to_owned(), count)).collect();
-        counts.extend(self.toll.counts());
-        counts.insert("holds timed while all was well".to_owned(), self.watch.borrow().punctual.timed);
-        Report { seed, trace: self.story.hash(), lasted: self.clock.now(), counts, violations, story }
+            self.timeline.counts().into_iter().map(|(kind, count)| (kind.to_owned(), count)).collect();
+        counts.extend(self.fault_stats.counts());
+        counts
+            .insert("holds timed while all was well".to_owned(), self.checker.borrow().expiry.checked_count);
+        RunReport {
+            seed,
+            trace: self.timeline.hash(),
+            lasted: self.clock.now(),
+            counts,
+            violations,
+            story: timeline,
+        }
     }
 }

@@ -3,10 +3,10 @@
 use serde_json::Value;
 
 use super::operation::Operation;
-use super::page::Page;
-use crate::book::Step;
+use super::page::PageParams;
 use crate::form::Fields;
 use crate::object::error::ApiError;
+use crate::store::Transaction;
 
 /// Maximum number of event types in a list filter, as at Stripe.
 const TYPES_MAX: usize = 20;
@@ -19,31 +19,34 @@ pub(super) fn retrieve(id: &str, fields: Fields) -> Result<Box<dyn Operation>, A
 }
 
 impl Operation for Retrieve {
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError> {
-        let event =
-            step.book.events.get(&self.0).ok_or_else(|| ApiError::missing(404, "event", &self.0, "id"))?;
-        Ok(step.view().event(event))
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+        let event = txn
+            .store
+            .events
+            .get(&self.0)
+            .ok_or_else(|| ApiError::resource_missing(404, "event", &self.0, "id"))?;
+        Ok(txn.renderer().event(event))
     }
 }
 
 struct List {
-    page: Page,
+    page: PageParams,
     types: Option<Vec<String>>,
     delivered: Option<bool>,
 }
 
 pub(super) fn list(_: &str, mut fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
-    let page = Page::read_dated(&mut fields)?;
-    let one = fields.text("type")?;
-    let several = fields.list("types", TYPES_MAX)?;
-    if one.is_some() && several.is_some() {
+    let page = PageParams::read_with_created(&mut fields)?;
+    let single = fields.text("type")?;
+    let multiple = fields.list("types", TYPES_MAX)?;
+    if single.is_some() && multiple.is_some() {
         return Err(
             ApiError::invalid("You may only specify one of these parameters: type, types.").param("type")
         );
     }
     let list = List {
         page,
-        types: one.map(|one| vec![one]).or(several),
+        types: single.map(|single| vec![single]).or(multiple),
         delivered: fields.boolean("delivery_success")?,
     };
     fields.finish()?;
@@ -51,27 +54,27 @@ pub(super) fn list(_: &str, mut fields: Fields) -> Result<Box<dyn Operation>, Ap
 }
 
 impl List {
-    fn names(&self, kind: &str) -> bool {
-        let fits = |pattern: &String| match pattern.strip_suffix('*') {
-            Some(beginning) => kind.starts_with(beginning),
+    fn matches_type(&self, kind: &str) -> bool {
+        let matches = |pattern: &String| match pattern.strip_suffix('*') {
+            Some(prefix) => kind.starts_with(prefix),
             None => kind == pattern,
         };
-        self.types.as_ref().is_none_or(|types| types.iter().any(fits))
+        self.types.as_ref().is_none_or(|types| types.iter().any(matches))
     }
 }
 
 impl Operation for List {
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError> {
-        let view = step.view();
-        self.page.of(
-            &view.book.events,
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+        let renderer = txn.renderer();
+        self.page.list(
+            &renderer.store.events,
             "/v1/events",
             "event",
             |event| {
-                let delivered = view.book.pending_webhooks(&event.id) == 0;
-                self.names(&event.kind) && self.delivered.is_none_or(|wanted| wanted == delivered)
+                let delivered = renderer.store.pending_webhooks(&event.id) == 0;
+                self.matches_type(&event.kind) && self.delivered.is_none_or(|wanted| wanted == delivered)
             },
-            |event| view.event(event),
+            |event| renderer.event(event),
         )
     }
 }

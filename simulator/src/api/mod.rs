@@ -13,7 +13,7 @@ mod refunds;
 mod route;
 mod webhook_endpoints;
 
-pub(crate) use intents::authenticate;
-pub(crate) use operation::{Operation, Subject};
+pub(crate) use intents::complete_authentication;
+pub(crate) use operation::{Operation, TargetIntent};
 pub(crate) use route::{Route, find};
 pub(crate) use webhook_endpoints::subscribe;

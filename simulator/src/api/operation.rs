@@ -2,15 +2,15 @@
 
 use serde_json::Value;
 
-use crate::book::Step;
 use crate::object::error::ApiError;
-use crate::render::View;
+use crate::render::Renderer;
+use crate::store::Transaction;
 
 /// The intent that an operation concerns. Fault rules match on its order number.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Subject {
+pub(crate) enum TargetIntent {
     /// An intent that the operation creates and, if `confirms` is set, also confirms.
-    NewIntent { confirms: bool },
+    New { confirms: bool },
     /// The intent with this id.
     Intent(String),
     /// The intent of this charge.
@@ -25,17 +25,17 @@ pub(crate) enum Subject {
 pub(crate) trait Operation: Send {
     /// Executes the operation. Changes are kept even if it returns an error: a decline, for example, records
     /// a failed charge.
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError>;
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError>;
 
     /// Returns the intent that the operation concerns.
-    fn subject(&self) -> Subject {
-        Subject::None
+    fn target_intent(&self) -> TargetIntent {
+        TargetIntent::None
     }
 }
 
-impl Step<'_> {
+impl Transaction<'_> {
     /// Returns a renderer over the current state of the account.
-    pub(crate) fn view(&self) -> View<'_> {
-        View { book: self.book, base: &self.writ.base }
+    pub(crate) fn renderer(&self) -> Renderer<'_> {
+        Renderer { store: self.store, base_url: &self.context.base_url }
     }
 }

@@ -4,25 +4,25 @@ use std::ops::Range;
 
 use serde_json::{Value, json};
 
-use crate::book::{Object, Shelf};
 use crate::form::Fields;
 use crate::object::error::ApiError;
+use crate::store::{ObjectTable, StoredObject};
 
 const LIMIT_DEFAULT: i64 = 10;
 const LIMIT_MAX: i64 = 100;
 
 /// The pagination parameters of a list request.
 #[derive(Clone, Debug)]
-pub(crate) struct Page {
+pub(crate) struct PageParams {
     limit: usize,
     starting_after: Option<String>,
     ending_before: Option<String>,
     created: Range<i64>,
 }
 
-impl Page {
+impl PageParams {
     /// Reads `limit`, `starting_after` and `ending_before`.
-    pub(crate) fn read(fields: &mut Fields) -> Result<Page, ApiError> {
+    pub(crate) fn read(fields: &mut Fields) -> Result<PageParams, ApiError> {
         let limit = fields.integer("limit")?.unwrap_or(LIMIT_DEFAULT);
         if !(1..=LIMIT_MAX).contains(&limit) {
             return Err(ApiError::invalid(format!("Invalid limit: must be between 1 and {LIMIT_MAX}."))
@@ -38,12 +38,12 @@ impl Page {
             .param("ending_before"));
         }
         let limit = usize::try_from(limit).unwrap_or(1);
-        Ok(Page { limit, starting_after, ending_before, created: i64::MIN..i64::MAX })
+        Ok(PageParams { limit, starting_after, ending_before, created: i64::MIN..i64::MAX })
     }
 
     /// Reads the pagination parameters and the `created` filter, which is a timestamp or a range.
-    pub(crate) fn read_dated(fields: &mut Fields) -> Result<Page, ApiError> {
-        let created = match fields.branch_if_object("created")? {
+    pub(crate) fn read_with_created(fields: &mut Fields) -> Result<PageParams, ApiError> {
+        let created = match fields.try_object("created")? {
             None => match fields.integer("created")? {
                 None => i64::MIN..i64::MAX,
                 Some(at) => at..at.saturating_add(1),
@@ -55,34 +55,37 @@ impl Page {
                 from.unwrap_or(i64::MIN)..to.unwrap_or(i64::MAX)
             }
         };
-        Ok(Page { created, ..Page::read(fields)? })
+        Ok(PageParams { created, ..PageParams::read(fields)? })
     }
 
     /// Builds the list response from the objects that match `predicate`.
-    pub(crate) fn of<T: Object>(
+    pub(crate) fn list<T: StoredObject>(
         &self,
-        shelf: &Shelf<T>,
+        table: &ObjectTable<T>,
         url: &str,
-        what: &str,
-        wanted: impl Fn(&T) -> bool,
-        show: impl Fn(&T) -> Value,
+        object_name: &str,
+        predicate: impl Fn(&T) -> bool,
+        render: impl Fn(&T) -> Value,
     ) -> Result<Value, ApiError> {
-        let place = |id: &Option<String>, param: &str| match id {
+        let cursor_index = |id: &Option<String>, param: &str| match id {
             None => Ok(None),
-            Some(id) => shelf.place(id).map(Some).ok_or_else(|| ApiError::missing(400, what, id, param)),
+            Some(id) => table
+                .position(id)
+                .map(Some)
+                .ok_or_else(|| ApiError::resource_missing(400, object_name, id, param)),
         };
-        let rows = shelf.rows();
-        let older_than = place(&self.starting_after, "starting_after")?;
-        let newer_than = place(&self.ending_before, "ending_before")?;
-        let fits = |row: &&T| self.created.contains(&row.created()) && wanted(row);
+        let rows = table.rows();
+        let older_than = cursor_index(&self.starting_after, "starting_after")?;
+        let newer_than = cursor_index(&self.ending_before, "ending_before")?;
+        let matches = |row: &&T| self.created.contains(&row.created()) && predicate(row);
         let (mut found, backwards): (Vec<&T>, bool) = match (older_than, newer_than) {
-            (_, Some(place)) => {
-                let newer = rows.get(place + 1..).unwrap_or_default();
-                (newer.iter().filter(fits).take(self.limit + 1).collect(), true)
+            (_, Some(index)) => {
+                let newer = rows.get(index + 1..).unwrap_or_default();
+                (newer.iter().filter(matches).take(self.limit + 1).collect(), true)
             }
-            (place, None) => {
-                let older = rows.get(..place.unwrap_or(rows.len())).unwrap_or_default();
-                (older.iter().rev().filter(fits).take(self.limit + 1).collect(), false)
+            (index, None) => {
+                let older = rows.get(..index.unwrap_or(rows.len())).unwrap_or_default();
+                (older.iter().rev().filter(matches).take(self.limit + 1).collect(), false)
             }
         };
         let has_more = found.len() > self.limit;
@@ -90,7 +93,7 @@ impl Page {
         if backwards {
             found.reverse();
         }
-        let data: Vec<Value> = found.into_iter().map(show).collect();
+        let data: Vec<Value> = found.into_iter().map(render).collect();
         Ok(json!({ "object": "list", "data": data, "has_more": has_more, "url": url }))
     }
 }

@@ -2,19 +2,19 @@
 
 use serde_json::Value;
 
-use super::operation::{Operation, Subject};
-use super::page::Page;
-use crate::book::Step;
-use crate::card::{Card, Manner};
-use crate::currency::written;
-use crate::faults::Twist;
-use crate::form::{Fields, merge};
+use super::operation::{Operation, TargetIntent};
+use super::page::PageParams;
+use crate::card::{CardBehavior, TestCard};
+use crate::currency::format_amount;
+use crate::faults::OutcomeOverride;
+use crate::form::{Fields, merge_metadata};
 use crate::object::charge::Charge;
 use crate::object::error::ApiError;
-use crate::object::event::Snapshot;
+use crate::object::event::EventObject;
 use crate::object::intent::Metadata;
-use crate::object::refund::{Fate, Refund, RefundStatus};
-use crate::render::{Expand, Shape};
+use crate::object::refund::{Refund, RefundStatus, ScheduledTransition};
+use crate::render::{Expand, ObjectKind};
+use crate::store::Transaction;
 
 /// Delay before a refund changes status on the test cards for pending and failing refunds.
 const SETTLES_AFTER_MS: i64 = 5_000;
@@ -35,7 +35,7 @@ pub(super) fn create(_: &str, mut fields: Fields) -> Result<Box<dyn Operation>, 
         amount: fields.integer_min("amount", 1)?,
         reason: fields.one_of("reason", &["duplicate", "fraudulent", "requested_by_customer"])?,
         metadata: fields.metadata()?.unwrap_or_default(),
-        expand: Expand::read(&mut fields, Shape::Refund)?,
+        expand: Expand::read(&mut fields, ObjectKind::Refund)?,
     };
     fields.finish()?;
     match (&create.intent, &create.charge) {
@@ -52,10 +52,13 @@ pub(super) fn create(_: &str, mut fields: Fields) -> Result<Box<dyn Operation>, 
 }
 
 impl Create {
-    fn charge(&self, step: &Step<'_>) -> Result<Charge, ApiError> {
+    fn charge(&self, txn: &Transaction<'_>) -> Result<Charge, ApiError> {
         if let Some(id) = &self.charge {
-            let charge =
-                step.book.charges.get(id).ok_or_else(|| ApiError::missing(404, "charge", id, "charge"))?;
+            let charge = txn
+                .store
+                .charges
+                .get(id)
+                .ok_or_else(|| ApiError::resource_missing(404, "charge", id, "charge"))?;
             return if charge.captured {
                 Ok(charge.clone())
             } else {
@@ -64,9 +67,10 @@ impl Create {
             };
         }
         let id = self.intent.as_deref().unwrap_or_default();
-        let intent = step.book.intents.get(id);
-        let intent = intent.ok_or_else(|| ApiError::missing(404, "payment_intent", id, "payment_intent"))?;
-        let charge = intent.latest_charge.as_deref().and_then(|id| step.book.charges.get(id));
+        let intent = txn.store.intents.get(id);
+        let intent =
+            intent.ok_or_else(|| ApiError::resource_missing(404, "payment_intent", id, "payment_intent"))?;
+        let charge = intent.latest_charge.as_deref().and_then(|id| txn.store.charges.get(id));
         charge.filter(|charge| charge.captured).cloned().ok_or_else(|| {
             ApiError::invalid(format!(
                 "This PaymentIntent ({id}) does not have a successful charge to refund."
@@ -77,19 +81,19 @@ impl Create {
 
     /// Returns the amount to refund, which must not exceed the unrefunded amount.
     fn amount(&self, charge: &Charge) -> Result<i64, ApiError> {
-        let left = charge.refundable();
-        if left == 0 {
+        let refundable = charge.refundable();
+        if refundable == 0 {
             return Err(ApiError::invalid(format!("Charge {} has already been refunded.", charge.id))
                 .code("charge_already_refunded"));
         }
-        let amount = self.amount.unwrap_or(left);
-        if amount > left {
+        let amount = self.amount.unwrap_or(refundable);
+        if amount > refundable {
             let what =
                 if charge.amount_refunded == 0 { "charge amount" } else { "unrefunded amount on charge" };
             return Err(ApiError::invalid(format!(
                 "Refund amount ({}) is greater than {what} ({})",
-                written(amount, &charge.currency),
-                written(left, &charge.currency)
+                format_amount(amount, &charge.currency),
+                format_amount(refundable, &charge.currency)
             ))
             .param("amount"));
         }
@@ -98,58 +102,62 @@ impl Create {
 }
 
 impl Operation for Create {
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError> {
-        let mut charge = self.charge(step)?;
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+        let mut charge = self.charge(txn)?;
         let amount = self.amount(&charge)?;
-        let (status, fate) = outlook(step, &charge);
-        let (id, serial) = step.mint("re");
+        let (status, transition) = refund_outcome(txn, &charge);
+        let (id, serial) = txn.next_id("re");
         let mut metadata = Metadata::new();
-        merge(&mut metadata, self.metadata)?;
+        merge_metadata(&mut metadata, self.metadata)?;
         let refund = Refund {
             id: id.clone(),
             serial,
             charge: charge.id.clone(),
             intent: charge.intent.clone(),
-            created: step.seconds(),
+            created: txn.now_secs(),
             amount,
             currency: charge.currency.clone(),
             status,
             reason: self.reason,
             failure_reason: None,
             metadata,
-            fate,
+            fate: transition,
         };
         charge.amount_refunded += amount;
         charge.refunds.push(id);
-        step.put_refund(refund.clone());
-        step.put_charge(charge.clone());
-        step.emit("refund.created", Snapshot::Refund(Box::new(refund.clone())));
-        step.emit("charge.refunded", Snapshot::Charge(Box::new(charge)));
-        Ok(step.view().refund(&refund, &self.expand))
+        txn.put_refund(refund.clone());
+        txn.put_charge(charge.clone());
+        txn.emit("refund.created", EventObject::Refund(Box::new(refund.clone())));
+        txn.emit("charge.refunded", EventObject::Charge(Box::new(charge)));
+        Ok(txn.renderer().refund(&refund, &self.expand))
     }
 
-    fn subject(&self) -> Subject {
+    fn target_intent(&self) -> TargetIntent {
         match (&self.intent, &self.charge) {
-            (Some(intent), _) => Subject::Intent(intent.clone()),
-            (None, Some(charge)) => Subject::Charge(charge.clone()),
-            (None, None) => Subject::None,
+            (Some(intent), _) => TargetIntent::Intent(intent.clone()),
+            (None, Some(charge)) => TargetIntent::Charge(charge.clone()),
+            (None, None) => TargetIntent::None,
         }
     }
 }
 
 /// Returns the initial status of a refund and its scheduled status change, if any. A fault takes precedence
 /// over the test card's behavior.
-fn outlook(step: &Step<'_>, charge: &Charge) -> (RefundStatus, Option<Fate>) {
-    let later = |ms: i64, status| Some(Fate { at: step.writ.now.saturating_add(ms), status });
-    if let Some(Twist::Refund { first, then, ms }) = step.writ.twist {
-        return (first, later(ms, then));
+fn refund_outcome(txn: &Transaction<'_>, charge: &Charge) -> (RefundStatus, Option<ScheduledTransition>) {
+    let transition_after =
+        |ms: i64, status| Some(ScheduledTransition { at: txn.context.now.saturating_add(ms), status });
+    if let Some(OutcomeOverride::Refund { initial, eventual, delay_ms: ms }) = txn.context.outcome_override {
+        return (initial, transition_after(ms, eventual));
     }
-    let kept = step.book.methods.get(&charge.payment_method);
-    let card = Card::named(kept.map_or(charge.payment_method.as_str(), |method| method.card.as_str()));
-    match card.map(|card| card.manner) {
-        Some(Manner::RefundsFail) => (RefundStatus::Succeeded, later(SETTLES_AFTER_MS, RefundStatus::Failed)),
-        Some(Manner::RefundsPend) => {
-            (RefundStatus::Pending, later(SETTLES_AFTER_MS, RefundStatus::Succeeded))
+    let stored = txn.store.methods.get(&charge.payment_method);
+    let card =
+        TestCard::by_name(stored.map_or(charge.payment_method.as_str(), |method| method.card.as_str()));
+    match card.map(|card| card.behavior) {
+        Some(CardBehavior::RefundsFail) => {
+            (RefundStatus::Succeeded, transition_after(SETTLES_AFTER_MS, RefundStatus::Failed))
+        }
+        Some(CardBehavior::RefundsPending) => {
+            (RefundStatus::Pending, transition_after(SETTLES_AFTER_MS, RefundStatus::Succeeded))
         }
         _ => (RefundStatus::Succeeded, None),
     }
@@ -161,20 +169,20 @@ struct Retrieve {
 }
 
 pub(super) fn retrieve(id: &str, mut fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
-    let retrieve = Retrieve { id: id.to_owned(), expand: Expand::read(&mut fields, Shape::Refund)? };
+    let retrieve = Retrieve { id: id.to_owned(), expand: Expand::read(&mut fields, ObjectKind::Refund)? };
     fields.finish()?;
     Ok(Box::new(retrieve))
 }
 
 impl Operation for Retrieve {
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError> {
-        let refund = step.book.refunds.get(&self.id);
-        let refund = refund.ok_or_else(|| ApiError::missing(404, "refund", &self.id, "refund"))?;
-        Ok(step.view().refund(refund, &self.expand))
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+        let refund = txn.store.refunds.get(&self.id);
+        let refund = refund.ok_or_else(|| ApiError::resource_missing(404, "refund", &self.id, "refund"))?;
+        Ok(txn.renderer().refund(refund, &self.expand))
     }
 
-    fn subject(&self) -> Subject {
-        Subject::Refund(self.id.clone())
+    fn target_intent(&self) -> TargetIntent {
+        TargetIntent::Refund(self.id.clone())
     }
 }
 
@@ -188,29 +196,30 @@ pub(super) fn update(id: &str, mut fields: Fields) -> Result<Box<dyn Operation>,
     let update = Update {
         id: id.to_owned(),
         metadata: fields.metadata()?.unwrap_or_default(),
-        expand: Expand::read(&mut fields, Shape::Refund)?,
+        expand: Expand::read(&mut fields, ObjectKind::Refund)?,
     };
     fields.finish()?;
     Ok(Box::new(update))
 }
 
 impl Operation for Update {
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError> {
-        let refund = step.book.refunds.get(&self.id).cloned();
-        let mut refund = refund.ok_or_else(|| ApiError::missing(404, "refund", &self.id, "refund"))?;
-        merge(&mut refund.metadata, self.metadata)?;
-        step.put_refund(refund.clone());
-        step.emit("refund.updated", Snapshot::Refund(Box::new(refund.clone())));
-        Ok(step.view().refund(&refund, &self.expand))
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+        let refund = txn.store.refunds.get(&self.id).cloned();
+        let mut refund =
+            refund.ok_or_else(|| ApiError::resource_missing(404, "refund", &self.id, "refund"))?;
+        merge_metadata(&mut refund.metadata, self.metadata)?;
+        txn.put_refund(refund.clone());
+        txn.emit("refund.updated", EventObject::Refund(Box::new(refund.clone())));
+        Ok(txn.renderer().refund(&refund, &self.expand))
     }
 
-    fn subject(&self) -> Subject {
-        Subject::Refund(self.id.clone())
+    fn target_intent(&self) -> TargetIntent {
+        TargetIntent::Refund(self.id.clone())
     }
 }
 
 struct List {
-    page: Page,
+    page: PageParams,
     intent: Option<String>,
     charge: Option<String>,
     expand: Expand,
@@ -218,31 +227,31 @@ struct List {
 
 pub(super) fn list(_: &str, mut fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
     let list = List {
-        page: Page::read_dated(&mut fields)?,
+        page: PageParams::read_with_created(&mut fields)?,
         intent: fields.text("payment_intent")?,
         charge: fields.text("charge")?,
-        expand: Expand::read_list(&mut fields, Shape::Refund)?,
+        expand: Expand::read_list(&mut fields, ObjectKind::Refund)?,
     };
     fields.finish()?;
     Ok(Box::new(list))
 }
 
 impl Operation for List {
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError> {
-        let view = step.view();
-        self.page.of(
-            &view.book.refunds,
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+        let renderer = txn.renderer();
+        self.page.list(
+            &renderer.store.refunds,
             "/v1/refunds",
             "refund",
             |refund| {
                 self.intent.as_ref().is_none_or(|intent| refund.intent == *intent)
                     && self.charge.as_ref().is_none_or(|charge| refund.charge == *charge)
             },
-            |refund| view.refund(refund, &self.expand),
+            |refund| renderer.refund(refund, &self.expand),
         )
     }
 
-    fn subject(&self) -> Subject {
-        self.intent.clone().map_or(Subject::None, Subject::Intent)
+    fn target_intent(&self) -> TargetIntent {
+        self.intent.clone().map_or(TargetIntent::None, TargetIntent::Intent)
     }
 }

@@ -4,12 +4,12 @@ use http::Method;
 
 use super::operation::Operation;
 use super::{charges, events, intents, payment_methods, refunds, webhook_endpoints};
-use crate::faults::Verb;
+use crate::faults::ApiStep;
 use crate::form::Fields;
-use crate::object::error::{ApiError, Kind};
+use crate::object::error::{ApiError, ErrorType};
 
 /// Parses the id in the path and the request parameters into an operation.
-type Parse = fn(&str, Fields) -> Result<Box<dyn Operation>, ApiError>;
+type ParseFn = fn(&str, Fields) -> Result<Box<dyn Operation>, ApiError>;
 
 /// An API route.
 pub(crate) struct Route {
@@ -17,58 +17,58 @@ pub(crate) struct Route {
     /// limit.
     pub(crate) name: &'static str,
     /// The `step` that matches this route in fault scripts.
-    pub(crate) verb: Verb,
-    pub(crate) parse: Parse,
+    pub(crate) step: ApiStep,
+    pub(crate) parse: ParseFn,
     /// The parser for requests with a publishable key, if the route allows them.
-    pub(crate) publishable: Option<Parse>,
+    pub(crate) parse_publishable: Option<ParseFn>,
 }
 
-const fn route(name: &'static str, verb: Verb, parse: Parse) -> Route {
-    Route { name, verb, parse, publishable: None }
+const fn route(name: &'static str, step: ApiStep, parse: ParseFn) -> Route {
+    Route { name, step, parse, parse_publishable: None }
 }
 
 impl Route {
-    const fn or_publishable(self, parse: Parse) -> Route {
-        Route { publishable: Some(parse), ..self }
+    const fn with_publishable(self, parse: ParseFn) -> Route {
+        Route { parse_publishable: Some(parse), ..self }
     }
 }
 
 #[rustfmt::skip]
 const ROUTES: &[Route] = &[
-    route("POST /v1/payment_intents", Verb::Create, intents::create),
-    route("GET /v1/payment_intents", Verb::List, intents::list),
-    route("GET /v1/payment_intents/{id}", Verb::Retrieve, intents::retrieve).or_publishable(intents::retrieve_as_buyer),
-    route("POST /v1/payment_intents/{id}", Verb::Update, intents::update),
-    route("POST /v1/payment_intents/{id}/confirm", Verb::Confirm, intents::confirm),
-    route("POST /v1/payment_intents/{id}/capture", Verb::Capture, intents::capture),
-    route("POST /v1/payment_intents/{id}/cancel", Verb::Cancel, intents::cancel),
-    route("POST /v1/refunds", Verb::Refund, refunds::create),
-    route("GET /v1/refunds", Verb::ListRefunds, refunds::list),
-    route("GET /v1/refunds/{id}", Verb::RetrieveRefund, refunds::retrieve),
-    route("POST /v1/refunds/{id}", Verb::Other, refunds::update),
-    route("GET /v1/charges", Verb::Other, charges::list),
-    route("GET /v1/charges/{id}", Verb::Other, charges::retrieve),
-    route("GET /v1/events", Verb::Other, events::list),
-    route("GET /v1/events/{id}", Verb::Other, events::retrieve),
-    route("POST /v1/webhook_endpoints", Verb::Other, webhook_endpoints::create),
-    route("GET /v1/webhook_endpoints", Verb::Other, webhook_endpoints::list),
-    route("GET /v1/webhook_endpoints/{id}", Verb::Other, webhook_endpoints::retrieve),
-    route("POST /v1/webhook_endpoints/{id}", Verb::Other, webhook_endpoints::update),
-    route("DELETE /v1/webhook_endpoints/{id}", Verb::Other, webhook_endpoints::delete),
-    route("POST /v1/payment_methods", Verb::Other, payment_methods::create).or_publishable(payment_methods::create),
-    route("GET /v1/payment_methods/{id}", Verb::Other, payment_methods::retrieve),
+    route("POST /v1/payment_intents", ApiStep::Create, intents::create),
+    route("GET /v1/payment_intents", ApiStep::List, intents::list),
+    route("GET /v1/payment_intents/{id}", ApiStep::Retrieve, intents::retrieve).with_publishable(intents::retrieve_publishable),
+    route("POST /v1/payment_intents/{id}", ApiStep::Update, intents::update),
+    route("POST /v1/payment_intents/{id}/confirm", ApiStep::Confirm, intents::confirm),
+    route("POST /v1/payment_intents/{id}/capture", ApiStep::Capture, intents::capture),
+    route("POST /v1/payment_intents/{id}/cancel", ApiStep::Cancel, intents::cancel),
+    route("POST /v1/refunds", ApiStep::Refund, refunds::create),
+    route("GET /v1/refunds", ApiStep::ListRefunds, refunds::list),
+    route("GET /v1/refunds/{id}", ApiStep::RetrieveRefund, refunds::retrieve),
+    route("POST /v1/refunds/{id}", ApiStep::Other, refunds::update),
+    route("GET /v1/charges", ApiStep::Other, charges::list),
+    route("GET /v1/charges/{id}", ApiStep::Other, charges::retrieve),
+    route("GET /v1/events", ApiStep::Other, events::list),
+    route("GET /v1/events/{id}", ApiStep::Other, events::retrieve),
+    route("POST /v1/webhook_endpoints", ApiStep::Other, webhook_endpoints::create),
+    route("GET /v1/webhook_endpoints", ApiStep::Other, webhook_endpoints::list),
+    route("GET /v1/webhook_endpoints/{id}", ApiStep::Other, webhook_endpoints::retrieve),
+    route("POST /v1/webhook_endpoints/{id}", ApiStep::Other, webhook_endpoints::update),
+    route("DELETE /v1/webhook_endpoints/{id}", ApiStep::Other, webhook_endpoints::delete),
+    route("POST /v1/payment_methods", ApiStep::Other, payment_methods::create).with_publishable(payment_methods::create),
+    route("GET /v1/payment_methods/{id}", ApiStep::Other, payment_methods::retrieve),
 ];
 
 /// Returns the route of a request and the id in its path, which is empty if the route has none.
 pub(crate) fn find<'p>(method: &Method, path: &'p str) -> Result<(&'static Route, &'p str), ApiError> {
     let found = ROUTES.iter().find_map(|route| {
-        let (wanted, pattern) = route.name.split_once(' ')?;
-        (wanted == method.as_str()).then(|| matches(pattern, path))?.map(|id| (route, id))
+        let (expected, pattern) = route.name.split_once(' ')?;
+        (expected == method.as_str()).then(|| match_path(pattern, path))?.map(|id| (route, id))
     });
     found.ok_or_else(|| {
         ApiError::new(
             404,
-            Kind::InvalidRequest,
+            ErrorType::InvalidRequest,
             format!(
                 "Unrecognized request URL ({method}: {path}). Please see https://stripe.com/docs or we can help at \
                  https://support.stripe.com/."
@@ -78,14 +78,14 @@ pub(crate) fn find<'p>(method: &Method, path: &'p str) -> Result<(&'static Route
 }
 
 /// Matches `path` against `pattern` and returns the id, which is empty if the pattern has none.
-fn matches<'p>(pattern: &str, path: &'p str) -> Option<&'p str> {
-    let (mut wanted, mut given) = (pattern.split('/'), path.split('/'));
+fn match_path<'p>(pattern: &str, path: &'p str) -> Option<&'p str> {
+    let (mut expected, mut actual) = (pattern.split('/'), path.split('/'));
     let mut id = "";
     loop {
-        match (wanted.next(), given.next()) {
+        match (expected.next(), actual.next()) {
             (None, None) => return Some(id),
             (Some("{id}"), Some(segment)) if !segment.is_empty() => id = segment,
-            (Some(wanted), Some(given)) if wanted == given => {}
+            (Some(expected), Some(actual)) if expected == actual => {}
             _ => return None,
         }
     }
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn routes_are_told_apart() {
+    fn matches_routes_by_method_and_path() {
         let name = |method: Method, path: &str| {
             find(&method, path).map(|(route, id)| (route.name, id.to_owned())).ok()
         };

@@ -3,16 +3,16 @@
 use serde_json::Value;
 
 use super::operation::Operation;
-use super::page::Page;
-use crate::book::Step;
-use crate::form::{Fields, merge};
+use super::page::PageParams;
+use crate::form::{Fields, merge_metadata};
 use crate::id;
-use crate::object::endpoint::{Endpoint, Secret};
+use crate::object::endpoint::{SigningSecret, WebhookEndpoint};
 use crate::object::error::ApiError;
-use crate::object::event::TYPES;
+use crate::object::event::EVENT_TYPES;
 use crate::object::intent::Metadata;
 use crate::render;
-use crate::version::Version;
+use crate::store::Transaction;
+use crate::version::ApiVersion;
 
 /// Maximum number of endpoints per account, as at Stripe.
 const ENDPOINTS_MAX: usize = 16;
@@ -20,7 +20,7 @@ const URL_MAX: usize = 2_048;
 const EVENTS_MAX: usize = 250;
 
 /// Parameters for creating or updating an endpoint.
-struct Terms {
+struct EndpointParams {
     url: Option<String>,
     enabled_events: Option<Vec<String>>,
     description: Option<String>,
@@ -29,23 +29,23 @@ struct Terms {
     api_version: Option<String>,
 }
 
-impl Terms {
-    fn read(fields: &mut Fields) -> Result<Terms, ApiError> {
+impl EndpointParams {
+    fn read(fields: &mut Fields) -> Result<EndpointParams, ApiError> {
         let url = fields.text_max("url", URL_MAX)?;
         if let Some(url) = &url {
             check_url(url)?;
         }
         let enabled_events = fields.list("enabled_events", EVENTS_MAX)?;
         for event in enabled_events.iter().flatten() {
-            if event != "*" && !TYPES.contains(&event.as_str()) {
+            if event != "*" && !EVENT_TYPES.contains(&event.as_str()) {
                 return Err(ApiError::invalid(format!(
                     "Invalid enabled_events: the simulator supports \"*\" or {}; got {event:?}",
-                    TYPES.join(", ")
+                    EVENT_TYPES.join(", ")
                 ))
                 .param("enabled_events"));
             }
         }
-        Ok(Terms {
+        Ok(EndpointParams {
             url,
             enabled_events,
             description: fields.text_or_unset("description")?,
@@ -65,12 +65,12 @@ fn check_url(url: &str) -> Result<(), ApiError> {
 }
 
 /// Builds an endpoint with a new id and secret, and defaults for the optional fields.
-fn endpoint(step: &mut Step<'_>, url: String, enabled_events: Vec<String>) -> Endpoint {
-    let (id, serial) = step.mint("we");
-    Endpoint {
+fn new_endpoint(txn: &mut Transaction<'_>, url: String, enabled_events: Vec<String>) -> WebhookEndpoint {
+    let (id, serial) = txn.next_id("we");
+    WebhookEndpoint {
         id,
         serial,
-        created: step.seconds(),
+        created: txn.now_secs(),
         url,
         enabled_events,
         disabled: false,
@@ -78,93 +78,93 @@ fn endpoint(step: &mut Step<'_>, url: String, enabled_events: Vec<String>) -> En
         api_version: None,
         description: None,
         metadata: Metadata::new(),
-        secret: Secret(format!("whsec_{}", id::secret())),
+        secret: SigningSecret(format!("whsec_{}", id::secret())),
         retiring: None,
     }
 }
 
 /// Replaces all endpoints of the account with one that sends every event to `url`. Returns its signing
 /// secret.
-pub(crate) fn subscribe(step: &mut Step<'_>, url: String) -> String {
-    let told: Vec<Endpoint> =
-        step.book.endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).cloned().collect();
-    told.into_iter().for_each(|endpoint| step.put_endpoint(Endpoint { deleted: true, ..endpoint }));
-    let endpoint = endpoint(step, url, vec!["*".to_owned()]);
+pub(crate) fn subscribe(txn: &mut Transaction<'_>, url: String) -> String {
+    let existing: Vec<WebhookEndpoint> =
+        txn.store.endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).cloned().collect();
+    existing.into_iter().for_each(|endpoint| txn.put_endpoint(WebhookEndpoint { deleted: true, ..endpoint }));
+    let endpoint = new_endpoint(txn, url, vec!["*".to_owned()]);
     let secret = endpoint.secret.0.clone();
-    step.put_endpoint(endpoint);
+    txn.put_endpoint(endpoint);
     secret
 }
 
-struct Create(Terms);
+struct Create(EndpointParams);
 
 /// Reads the API version in which the endpoint receives events.
-fn api_version(fields: &mut Fields) -> Result<Option<String>, ApiError> {
+fn read_api_version(fields: &mut Fields) -> Result<Option<String>, ApiError> {
     let Some(name) = fields.text("api_version")? else { return Ok(None) };
-    let version = Version::read(&name).map_err(|error| error.param("api_version"))?;
+    let version = ApiVersion::parse(&name).map_err(|error| error.param("api_version"))?;
     Ok(Some(version.name().to_owned()))
 }
 
 pub(super) fn create(_: &str, mut fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
-    let mut terms = Terms::read(&mut fields)?;
-    terms.api_version = api_version(&mut fields)?;
-    if terms.url.is_none() {
-        return Err(fields.absent("url"));
+    let mut params = EndpointParams::read(&mut fields)?;
+    params.api_version = read_api_version(&mut fields)?;
+    if params.url.is_none() {
+        return Err(fields.missing_error("url"));
     }
-    if terms.enabled_events.as_ref().is_none_or(Vec::is_empty) {
-        return Err(fields.absent("enabled_events"));
+    if params.enabled_events.as_ref().is_none_or(Vec::is_empty) {
+        return Err(fields.missing_error("enabled_events"));
     }
     fields.list("expand", 20)?;
     fields.finish()?;
-    Ok(Box::new(Create(terms)))
+    Ok(Box::new(Create(params)))
 }
 
 impl Operation for Create {
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError> {
-        let live = step.book.endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).count();
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+        let live = txn.store.endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).count();
         if live >= ENDPOINTS_MAX {
             return Err(ApiError::invalid(format!(
                 "You have reached the maximum of {ENDPOINTS_MAX} test webhook endpoints."
             )));
         }
         let mut metadata = Metadata::new();
-        merge(&mut metadata, self.0.metadata)?;
+        merge_metadata(&mut metadata, self.0.metadata)?;
         let (url, events) = (self.0.url.unwrap_or_default(), self.0.enabled_events.unwrap_or_default());
-        let endpoint = Endpoint {
+        let endpoint = WebhookEndpoint {
             api_version: self.0.api_version,
             description: self.0.description.filter(|text| !text.is_empty()),
             metadata,
-            ..endpoint(step, url, events)
+            ..new_endpoint(txn, url, events)
         };
-        step.put_endpoint(endpoint.clone());
+        txn.put_endpoint(endpoint.clone());
         Ok(render::endpoint(&endpoint, true))
     }
 }
 
 struct Update {
     id: String,
-    terms: Terms,
+    params: EndpointParams,
 }
 
 pub(super) fn update(id: &str, mut fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
-    let mut terms = Terms::read(&mut fields)?;
-    terms.disabled = fields.boolean("disabled")?;
+    let mut params = EndpointParams::read(&mut fields)?;
+    params.disabled = fields.boolean("disabled")?;
     fields.list("expand", 20)?;
     fields.finish()?;
-    Ok(Box::new(Update { id: id.to_owned(), terms }))
+    Ok(Box::new(Update { id: id.to_owned(), params }))
 }
 
 impl Operation for Update {
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError> {
-        let mut endpoint = found(step, &self.id)?;
-        let terms = self.terms;
-        merge(&mut endpoint.metadata, terms.metadata)?;
-        endpoint.url = terms.url.unwrap_or(endpoint.url);
-        endpoint.enabled_events = terms.enabled_events.unwrap_or(endpoint.enabled_events);
-        endpoint.disabled = terms.disabled.unwrap_or(endpoint.disabled);
-        if let Some(description) = terms.description {
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+        let mut endpoint = find_endpoint(txn, &self.id)?;
+        let params = self.params;
+        merge_metadata(&mut endpoint.metadata, params.metadata)?;
+        endpoint.url = params.url.unwrap_or(endpoint.url);
+        endpoint.enabled_events = params.enabled_events.unwrap_or(endpoint.enabled_events);
+        endpoint.disabled = params.disabled.unwrap_or(endpoint.disabled);
+        if let Some(description) = params.description {
             endpoint.description = Some(description).filter(|text| !text.is_empty());
         }
-        step.put_endpoint(endpoint.clone());
+        txn.put_endpoint(endpoint.clone());
         Ok(render::endpoint(&endpoint, false))
     }
 }
@@ -177,8 +177,8 @@ pub(super) fn retrieve(id: &str, fields: Fields) -> Result<Box<dyn Operation>, A
 }
 
 impl Operation for Retrieve {
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError> {
-        Ok(render::endpoint(&found(step, &self.0)?, false))
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+        Ok(render::endpoint(&find_endpoint(txn, &self.0)?, false))
     }
 }
 
@@ -190,31 +190,31 @@ pub(super) fn delete(id: &str, fields: Fields) -> Result<Box<dyn Operation>, Api
 }
 
 impl Operation for Delete {
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError> {
-        let mut endpoint = found(step, &self.0)?;
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+        let mut endpoint = find_endpoint(txn, &self.0)?;
         endpoint.deleted = true;
-        step.put_endpoint(endpoint.clone());
+        txn.put_endpoint(endpoint.clone());
         Ok(render::endpoint(&endpoint, false))
     }
 }
 
-struct List(Page);
+struct List(PageParams);
 
 pub(super) fn list(_: &str, mut fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
-    let page = Page::read(&mut fields)?;
+    let page = PageParams::read(&mut fields)?;
     fields.finish()?;
     Ok(Box::new(List(page)))
 }
 
 impl Operation for List {
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError> {
-        let shelf = &step.book.endpoints;
-        let show = |endpoint: &Endpoint| render::endpoint(endpoint, false);
-        self.0.of(shelf, "/v1/webhook_endpoints", "webhook endpoint", |endpoint| !endpoint.deleted, show)
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+        let table = &txn.store.endpoints;
+        let to_json = |endpoint: &WebhookEndpoint| render::endpoint(endpoint, false);
+        self.0.list(table, "/v1/webhook_endpoints", "webhook endpoint", |endpoint| !endpoint.deleted, to_json)
     }
 }
 
-fn found(step: &Step<'_>, id: &str) -> Result<Endpoint, ApiError> {
-    let endpoint = step.book.endpoints.get(id).filter(|endpoint| !endpoint.deleted);
-    endpoint.cloned().ok_or_else(|| ApiError::missing(404, "webhook endpoint", id, "id"))
+fn find_endpoint(txn: &Transaction<'_>, id: &str) -> Result<WebhookEndpoint, ApiError> {
+    let endpoint = txn.store.endpoints.get(id).filter(|endpoint| !endpoint.deleted);
+    endpoint.cloned().ok_or_else(|| ApiError::resource_missing(404, "webhook endpoint", id, "id"))
 }

@@ -1,9 +1,9 @@
 //! Routes outside the Stripe API: the 3-D Secure page, the audit, the clock, fault counts, and actions that
 //! Stripe offers only in its dashboard.
 
+mod admin;
+mod audit;
 mod authentication;
-mod ledger;
-mod operate;
 mod page;
 
 use std::sync::Arc;
@@ -11,47 +11,51 @@ use std::sync::Arc;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::account::{Grant, authenticate};
+use crate::account::{ApiKeyKind, authenticate};
 use crate::form::{Fields, Form};
-use crate::object::error::{ApiError, Kind};
+use crate::object::error::{ApiError, ErrorType};
 use crate::provider::Provider;
-use crate::server::{Answer, Asked, Reaction};
+use crate::server::{ApiResponse, IncomingRequest, Reply};
 
 /// Handles a control request. Returns `None` if the path is not a control route.
-pub(crate) async fn react(provider: &Arc<Provider>, asked: &Asked) -> Option<Reaction> {
-    if let Some(rest) = asked.path.strip_prefix("/redirect/authenticate/") {
-        return Some(authentication::react(provider, asked, rest).await);
+pub(crate) async fn handle(provider: &Arc<Provider>, request: &IncomingRequest) -> Option<Reply> {
+    if let Some(rest) = request.path.strip_prefix("/redirect/authenticate/") {
+        return Some(authentication::handle(provider, request, rest).await);
     }
-    let rest = asked.path.strip_prefix("/_simulator/")?;
-    if rest == "health" && asked.method == Method::GET {
-        return Some(Reaction::Answer(Answer::json(200, &json!({ "ok": true }))));
+    let rest = request.path.strip_prefix("/_simulator/")?;
+    if rest == "health" && request.method == Method::GET {
+        return Some(Reply::Respond(ApiResponse::json(200, &json!({ "ok": true }))));
     }
-    Some(match operate(provider, asked, rest) {
+    Some(match dispatch(provider, request, rest) {
         // Respond only once everything that the response reflects is durable.
-        Ok(_) if provider.ledger.durable(provider.ledger.last()).await.is_err() => Reaction::Cut,
-        Ok(value) => Reaction::Answer(Answer::json(200, &value)),
-        Err(error) => Reaction::Answer(Answer::error(&error)),
+        Ok(_) if provider.ledger.wait_durable(provider.ledger.last_appended()).await.is_err() => Reply::Reset,
+        Ok(value) => Reply::Respond(ApiResponse::json(200, &value)),
+        Err(error) => Reply::Respond(ApiResponse::error(&error)),
     })
 }
 
-fn operate(provider: &Provider, asked: &Asked, rest: &str) -> Result<Value, ApiError> {
-    let caller = authenticate(&provider.accounts, &asked.headers)?;
-    if caller.grant != Grant::Secret {
-        return Err(ApiError::new(403, Kind::InvalidRequest, "This endpoint requires a secret API key.")
-            .code("secret_key_required"));
+fn dispatch(provider: &Provider, request: &IncomingRequest, rest: &str) -> Result<Value, ApiError> {
+    let caller = authenticate(&provider.accounts, &request.headers)?;
+    if caller.key_kind != ApiKeyKind::Secret {
+        return Err(ApiError::new(
+            403,
+            ErrorType::InvalidRequest,
+            "This endpoint requires a secret API key.",
+        )
+        .code("secret_key_required"));
     }
-    let body = if asked.method == Method::POST { &asked.body[..] } else { asked.query.as_bytes() };
+    let body = if request.method == Method::POST { &request.body[..] } else { request.query.as_bytes() };
     let fields = Fields::new(Form::decode(body)?.root);
     let segments: Vec<&str> = rest.split('/').collect();
     let account = caller.account;
-    match (asked.method.as_str(), segments.as_slice()) {
-        ("GET", ["audit"]) => ledger::summary(provider, account, fields),
-        ("GET", ["audit", "intents"]) => ledger::intents(provider, account, fields),
-        ("GET", ["audit", "keys"]) => ledger::keys(provider, account, fields),
-        ("GET", ["faults"]) => operate::faults(provider, fields),
-        ("GET", ["clock"]) => operate::clock(provider, fields),
-        ("POST", ["clock", "advance"]) => operate::advance(provider, fields),
-        ("POST", ["webhook_endpoints", id, "roll"]) => operate::roll(provider, account, id, fields),
+    match (request.method.as_str(), segments.as_slice()) {
+        ("GET", ["audit"]) => audit::summary(provider, account, fields),
+        ("GET", ["audit", "intents"]) => audit::intents(provider, account, fields),
+        ("GET", ["audit", "keys"]) => audit::keys(provider, account, fields),
+        ("GET", ["faults"]) => admin::faults(provider, fields),
+        ("GET", ["clock"]) => admin::clock(provider, fields),
+        ("POST", ["clock", "advance"]) => admin::advance(provider, fields),
+        ("POST", ["webhook_endpoints", id, "roll"]) => admin::roll_secret(provider, account, id, fields),
         _ => Err(ApiError { status: 404, ..ApiError::invalid("Unknown simulator endpoint.") }),
     }
 }

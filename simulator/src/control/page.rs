@@ -1,12 +1,12 @@
 //! HTML for the 3-D Secure page.
 
-use crate::currency::written;
+use crate::currency::format_amount;
 use crate::object::intent::Intent;
 
 /// Renders the page on which the cardholder completes or fails authentication.
-pub(super) fn question(intent: &Intent) -> String {
+pub(super) fn challenge(intent: &Intent) -> String {
     // No escaping is needed: the simulator generates both the amount text and the id.
-    let amount = written(intent.amount, &intent.currency);
+    let amount = format_amount(intent.amount, &intent.currency);
     let id = &intent.id;
     html(&format!(
         "<h1>3D Secure test page</h1><p>Authenticate the payment of {amount} for <code>{id}</code>?</p>\
@@ -19,7 +19,7 @@ pub(super) fn question(intent: &Intent) -> String {
 pub(super) fn done(intent: &Intent) -> String {
     html(&format!(
         "<h1>Done</h1><p>The payment status is <code>{}</code>. You can close this window.</p>",
-        intent.status.word()
+        intent.status.as_str()
     ))
 }
 

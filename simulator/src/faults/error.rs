@@ -18,16 +18,16 @@ pub enum ScriptError {
     #[error("cannot parse the fault script: {0}")]
     Syntax(String),
     /// A rule is invalid.
-    #[error("fault script rule {number}: {what}")]
+    #[error("fault script rule {number}: {reason}")]
     Rule {
         /// Position of the `[[fault]]` table, starting at 1.
         number: usize,
         /// The problem and the accepted values.
-        what: String,
+        reason: String,
     },
     /// The script has too many rules.
     #[error("the fault script has {count} rules; the maximum is {max}")]
-    TooMany {
+    TooManyRules {
         /// Number of rules in the script.
         count: usize,
         /// Maximum number of rules.

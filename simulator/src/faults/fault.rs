@@ -7,7 +7,7 @@ use crate::object::refund::RefundStatus;
 
 /// A fault injected into one request.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Fault {
+pub(crate) enum RequestFault {
     /// Resets the connection without executing the request.
     ResetBefore,
     /// Executes the request, then resets the connection.
@@ -23,7 +23,7 @@ pub(crate) enum Fault {
     /// Returns 409 without executing the request.
     Conflict,
     /// Returns 429 without executing the request: a rate limit with this reason, or a lock timeout if `None`.
-    Limited(Option<&'static str>),
+    TooManyRequests(Option<&'static str>),
     /// Returns 400, with an optional error code, without executing the request.
     Refused(Option<String>),
     /// Returns and stores a 500 without executing the request. The value is the `Stripe-Should-Retry` header.
@@ -31,40 +31,40 @@ pub(crate) enum Fault {
     /// Like `ErrorBefore`, but executes the request first.
     ErrorAfter(Option<bool>),
     /// Executes the request with a forced outcome.
-    Twist(Twist),
+    Override(OutcomeOverride),
 }
 
-impl Fault {
+impl RequestFault {
     /// Returns whether the fault affects only the connection. Such faults also apply to idempotent replays.
     pub(super) fn is_transport(&self) -> bool {
         matches!(
             self,
-            Fault::ResetBefore
-                | Fault::ResetAfter
-                | Fault::DelayBefore(_)
-                | Fault::DelayAfter(_)
-                | Fault::StallBefore(_)
-                | Fault::StallAfter(_)
+            RequestFault::ResetBefore
+                | RequestFault::ResetAfter
+                | RequestFault::DelayBefore(_)
+                | RequestFault::DelayAfter(_)
+                | RequestFault::StallBefore(_)
+                | RequestFault::StallAfter(_)
         )
     }
 }
 
 /// A payment or refund outcome forced by a fault.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Twist {
+pub(crate) enum OutcomeOverride {
     /// The card declines.
     Decline(Decline),
     /// The card requires authentication.
     Authenticate,
     /// The refund starts as `initial` and changes to `eventual` after `delay_ms`.
-    Refund { first: RefundStatus, then: RefundStatus, ms: i64 },
+    Refund { initial: RefundStatus, eventual: RefundStatus, delay_ms: i64 },
     /// The authorization expires after this many seconds.
-    HoldEnds(i64),
+    HoldExpiry(i64),
 }
 
 /// A fault injected into the delivery of one event to one endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Notice {
+pub(crate) enum WebhookFault {
     /// Never sends the event.
     Drop,
     /// Sends the event `copies` times.

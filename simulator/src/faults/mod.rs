@@ -3,14 +3,14 @@
 //! A [`FaultScript`] is parsed from TOML, and [`FaultInjector`] holds its rules and their counters. The same
 //! seed and the same sequence of requests produce the same faults.
 
-mod dice;
 mod error;
 mod fault;
+mod random;
 mod rule;
 mod script;
 
 pub use error::ScriptError;
-pub use script::Script;
+pub use script::FaultScript;
 
-pub(crate) use fault::{Fault, Notice, Twist};
-pub(crate) use rule::{Faults, Point, Verb};
+pub(crate) use fault::{OutcomeOverride, RequestFault, WebhookFault};
+pub(crate) use rule::{ApiStep, FaultInjector, RequestInfo};

@@ -2,13 +2,13 @@
 
 use std::collections::HashMap;
 
-use super::dice::throw;
-use super::fault::{Fault, Notice};
-use super::script::Script;
+use super::fault::{RequestFault, WebhookFault};
+use super::random::sample;
+use super::script::FaultScript;
 
 /// The kind of API call, as selected by `step` in a fault script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verb {
+pub(crate) enum ApiStep {
     Create,
     Confirm,
     Capture,
@@ -23,48 +23,48 @@ pub(crate) enum Verb {
     Other,
 }
 
-impl Verb {
+impl ApiStep {
     /// Every step with its name in scripts.
-    pub(super) const ALL: &'static [(&'static str, Verb)] = &[
-        ("create", Verb::Create),
-        ("confirm", Verb::Confirm),
-        ("capture", Verb::Capture),
-        ("cancel", Verb::Cancel),
-        ("update", Verb::Update),
-        ("retrieve", Verb::Retrieve),
-        ("list", Verb::List),
-        ("refund", Verb::Refund),
-        ("retrieve_refund", Verb::RetrieveRefund),
-        ("list_refunds", Verb::ListRefunds),
-        ("other", Verb::Other),
+    pub(super) const ALL: &'static [(&'static str, ApiStep)] = &[
+        ("create", ApiStep::Create),
+        ("confirm", ApiStep::Confirm),
+        ("capture", ApiStep::Capture),
+        ("cancel", ApiStep::Cancel),
+        ("update", ApiStep::Update),
+        ("retrieve", ApiStep::Retrieve),
+        ("list", ApiStep::List),
+        ("refund", ApiStep::Refund),
+        ("retrieve_refund", ApiStep::RetrieveRefund),
+        ("list_refunds", ApiStep::ListRefunds),
+        ("other", ApiStep::Other),
     ];
 }
 
 /// The properties of a request that rules match on.
 #[derive(Clone, Debug)]
-pub(crate) struct Point {
+pub(crate) struct RequestInfo {
     pub(crate) account: String,
-    pub(crate) verb: Verb,
+    pub(crate) step: ApiStep,
     /// Whether the request creates and confirms an intent, and so matches both steps.
     pub(crate) confirms: bool,
     /// Order number of the target intent or, for a new intent, the reserved number.
     pub(crate) order: Option<u64>,
     /// Whether the response is an idempotent replay.
-    pub(crate) replay: bool,
+    pub(crate) is_replay: bool,
 }
 
 /// The fault that a rule injects.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Effect {
-    Request(Fault),
-    Notice(Notice),
+    Request(RequestFault),
+    Webhook(WebhookFault),
 }
 
 /// The conditions of a rule. Every condition that is set must hold.
 #[derive(Clone, Debug, Default)]
-pub(super) struct When {
+pub(super) struct Conditions {
     pub(super) account: Option<String>,
-    pub(super) verb: Option<Verb>,
+    pub(super) step: Option<ApiStep>,
     pub(super) order: Option<u64>,
     pub(super) every_order: Option<u64>,
     pub(super) event: Option<String>,
@@ -77,96 +77,105 @@ pub(super) struct When {
 
 /// A rule and its counters.
 #[derive(Clone, Debug)]
-pub(super) struct Rule {
-    pub(super) when: When,
+pub(super) struct FaultRule {
+    pub(super) conditions: Conditions,
     pub(super) effect: Effect,
-    seen: u64,
-    struck: u64,
-    struck_orders: HashMap<u64, u64>,
+    matched: u64,
+    fired: u64,
+    fired_by_order: HashMap<u64, u64>,
 }
 
-impl Rule {
-    pub(super) fn new(when: When, effect: Effect) -> Rule {
-        Rule { when, effect, seen: 0, struck: 0, struck_orders: HashMap::new() }
+impl FaultRule {
+    pub(super) fn new(conditions: Conditions, effect: Effect) -> FaultRule {
+        FaultRule { conditions, effect, matched: 0, fired: 0, fired_by_order: HashMap::new() }
     }
 
     /// Counts a match and returns whether the rule fires for it.
-    fn strikes(&mut self, seed: u64, number: u64, order: Option<u64>) -> bool {
-        self.seen += 1;
-        let when = &self.when;
-        let spared = when.nth.is_some_and(|nth| nth != self.seen)
-            || when.every.is_some_and(|every| !self.seen.is_multiple_of(every))
-            || when.times.is_some_and(|times| self.struck >= times)
-            || when.probability.is_some_and(|chance| throw(seed, number, self.seen) >= chance);
-        if spared {
+    fn try_fire(&mut self, seed: u64, rule_number: u64, order: Option<u64>) -> bool {
+        self.matched += 1;
+        let conditions = &self.conditions;
+        let skip = conditions.nth.is_some_and(|nth| nth != self.matched)
+            || conditions.every.is_some_and(|every| !self.matched.is_multiple_of(every))
+            || conditions.times.is_some_and(|times| self.fired >= times)
+            || conditions
+                .probability
+                .is_some_and(|probability| sample(seed, rule_number, self.matched) >= probability);
+        if skip {
             return false;
         }
-        if let (Some(times), Some(order)) = (when.times_per_order, order) {
-            let struck = self.struck_orders.entry(order).or_default();
-            if *struck >= times {
+        if let (Some(times), Some(order)) = (conditions.times_per_order, order) {
+            let fired = self.fired_by_order.entry(order).or_default();
+            if *fired >= times {
                 return false;
             }
-            *struck += 1;
+            *fired += 1;
         }
-        self.struck += 1;
+        self.fired += 1;
         true
     }
 
-    fn fits(&self, account: &str, order: Option<u64>) -> bool {
-        let when = &self.when;
-        when.account.as_deref().is_none_or(|wanted| wanted == account)
-            && when.order.is_none_or(|wanted| order == Some(wanted))
-            && when.every_order.is_none_or(|every| order.is_some_and(|order| order.is_multiple_of(every)))
+    fn matches(&self, account: &str, order: Option<u64>) -> bool {
+        let conditions = &self.conditions;
+        conditions.account.as_deref().is_none_or(|expected| expected == account)
+            && conditions.order.is_none_or(|expected| order == Some(expected))
+            && conditions
+                .every_order
+                .is_none_or(|every| order.is_some_and(|order| order.is_multiple_of(every)))
     }
 
-    fn fits_request(&self, point: &Point, fault: &Fault) -> bool {
-        self.fits(&point.account, point.order)
-            && (!point.replay || fault.is_transport())
-            && self.when.verb.is_none_or(|verb| verb == point.verb || verb == Verb::Confirm && point.confirms)
+    fn matches_request(&self, request: &RequestInfo, fault: &RequestFault) -> bool {
+        self.matches(&request.account, request.order)
+            && (!request.is_replay || fault.is_transport())
+            && self
+                .conditions
+                .step
+                .is_none_or(|step| step == request.step || step == ApiStep::Confirm && request.confirms)
     }
 
-    fn fits_event(&self, account: &str, kind: &str, order: u64) -> bool {
-        let named = self.when.event.as_deref().is_none_or(|pattern| match pattern.strip_suffix('*') {
-            Some(beginning) => kind.starts_with(beginning),
-            None => kind == pattern,
-        });
-        named && self.fits(account, Some(order))
+    fn matches_event(&self, account: &str, kind: &str, order: u64) -> bool {
+        let type_matches =
+            self.conditions.event.as_deref().is_none_or(|pattern| match pattern.strip_suffix('*') {
+                Some(prefix) => kind.starts_with(prefix),
+                None => kind == pattern,
+            });
+        type_matches && self.matches(account, Some(order))
     }
 }
 
 /// The fault rules of a running simulator. Counters reset on restart.
 #[derive(Debug, Default)]
-pub(crate) struct Faults {
+pub(crate) struct FaultInjector {
     seed: u64,
-    rules: Vec<Rule>,
+    rules: Vec<FaultRule>,
 }
 
-impl Faults {
-    pub(crate) fn new(script: Script, seed: u64) -> Faults {
-        Faults { seed: script.seed().unwrap_or(seed), rules: script.into_rules() }
+impl FaultInjector {
+    pub(crate) fn new(script: FaultScript, seed: u64) -> FaultInjector {
+        FaultInjector { seed: script.seed().unwrap_or(seed), rules: script.into_rules() }
     }
 
     /// Returns the fault of the first rule that fires for this request.
-    pub(crate) fn draw(&mut self, point: &Point) -> Option<Fault> {
+    pub(crate) fn request_fault(&mut self, request: &RequestInfo) -> Option<RequestFault> {
         let seed = self.seed;
-        (1..).zip(&mut self.rules).find_map(|(number, rule)| {
+        (1..).zip(&mut self.rules).find_map(|(rule_number, rule)| {
             let Effect::Request(fault) = rule.effect.clone() else { return None };
-            (rule.fits_request(point, &fault) && rule.strikes(seed, number, point.order)).then_some(fault)
+            (rule.matches_request(request, &fault) && rule.try_fire(seed, rule_number, request.order))
+                .then_some(fault)
         })
     }
 
     /// Returns the fault of the first rule that fires for the delivery of an event to one endpoint.
-    pub(crate) fn draw_notice(&mut self, account: &str, kind: &str, order: u64) -> Option<Notice> {
+    pub(crate) fn webhook_fault(&mut self, account: &str, kind: &str, order: u64) -> Option<WebhookFault> {
         let seed = self.seed;
-        (1..).zip(&mut self.rules).find_map(|(number, rule)| {
-            let Effect::Notice(notice) = rule.effect else { return None };
-            (rule.fits_event(account, kind, order) && rule.strikes(seed, number, Some(order)))
-                .then_some(notice)
+        (1..).zip(&mut self.rules).find_map(|(rule_number, rule)| {
+            let Effect::Webhook(fault) = rule.effect else { return None };
+            (rule.matches_event(account, kind, order) && rule.try_fire(seed, rule_number, Some(order)))
+                .then_some(fault)
         })
     }
 
     /// Returns how often each rule has fired, in script order.
-    pub(crate) fn struck(&self) -> Vec<u64> {
-        self.rules.iter().map(|rule| rule.struck).collect()
+    pub(crate) fn fire_counts(&self) -> Vec<u64> {
+        self.rules.iter().map(|rule| rule.fired).collect()
     }
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::error::ScriptError;
-use super::fault::{Fault, Notice, Twist};
-use super::rule::{Effect, Rule, Verb, When};
+use super::fault::{OutcomeOverride, RequestFault, WebhookFault};
+use super::rule::{ApiStep, Conditions, Effect, FaultRule};
 use crate::card;
 use crate::object::refund::RefundStatus;
 
@@ -17,28 +17,28 @@ const MILLISECONDS_MAX: u64 = 60 * 60 * 1_000;
 const COPIES_MAX: u32 = 100;
 const CODE_MAX: usize = 64;
 /// Default stall duration, equal to the default timeout of the official clients.
-const STALL: u64 = 80_000;
+const STALL_DEFAULT_MS: u64 = 80_000;
 
 /// A validated fault script.
 #[derive(Clone, Debug, Default)]
-pub struct Script {
+pub struct FaultScript {
     seed: Option<u64>,
-    rules: Vec<Rule>,
+    rules: Vec<FaultRule>,
 }
 
 /// The script as deserialized, before validation.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct File {
+struct RawScript {
     seed: Option<u64>,
     #[serde(default)]
-    fault: Vec<Table>,
+    fault: Vec<RawRule>,
 }
 
 /// One `[[fault]]` table.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Table {
+struct RawRule {
     kind: String,
     account: Option<String>,
     step: Option<String>,
@@ -59,16 +59,16 @@ struct Table {
     code: Option<String>,
 }
 
-impl Script {
+impl FaultScript {
     /// Reads a script from a file.
     ///
     /// # Errors
     ///
     /// Fails if the file cannot be read or is not a valid script.
-    pub fn read(path: &Path) -> Result<Script, ScriptError> {
+    pub fn read(path: &Path) -> Result<FaultScript, ScriptError> {
         let text = std::fs::read_to_string(path)
             .map_err(|source| ScriptError::Read { path: path.to_owned(), source })?;
-        Script::parse(&text)
+        FaultScript::parse(&text)
     }
 
     /// Parses a script.
@@ -76,58 +76,60 @@ impl Script {
     /// # Errors
     ///
     /// Fails on an unknown key, an invalid value, or an option that the fault kind does not accept.
-    pub fn parse(text: &str) -> Result<Script, ScriptError> {
-        let file: File = toml::from_str(text).map_err(|error| ScriptError::Syntax(error.to_string()))?;
+    pub fn parse(text: &str) -> Result<FaultScript, ScriptError> {
+        let file: RawScript = toml::from_str(text).map_err(|error| ScriptError::Syntax(error.to_string()))?;
         if file.fault.len() > RULES_MAX {
-            return Err(ScriptError::TooMany { count: file.fault.len(), max: RULES_MAX });
+            return Err(ScriptError::TooManyRules { count: file.fault.len(), max: RULES_MAX });
         }
         let rules = (1..)
             .zip(file.fault)
-            .map(|(number, table)| table.rule().map_err(|what| ScriptError::Rule { number, what }));
-        Ok(Script { seed: file.seed, rules: rules.collect::<Result<_, _>>()? })
+            .map(|(number, table)| table.into_rule().map_err(|reason| ScriptError::Rule { number, reason }));
+        Ok(FaultScript { seed: file.seed, rules: rules.collect::<Result<_, _>>()? })
     }
 
     pub(super) fn seed(&self) -> Option<u64> {
         self.seed
     }
 
-    pub(super) fn into_rules(self) -> Vec<Rule> {
+    pub(super) fn into_rules(self) -> Vec<FaultRule> {
         self.rules
     }
 }
 
-impl Table {
-    fn rule(mut self) -> Result<Rule, String> {
-        let effect = self.effect()?;
-        self.unused()?;
-        let when = self.when(&effect)?;
-        Ok(Rule::new(when, effect))
+impl RawRule {
+    fn into_rule(mut self) -> Result<FaultRule, String> {
+        let effect = self.take_effect()?;
+        self.reject_unused()?;
+        let conditions = self.into_conditions(&effect)?;
+        Ok(FaultRule::new(conditions, effect))
     }
 
     /// Parses the fault kind and consumes the options that it accepts.
-    fn effect(&mut self) -> Result<Effect, String> {
+    fn take_effect(&mut self) -> Result<Effect, String> {
         let fault = match self.kind.as_str() {
-            "reset_before" => Fault::ResetBefore,
-            "reset_after" => Fault::ResetAfter,
-            "delay_before" => Fault::DelayBefore(self.duration(None)?),
-            "delay_after" => Fault::DelayAfter(self.duration(None)?),
-            "stall_before" => Fault::StallBefore(self.duration(Some(STALL))?),
-            "stall_after" => Fault::StallAfter(self.duration(Some(STALL))?),
-            "conflict" => Fault::Conflict,
-            "rate_limit" => Fault::Limited(Some(self.reason()?)),
-            "lock_timeout" => Fault::Limited(None),
-            "refuse" => Fault::Refused(self.code()?),
-            "error_before" => Fault::ErrorBefore(self.should_retry()?),
-            "error_after" => Fault::ErrorAfter(self.should_retry()?),
-            "decline" => Fault::Twist(Twist::Decline(self.decline()?)),
-            "authenticate" => Fault::Twist(Twist::Authenticate),
-            "hold_ends" => Fault::Twist(Twist::HoldEnds(self.seconds(None)?)),
-            "refund_fails" => self.refund(RefundStatus::Succeeded, RefundStatus::Failed)?,
-            "refund_pends" => self.refund(RefundStatus::Pending, RefundStatus::Succeeded)?,
-            "refund_pends_then_fails" => self.refund(RefundStatus::Pending, RefundStatus::Failed)?,
-            "webhook_drop" => return Ok(Effect::Notice(Notice::Drop)),
-            "webhook_duplicate" => return self.duplicate(),
-            "webhook_delay" => return Ok(Effect::Notice(Notice::Delay { ms: self.seconds(None)? * 1_000 })),
+            "reset_before" => RequestFault::ResetBefore,
+            "reset_after" => RequestFault::ResetAfter,
+            "delay_before" => RequestFault::DelayBefore(self.take_duration(None)?),
+            "delay_after" => RequestFault::DelayAfter(self.take_duration(None)?),
+            "stall_before" => RequestFault::StallBefore(self.take_duration(Some(STALL_DEFAULT_MS))?),
+            "stall_after" => RequestFault::StallAfter(self.take_duration(Some(STALL_DEFAULT_MS))?),
+            "conflict" => RequestFault::Conflict,
+            "rate_limit" => RequestFault::TooManyRequests(Some(self.take_reason()?)),
+            "lock_timeout" => RequestFault::TooManyRequests(None),
+            "refuse" => RequestFault::Refused(self.take_code()?),
+            "error_before" => RequestFault::ErrorBefore(self.take_should_retry()?),
+            "error_after" => RequestFault::ErrorAfter(self.take_should_retry()?),
+            "decline" => RequestFault::Override(OutcomeOverride::Decline(self.take_decline()?)),
+            "authenticate" => RequestFault::Override(OutcomeOverride::Authenticate),
+            "hold_ends" => RequestFault::Override(OutcomeOverride::HoldExpiry(self.take_seconds(None)?)),
+            "refund_fails" => self.take_refund(RefundStatus::Succeeded, RefundStatus::Failed)?,
+            "refund_pends" => self.take_refund(RefundStatus::Pending, RefundStatus::Succeeded)?,
+            "refund_pends_then_fails" => self.take_refund(RefundStatus::Pending, RefundStatus::Failed)?,
+            "webhook_drop" => return Ok(Effect::Webhook(WebhookFault::Drop)),
+            "webhook_duplicate" => return self.take_duplicate(),
+            "webhook_delay" => {
+                return Ok(Effect::Webhook(WebhookFault::Delay { ms: self.take_seconds(None)? * 1_000 }));
+            }
             other => {
                 return Err(format!("unknown kind {other:?}; see docs/simulator.md for the supported kinds"));
             }
@@ -135,11 +137,11 @@ impl Table {
         Ok(Effect::Request(fault))
     }
 
-    fn when(self, effect: &Effect) -> Result<When, String> {
-        let verb = match (&self.step, effect) {
-            (Some(_), Effect::Notice(_)) => return Err("webhook faults use `event`, not `step`".into()),
-            (Some(word), Effect::Request(fault)) => Some(verb(word, fault)?),
-            (None, Effect::Request(Fault::Twist(twist))) => Some(home(twist)),
+    fn into_conditions(self, effect: &Effect) -> Result<Conditions, String> {
+        let step = match (&self.step, effect) {
+            (Some(_), Effect::Webhook(_)) => return Err("webhook faults use `event`, not `step`".into()),
+            (Some(step_name), Effect::Request(fault)) => Some(parse_step(step_name, fault)?),
+            (None, Effect::Request(RequestFault::Override(outcome))) => Some(step_for(outcome)),
             (None, _) => None,
         };
         if self.event.is_some() && matches!(effect, Effect::Request(_)) {
@@ -157,12 +159,12 @@ impl Table {
                 return Err(format!("`{name}` must be at least 1"));
             }
         }
-        if self.probability.is_some_and(|chance| !(0.0..=1.0).contains(&chance)) {
+        if self.probability.is_some_and(|probability| !(0.0..=1.0).contains(&probability)) {
             return Err("`probability` must be between 0.0 and 1.0".into());
         }
-        Ok(When {
+        Ok(Conditions {
             account: self.account,
-            verb,
+            step,
             order: self.order,
             every_order: self.every_order,
             event: self.event,
@@ -175,8 +177,8 @@ impl Table {
     }
 
     /// Rejects options that the fault kind did not consume.
-    fn unused(&self) -> Result<(), String> {
-        let left = [
+    fn reject_unused(&self) -> Result<(), String> {
+        let remaining = [
             ("milliseconds", self.milliseconds.is_some()),
             ("seconds", self.seconds.is_some()),
             ("decline_code", self.decline_code.is_some()),
@@ -185,13 +187,13 @@ impl Table {
             ("copies", self.copies.is_some()),
             ("code", self.code.is_some()),
         ];
-        match left.into_iter().find(|(_, given)| *given) {
+        match remaining.into_iter().find(|(_, given)| *given) {
             Some((name, _)) => Err(format!("kind {:?} does not accept `{name}`", self.kind)),
             None => Ok(()),
         }
     }
 
-    fn duration(&mut self, default: Option<u64>) -> Result<Duration, String> {
+    fn take_duration(&mut self, default: Option<u64>) -> Result<Duration, String> {
         let given = self.milliseconds.take().or(default);
         let given = given.filter(|ms| (1..=MILLISECONDS_MAX).contains(ms));
         given.map(Duration::from_millis).ok_or_else(|| {
@@ -199,17 +201,17 @@ impl Table {
         })
     }
 
-    fn seconds(&mut self, default: Option<i64>) -> Result<i64, String> {
+    fn take_seconds(&mut self, default: Option<i64>) -> Result<i64, String> {
         let given = self.seconds.take().or(default).filter(|seconds| (0..=SECONDS_MAX).contains(seconds));
         given.ok_or_else(|| format!("kind {:?} requires `seconds` between 0 and {SECONDS_MAX}", self.kind))
     }
 
-    fn refund(&mut self, first: RefundStatus, then: RefundStatus) -> Result<Fault, String> {
-        let ms = self.seconds(None)? * 1_000;
-        Ok(Fault::Twist(Twist::Refund { first, then, ms }))
+    fn take_refund(&mut self, initial: RefundStatus, eventual: RefundStatus) -> Result<RequestFault, String> {
+        let delay_ms = self.take_seconds(None)? * 1_000;
+        Ok(RequestFault::Override(OutcomeOverride::Refund { initial, eventual, delay_ms }))
     }
 
-    fn reason(&mut self) -> Result<&'static str, String> {
+    fn take_reason(&mut self) -> Result<&'static str, String> {
         const REASONS: [&str; 5] = [
             "global-rate",
             "endpoint-rate",
@@ -224,20 +226,20 @@ impl Table {
             .ok_or_else(|| format!("`reason` must be one of {}", REASONS.join(", ")))
     }
 
-    fn code(&mut self) -> Result<Option<String>, String> {
-        let is_word = |code: &String| {
+    fn take_code(&mut self) -> Result<Option<String>, String> {
+        let is_valid = |code: &String| {
             (1..=CODE_MAX).contains(&code.len())
                 && code.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_')
         };
         match self.code.take() {
-            Some(code) if !is_word(&code) => {
+            Some(code) if !is_valid(&code) => {
                 Err("`code` must consist of 1 to 64 lowercase letters or underscores".into())
             }
             code => Ok(code),
         }
     }
 
-    fn should_retry(&mut self) -> Result<Option<bool>, String> {
+    fn take_should_retry(&mut self) -> Result<Option<bool>, String> {
         match self.should_retry.take().as_deref() {
             // The official clients expect `false` on a 500, since a retry would only replay the error.
             None | Some("false") => Ok(Some(false)),
@@ -247,38 +249,40 @@ impl Table {
         }
     }
 
-    fn decline(&mut self) -> Result<card::Decline, String> {
+    fn take_decline(&mut self) -> Result<card::Decline, String> {
         let code = self.decline_code.take().unwrap_or_else(|| "generic_decline".into());
-        card::decline_of(&code)
+        card::find_decline(&code)
             .ok_or_else(|| format!("`decline_code` must be one of {}", card::decline_codes().join(", ")))
     }
 
-    fn duplicate(&mut self) -> Result<Effect, String> {
+    fn take_duplicate(&mut self) -> Result<Effect, String> {
         let copies = self.copies.take().unwrap_or(2);
         if !(2..=COPIES_MAX).contains(&copies) {
             return Err(format!("`copies` must be between 2 and {COPIES_MAX}"));
         }
-        Ok(Effect::Notice(Notice::Duplicate { copies }))
+        Ok(Effect::Webhook(WebhookFault::Duplicate { copies }))
     }
 }
 
 /// Returns the only step that an outcome override can apply to.
-fn home(twist: &Twist) -> Verb {
-    match twist {
-        Twist::Decline(_) | Twist::Authenticate | Twist::HoldEnds(_) => Verb::Confirm,
-        Twist::Refund { .. } => Verb::Refund,
+fn step_for(outcome: &OutcomeOverride) -> ApiStep {
+    match outcome {
+        OutcomeOverride::Decline(_) | OutcomeOverride::Authenticate | OutcomeOverride::HoldExpiry(_) => {
+            ApiStep::Confirm
+        }
+        OutcomeOverride::Refund { .. } => ApiStep::Refund,
     }
 }
 
-fn verb(word: &str, fault: &Fault) -> Result<Verb, String> {
-    let found = Verb::ALL.iter().find(|(name, _)| *name == word).map(|(_, verb)| *verb);
+fn parse_step(step_name: &str, fault: &RequestFault) -> Result<ApiStep, String> {
+    let found = ApiStep::ALL.iter().find(|(name, _)| *name == step_name).map(|(_, step)| *step);
     let Some(found) = found else {
-        let words: Vec<&str> = Verb::ALL.iter().map(|(name, _)| *name).collect();
-        return Err(format!("`step` must be one of {}", words.join(", ")));
+        let names: Vec<&str> = ApiStep::ALL.iter().map(|(name, _)| *name).collect();
+        return Err(format!("`step` must be one of {}", names.join(", ")));
     };
     match fault {
-        Fault::Twist(twist) if home(twist) != found => {
-            Err(format!("this kind does not apply to step {word:?}"))
+        RequestFault::Override(outcome) if step_for(outcome) != found => {
+            Err(format!("this kind does not apply to step {step_name:?}"))
         }
         _ => Ok(found),
     }

@@ -15,16 +15,16 @@ const DEPTH_MAX: usize = 6;
 
 /// A string value or a nested object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Node {
+pub(crate) enum FormValue {
     Text(String),
     /// An object, or a list keyed by its indices.
-    Branch(BTreeMap<String, Node>),
+    Object(BTreeMap<String, FormValue>),
 }
 
 /// The decoded parameters of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Form {
-    pub(crate) root: BTreeMap<String, Node>,
+    pub(crate) root: BTreeMap<String, FormValue>,
     /// Hash of the parameters, independent of their order.
     pub(crate) digest: String,
 }
@@ -69,28 +69,28 @@ fn segments(name: &str) -> Result<Vec<&str>, ApiError> {
 }
 
 fn insert(
-    names: &mut BTreeMap<String, Node>,
+    object: &mut BTreeMap<String, FormValue>,
     path: &[&str],
     value: String,
     name: &str,
 ) -> Result<(), ApiError> {
-    let clash = || {
+    let conflict = || {
         ApiError::invalid(format!("Invalid parameter: {name} is given both as a value and as an object"))
             .param(name)
     };
     let Some((head, rest)) = path.split_first() else { return Ok(()) };
     // `expand[]` appends to a list. Zero padding keeps the indices sorted as strings.
-    let key = if head.is_empty() { format!("{:06}", names.len()) } else { (*head).to_owned() };
+    let key = if head.is_empty() { format!("{:06}", object.len()) } else { (*head).to_owned() };
     if rest.is_empty() {
-        return match names.insert(key, Node::Text(value)) {
-            Some(Node::Branch(_)) => Err(clash()),
+        return match object.insert(key, FormValue::Text(value)) {
+            Some(FormValue::Object(_)) => Err(conflict()),
             // The last value of a repeated parameter wins.
             _ => Ok(()),
         };
     }
-    match names.entry(key).or_insert_with(|| Node::Branch(BTreeMap::new())) {
-        Node::Branch(inner) => insert(inner, rest, value, name),
-        Node::Text(_) => Err(clash()),
+    match object.entry(key).or_insert_with(|| FormValue::Object(BTreeMap::new())) {
+        FormValue::Object(inner) => insert(inner, rest, value, name),
+        FormValue::Text(_) => Err(conflict()),
     }
 }
 
@@ -110,23 +110,23 @@ fn digest(mut pairs: Vec<(String, String)>) -> String {
 mod tests {
     use super::*;
 
-    fn text(value: &str) -> Node {
-        Node::Text(value.to_owned())
+    fn text(value: &str) -> FormValue {
+        FormValue::Text(value.to_owned())
     }
 
     #[test]
-    fn brackets_nest_and_lists_count() {
+    fn decodes_nested_objects_and_lists() {
         let form =
             Form::decode(b"amount=5&metadata%5Border%5D=a+b&expand[]=x&expand[]=y").expect("valid form");
         assert_eq!(form.root.get("amount"), Some(&text("5")));
-        let Some(Node::Branch(metadata)) = form.root.get("metadata") else { panic!("{form:?}") };
+        let Some(FormValue::Object(metadata)) = form.root.get("metadata") else { panic!("{form:?}") };
         assert_eq!(metadata.get("order"), Some(&text("a b")));
-        let Some(Node::Branch(expand)) = form.root.get("expand") else { panic!("{form:?}") };
+        let Some(FormValue::Object(expand)) = form.root.get("expand") else { panic!("{form:?}") };
         assert_eq!(expand.values().cloned().collect::<Vec<_>>(), vec![text("x"), text("y")]);
     }
 
     #[test]
-    fn the_digest_ignores_order_and_nothing_else() {
+    fn digest_ignores_only_parameter_order() {
         let digest = |bytes: &[u8]| Form::decode(bytes).expect("valid form").digest;
         assert_eq!(digest(b"a=1&b=2"), digest(b"b=2&a=1"));
         assert_ne!(digest(b"a=1&b=2"), digest(b"a=1&b=3"));
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_malformed_or_too_much_is_refused() {
+    fn rejects_malformed_or_oversized_forms() {
         let long = format!("{}=1", "n".repeat(NAME_MAX + 1));
         let many = "a=1&".repeat(PAIRS_MAX + 1);
         for bytes in

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::decode::Node;
+use super::decode::FormValue;
 use crate::object::error::ApiError;
 use crate::object::intent::Metadata;
-use crate::version::Version;
+use crate::version::ApiVersion;
 
 /// Default maximum length of a string, in bytes.
 const TEXT_MAX: usize = 5_000;
@@ -17,47 +17,48 @@ const METADATA_VALUE_MAX: usize = 500;
 #[derive(Debug)]
 pub(crate) struct Fields {
     prefix: String,
-    left: BTreeMap<String, Node>,
-    version: Version,
+    unread: BTreeMap<String, FormValue>,
+    version: ApiVersion,
 }
 
 impl Fields {
     /// Wraps the top-level fields of a request, using the default API version.
-    pub(crate) fn new(root: BTreeMap<String, Node>) -> Fields {
-        Fields::of(Version::default(), root)
+    pub(crate) fn new(root: BTreeMap<String, FormValue>) -> Fields {
+        Fields::with_version(ApiVersion::default(), root)
     }
 
     /// Wraps the top-level fields of a request made with `version`.
-    pub(crate) fn of(version: Version, root: BTreeMap<String, Node>) -> Fields {
-        Fields { prefix: String::new(), left: root, version }
+    pub(crate) fn with_version(version: ApiVersion, root: BTreeMap<String, FormValue>) -> Fields {
+        Fields { prefix: String::new(), unread: root, version }
     }
 
     /// Returns the API version, which determines the valid parameters.
-    pub(crate) fn version(&self) -> Version {
+    pub(crate) fn version(&self) -> ApiVersion {
         self.version
     }
 
     /// Returns the name of a field as it appears in the request, such as `card[number]`.
-    fn full(&self, name: &str) -> String {
+    fn full_name(&self, name: &str) -> String {
         if self.prefix.is_empty() { name.to_owned() } else { format!("{}[{name}]", self.prefix) }
     }
 
     /// Reads a string that may be empty, which means "unset".
     pub(crate) fn text_or_unset(&mut self, name: &str) -> Result<Option<String>, ApiError> {
-        match self.left.remove(name) {
+        match self.unread.remove(name) {
             None => Ok(None),
-            Some(Node::Branch(_)) => {
-                Err(ApiError::invalid(format!("Invalid string: {}", self.full(name))).param(self.full(name)))
+            Some(FormValue::Object(_)) => {
+                Err(ApiError::invalid(format!("Invalid string: {}", self.full_name(name)))
+                    .param(self.full_name(name)))
             }
-            Some(Node::Text(text)) if text.len() > TEXT_MAX => Err(self.too_long(name, TEXT_MAX)),
-            Some(Node::Text(text)) => Ok(Some(text)),
+            Some(FormValue::Text(text)) if text.len() > TEXT_MAX => Err(self.too_long_error(name, TEXT_MAX)),
+            Some(FormValue::Text(text)) => Ok(Some(text)),
         }
     }
 
     /// Reads a non-empty string.
     pub(crate) fn text(&mut self, name: &str) -> Result<Option<String>, ApiError> {
         match self.text_or_unset(name)? {
-            Some(text) if text.is_empty() => Err(self.empty(name)),
+            Some(text) if text.is_empty() => Err(self.empty_error(name)),
             text => Ok(text),
         }
     }
@@ -65,14 +66,14 @@ impl Fields {
     /// Reads a non-empty string of at most `max` bytes.
     pub(crate) fn text_max(&mut self, name: &str, max: usize) -> Result<Option<String>, ApiError> {
         match self.text(name)? {
-            Some(text) if text.len() > max => Err(self.too_long(name, max)),
+            Some(text) if text.len() > max => Err(self.too_long_error(name, max)),
             text => Ok(text),
         }
     }
 
     /// Reads a required, non-empty string.
     pub(crate) fn required(&mut self, name: &str) -> Result<String, ApiError> {
-        self.text(name)?.ok_or_else(|| self.absent(name))
+        self.text(name)?.ok_or_else(|| self.missing_error(name))
     }
 
     pub(crate) fn integer(&mut self, name: &str) -> Result<Option<i64>, ApiError> {
@@ -80,7 +81,7 @@ impl Fields {
         let number = text.parse().map_err(|_| {
             ApiError::invalid(format!("Invalid integer: {text}"))
                 .code("parameter_invalid_integer")
-                .param(self.full(name))
+                .param(self.full_name(name))
         })?;
         Ok(Some(number))
     }
@@ -92,7 +93,7 @@ impl Fields {
                 "Invalid {name}: this value must be greater than or equal to {min}."
             ))
             .code("parameter_invalid_integer")
-            .param(self.full(name))),
+            .param(self.full_name(name))),
             number => Ok(number),
         }
     }
@@ -102,81 +103,85 @@ impl Fields {
             None => Ok(None),
             Some("true" | "1") => Ok(Some(true)),
             Some("false" | "0") => Ok(Some(false)),
-            Some(other) => Err(ApiError::invalid(format!("Invalid boolean: {other}")).param(self.full(name))),
+            Some(other) => {
+                Err(ApiError::invalid(format!("Invalid boolean: {other}")).param(self.full_name(name)))
+            }
         }
     }
 
     /// Reads a string that must be one of `choices`.
-    pub(crate) fn one_of(&mut self, name: &str, words: &[&str]) -> Result<Option<String>, ApiError> {
+    pub(crate) fn one_of(&mut self, name: &str, choices: &[&str]) -> Result<Option<String>, ApiError> {
         match self.text(name)? {
-            Some(word) if !words.contains(&word.as_str()) => {
-                Err(ApiError::invalid(format!("Invalid {name}: must be one of {}", or(words)))
-                    .param(self.full(name)))
+            Some(value) if !choices.contains(&value.as_str()) => {
+                Err(ApiError::invalid(format!("Invalid {name}: must be one of {}", join_with_or(choices)))
+                    .param(self.full_name(name)))
             }
-            word => Ok(word),
+            value => Ok(value),
         }
     }
 
     /// Reads a nested object. The caller must also call [`Fields::finish`] on it.
-    pub(crate) fn branch(&mut self, name: &str) -> Result<Option<Fields>, ApiError> {
-        match self.left.remove(name) {
+    pub(crate) fn object(&mut self, name: &str) -> Result<Option<Fields>, ApiError> {
+        match self.unread.remove(name) {
             None => Ok(None),
-            Some(Node::Branch(left)) => {
-                Ok(Some(Fields { prefix: self.full(name), left, version: self.version }))
+            Some(FormValue::Object(unread)) => {
+                Ok(Some(Fields { prefix: self.full_name(name), unread, version: self.version }))
             }
-            Some(Node::Text(_)) => Err(ApiError::invalid("Invalid object").param(self.full(name))),
+            Some(FormValue::Text(_)) => Err(ApiError::invalid("Invalid object").param(self.full_name(name))),
         }
     }
 
     /// Reads a field only if it is a nested object. A scalar value stays unread.
-    pub(crate) fn branch_if_object(&mut self, name: &str) -> Result<Option<Fields>, ApiError> {
-        match self.left.get(name) {
-            Some(Node::Branch(_)) => self.branch(name),
+    pub(crate) fn try_object(&mut self, name: &str) -> Result<Option<Fields>, ApiError> {
+        match self.unread.get(name) {
+            Some(FormValue::Object(_)) => self.object(name),
             _ => Ok(None),
         }
     }
 
     /// Reads a list of at most `max` strings, in index order.
     pub(crate) fn list(&mut self, name: &str, max: usize) -> Result<Option<Vec<String>>, ApiError> {
-        let Some(branch) =
-            self.branch(name).map_err(|error| ApiError { message: "Invalid array".into(), ..error })?
+        let Some(object) =
+            self.object(name).map_err(|error| ApiError { message: "Invalid array".into(), ..error })?
         else {
             return Ok(None);
         };
-        if branch.left.len() > max {
-            return Err(self.too_long(name, max));
+        if object.unread.len() > max {
+            return Err(self.too_long_error(name, max));
         }
-        let mut places = Vec::with_capacity(branch.left.len());
-        for (place, node) in branch.left {
-            let at: usize =
-                place.parse().map_err(|_| ApiError::invalid("Invalid array").param(self.full(name)))?;
-            match node {
-                Node::Text(text) => places.push((at, text)),
-                Node::Branch(_) => return Err(ApiError::invalid("Invalid string").param(self.full(name))),
+        let mut items = Vec::with_capacity(object.unread.len());
+        for (key, entry) in object.unread {
+            let index: usize =
+                key.parse().map_err(|_| ApiError::invalid("Invalid array").param(self.full_name(name)))?;
+            match entry {
+                FormValue::Text(text) => items.push((index, text)),
+                FormValue::Object(_) => {
+                    return Err(ApiError::invalid("Invalid string").param(self.full_name(name)));
+                }
             }
         }
-        places.sort();
-        Ok(Some(places.into_iter().map(|(_, text)| text).collect()))
+        items.sort();
+        Ok(Some(items.into_iter().map(|(_, text)| text).collect()))
     }
 
     /// Reads a metadata update for [`merge_metadata`]. Returns `None` if `metadata` is absent or empty.
     pub(crate) fn metadata(&mut self) -> Result<Option<Metadata>, ApiError> {
-        if matches!(self.left.get("metadata"), Some(Node::Text(text)) if text.is_empty()) {
-            self.left.remove("metadata");
+        if matches!(self.unread.get("metadata"), Some(FormValue::Text(text)) if text.is_empty()) {
+            self.unread.remove("metadata");
             return Ok(None);
         }
-        let Some(branch) = self.branch("metadata")? else { return Ok(None) };
+        let Some(object) = self.object("metadata")? else { return Ok(None) };
         let mut metadata = Metadata::new();
-        for (key, node) in &branch.left {
-            let Node::Text(value) = node else {
-                return Err(ApiError::invalid("Metadata values must be strings").param(branch.full(key)));
+        for (key, entry) in &object.unread {
+            let FormValue::Text(value) = entry else {
+                return Err(ApiError::invalid("Metadata values must be strings").param(object.full_name(key)));
             };
             if key.chars().count() > METADATA_KEY_MAX {
                 return Err(ApiError::invalid(format!(
                     "Metadata keys can have up to {METADATA_KEY_MAX} characters, but you passed in a key of {}.",
                     key.chars().count()
                 ))
-                .param(branch.full(key)));
+                .param(object.full_name(key)));
             }
             if value.chars().count() > METADATA_VALUE_MAX {
                 return Err(ApiError::invalid(format!(
@@ -184,7 +189,7 @@ impl Fields {
                      is {} characters.",
                     value.chars().count()
                 ))
-                .param(branch.full(key)));
+                .param(object.full_name(key)));
             }
             metadata.insert(key.clone(), value.clone());
         }
@@ -197,7 +202,7 @@ impl Fields {
 
     /// Rejects any field that has not been read.
     pub(crate) fn finish(self) -> Result<(), ApiError> {
-        let unknown: Vec<String> = self.left.keys().map(|name| self.full(name)).collect();
+        let unknown: Vec<String> = self.unread.keys().map(|name| self.full_name(name)).collect();
         match unknown.as_slice() {
             [] => Ok(()),
             [one] => Err(ApiError::invalid(format!("Received unknown parameter: {one}"))
@@ -212,14 +217,14 @@ impl Fields {
     }
 
     /// Returns the error for a missing required parameter.
-    pub(crate) fn absent(&self, name: &str) -> ApiError {
-        ApiError::invalid(format!("Missing required param: {}.", self.full(name)))
+    pub(crate) fn missing_error(&self, name: &str) -> ApiError {
+        ApiError::invalid(format!("Missing required param: {}.", self.full_name(name)))
             .code("parameter_missing")
-            .param(self.full(name))
+            .param(self.full_name(name))
     }
 
-    fn empty(&self, name: &str) -> ApiError {
-        let name = self.full(name);
+    fn empty_error(&self, name: &str) -> ApiError {
+        let name = self.full_name(name);
         ApiError::invalid(format!(
             "You passed an empty string for '{name}'. We assume empty values are an attempt to unset a parameter; \
              however '{name}' cannot be unset. You should remove '{name}' from your request or supply a non-empty value."
@@ -228,14 +233,15 @@ impl Fields {
         .param(name)
     }
 
-    fn too_long(&self, name: &str, max: usize) -> ApiError {
-        ApiError::invalid(format!("Invalid {name}: it may be at most {max} long.")).param(self.full(name))
+    fn too_long_error(&self, name: &str, max: usize) -> ApiError {
+        ApiError::invalid(format!("Invalid {name}: it may be at most {max} long."))
+            .param(self.full_name(name))
     }
 }
 
 /// Merges metadata as Stripe does: an empty value removes its key.
-pub(crate) fn merge(metadata: &mut Metadata, with: Metadata) -> Result<(), ApiError> {
-    for (key, value) in with {
+pub(crate) fn merge_metadata(metadata: &mut Metadata, update: Metadata) -> Result<(), ApiError> {
+    for (key, value) in update {
         if value.is_empty() {
             metadata.remove(&key);
         } else {
@@ -250,8 +256,8 @@ pub(crate) fn merge(metadata: &mut Metadata, with: Metadata) -> Result<(), ApiEr
 }
 
 /// Formats choices as "a, b, or c".
-fn or(words: &[&str]) -> String {
-    match words {
+fn join_with_or(choices: &[&str]) -> String {
+    match choices {
         [] => String::new(),
         [one] => (*one).to_owned(),
         [one, other] => format!("{one} or {other}"),

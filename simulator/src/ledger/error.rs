@@ -7,10 +7,10 @@ use std::path::PathBuf;
 #[derive(Debug, thiserror::Error)]
 pub enum LedgerError {
     /// A file system operation failed.
-    #[error("cannot {what} {path}: {source}", path = .path.display())]
+    #[error("cannot {operation} {path}: {source}", path = .path.display())]
     Io {
         /// The operation that failed.
-        what: &'static str,
+        operation: &'static str,
         /// The file or directory.
         path: PathBuf,
         /// The underlying error.
@@ -24,19 +24,19 @@ pub enum LedgerError {
     },
     /// The file is not a ledger, or has a newer format.
     #[error("{path} is not a ledger in a supported format; use another directory", path = .path.display())]
-    Unknown {
+    UnknownFormat {
         /// The file.
         path: PathBuf,
     },
     /// Data that was already synced is corrupt.
-    #[error("{path} is corrupt at byte {offset}: {what}; restore it or use another directory", path = .path.display())]
-    Damaged {
+    #[error("{path} is corrupt at byte {offset}: {reason}; restore it or use another directory", path = .path.display())]
+    Corrupt {
         /// Path of the ledger.
         path: PathBuf,
         /// Byte offset of the corrupt frame.
         offset: u64,
         /// Description of the corruption.
-        what: String,
+        reason: String,
     },
     /// The ledger contains an account that is not configured.
     #[error("{path} contains account {account}, which is not configured; add the account or use another \
@@ -51,8 +51,11 @@ pub enum LedgerError {
 
 impl LedgerError {
     /// Returns a `map_err` adapter that adds the operation and path to an I/O error.
-    pub(super) fn io(what: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> LedgerError {
+    pub(super) fn io(
+        operation: &'static str,
+        path: impl Into<PathBuf>,
+    ) -> impl FnOnce(io::Error) -> LedgerError {
         let path = path.into();
-        move |source| LedgerError::Io { what, path, source }
+        move |source| LedgerError::Io { operation, path, source }
     }
 }

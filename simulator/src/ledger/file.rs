@@ -5,20 +5,20 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::Path;
 
 use super::error::LedgerError;
-use super::frame::HEADER;
+use super::frame::FILE_HEADER;
 use super::replay::replay;
 use super::writer::Ledger;
-use crate::book::Entry;
+use crate::store::LedgerEntry;
 
-const NAME: &str = "ledger";
+const FILE_NAME: &str = "ledger";
 
 /// Opens the ledger in `directory`, passes each entry to `on_entry` and starts the writer.
 pub(crate) fn open(
     directory: &Path,
-    take: impl FnMut(Entry) -> Result<(), LedgerError>,
+    on_entry: impl FnMut(LedgerEntry) -> Result<(), LedgerError>,
 ) -> Result<Ledger, LedgerError> {
     fs::create_dir_all(directory).map_err(LedgerError::io("create directory", directory))?;
-    let path = directory.join(NAME);
+    let path = directory.join(FILE_NAME);
     let mut file = OpenOptions::new()
         .read(true)
         .write(true)
@@ -33,26 +33,26 @@ pub(crate) fn open(
     }
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).map_err(LedgerError::io("read", &path))?;
-    if bytes.len() < HEADER.len() && HEADER.starts_with(&bytes) {
-        begin(&mut file, directory, &path)?;
-        bytes = HEADER.to_vec();
+    if bytes.len() < FILE_HEADER.len() && FILE_HEADER.starts_with(&bytes) {
+        initialize(&mut file, directory, &path)?;
+        bytes = FILE_HEADER.to_vec();
     }
-    if !bytes.starts_with(HEADER) {
-        return Err(LedgerError::Unknown { path });
+    if !bytes.starts_with(FILE_HEADER) {
+        return Err(LedgerError::UnknownFormat { path });
     }
-    let end = replay(&path, &bytes, take)?;
+    let end = replay(&path, &bytes, on_entry)?;
     file.set_len(end.length).map_err(LedgerError::io("truncate", &path))?;
     file.sync_all().map_err(LedgerError::io("sync", &path))?;
     file.seek(SeekFrom::Start(end.length)).map_err(LedgerError::io("write to", &path))?;
-    Ledger::start(file, end.next, path.clone()).map_err(LedgerError::io("start the writer for", &path))
+    Ledger::start(file, end.next_frame, path.clone()).map_err(LedgerError::io("start the writer for", &path))
 }
 
 /// Writes the file header to a new ledger, or to one whose first write was torn.
-fn begin(file: &mut File, directory: &Path, path: &Path) -> Result<(), LedgerError> {
+fn initialize(file: &mut File, directory: &Path, path: &Path) -> Result<(), LedgerError> {
     file.set_len(0).map_err(LedgerError::io("truncate", path))?;
     file.seek(SeekFrom::Start(0)).map_err(LedgerError::io("write to", path))?;
-    file.write_all(HEADER).map_err(LedgerError::io("write to", path))?;
+    file.write_all(FILE_HEADER).map_err(LedgerError::io("write to", path))?;
     file.sync_all().map_err(LedgerError::io("sync", path))?;
-    let listed = File::open(directory).and_then(|directory| directory.sync_all());
-    listed.map_err(LedgerError::io("sync directory", directory))
+    let synced = File::open(directory).and_then(|directory| directory.sync_all());
+    synced.map_err(LedgerError::io("sync directory", directory))
 }

@@ -16,7 +16,7 @@ pub enum ChargeStatus {
 
 impl ChargeStatus {
     /// Returns the status as the API spells it.
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             ChargeStatus::Succeeded => "succeeded",
             ChargeStatus::Failed => "failed",

@@ -8,9 +8,9 @@ use super::intent::Metadata;
 
 /// A webhook signing secret, redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Secret(pub(crate) String);
+pub(crate) struct SigningSecret(pub(crate) String);
 
-impl fmt::Debug for Secret {
+impl fmt::Debug for SigningSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("SigningSecret(…)")
     }
@@ -18,14 +18,14 @@ impl fmt::Debug for Secret {
 
 /// A rolled secret that still signs deliveries alongside its replacement.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Retiring {
-    pub(crate) secret: Secret,
+pub(crate) struct RetiringSecret {
+    pub(crate) secret: SigningSecret,
     /// Expiry time in milliseconds on the simulator's clock.
     pub(crate) until: i64,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Endpoint {
+pub(crate) struct WebhookEndpoint {
     pub(crate) id: String,
     pub(crate) serial: u64,
     pub(crate) created: i64,
@@ -37,20 +37,20 @@ pub(crate) struct Endpoint {
     pub(crate) api_version: Option<String>,
     pub(crate) description: Option<String>,
     pub(crate) metadata: Metadata,
-    pub(crate) secret: Secret,
-    pub(crate) retiring: Option<Retiring>,
+    pub(crate) secret: SigningSecret,
+    pub(crate) retiring: Option<RetiringSecret>,
 }
 
-impl Endpoint {
+impl WebhookEndpoint {
     /// Returns whether the endpoint is active and subscribed to this event type.
-    pub(crate) fn wants(&self, kind: &str) -> bool {
+    pub(crate) fn is_subscribed(&self, kind: &str) -> bool {
         !self.disabled
             && !self.deleted
             && self.enabled_events.iter().any(|event| event == "*" || event == kind)
     }
 
     /// Returns the secrets that are valid at `now`, newest first.
-    pub(crate) fn secrets(&self, now: i64) -> Vec<&Secret> {
+    pub(crate) fn secrets(&self, now: i64) -> Vec<&SigningSecret> {
         let retiring = self.retiring.as_ref().filter(|retiring| now < retiring.until);
         std::iter::once(&self.secret).chain(retiring.map(|retiring| &retiring.secret)).collect()
     }

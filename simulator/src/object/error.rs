@@ -4,27 +4,27 @@ use serde_json::{Map, Value, json};
 
 /// The `type` of an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ErrorType {
     Api,
     Card,
     Idempotency,
     InvalidRequest,
 }
 
-impl Kind {
-    pub(crate) fn word(self) -> &'static str {
+impl ErrorType {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
-            Kind::Api => "api_error",
-            Kind::Card => "card_error",
-            Kind::Idempotency => "idempotency_error",
-            Kind::InvalidRequest => "invalid_request_error",
+            ErrorType::Api => "api_error",
+            ErrorType::Card => "card_error",
+            ErrorType::Idempotency => "idempotency_error",
+            ErrorType::InvalidRequest => "invalid_request_error",
         }
     }
 }
 
 /// The additional fields of a payment error.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct About {
+pub(crate) struct PaymentErrorDetails {
     pub(crate) decline_code: Option<String>,
     pub(crate) charge: Option<String>,
     /// The current intent, expanded.
@@ -37,41 +37,41 @@ pub(crate) struct About {
 #[derive(Clone, Debug)]
 pub(crate) struct ApiError {
     pub(crate) status: u16,
-    pub(crate) kind: Kind,
+    pub(crate) kind: ErrorType,
     pub(crate) message: String,
     pub(crate) code: Option<String>,
     pub(crate) param: Option<String>,
     /// Present only for errors that concern an intent.
-    pub(crate) about: Option<Box<About>>,
+    pub(crate) details: Option<Box<PaymentErrorDetails>>,
     /// Value of the `Stripe-Should-Retry` header, if it is sent.
     pub(crate) should_retry: Option<bool>,
     /// Value of the `Stripe-Rate-Limited-Reason` header.
-    pub(crate) rate_limited: Option<&'static str>,
+    pub(crate) rate_limit_reason: Option<&'static str>,
 }
 
 impl ApiError {
-    pub(crate) fn new(status: u16, kind: Kind, message: impl Into<String>) -> ApiError {
+    pub(crate) fn new(status: u16, kind: ErrorType, message: impl Into<String>) -> ApiError {
         ApiError {
             status,
             kind,
             message: message.into(),
             code: None,
             param: None,
-            about: None,
+            details: None,
             should_retry: None,
-            rate_limited: None,
+            rate_limit_reason: None,
         }
     }
 
     /// Returns a 400 `invalid_request_error`.
     pub(crate) fn invalid(message: impl Into<String>) -> ApiError {
-        ApiError::new(400, Kind::InvalidRequest, message)
+        ApiError::new(400, ErrorType::InvalidRequest, message)
     }
 
     /// Returns a `resource_missing` error. The status is 404 for an id in the path, and usually 400 for an id
     /// in a parameter.
-    pub(crate) fn missing(status: u16, what: &str, id: &str, param: &str) -> ApiError {
-        ApiError::new(status, Kind::InvalidRequest, format!("No such {what}: '{id}'"))
+    pub(crate) fn resource_missing(status: u16, object_name: &str, id: &str, param: &str) -> ApiError {
+        ApiError::new(status, ErrorType::InvalidRequest, format!("No such {object_name}: '{id}'"))
             .code("resource_missing")
             .param(param)
     }
@@ -80,7 +80,7 @@ impl ApiError {
     pub(crate) fn secret_key_required() -> ApiError {
         ApiError::new(
             403,
-            Kind::InvalidRequest,
+            ErrorType::InvalidRequest,
             "This API call cannot be made with a publishable API key. Please use a secret API key. You can find a list \
              of your API keys at https://dashboard.stripe.com/account/apikeys.",
         )
@@ -97,13 +97,13 @@ impl ApiError {
         self
     }
 
-    pub(crate) fn about(mut self, about: About) -> ApiError {
-        self.about = Some(Box::new(about));
+    pub(crate) fn details(mut self, details: PaymentErrorDetails) -> ApiError {
+        self.details = Some(Box::new(details));
         self
     }
 
-    pub(crate) fn should_retry(mut self, should: bool) -> ApiError {
-        self.should_retry = Some(should);
+    pub(crate) fn should_retry(mut self, retry: bool) -> ApiError {
+        self.should_retry = Some(retry);
         self
     }
 
@@ -115,17 +115,17 @@ impl ApiError {
                 error.insert(name.to_owned(), value);
             }
         };
-        put("type", json!(self.kind.word()));
+        put("type", json!(self.kind.as_str()));
         put("message", json!(self.message));
         put("param", json!(self.param));
         put("code", json!(self.code));
-        let page = self.code.as_ref().map(|code| code.replace('_', "-"));
-        put("doc_url", json!(page.map(|page| format!("https://stripe.com/docs/error-codes/{page}"))));
-        if let Some(about) = &self.about {
-            put("charge", json!(about.charge));
-            put("decline_code", json!(about.decline_code));
-            put("payment_intent", json!(about.payment_intent));
-            put("payment_method", json!(about.payment_method));
+        let slug = self.code.as_ref().map(|code| code.replace('_', "-"));
+        put("doc_url", json!(slug.map(|slug| format!("https://stripe.com/docs/error-codes/{slug}"))));
+        if let Some(details) = &self.details {
+            put("charge", json!(details.charge));
+            put("decline_code", json!(details.decline_code));
+            put("payment_intent", json!(details.payment_intent));
+            put("payment_method", json!(details.payment_method));
         }
         json!({ "error": error })
     }

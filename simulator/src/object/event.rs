@@ -7,7 +7,7 @@ use super::intent::Intent;
 use super::refund::Refund;
 
 /// All event types that the simulator emits.
-pub(crate) const TYPES: &[&str] = &[
+pub(crate) const EVENT_TYPES: &[&str] = &[
     "charge.captured",
     "charge.expired",
     "charge.failed",
@@ -28,7 +28,7 @@ pub(crate) const TYPES: &[&str] = &[
 /// A snapshot of an object at the time of an event.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Snapshot {
+pub(crate) enum EventObject {
     Intent(Box<Intent>),
     Charge(Box<Charge>),
     Refund(Box<Refund>),
@@ -46,5 +46,5 @@ pub(crate) struct Event {
     pub(crate) api_version: String,
     pub(crate) request: Option<String>,
     pub(crate) idempotency_key: Option<String>,
-    pub(crate) object: Snapshot,
+    pub(crate) object: EventObject,
 }

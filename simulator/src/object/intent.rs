@@ -27,7 +27,7 @@ pub enum IntentStatus {
 
 impl IntentStatus {
     /// Returns the status as the API spells it.
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             IntentStatus::RequiresPaymentMethod => "requires_payment_method",
             IntentStatus::RequiresConfirmation => "requires_confirmation",
@@ -49,7 +49,7 @@ pub(crate) enum CaptureMethod {
 }
 
 impl CaptureMethod {
-    pub(crate) fn word(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             CaptureMethod::Automatic => "automatic",
             CaptureMethod::AutomaticAsync => "automatic_async",
@@ -61,7 +61,7 @@ impl CaptureMethod {
 /// How an intent specified the payment methods that it accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Accepts {
+pub(crate) enum AcceptedMethods {
     /// Cards, listed in `payment_method_types`.
     Named,
     /// Cards, selected from the account's methods by `allowed_payment_method_types`.
@@ -74,7 +74,7 @@ pub(crate) enum Accepts {
 
 /// A pending 3-D Secure authentication.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Action {
+pub(crate) struct NextAction {
     /// Random token in the page URL, so that the URL cannot be guessed from the intent id.
     pub(crate) token: String,
     /// Redirect target after authentication. Without it, the client SDK displays the page.
@@ -83,7 +83,7 @@ pub(crate) struct Action {
 
 /// The reason that the last confirmation failed (`last_payment_error`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Failure {
+pub(crate) struct LastPaymentError {
     /// Whether this is a `card_error` rather than an `invalid_request_error`.
     pub(crate) card: bool,
     pub(crate) code: String,
@@ -105,7 +105,7 @@ pub(crate) struct Intent {
     pub(crate) currency: String,
     pub(crate) status: IntentStatus,
     pub(crate) capture_method: CaptureMethod,
-    pub(crate) accepts: Accepts,
+    pub(crate) accepts: AcceptedMethods,
     pub(crate) payment_method: Option<String>,
     pub(crate) description: Option<String>,
     pub(crate) receipt_email: Option<String>,
@@ -116,8 +116,8 @@ pub(crate) struct Intent {
     pub(crate) request_three_d_secure: String,
     pub(crate) amount_received: i64,
     pub(crate) latest_charge: Option<String>,
-    pub(crate) action: Option<Action>,
-    pub(crate) failure: Option<Failure>,
+    pub(crate) action: Option<NextAction>,
+    pub(crate) failure: Option<LastPaymentError>,
     pub(crate) canceled_at: Option<i64>,
     pub(crate) cancellation_reason: Option<String>,
     /// Authorization lifetime set by a fault, replacing the default of seven days.

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// A tokenized test card.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Method {
+pub(crate) struct PaymentMethod {
     pub(crate) id: String,
     pub(crate) serial: u64,
     pub(crate) created: i64,

@@ -18,7 +18,7 @@ pub enum RefundStatus {
 
 impl RefundStatus {
     /// Returns the status as the API spells it.
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             RefundStatus::Pending => "pending",
             RefundStatus::Succeeded => "succeeded",
@@ -29,7 +29,7 @@ impl RefundStatus {
 
 /// A scheduled status change of a refund.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Fate {
+pub(crate) struct ScheduledTransition {
     /// Due time in milliseconds on the simulator's clock.
     pub(crate) at: i64,
     pub(crate) status: RefundStatus,
@@ -48,5 +48,5 @@ pub(crate) struct Refund {
     pub(crate) reason: Option<String>,
     pub(crate) failure_reason: Option<String>,
     pub(crate) metadata: Metadata,
-    pub(crate) fate: Option<Fate>,
+    pub(crate) fate: Option<ScheduledTransition>,
 }

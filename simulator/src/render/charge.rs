@@ -2,18 +2,18 @@
 
 use serde_json::{Value, json};
 
-use super::method::address;
-use super::{Expand, View, reference, whole_list};
-use crate::card::Card;
+use super::method::empty_address;
+use super::{Expand, Renderer, complete_list, expandable};
+use crate::card::TestCard;
 use crate::object::charge::{Charge, ChargeStatus};
 
-impl View<'_> {
+impl Renderer<'_> {
     pub(crate) fn charge(&self, charge: &Charge, expand: &Expand) -> Value {
-        let payment_intent = reference(Some(&charge.intent), expand, "payment_intent", |id, inner| {
-            self.book.intents.get(id).map_or(Value::Null, |intent| self.intent(intent, inner))
+        let payment_intent = expandable(Some(&charge.intent), expand, "payment_intent", |id, inner| {
+            self.store.intents.get(id).map_or(Value::Null, |intent| self.intent(intent, inner))
         });
         let paid = charge.status == ChargeStatus::Succeeded;
-        let mut shown = json!({
+        let mut rendered = json!({
             "id": charge.id,
             "object": "charge",
             "amount": charge.amount,
@@ -23,7 +23,7 @@ impl View<'_> {
             "application_fee": null,
             "application_fee_amount": null,
             "balance_transaction": null,
-            "billing_details": { "address": address(), "email": null, "name": null, "phone": null, "tax_id": null },
+            "billing_details": { "address": empty_address(), "email": null, "name": null, "phone": null, "tax_id": null },
             "calculated_statement_descriptor": charge.statement_descriptor.as_deref().unwrap_or("FLASHSALE"),
             "captured": charge.captured,
             "created": charge.created,
@@ -42,7 +42,7 @@ impl View<'_> {
             "paid": paid,
             "payment_intent": payment_intent,
             "payment_method": charge.payment_method,
-            "payment_method_details": self.details(charge),
+            "payment_method_details": self.payment_method_details(charge),
             "receipt_email": charge.receipt_email,
             "receipt_number": null,
             "receipt_url": null,
@@ -54,26 +54,26 @@ impl View<'_> {
             "source_transfer": null,
             "statement_descriptor": charge.statement_descriptor,
             "statement_descriptor_suffix": charge.statement_descriptor_suffix,
-            "status": charge.status.word(),
+            "status": charge.status.as_str(),
             "transfer_data": null,
             "transfer_group": charge.transfer_group,
         });
-        if let (Some(_), Some(shown)) = (expand.inside("refunds"), shown.as_object_mut()) {
-            shown.insert("refunds".to_owned(), self.refunds_of(charge));
+        if let (Some(_), Some(rendered)) = (expand.nested("refunds"), rendered.as_object_mut()) {
+            rendered.insert("refunds".to_owned(), self.refunds_of(charge));
         }
-        shown
+        rendered
     }
 
     fn refunds_of(&self, charge: &Charge) -> Value {
-        let newest_first = charge.refunds.iter().rev().filter_map(|id| self.book.refunds.get(id));
+        let newest_first = charge.refunds.iter().rev().filter_map(|id| self.store.refunds.get(id));
         let data = newest_first.map(|refund| self.refund(refund, &Expand::default())).collect();
-        whole_list(data, format!("/v1/charges/{}/refunds", charge.id))
+        complete_list(data, format!("/v1/charges/{}/refunds", charge.id))
     }
 
-    fn details(&self, charge: &Charge) -> Value {
-        let kept = self.book.methods.get(&charge.payment_method);
+    fn payment_method_details(&self, charge: &Charge) -> Value {
+        let stored = self.store.methods.get(&charge.payment_method);
         let Some(card) =
-            Card::named(kept.map_or(charge.payment_method.as_str(), |method| method.card.as_str()))
+            TestCard::by_name(stored.map_or(charge.payment_method.as_str(), |method| method.card.as_str()))
         else {
             return Value::Null;
         };
@@ -83,8 +83,8 @@ impl View<'_> {
             "brand": card.brand,
             "checks": { "address_line1_check": null, "address_postal_code_check": null, "cvc_check": null },
             "country": "US",
-            "exp_month": kept.map_or(12, |method| method.exp_month),
-            "exp_year": kept.map_or(2034, |method| method.exp_year),
+            "exp_month": stored.map_or(12, |method| method.exp_month),
+            "exp_year": stored.map_or(2034, |method| method.exp_year),
             "extended_authorization": { "status": "disabled" },
             "fingerprint": format!("flashsale{}", card.last4()),
             "funding": if card.name.ends_with("debit") { "debit" } else { "credit" },

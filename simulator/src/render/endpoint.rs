@@ -2,14 +2,14 @@
 
 use serde_json::{Value, json};
 
-use crate::object::endpoint::Endpoint;
+use crate::object::endpoint::WebhookEndpoint;
 
 /// Renders a webhook endpoint. The secret is included only when it is created or rolled.
-pub(crate) fn endpoint(endpoint: &Endpoint, with_secret: bool) -> Value {
+pub(crate) fn endpoint(endpoint: &WebhookEndpoint, with_secret: bool) -> Value {
     if endpoint.deleted {
         return json!({ "id": endpoint.id, "object": "webhook_endpoint", "deleted": true });
     }
-    let mut shown = json!({
+    let mut rendered = json!({
         "id": endpoint.id,
         "object": "webhook_endpoint",
         "api_version": endpoint.api_version,
@@ -22,8 +22,8 @@ pub(crate) fn endpoint(endpoint: &Endpoint, with_secret: bool) -> Value {
         "status": if endpoint.disabled { "disabled" } else { "enabled" },
         "url": endpoint.url,
     });
-    if let (true, Some(shown)) = (with_secret, shown.as_object_mut()) {
-        shown.insert("secret".to_owned(), json!(endpoint.secret.0));
+    if let (true, Some(rendered)) = (with_secret, rendered.as_object_mut()) {
+        rendered.insert("secret".to_owned(), json!(endpoint.secret.0));
     }
-    shown
+    rendered
 }

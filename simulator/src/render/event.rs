@@ -2,22 +2,22 @@
 
 use serde_json::{Value, json};
 
-use super::{Expand, View};
-use crate::object::event::{Event, Snapshot};
+use super::{Expand, Renderer};
+use crate::object::event::{Event, EventObject};
 
-impl View<'_> {
+impl Renderer<'_> {
     /// Renders an event in the API version that it was created with.
     pub(crate) fn event(&self, event: &Event) -> Value {
-        self.event_in(&event.api_version, event)
+        self.event_for_version(&event.api_version, event)
     }
 
     /// Renders an event for an endpoint that uses `version`.
-    pub(crate) fn event_in(&self, version: &str, event: &Event) -> Value {
-        let plain = Expand::default();
+    pub(crate) fn event_for_version(&self, version: &str, event: &Event) -> Value {
+        let unexpanded = Expand::default();
         let object = match &event.object {
-            Snapshot::Intent(intent) => self.intent(intent, &plain),
-            Snapshot::Charge(charge) => self.charge(charge, &plain),
-            Snapshot::Refund(refund) => self.refund(refund, &plain),
+            EventObject::Intent(intent) => self.intent(intent, &unexpanded),
+            EventObject::Charge(charge) => self.charge(charge, &unexpanded),
+            EventObject::Refund(refund) => self.refund(refund, &unexpanded),
         };
         json!({
             "id": event.id,
@@ -26,7 +26,7 @@ impl View<'_> {
             "created": event.created,
             "data": { "object": object },
             "livemode": false,
-            "pending_webhooks": self.book.pending_webhooks(&event.id),
+            "pending_webhooks": self.store.pending_webhooks(&event.id),
             "request": { "id": event.request, "idempotency_key": event.idempotency_key },
             "type": event.kind,
         })

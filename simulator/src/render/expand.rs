@@ -10,26 +10,28 @@ const DEPTH_MAX: usize = 4;
 
 /// The type of object that an expansion path refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shape {
+pub(crate) enum ObjectKind {
     Intent,
     Charge,
     Refund,
     Method,
     /// A value with no expandable properties.
-    Plain,
+    Leaf,
 }
 
-impl Shape {
+impl ObjectKind {
     /// Returns the type that a property expands to, or `None` if it is not expandable.
-    fn property(self, name: &str) -> Option<Shape> {
+    fn property(self, name: &str) -> Option<ObjectKind> {
         match (self, name) {
-            (Shape::Intent, "latest_charge") | (Shape::Refund, "charge") => Some(Shape::Charge),
-            (Shape::Intent, "payment_method") => Some(Shape::Method),
-            (Shape::Charge | Shape::Refund, "payment_intent") => Some(Shape::Intent),
+            (ObjectKind::Intent, "latest_charge") | (ObjectKind::Refund, "charge") => {
+                Some(ObjectKind::Charge)
+            }
+            (ObjectKind::Intent, "payment_method") => Some(ObjectKind::Method),
+            (ObjectKind::Charge | ObjectKind::Refund, "payment_intent") => Some(ObjectKind::Intent),
             // The following cannot be expanded further. All except `refunds` are always null.
-            (Shape::Charge, "refunds") => Some(Shape::Plain),
-            (Shape::Charge | Shape::Refund, "balance_transaction") => Some(Shape::Plain),
-            (Shape::Intent, "customer" | "on_behalf_of" | "application") => Some(Shape::Plain),
+            (ObjectKind::Charge, "refunds") => Some(ObjectKind::Leaf),
+            (ObjectKind::Charge | ObjectKind::Refund, "balance_transaction") => Some(ObjectKind::Leaf),
+            (ObjectKind::Intent, "customer" | "on_behalf_of" | "application") => Some(ObjectKind::Leaf),
             _ => None,
         }
     }
@@ -41,37 +43,38 @@ pub(crate) struct Expand(Vec<Vec<String>>);
 
 impl Expand {
     /// Reads `expand[]` for a single object.
-    pub(crate) fn read(fields: &mut Fields, shape: Shape) -> Result<Expand, ApiError> {
-        Expand::read_paths(fields, shape, None)
+    pub(crate) fn read(fields: &mut Fields, kind: ObjectKind) -> Result<Expand, ApiError> {
+        Expand::read_paths(fields, kind, None)
     }
 
     /// Reads `expand[]` for a list, where every path must start with `data`.
-    pub(crate) fn read_list(fields: &mut Fields, shape: Shape) -> Result<Expand, ApiError> {
-        Expand::read_paths(fields, shape, Some("data"))
+    pub(crate) fn read_list(fields: &mut Fields, kind: ObjectKind) -> Result<Expand, ApiError> {
+        Expand::read_paths(fields, kind, Some("data"))
     }
 
-    fn read_paths(fields: &mut Fields, shape: Shape, root: Option<&str>) -> Result<Expand, ApiError> {
+    fn read_paths(fields: &mut Fields, kind: ObjectKind, root: Option<&str>) -> Result<Expand, ApiError> {
         let paths = fields.list("expand", COUNT_MAX)?.unwrap_or_default();
-        let mut read = Vec::with_capacity(paths.len());
+        let mut parsed = Vec::with_capacity(paths.len());
         for path in paths {
             let segments: Vec<String> = path.split('.').map(str::to_owned).collect();
-            let below = match root {
+            let relative = match root {
                 None => Some(segments.as_slice()),
                 Some(root) => {
                     segments.split_first().filter(|(first, _)| *first == root).map(|(_, rest)| rest)
                 }
             };
-            let below = below.filter(|below| segments.len() <= DEPTH_MAX && expands(shape, below));
-            let below = below.ok_or_else(|| {
+            let relative =
+                relative.filter(|relative| segments.len() <= DEPTH_MAX && is_expandable(kind, relative));
+            let relative = relative.ok_or_else(|| {
                 ApiError::invalid(format!("This property cannot be expanded ({path}).")).param("expand")
             })?;
-            read.push(below.to_vec());
+            parsed.push(relative.to_vec());
         }
-        Ok(Expand(read))
+        Ok(Expand(parsed))
     }
 
     /// Returns the expansions nested under a property, or `None` if the property is not expanded.
-    pub(crate) fn inside(&self, name: &str) -> Option<Expand> {
+    pub(crate) fn nested(&self, name: &str) -> Option<Expand> {
         let inner: Vec<Vec<String>> = self
             .0
             .iter()
@@ -82,11 +85,11 @@ impl Expand {
     }
 }
 
-fn expands(shape: Shape, path: &[String]) -> bool {
-    let mut shape = shape;
+fn is_expandable(kind: ObjectKind, path: &[String]) -> bool {
+    let mut kind = kind;
     for name in path {
-        match shape.property(name) {
-            Some(inner) => shape = inner,
+        match kind.property(name) {
+            Some(inner) => kind = inner,
             None => return false,
         }
     }

@@ -2,38 +2,38 @@
 
 use serde_json::{Value, json};
 
-use super::{Expand, View, reference};
-use crate::object::intent::{Accepts, Failure, Intent};
+use super::{Expand, Renderer, expandable};
+use crate::object::intent::{AcceptedMethods, Intent, LastPaymentError};
 
-impl View<'_> {
+impl Renderer<'_> {
     pub(crate) fn intent(&self, intent: &Intent, expand: &Expand) -> Value {
         let latest_charge =
-            reference(intent.latest_charge.as_deref(), expand, "latest_charge", |id, inner| {
-                self.book.charges.get(id).map_or(Value::Null, |charge| self.charge(charge, inner))
+            expandable(intent.latest_charge.as_deref(), expand, "latest_charge", |id, inner| {
+                self.store.charges.get(id).map_or(Value::Null, |charge| self.charge(charge, inner))
             });
         let payment_method =
-            reference(intent.payment_method.as_deref(), expand, "payment_method", |id, _| self.method(id));
+            expandable(intent.payment_method.as_deref(), expand, "payment_method", |id, _| self.method(id));
         json!({
             "id": intent.id,
             "object": "payment_intent",
-            "allowed_payment_method_types": (intent.accepts == Accepts::Allowed).then_some(["card"]),
+            "allowed_payment_method_types": (intent.accepts == AcceptedMethods::Allowed).then_some(["card"]),
             "amount": intent.amount,
             "amount_capturable": intent.capturable(),
             "amount_details": { "tip": {} },
             "amount_received": intent.amount_received,
             "application": null,
             "application_fee_amount": null,
-            "automatic_payment_methods": automatic(intent.accepts),
+            "automatic_payment_methods": automatic_payment_methods(intent.accepts),
             "canceled_at": intent.canceled_at,
             "cancellation_reason": intent.cancellation_reason,
-            "capture_method": intent.capture_method.word(),
+            "capture_method": intent.capture_method.as_str(),
             "client_secret": intent.client_secret(),
             "confirmation_method": "automatic",
             "created": intent.created,
             "currency": intent.currency,
             "customer": null,
             "description": intent.description,
-            "last_payment_error": intent.failure.as_ref().map(|failure| self.failure(failure)),
+            "last_payment_error": intent.failure.as_ref().map(|failure| self.last_payment_error(failure)),
             "latest_charge": latest_charge,
             "livemode": false,
             "metadata": intent.metadata,
@@ -56,47 +56,49 @@ impl View<'_> {
             "source": null,
             "statement_descriptor": intent.statement_descriptor,
             "statement_descriptor_suffix": intent.statement_descriptor_suffix,
-            "status": intent.status.word(),
+            "status": intent.status.as_str(),
             "transfer_data": null,
             "transfer_group": intent.transfer_group,
         })
     }
 
     /// Returns the URL of the 3-D Secure page, if authentication is pending.
-    pub(crate) fn page(&self, intent: &Intent) -> Option<String> {
+    pub(crate) fn authentication_url(&self, intent: &Intent) -> Option<String> {
         let action = intent.action.as_ref()?;
         Some(format!(
             "{}/redirect/authenticate/{}/{}?token={}",
-            self.base, self.book.id, intent.id, action.token
+            self.base_url, self.store.id, intent.id, action.token
         ))
     }
 
     fn next_action(&self, intent: &Intent) -> Option<Value> {
-        let page = self.page(intent)?;
+        let url = self.authentication_url(intent)?;
         let return_url = intent.action.as_ref().and_then(|action| action.return_url.as_deref());
         Some(match return_url {
             Some(return_url) => json!({
                 "type": "redirect_to_url",
-                "redirect_to_url": { "return_url": return_url, "url": page },
+                "redirect_to_url": { "return_url": return_url, "url": url },
             }),
             None => json!({
                 "type": "use_stripe_sdk",
-                "use_stripe_sdk": { "type": "three_d_secure_redirect", "stripe_js": page },
+                "use_stripe_sdk": { "type": "three_d_secure_redirect", "stripe_js": url },
             }),
         })
     }
 
-    fn failure(&self, failure: &Failure) -> Value {
-        let kind = if failure.card { "card_error" } else { "invalid_request_error" };
-        let page = failure.code.replace('_', "-");
+    fn last_payment_error(&self, last_payment_error: &LastPaymentError) -> Value {
+        let kind = if last_payment_error.card { "card_error" } else { "invalid_request_error" };
+        let slug = last_payment_error.code.replace('_', "-");
         let mut error = json!({
-            "code": failure.code,
-            "doc_url": format!("https://stripe.com/docs/error-codes/{page}"),
-            "message": failure.message,
-            "payment_method": self.method(&failure.payment_method),
+            "code": last_payment_error.code,
+            "doc_url": format!("https://stripe.com/docs/error-codes/{slug}"),
+            "message": last_payment_error.message,
+            "payment_method": self.method(&last_payment_error.payment_method),
             "type": kind,
         });
-        for (name, value) in [("charge", &failure.charge), ("decline_code", &failure.decline_code)] {
+        for (name, value) in
+            [("charge", &last_payment_error.charge), ("decline_code", &last_payment_error.decline_code)]
+        {
             if let (Some(value), Some(error)) = (value, error.as_object_mut()) {
                 error.insert(name.to_owned(), json!(value));
             }
@@ -105,10 +107,10 @@ impl View<'_> {
     }
 }
 
-fn automatic(accepts: Accepts) -> Value {
+fn automatic_payment_methods(accepts: AcceptedMethods) -> Value {
     match accepts {
-        Accepts::Named | Accepts::Allowed => Value::Null,
-        Accepts::Automatic => json!({ "allow_redirects": "always", "enabled": true }),
-        Accepts::AutomaticWithoutRedirects => json!({ "allow_redirects": "never", "enabled": true }),
+        AcceptedMethods::Named | AcceptedMethods::Allowed => Value::Null,
+        AcceptedMethods::Automatic => json!({ "allow_redirects": "always", "enabled": true }),
+        AcceptedMethods::AutomaticWithoutRedirects => json!({ "allow_redirects": "never", "enabled": true }),
     }
 }

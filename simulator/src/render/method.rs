@@ -2,27 +2,27 @@
 
 use serde_json::{Value, json};
 
-use super::View;
-use crate::card::Card;
+use super::Renderer;
+use crate::card::TestCard;
 
-impl View<'_> {
+impl Renderer<'_> {
     /// Renders a tokenized payment method or a built-in test card. Returns null for an unknown id.
     pub(crate) fn method(&self, id: &str) -> Value {
-        let kept = self.book.methods.get(id);
-        let card = Card::named(kept.map_or(id, |method| method.card.as_str()));
+        let stored = self.store.methods.get(id);
+        let card = TestCard::by_name(stored.map_or(id, |method| method.card.as_str()));
         let Some(card) = card else { return Value::Null };
         json!({
             "id": id,
             "object": "payment_method",
             "allow_redisplay": "unspecified",
-            "billing_details": { "address": address(), "email": null, "name": null, "phone": null, "tax_id": null },
+            "billing_details": { "address": empty_address(), "email": null, "name": null, "phone": null, "tax_id": null },
             "card": {
                 "brand": card.brand,
                 "checks": { "address_line1_check": null, "address_postal_code_check": null, "cvc_check": "pass" },
                 "country": "US",
                 "display_brand": card.brand,
-                "exp_month": kept.map_or(12, |method| method.exp_month),
-                "exp_year": kept.map_or(2034, |method| method.exp_year),
+                "exp_month": stored.map_or(12, |method| method.exp_month),
+                "exp_year": stored.map_or(2034, |method| method.exp_year),
                 "fingerprint": format!("flashsale{}", card.last4()),
                 "funding": if card.name.ends_with("debit") { "debit" } else { "credit" },
                 "generated_from": null,
@@ -31,7 +31,7 @@ impl View<'_> {
                 "three_d_secure_usage": { "supported": true },
                 "wallet": null,
             },
-            "created": kept.map_or(0, |method| method.created),
+            "created": stored.map_or(0, |method| method.created),
             "customer": null,
             "livemode": false,
             "metadata": {},
@@ -40,6 +40,6 @@ impl View<'_> {
     }
 }
 
-pub(super) fn address() -> Value {
+pub(super) fn empty_address() -> Value {
     json!({ "city": null, "country": null, "line1": null, "line2": null, "postal_code": null, "state": null })
 }

@@ -11,33 +11,33 @@ mod refund;
 use serde_json::Value;
 
 pub(crate) use endpoint::endpoint;
-pub(crate) use expand::{Expand, Shape};
+pub(crate) use expand::{Expand, ObjectKind};
 
-use crate::book::AccountBook;
+use crate::store::AccountStore;
 
 /// Renders the objects of one account.
 #[derive(Clone, Copy)]
-pub(crate) struct View<'a> {
-    pub(crate) book: &'a AccountBook,
+pub(crate) struct Renderer<'a> {
+    pub(crate) store: &'a AccountStore,
     /// Prefix of the URLs that the simulator generates.
-    pub(crate) base: &'a str,
+    pub(crate) base_url: &'a str,
 }
 
 /// Renders an expandable field: the id, or the full object if `name` is expanded.
-fn reference(
+fn expandable(
     id: Option<&str>,
     expand: &Expand,
     name: &str,
-    whole: impl FnOnce(&str, &Expand) -> Value,
+    render_object: impl FnOnce(&str, &Expand) -> Value,
 ) -> Value {
-    match (id, expand.inside(name)) {
+    match (id, expand.nested(name)) {
         (None, _) => Value::Null,
         (Some(id), None) => Value::from(id),
-        (Some(id), Some(inner)) => whole(id, &inner),
+        (Some(id), Some(inner)) => render_object(id, &inner),
     }
 }
 
 /// Builds a list object that has no further pages.
-fn whole_list(data: Vec<Value>, url: String) -> Value {
+fn complete_list(data: Vec<Value>, url: String) -> Value {
     serde_json::json!({ "object": "list", "data": data, "has_more": false, "url": url })
 }

@@ -2,18 +2,18 @@
 
 use serde_json::{Value, json};
 
-use super::{Expand, View, reference};
+use super::{Expand, Renderer, expandable};
 use crate::object::refund::Refund;
 
-impl View<'_> {
+impl Renderer<'_> {
     pub(crate) fn refund(&self, refund: &Refund, expand: &Expand) -> Value {
-        let charge = reference(Some(&refund.charge), expand, "charge", |id, inner| {
-            self.book.charges.get(id).map_or(Value::Null, |charge| self.charge(charge, inner))
+        let charge = expandable(Some(&refund.charge), expand, "charge", |id, inner| {
+            self.store.charges.get(id).map_or(Value::Null, |charge| self.charge(charge, inner))
         });
-        let payment_intent = reference(Some(&refund.intent), expand, "payment_intent", |id, inner| {
-            self.book.intents.get(id).map_or(Value::Null, |intent| self.intent(intent, inner))
+        let payment_intent = expandable(Some(&refund.intent), expand, "payment_intent", |id, inner| {
+            self.store.intents.get(id).map_or(Value::Null, |intent| self.intent(intent, inner))
         });
-        let mut shown = json!({
+        let mut rendered = json!({
             "id": refund.id,
             "object": "refund",
             "amount": refund.amount,
@@ -27,12 +27,12 @@ impl View<'_> {
             "reason": refund.reason,
             "receipt_number": null,
             "source_transfer_reversal": null,
-            "status": refund.status.word(),
+            "status": refund.status.as_str(),
             "transfer_reversal": null,
         });
-        if let (Some(reason), Some(shown)) = (&refund.failure_reason, shown.as_object_mut()) {
-            shown.insert("failure_reason".to_owned(), json!(reason));
+        if let (Some(reason), Some(rendered)) = (&refund.failure_reason, rendered.as_object_mut()) {
+            rendered.insert("failure_reason".to_owned(), json!(reason));
         }
-        shown
+        rendered
     }
 }

@@ -13,9 +13,9 @@ use crate::provider::Provider;
 /// Maximum number of open connections. Further ones wait in the listen backlog.
 const CONNECTIONS_MAX: usize = 1_024;
 /// Delay after a failed `accept`.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// Time allowed for connections to finish at shutdown.
-const DRAIN: Duration = Duration::from_secs(5);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Serves until the provider stops. All connections are closed when it returns.
 pub(crate) async fn serve(listener: TcpListener, provider: Arc<Provider>) {
@@ -29,21 +29,21 @@ pub(crate) async fn serve(listener: TcpListener, provider: Arc<Provider>) {
                 Ok((stream, _)) => {
                     connections.spawn(connection::run(stream, Arc::clone(&provider)));
                 }
-                Err(error) => pause(error).await,
+                Err(error) => handle_accept_error(error).await,
             },
         }
     }
     drop(listener);
     let finished = async { while connections.join_next().await.is_some() {} };
-    if tokio::time::timeout(DRAIN, finished).await.is_err() {
+    if tokio::time::timeout(DRAIN_TIMEOUT, finished).await.is_err() {
         tracing::warn!("drain timeout elapsed; closing the remaining connections");
         connections.shutdown().await;
     }
 }
 
-async fn pause(error: io::Error) {
+async fn handle_accept_error(error: io::Error) {
     if !matches!(error.kind(), io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset) {
         tracing::warn!(%error, "failed to accept a connection");
-        tokio::time::sleep(ACCEPT_PAUSE).await;
+        tokio::time::sleep(ACCEPT_BACKOFF).await;
     }
 }

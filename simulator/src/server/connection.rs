@@ -14,10 +14,10 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpStream;
 
-use super::answer::{Answer, Reaction};
-use super::asked::Asked;
-use super::call::react;
-use super::cut::Cuttable;
+use super::handler::handle;
+use super::request::IncomingRequest;
+use super::reset::ResettableStream;
+use super::response::{ApiResponse, Reply};
 use crate::object::error::ApiError;
 use crate::provider::Provider;
 
@@ -38,17 +38,17 @@ pub(super) async fn run(stream: TcpStream, provider: Arc<Provider>) {
         tracing::debug!(%error, "connection closed before setup");
         return;
     }
-    let (stream, cut) = Cuttable::new(stream);
+    let (stream, reset) = ResettableStream::new(stream);
     let used = AtomicBool::new(false);
     let service = service_fn(|request: Request<Incoming>| {
         used.store(true, Ordering::Relaxed);
-        let (provider, cut) = (Arc::clone(&provider), Arc::clone(&cut));
+        let (provider, reset) = (Arc::clone(&provider), Arc::clone(&reset));
         async move {
-            let reaction = respond(provider, request).await;
-            if let Reaction::Answer(answer) = reaction {
-                return Ok(answer.into_response().map(Full::new));
+            let reply = respond(provider, request).await;
+            if let Reply::Respond(response) = reply {
+                return Ok(response.into_http().map(Full::new));
             }
-            cut.store(true, Ordering::Relaxed);
+            reset.store(true, Ordering::Relaxed);
             Err(io::Error::other("connection reset by a fault"))
         }
     });
@@ -59,46 +59,49 @@ pub(super) async fn run(stream: TcpStream, provider: Arc<Provider>) {
         .max_buf_size(HEAD_MAX)
         .half_close(true);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
-    let ended = tokio::select! {
-        ended = connection.as_mut() => ended,
+    let result = tokio::select! {
+        result = connection.as_mut() => result,
         () = provider.stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
             // Clients open connections in advance. Do not wait for one that has sent no request.
             match tokio::time::timeout(FIRST_REQUEST_GRACE, connection.as_mut()).await {
-                Ok(ended) => ended,
+                Ok(result) => result,
                 Err(_) if used.load(Ordering::Relaxed) => connection.await,
                 Err(_) => Ok(()),
             }
         }
     };
-    if let Err(error) = ended {
+    if let Err(error) = result {
         tracing::debug!(%error, "connection ended with an error");
     }
 }
 
 /// Reads the body and handles the request in a separate task, so that it completes even if the client
 /// disconnects.
-async fn respond(provider: Arc<Provider>, request: Request<Incoming>) -> Reaction {
+async fn respond(provider: Arc<Provider>, request: Request<Incoming>) -> Reply {
     let (head, body) = request.into_parts();
-    let whole = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, BODY_MAX).collect()).await;
-    let body = match whole {
+    let collected = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, BODY_MAX).collect()).await;
+    let body = match collected {
         Ok(Ok(body)) => body.to_bytes(),
         Ok(Err(_)) => {
-            return refused(413, format!("The request body is incomplete or larger than {BODY_MAX} bytes."));
+            return error_reply(
+                413,
+                format!("The request body is incomplete or larger than {BODY_MAX} bytes."),
+            );
         }
-        Err(_) => return refused(408, "Timed out reading the request body.".into()),
+        Err(_) => return error_reply(408, "Timed out reading the request body.".into()),
     };
-    let asked = Asked::from(Request::from_parts(head, body));
-    let calls = provider.calls.clone();
-    match calls.spawn(react(provider, asked)).await {
-        Ok(reaction) => reaction,
+    let request = IncomingRequest::from(Request::from_parts(head, body));
+    let tracker = provider.requests.clone();
+    match tracker.spawn(handle(provider, request)).await {
+        Ok(reply) => reply,
         Err(error) => {
             tracing::error!(%error, "request task failed without a response");
-            Reaction::Cut
+            Reply::Reset
         }
     }
 }
 
-fn refused(status: u16, message: String) -> Reaction {
-    Reaction::Answer(Answer::error(&ApiError { status, ..ApiError::invalid(message) }))
+fn error_reply(status: u16, message: String) -> Reply {
+    Reply::Respond(ApiResponse::error(&ApiError { status, ..ApiError::invalid(message) }))
 }

@@ -1,15 +1,15 @@
 //! The HTTP server: connection handling, the request pipeline and fault injection.
 
 mod accept;
-mod answer;
-mod asked;
-mod call;
 mod connection;
-mod cut;
 mod execute;
-mod understand;
+mod handler;
+mod parse;
+mod request;
+mod reset;
+mod response;
 
 pub(crate) use accept::serve;
-pub(crate) use answer::{Answer, Reaction};
-pub(crate) use asked::Asked;
-pub(crate) use call::react;
+pub(crate) use handler::handle;
+pub(crate) use request::IncomingRequest;
+pub(crate) use response::{ApiResponse, Reply};

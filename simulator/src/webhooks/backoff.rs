@@ -2,14 +2,19 @@
 
 use std::time::Duration;
 
-use crate::options::Webhooks;
+use crate::options::WebhookOptions;
 
 /// Returns the time of the next attempt in milliseconds, or `None` to give up. The delay doubles after each
 /// failure.
-pub(super) fn next(options: &Webhooks, since: i64, failures: u32, now: i64) -> Option<i64> {
-    let doubled = options.first_retry.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
-    let at = now.saturating_add(millis(doubled));
-    (at - since <= millis(options.give_up_after)).then_some(at)
+pub(super) fn next_attempt(
+    options: &WebhookOptions,
+    first_attempt_at: i64,
+    failures: u32,
+    now: i64,
+) -> Option<i64> {
+    let delay = options.first_retry.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
+    let at = now.saturating_add(millis(delay));
+    (at - first_attempt_at <= millis(options.give_up_after)).then_some(at)
 }
 
 fn millis(duration: Duration) -> i64 {
@@ -21,9 +26,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_double_until_three_days_have_passed() {
+    fn delay_doubles_for_up_to_three_days() {
         let (mut now, mut failures) = (0, 1);
-        while let Some(at) = next(&Webhooks::default(), 0, failures, now) {
+        while let Some(at) = next_attempt(&WebhookOptions::default(), 0, failures, now) {
             assert_eq!(at - now, 10_000 << (failures - 1));
             (now, failures) = (at, failures + 1);
         }

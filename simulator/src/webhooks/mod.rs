@@ -2,9 +2,9 @@
 
 mod backoff;
 mod client;
-mod courier;
+mod dispatcher;
 mod send;
 mod sign;
 
-pub(crate) use client::client;
-pub(crate) use courier::run;
+pub(crate) use client::new_client;
+pub(crate) use dispatcher::run;

@@ -6,51 +6,63 @@ use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Full};
 use tokio::time::timeout;
 
-use super::client::Client;
-use super::sign::header;
-use crate::book::{AccountBook, Delivery};
-use crate::clock::machine_ms;
-use crate::render::View;
+use super::client::WebhookClient;
+use super::sign::signature_header;
+use crate::clock::system_time_ms;
+use crate::render::Renderer;
+use crate::store::{AccountStore, PendingDelivery};
 
 /// A rendered and signed delivery.
 #[derive(Debug)]
-pub(super) struct Parcel {
+pub(super) struct WebhookRequest {
     pub(super) account: usize,
-    pub(super) delivery: Delivery,
+    pub(super) delivery: PendingDelivery,
     url: String,
     body: String,
     signature: String,
 }
 
-impl Parcel {
+impl WebhookRequest {
     /// Renders and signs a delivery. Returns `None` if its endpoint is deleted, disabled or no longer
     /// subscribed.
-    pub(super) fn pack(
+    pub(super) fn prepare(
         account: usize,
-        book: &AccountBook,
-        base: &str,
-        delivery: &Delivery,
+        store: &AccountStore,
+        base_url: &str,
+        delivery: &PendingDelivery,
         now: i64,
-    ) -> Option<Parcel> {
-        let event = book.events.get(&delivery.event)?;
+    ) -> Option<WebhookRequest> {
+        let event = store.events.get(&delivery.event)?;
         let endpoint =
-            book.endpoints.get(&delivery.endpoint).filter(|endpoint| endpoint.wants(&event.kind))?;
+            store.endpoints.get(&delivery.endpoint).filter(|endpoint| endpoint.is_subscribed(&event.kind))?;
         let version = endpoint.api_version.as_deref().unwrap_or(&event.api_version);
-        let body = serde_json::to_string_pretty(&View { book, base }.event_in(version, event)).ok()?;
+        let body =
+            serde_json::to_string_pretty(&Renderer { store, base_url }.event_for_version(version, event))
+                .ok()?;
         // Sign with the system time: receivers check the timestamp against their own clock, not the virtual
         // one.
-        let signature = header(&endpoint.secrets(now), machine_ms().div_euclid(1_000), &body);
-        Some(Parcel { account, delivery: delivery.clone(), url: endpoint.url.clone(), body, signature })
+        let signature = signature_header(&endpoint.secrets(now), system_time_ms().div_euclid(1_000), &body);
+        Some(WebhookRequest {
+            account,
+            delivery: delivery.clone(),
+            url: endpoint.url.clone(),
+            body,
+            signature,
+        })
     }
 
     /// Sends the request. Returns the account, the delivery and whether the endpoint responded with a 2xx
     /// within `time_limit`.
-    pub(super) async fn send(self, client: Client, within: Duration) -> (usize, Delivery, bool) {
-        let Parcel { account, delivery, url, body, signature } = self;
-        let why = match timeout(within, post(&client, &url, body, &signature)).await {
+    pub(super) async fn send(
+        self,
+        client: WebhookClient,
+        time_limit: Duration,
+    ) -> (usize, PendingDelivery, bool) {
+        let WebhookRequest { account, delivery, url, body, signature } = self;
+        let why = match timeout(time_limit, post(&client, &url, body, &signature)).await {
             Ok(Ok(status)) => return (account, delivery, status.is_success()),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no response within {within:?}"),
+            Err(_) => format!("no response within {time_limit:?}"),
         };
         tracing::debug!(event = %delivery.event, why, "webhook delivery failed");
         (account, delivery, false)
@@ -59,7 +71,7 @@ impl Parcel {
 
 /// Posts an event and drains the response body so that the connection can be reused.
 async fn post(
-    client: &Client,
+    client: &WebhookClient,
     url: &str,
     body: String,
     signature: &str,
@@ -70,11 +82,11 @@ async fn post(
         .header("accept", "*/*; q=0.5, application/xml")
         .header("stripe-signature", signature)
         .body(Full::from(body))?;
-    let answer = client.request(request).await?;
-    let status = answer.status();
-    let mut body = answer.into_body();
-    while let Some(piece) = body.frame().await {
-        piece?;
+    let response = client.request(request).await?;
+    let status = response.status();
+    let mut body = response.into_body();
+    while let Some(frame) = body.frame().await {
+        frame?;
     }
     Ok(status)
 }

@@ -5,10 +5,10 @@ use std::fmt::Write;
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
-use crate::object::endpoint::Secret;
+use crate::object::endpoint::SigningSecret;
 
 /// Returns the header value for `body`, sent at Unix time `seconds`.
-pub(super) fn header(secrets: &[&Secret], seconds: i64, body: &str) -> String {
+pub(super) fn signature_header(secrets: &[&SigningSecret], seconds: i64, body: &str) -> String {
     let mut header = format!("t={seconds}");
     for secret in secrets {
         let mut mac =
@@ -29,10 +29,10 @@ mod tests {
 
     /// The expected value was computed with Python's `hmac` module.
     #[test]
-    fn the_signature_is_that_of_the_official_clients() {
-        let secret = Secret("whsec_test".into());
-        let header = header(&[&secret, &secret], 1_700_000_000, "{\"id\":\"evt_1\"}");
-        let one = "v1=c89214b5b5da833daed6f0b8c5bb6bd58cea9022bd80ccc78230f3942d632925";
-        assert_eq!(header, format!("t=1700000000,{one},{one}"));
+    fn signature_matches_official_clients() {
+        let secret = SigningSecret("whsec_test".into());
+        let header = signature_header(&[&secret, &secret], 1_700_000_000, "{\"id\":\"evt_1\"}");
+        let signature = "v1=c89214b5b5da833daed6f0b8c5bb6bd58cea9022bd80ccc78230f3942d632925";
+        assert_eq!(header, format!("t=1700000000,{signature},{signature}"));
     }
 }

@@ -1,31 +1,34 @@
 //! Accounts and API keys.
 
-use crate::fixture::{Fixture, PLAIN, pay};
+use crate::fixture::{Fixture, INTENT_PARAMS, authorize};
 
 #[tokio::test]
-async fn who_has_no_key_is_refused() {
+async fn rejects_missing_or_invalid_key() {
     let fixture = Fixture::new().await;
-    let nobody = fixture.caller("").get("/v1/events").await.is(401);
-    assert_eq!(nobody.at("/error/type"), "invalid_request_error");
-    assert!(nobody.header("www-authenticate").is_some());
-    let wrong = fixture.caller("sk_test_wrong_and_long_enough").get("/v1/events").await.is(401);
-    assert!(wrong.at("/error/message").contains("****") && !wrong.text.contains("wrong_and_long"));
+    let anonymous = fixture.client_with_key("").get("/v1/events").await.assert_status(401);
+    assert_eq!(anonymous.str_at("/error/type"), "invalid_request_error");
+    assert!(anonymous.header("www-authenticate").is_some());
+    let invalid =
+        fixture.client_with_key("sk_test_wrong_and_long_enough").get("/v1/events").await.assert_status(401);
+    assert!(invalid.str_at("/error/message").contains("****") && !invalid.text.contains("wrong_and_long"));
 }
 
 #[tokio::test]
-async fn a_platform_acts_for_its_connected_accounts() {
+async fn platform_acts_for_connected_account() {
     let fixture = Fixture::new().await;
-    let platform = fixture.client().with("stripe-account", "acct_1flashsale0003");
-    let created = platform.post("/v1/payment_intents", PLAIN).await.is(200);
-    let path = format!("/v1/payment_intents/{}", created.at("/id"));
-    fixture.caller("sk_test_flashsale_0003").get(&path).await.is(200);
-    fixture.client().get(&path).await.is(404);
-    let other = fixture.caller("sk_test_flashsale_0002").with("stripe-account", "acct_1flashsale0003");
-    other.get(&path).await.fails(403, "account_invalid");
+    let platform = fixture.client().with_header("stripe-account", "acct_1flashsale0003");
+    let created = platform.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    let path = format!("/v1/payment_intents/{}", created.str_at("/id"));
+    fixture.client_with_key("sk_test_flashsale_0003").get(&path).await.assert_status(200);
+    fixture.client().get(&path).await.assert_status(404);
+    let other = fixture
+        .client_with_key("sk_test_flashsale_0002")
+        .with_header("stripe-account", "acct_1flashsale0003");
+    other.get(&path).await.assert_error(403, "account_invalid");
 }
 
 #[tokio::test]
-async fn a_card_belongs_to_the_account_that_tokenised_it() {
+async fn tokenized_card_is_scoped_to_its_account() {
     let fixture = Fixture::new().await;
     let card = [
         ("type", "card"),
@@ -34,13 +37,16 @@ async fn a_card_belongs_to_the_account_that_tokenised_it() {
         ("card[exp_year]", "2030"),
         ("card[cvc]", "123"),
     ];
-    let browser = fixture.caller("pk_test_flashsale_0001");
-    let method = browser.post("/v1/payment_methods", &card).await.is(200);
-    assert_eq!((method.at("/card/last4"), method.at("/card/brand")), ("9995", "visa"));
-    let declined = pay(&fixture.client(), method.at("/id")).await.fails(402, "card_declined");
-    assert_eq!(declined.at("/error/decline_code"), "insufficient_funds");
-    pay(&fixture.caller("sk_test_flashsale_0002"), method.at("/id")).await.fails(400, "resource_missing");
-    browser.get("/v1/payment_intents").await.fails(403, "secret_key_required");
+    let browser = fixture.client_with_key("pk_test_flashsale_0001");
+    let method = browser.post("/v1/payment_methods", &card).await.assert_status(200);
+    assert_eq!((method.str_at("/card/last4"), method.str_at("/card/brand")), ("9995", "visa"));
+    let declined =
+        authorize(&fixture.client(), method.str_at("/id")).await.assert_error(402, "card_declined");
+    assert_eq!(declined.str_at("/error/decline_code"), "insufficient_funds");
+    authorize(&fixture.client_with_key("sk_test_flashsale_0002"), method.str_at("/id"))
+        .await
+        .assert_error(400, "resource_missing");
+    browser.get("/v1/payment_intents").await.assert_error(403, "secret_key_required");
     let unknown = [&[("card[number]", "4111111111111111")][..], &card[..1], &card[2..]].concat();
-    browser.post("/v1/payment_methods", &unknown).await.fails(402, "incorrect_number");
+    browser.post("/v1/payment_methods", &unknown).await.assert_error(402, "incorrect_number");
 }

@@ -3,94 +3,98 @@
 use serde_json::Value;
 
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct TestResponse {
     pub(crate) status: u16,
     pub(crate) body: Value,
     pub(crate) text: String,
     headers: reqwest::header::HeaderMap,
 }
 
-impl Answer {
+impl TestResponse {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).map(|value| value.to_str().expect("ASCII header value"))
     }
 
     /// Returns the string at a JSON pointer in the body.
     #[track_caller]
-    pub(crate) fn at(&self, pointer: &str) -> &str {
+    pub(crate) fn str_at(&self, pointer: &str) -> &str {
         let found = self.body.pointer(pointer).and_then(Value::as_str);
         found.unwrap_or_else(|| panic!("no string at {pointer} in {:#}", self.body))
     }
 
     /// Returns the integer at a JSON pointer in the body.
     #[track_caller]
-    pub(crate) fn number(&self, pointer: &str) -> i64 {
+    pub(crate) fn int_at(&self, pointer: &str) -> i64 {
         let found = self.body.pointer(pointer).and_then(Value::as_i64);
         found.unwrap_or_else(|| panic!("no integer at {pointer} in {:#}", self.body))
     }
 
     #[track_caller]
-    pub(crate) fn is(self, status: u16) -> Answer {
+    pub(crate) fn assert_status(self, status: u16) -> TestResponse {
         assert_eq!(self.status, status, "{}", self.text);
         self
     }
 
     /// Asserts the status and the error code.
     #[track_caller]
-    pub(crate) fn fails(self, status: u16, code: &str) -> Answer {
-        let answer = self.is(status);
-        assert_eq!(answer.at("/error/code"), code);
-        answer
+    pub(crate) fn assert_error(self, status: u16, code: &str) -> TestResponse {
+        let response = self.assert_status(status);
+        assert_eq!(response.str_at("/error/code"), code);
+        response
     }
 }
 
 /// A client that sends an API key, unless the key is empty.
 #[derive(Clone)]
-pub(crate) struct Client {
+pub(crate) struct TestClient {
     http: reqwest::Client,
     url: String,
     key: String,
-    extra: Vec<(String, String)>,
+    extra_headers: Vec<(String, String)>,
 }
 
-impl Client {
-    pub(crate) fn new(url: &str, key: &str) -> Client {
+impl TestClient {
+    pub(crate) fn new(url: &str, key: &str) -> TestClient {
         let http = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).no_proxy();
         let http = http.pool_max_idle_per_host(0).build().expect("build HTTP client");
-        Client { http, url: url.to_owned(), key: key.to_owned(), extra: Vec::new() }
+        TestClient { http, url: url.to_owned(), key: key.to_owned(), extra_headers: Vec::new() }
     }
 
     /// Returns a copy that reuses connections.
-    pub(crate) fn keeping_connections(&self) -> Client {
+    pub(crate) fn with_keep_alive(&self) -> TestClient {
         let http = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).no_proxy();
-        Client { http: http.build().expect("build HTTP client"), ..self.clone() }
+        TestClient { http: http.build().expect("build HTTP client"), ..self.clone() }
     }
 
     /// Returns a copy that sends an additional header.
-    pub(crate) fn with(&self, name: &str, value: &str) -> Client {
+    pub(crate) fn with_header(&self, name: &str, value: &str) -> TestClient {
         let mut other = self.clone();
-        other.extra.push((name.to_owned(), value.to_owned()));
+        other.extra_headers.push((name.to_owned(), value.to_owned()));
         other
     }
 
-    pub(crate) fn keyed(&self, key: &str) -> Client {
-        self.with("idempotency-key", key)
+    pub(crate) fn with_idempotency_key(&self, key: &str) -> TestClient {
+        self.with_header("idempotency-key", key)
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Answer {
-        self.send(self.http.get(self.address(path))).await.expect("GET request failed")
+    pub(crate) async fn get(&self, path: &str) -> TestResponse {
+        self.send(self.http.get(self.full_url(path))).await.expect("GET request failed")
     }
 
-    pub(crate) async fn delete(&self, path: &str) -> Answer {
-        self.send(self.http.delete(self.address(path))).await.expect("DELETE request failed")
+    pub(crate) async fn delete(&self, path: &str) -> TestResponse {
+        self.send(self.http.delete(self.full_url(path))).await.expect("DELETE request failed")
     }
 
-    pub(crate) async fn post(&self, path: &str, form: &[(&str, &str)]) -> Answer {
+    pub(crate) async fn post(&self, path: &str, form: &[(&str, &str)]) -> TestResponse {
         self.try_post(path, form).await.expect("POST request failed")
     }
 
     /// Sends a POST and returns transport errors, such as a reset, instead of panicking.
-    pub(crate) async fn try_post(&self, path: &str, form: &[(&str, &str)]) -> Result<Answer, reqwest::Error> {
+    pub(crate) async fn try_post(
+        &self,
+        path: &str,
+        form: &[(&str, &str)],
+    ) -> Result<TestResponse, reqwest::Error> {
         let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish();
         self.post_body(path, "application/x-www-form-urlencoded", body).await
     }
@@ -98,28 +102,28 @@ impl Client {
     pub(crate) async fn post_body(
         &self,
         path: &str,
-        kind: &str,
+        content_type: &str,
         body: String,
-    ) -> Result<Answer, reqwest::Error> {
-        self.send(self.http.post(self.address(path)).header("content-type", kind).body(body)).await
+    ) -> Result<TestResponse, reqwest::Error> {
+        self.send(self.http.post(self.full_url(path)).header("content-type", content_type).body(body)).await
     }
 
-    fn address(&self, path: &str) -> String {
+    fn full_url(&self, path: &str) -> String {
         if path.starts_with("http") { path.to_owned() } else { format!("{}{path}", self.url) }
     }
 
-    async fn send(&self, request: reqwest::RequestBuilder) -> Result<Answer, reqwest::Error> {
+    async fn send(&self, request: reqwest::RequestBuilder) -> Result<TestResponse, reqwest::Error> {
         let mut request = request;
         if !self.key.is_empty() {
             request = request.bearer_auth(&self.key);
         }
-        for (name, value) in &self.extra {
+        for (name, value) in &self.extra_headers {
             request = request.header(name, value);
         }
         let response = request.send().await?;
         let (status, headers) = (response.status().as_u16(), response.headers().clone());
         let text = response.text().await?;
         let body = serde_json::from_str(&text).unwrap_or_default();
-        Ok(Answer { status, body, text, headers })
+        Ok(TestResponse { status, body, text, headers })
     }
 }

@@ -2,66 +2,66 @@
 
 use std::time::{Duration, Instant};
 
-use crate::client::Client;
-use crate::fixture::{Fixture, PLAIN, pay};
+use crate::client::TestClient;
+use crate::fixture::{Fixture, INTENT_PARAMS, authorize};
 
-async fn capture(client: &Client, id: &str) -> Result<u16, ()> {
-    let answer = client
-        .keyed(&format!("capture-{id}"))
+async fn capture(client: &TestClient, id: &str) -> Result<u16, ()> {
+    let response = client
+        .with_idempotency_key(&format!("capture-{id}"))
         .try_post(&format!("/v1/payment_intents/{id}/capture"), &[])
         .await;
-    answer.map(|answer| answer.status).map_err(|_| ())
+    response.map(|response| response.status).map_err(|_| ())
 }
 
-async fn status(client: &Client, id: &str) -> String {
-    client.get(&format!("/v1/payment_intents/{id}")).await.is(200).at("/status").to_owned()
+async fn status(client: &TestClient, id: &str) -> String {
+    client.get(&format!("/v1/payment_intents/{id}")).await.assert_status(200).str_at("/status").to_owned()
 }
 
 /// Captures twice with one idempotency key. Returns each result, followed by the intent's status after it.
-async fn twice(fault: &str) -> (Result<u16, ()>, String, Result<u16, ()>, String) {
-    let fixture = Fixture::faulty(&format!("[[fault]]\nstep = 'capture'\ntimes = 1\n{fault}")).await;
+async fn capture_twice(fault: &str) -> (Result<u16, ()>, String, Result<u16, ()>, String) {
+    let fixture = Fixture::with_faults(&format!("[[fault]]\nstep = 'capture'\ntimes = 1\n{fault}")).await;
     let client = fixture.client();
-    let id = pay(&client, "pm_card_visa").await.is(200).at("/id").to_owned();
+    let id = authorize(&client, "pm_card_visa").await.assert_status(200).str_at("/id").to_owned();
     let first = capture(&client, &id).await;
     let between = status(&client, &id).await;
     let second = capture(&client, &id).await;
     let end = status(&client, &id).await;
-    assert_eq!(fixture.running.faults_struck(), [1], "{fault}");
+    assert_eq!(fixture.simulator.fault_counts(), [1], "{fault}");
     (first, between, second, end)
 }
 
 #[tokio::test]
-async fn each_fault_has_its_effect_or_none() {
-    let (held, taken) = ("requires_capture", "succeeded");
+async fn faults_apply_before_or_after_execution() {
+    let (held, captured) = ("requires_capture", "succeeded");
     for (fault, first, between, second, end) in [
-        ("kind = 'reset_before'", Err(()), held, Ok(200), taken),
-        ("kind = 'reset_after'", Err(()), taken, Ok(200), taken),
-        ("kind = 'stall_before'\nmilliseconds = 20", Err(()), held, Ok(200), taken),
-        ("kind = 'stall_after'\nmilliseconds = 20", Err(()), taken, Ok(200), taken),
-        ("kind = 'conflict'", Ok(409), held, Ok(200), taken),
-        ("kind = 'rate_limit'", Ok(429), held, Ok(200), taken),
-        ("kind = 'lock_timeout'", Ok(429), held, Ok(200), taken),
+        ("kind = 'reset_before'", Err(()), held, Ok(200), captured),
+        ("kind = 'reset_after'", Err(()), captured, Ok(200), captured),
+        ("kind = 'stall_before'\nmilliseconds = 20", Err(()), held, Ok(200), captured),
+        ("kind = 'stall_after'\nmilliseconds = 20", Err(()), captured, Ok(200), captured),
+        ("kind = 'conflict'", Ok(409), held, Ok(200), captured),
+        ("kind = 'rate_limit'", Ok(429), held, Ok(200), captured),
+        ("kind = 'lock_timeout'", Ok(429), held, Ok(200), captured),
         // The 500 is stored, so a retry with the same key can never capture this intent.
         ("kind = 'error_before'", Ok(500), held, Ok(500), held),
-        ("kind = 'error_after'", Ok(500), taken, Ok(500), taken),
+        ("kind = 'error_after'", Ok(500), captured, Ok(500), captured),
     ] {
-        let met = twice(fault).await;
-        assert_eq!(met, (first, between.to_owned(), second, end.to_owned()), "{fault}");
+        let actual = capture_twice(fault).await;
+        assert_eq!(actual, (first, between.to_owned(), second, end.to_owned()), "{fault}");
     }
 }
 
 #[tokio::test]
-async fn delays_take_their_time() {
+async fn delay_faults_delay_the_response() {
     for kind in ["delay_before", "delay_after"] {
-        let fixture = Fixture::faulty(&format!("[[fault]]\nkind = '{kind}'\nmilliseconds = 100")).await;
-        let begun = Instant::now();
-        fixture.client().post("/v1/payment_intents", PLAIN).await.is(200);
-        assert!(begun.elapsed() >= Duration::from_millis(100), "{kind}");
+        let fixture = Fixture::with_faults(&format!("[[fault]]\nkind = '{kind}'\nmilliseconds = 100")).await;
+        let started_at = Instant::now();
+        fixture.client().post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+        assert!(started_at.elapsed() >= Duration::from_millis(100), "{kind}");
     }
 }
 
 #[tokio::test]
-async fn headers_say_what_to_do() {
+async fn faults_set_retry_headers() {
     let script = "
         [[fault]]
         kind = 'lock_timeout'
@@ -78,34 +78,35 @@ async fn headers_say_what_to_do() {
         should_retry = 'absent'
         nth = 1
     ";
-    let fixture = Fixture::faulty(script).await;
+    let fixture = Fixture::with_faults(script).await;
     let client = fixture.client();
-    let header = |answer: &crate::client::Answer, name: &str| answer.header(name).map(str::to_owned);
-    let lock = client.get("/v1/events").await.fails(429, "lock_timeout");
+    let header =
+        |response: &crate::client::TestResponse, name: &str| response.header(name).map(str::to_owned);
+    let lock = client.get("/v1/events").await.assert_error(429, "lock_timeout");
     assert_eq!(header(&lock, "stripe-should-retry").as_deref(), Some("true"));
     assert_eq!(header(&lock, "stripe-rate-limited-reason"), None);
-    let limited = client.get("/v1/events").await.fails(429, "rate_limit");
+    let limited = client.get("/v1/events").await.assert_error(429, "rate_limit");
     assert_eq!(header(&limited, "stripe-rate-limited-reason").as_deref(), Some("endpoint-concurrency"));
-    let error = client.get("/v1/events").await.is(500);
+    let error = client.get("/v1/events").await.assert_status(500);
     assert_eq!(
-        (error.at("/error/type"), header(&error, "stripe-should-retry").as_deref()),
+        (error.str_at("/error/type"), header(&error, "stripe-should-retry").as_deref()),
         ("api_error", Some("false"))
     );
-    assert_eq!(header(&client.get("/v1/events").await.is(500), "stripe-should-retry"), None);
-    client.get("/v1/events").await.is(200);
+    assert_eq!(header(&client.get("/v1/events").await.assert_status(500), "stripe-should-retry"), None);
+    client.get("/v1/events").await.assert_status(200);
 }
 
 #[tokio::test]
-async fn a_refusal_leaves_nothing_behind() {
+async fn refused_request_stores_nothing() {
     let script =
         "[[fault]]\nkind = 'refuse'\nnth = 1\n[[fault]]\nkind = 'refuse'\ncode = 'amount_too_small'\nnth = 1";
-    let fixture = Fixture::faulty(script).await;
-    let client = fixture.client().keyed("one");
-    let refused = client.post("/v1/payment_intents", PLAIN).await.is(400);
+    let fixture = Fixture::with_faults(script).await;
+    let client = fixture.client().with_idempotency_key("one");
+    let refused = client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(400);
     assert!(refused.body["error"].get("code").is_none(), "{}", refused.text);
-    client.post("/v1/payment_intents", PLAIN).await.fails(400, "amount_too_small");
-    client.post("/v1/payment_intents", PLAIN).await.is(200);
-    assert_eq!(fixture.running.audit().accounts[0].intents.len(), 1);
+    client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_error(400, "amount_too_small");
+    client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    assert_eq!(fixture.simulator.audit().accounts[0].intents.len(), 1);
 }
 
 #[tokio::test]
@@ -121,16 +122,17 @@ async fn orders_decline_and_expire_as_scripted() {
         seconds = 30
         order = 3
     ";
-    let fixture = Fixture::faulty(script).await;
+    let fixture = Fixture::with_faults(script).await;
     let client = fixture.client();
     let mut ids = Vec::new();
     for declined in [false, true, false, true] {
-        let answer = pay(&client, "pm_card_visa").await.is(if declined { 402 } else { 200 });
-        let id = answer.at(if declined { "/error/payment_intent/id" } else { "/id" }).to_owned();
+        let response =
+            authorize(&client, "pm_card_visa").await.assert_status(if declined { 402 } else { 200 });
+        let id = response.str_at(if declined { "/error/payment_intent/id" } else { "/id" }).to_owned();
         if declined {
-            assert_eq!(answer.at("/error/decline_code"), "lost_card");
-            let again = [("payment_method", "pm_card_visa")];
-            client.post(&format!("/v1/payment_intents/{id}/confirm"), &again).await.is(200);
+            assert_eq!(response.str_at("/error/decline_code"), "lost_card");
+            let retry = [("payment_method", "pm_card_visa")];
+            client.post(&format!("/v1/payment_intents/{id}/confirm"), &retry).await.assert_status(200);
         }
         ids.push(id);
     }
@@ -140,7 +142,7 @@ async fn orders_decline_and_expire_as_scripted() {
 }
 
 #[tokio::test]
-async fn each_of_two_that_are_created_at_once_meets_its_own_fault() {
+async fn concurrent_creates_get_their_own_faults() {
     let script = "
         [[fault]]
         kind = 'delay_before'
@@ -158,29 +160,41 @@ async fn each_of_two_that_are_created_at_once_meets_its_own_fault() {
         order = 3
         times = 2
     ";
-    let fixture = Fixture::faulty(script).await;
+    let fixture = Fixture::with_faults(script).await;
     let slow = tokio::spawn({
         let client = fixture.client();
-        async move { client.post("/v1/payment_intents", PLAIN).await.is(200).at("/id").to_owned() }
+        async move {
+            client
+                .post("/v1/payment_intents", INTENT_PARAMS)
+                .await
+                .assert_status(200)
+                .str_at("/id")
+                .to_owned()
+        }
     });
-    let struck = async {
-        while fixture.running.faults_struck() != [1, 0, 0] {
+    let first_fault_fired = async {
+        while fixture.simulator.fault_counts() != [1, 0, 0] {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(10), struck).await.expect("fault for order 1 did not fire");
-    fixture.client().post("/v1/payment_intents", PLAIN).await.is(400);
-    fixture.client().post("/v1/payment_intents", PLAIN).await.is(200);
+    tokio::time::timeout(Duration::from_secs(10), first_fault_fired)
+        .await
+        .expect("fault for order 1 did not fire");
+    fixture.client().post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(400);
+    fixture.client().post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
     // A retry after a lost response keeps order number 3 and does not create a fourth intent.
-    let keyed = fixture.client().keyed("third");
-    assert!(keyed.try_post("/v1/payment_intents", PLAIN).await.is_err(), "first response should be lost");
+    let keyed = fixture.client().with_idempotency_key("third");
     assert!(
-        keyed.try_post("/v1/payment_intents", PLAIN).await.is_err(),
+        keyed.try_post("/v1/payment_intents", INTENT_PARAMS).await.is_err(),
+        "first response should be lost"
+    );
+    assert!(
+        keyed.try_post("/v1/payment_intents", INTENT_PARAMS).await.is_err(),
         "replayed response should be lost too"
     );
-    assert_eq!(fixture.running.faults_struck(), [1, 1, 2]);
+    assert_eq!(fixture.simulator.fault_counts(), [1, 1, 2]);
     let first = slow.await.expect("delayed request panicked");
-    let intents = fixture.running.audit().accounts.remove(0).intents;
+    let intents = fixture.simulator.audit().accounts.remove(0).intents;
     let mut numbered: Vec<_> = intents.into_iter().map(|intent| (intent.order, intent.id)).collect();
     numbered.sort_unstable();
     assert_eq!(numbered.iter().map(|(order, _)| *order).collect::<Vec<_>>(), [1, 2, 3]);
@@ -188,35 +202,35 @@ async fn each_of_two_that_are_created_at_once_meets_its_own_fault() {
 }
 
 /// Returns which of 50 payments are declined with this seed.
-async fn declined(seed: u64) -> Vec<bool> {
+async fn declines_for_seed(seed: u64) -> Vec<bool> {
     let fixture =
-        Fixture::faulty(&format!("seed = {seed}\n[[fault]]\nkind = 'decline'\nprobability = 0.3")).await;
+        Fixture::with_faults(&format!("seed = {seed}\n[[fault]]\nkind = 'decline'\nprobability = 0.3")).await;
     let client = fixture.client();
     let mut declined = Vec::new();
     for _ in 0..50 {
-        declined.push(pay(&client, "pm_card_visa").await.status == 402);
+        declined.push(authorize(&client, "pm_card_visa").await.status == 402);
     }
     declined
 }
 
 #[tokio::test]
-async fn a_seed_decides() {
-    let first = declined(7).await;
-    assert_eq!(first, declined(7).await);
-    assert_ne!(first, declined(8).await);
+async fn seed_determines_faults() {
+    let first = declines_for_seed(7).await;
+    assert_eq!(first, declines_for_seed(7).await);
+    assert_ne!(first, declines_for_seed(8).await);
     let count = first.iter().filter(|declined| **declined).count();
     assert!((5..=25).contains(&count), "{count}");
 }
 
 #[tokio::test]
-async fn what_was_begun_is_done_although_its_client_gave_up() {
+async fn request_completes_after_client_disconnects() {
     let fixture =
-        Fixture::faulty("[[fault]]\nkind = 'delay_before'\nmilliseconds = 200\nstep = 'create'").await;
+        Fixture::with_faults("[[fault]]\nkind = 'delay_before'\nmilliseconds = 200\nstep = 'create'").await;
     let client = fixture.client();
-    let impatient = client.post("/v1/payment_intents", PLAIN);
-    assert!(tokio::time::timeout(Duration::from_millis(50), impatient).await.is_err());
+    let request = client.post("/v1/payment_intents", INTENT_PARAMS);
+    assert!(tokio::time::timeout(Duration::from_millis(50), request).await.is_err());
     let deadline = Instant::now() + Duration::from_secs(20);
-    while fixture.running.audit().accounts[0].intents.is_empty() {
+    while fixture.simulator.audit().accounts[0].intents.is_empty() {
         assert!(Instant::now() < deadline, "intent was never created");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }

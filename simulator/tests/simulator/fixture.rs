@@ -3,17 +3,17 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use simulator::{Account, Options, Rates, Running, Script, Simulator, Time};
+use simulator::{Account, ApiRateLimits, ClockMode, FaultScript, Options, RunningSimulator, Simulator};
 use tempfile::TempDir;
 
-use crate::client::{Answer, Client};
+use crate::client::{TestClient, TestResponse};
 
 /// Start time of the virtual clock: 2026-11-01.
-pub(crate) const BEGIN_MS: i64 = 1_793_491_200_000;
+pub(crate) const START_MS: i64 = 1_793_491_200_000;
 
 /// A running simulator and its directory.
 pub(crate) struct Fixture {
-    pub(crate) running: Running,
+    pub(crate) simulator: RunningSimulator,
     pub(crate) directory: TempDir,
 }
 
@@ -22,8 +22,8 @@ pub(crate) fn options(directory: &TempDir) -> Options {
     let connected = Account { platform: Some(Account::numbered(1).id), ..Account::numbered(3) };
     Options {
         listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
-        rates: Rates { account: None, endpoint: None },
-        clock: Time::Virtual(Some(BEGIN_MS)),
+        rates: ApiRateLimits { account: None, endpoint: None },
+        clock: ClockMode::Virtual(Some(START_MS)),
         accounts: vec![Account::numbered(1), Account::numbered(2), connected],
         ..Options::new(directory.path())
     }
@@ -31,47 +31,47 @@ pub(crate) fn options(directory: &TempDir) -> Options {
 
 impl Fixture {
     pub(crate) async fn new() -> Fixture {
-        Fixture::with(|_| {}).await
+        Fixture::with_options(|_| {}).await
     }
 
-    pub(crate) async fn faulty(script: &str) -> Fixture {
-        let faults = Script::parse(script).expect("valid fault script");
-        Fixture::with(|options| options.faults = faults).await
+    pub(crate) async fn with_faults(script: &str) -> Fixture {
+        let faults = FaultScript::parse(script).expect("valid fault script");
+        Fixture::with_options(|options| options.faults = faults).await
     }
 
-    pub(crate) async fn with(change: impl FnOnce(&mut Options)) -> Fixture {
+    pub(crate) async fn with_options(configure: impl FnOnce(&mut Options)) -> Fixture {
         let directory = tempfile::tempdir().expect("create temp dir");
         let mut options = options(&directory);
-        change(&mut options);
-        let running = Simulator::start(options).await.expect("start simulator");
-        Fixture { running, directory }
+        configure(&mut options);
+        let simulator = Simulator::start(options).await.expect("start simulator");
+        Fixture { simulator, directory }
     }
 
     /// Shuts down cleanly and restarts from the ledger at the same address.
-    pub(crate) async fn restarted(self) -> Fixture {
-        let listen = self.running.address;
-        self.running.shutdown().await;
+    pub(crate) async fn restart(self) -> Fixture {
+        let listen = self.simulator.address;
+        self.simulator.shutdown().await;
         let options = Options { listen, ..options(&self.directory) };
-        let running = Simulator::start(options).await.expect("restart simulator");
-        Fixture { running, directory: self.directory }
+        let simulator = Simulator::start(options).await.expect("restart simulator");
+        Fixture { simulator, directory: self.directory }
     }
 
     /// Returns a client with the first account's secret key.
-    pub(crate) fn client(&self) -> Client {
-        self.caller("sk_test_flashsale_0001")
+    pub(crate) fn client(&self) -> TestClient {
+        self.client_with_key("sk_test_flashsale_0001")
     }
 
-    pub(crate) fn caller(&self, key: &str) -> Client {
-        Client::new(self.running.url(), key)
+    pub(crate) fn client_with_key(&self, key: &str) -> TestClient {
+        TestClient::new(self.simulator.url(), key)
     }
 
     pub(crate) fn advance(&self, seconds: u64) {
-        self.running.advance(Duration::from_secs(seconds)).expect("clock is virtual");
+        self.simulator.advance(Duration::from_secs(seconds)).expect("clock is virtual");
     }
 }
 
 /// Parameters for an unconfirmed card intent with manual capture.
-pub(crate) const PLAIN: &[(&str, &str)] = &[
+pub(crate) const INTENT_PARAMS: &[(&str, &str)] = &[
     ("amount", "2000"),
     ("currency", "usd"),
     ("capture_method", "manual"),
@@ -79,14 +79,14 @@ pub(crate) const PLAIN: &[(&str, &str)] = &[
 ];
 
 /// Creates and confirms a manual-capture intent with this card.
-pub(crate) async fn pay(client: &Client, card: &str) -> Answer {
-    let form = [PLAIN, &[("payment_method", card), ("confirm", "true")]].concat();
+pub(crate) async fn authorize(client: &TestClient, card: &str) -> TestResponse {
+    let form = [INTENT_PARAMS, &[("payment_method", card), ("confirm", "true")]].concat();
     client.post("/v1/payment_intents", &form).await
 }
 
 /// Authorizes and captures a payment with this card. Returns the intent id.
-pub(crate) async fn captured(client: &Client, card: &str) -> String {
-    let id = pay(client, card).await.is(200).at("/id").to_owned();
-    client.post(&format!("/v1/payment_intents/{id}/capture"), &[]).await.is(200);
+pub(crate) async fn authorize_and_capture(client: &TestClient, card: &str) -> String {
+    let id = authorize(client, card).await.assert_status(200).str_at("/id").to_owned();
+    client.post(&format!("/v1/payment_intents/{id}/capture"), &[]).await.assert_status(200);
     id
 }

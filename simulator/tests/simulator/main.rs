@@ -15,6 +15,6 @@ mod receiver;
 mod refunds;
 mod restart;
 mod scripts;
-mod storm;
+mod stress;
 mod versions;
 mod webhooks;

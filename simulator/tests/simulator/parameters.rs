@@ -1,9 +1,9 @@
 //! Parameter validation. The error names the offending parameter and is not stored under the idempotency key.
 
-use crate::fixture::{Fixture, PLAIN};
+use crate::fixture::{Fixture, INTENT_PARAMS};
 
 #[tokio::test]
-async fn every_wrong_parameter_is_named() {
+async fn errors_name_the_invalid_parameter() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
     for (form, code, param) in [
@@ -28,9 +28,13 @@ async fn every_wrong_parameter_is_named() {
             "payment_method_options[card][color]",
         ),
     ] {
-        let refused = client.keyed("same").post("/v1/payment_intents", form).await.fails(400, code);
-        assert_eq!(refused.at("/error/param"), param, "{form:?}");
-        assert_eq!(refused.at("/error/type"), "invalid_request_error");
+        let refused = client
+            .with_idempotency_key("same")
+            .post("/v1/payment_intents", form)
+            .await
+            .assert_error(400, code);
+        assert_eq!(refused.str_at("/error/param"), param, "{form:?}");
+        assert_eq!(refused.str_at("/error/type"), "invalid_request_error");
     }
     for (name, value) in [
         ("capture_method", "later"),
@@ -43,32 +47,39 @@ async fn every_wrong_parameter_is_named() {
         ("expand[]", "customer.name"),
     ] {
         let form = [&[("amount", "100"), ("currency", "usd")][..], &[(name, value)]].concat();
-        let refused = client.post("/v1/payment_intents", &form).await.is(400);
-        assert!(name.starts_with(refused.at("/error/param")), "{name}: {}", refused.text);
+        let refused = client.post("/v1/payment_intents", &form).await.assert_status(400);
+        assert!(name.starts_with(refused.str_at("/error/param")), "{name}: {}", refused.text);
     }
     for (amount, currency) in [("1005", "kwd"), ("550", "isk")] {
-        let refused =
-            client.post("/v1/payment_intents", &[("amount", amount), ("currency", currency)]).await.is(400);
-        assert_eq!(refused.at("/error/param"), "amount", "{}", refused.text);
+        let refused = client
+            .post("/v1/payment_intents", &[("amount", amount), ("currency", currency)])
+            .await
+            .assert_status(400);
+        assert_eq!(refused.str_at("/error/param"), "amount", "{}", refused.text);
     }
     // None of the errors was stored under the key.
-    client.keyed("same").post("/v1/payment_intents", PLAIN).await.is(200);
+    client.with_idempotency_key("same").post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
 }
 
 #[tokio::test]
-async fn bodies_are_forms_of_bounded_size() {
+async fn rejects_non_form_and_oversized_bodies() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
     let json = client
         .post_body("/v1/payment_intents", "application/json", "{}".into())
         .await
         .expect("POST request failed");
-    assert!(json.is(400).at("/error/message").contains("content type"));
+    assert!(json.assert_status(400).str_at("/error/message").contains("content type"));
     let large = format!("description={}", "x".repeat(100_000));
     let form = "application/x-www-form-urlencoded";
-    client.post_body("/v1/payment_intents", form, large).await.expect("POST request failed").is(413);
+    client
+        .post_body("/v1/payment_intents", form, large)
+        .await
+        .expect("POST request failed")
+        .assert_status(413);
     let many: Vec<(String, String)> = (0..51).map(|n| (format!("metadata[k{n}]"), "v".to_owned())).collect();
     let many: Vec<(&str, &str)> = many.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
-    let refused = client.post("/v1/payment_intents", &[PLAIN, &many].concat()).await.is(400);
-    assert_eq!(refused.at("/error/param"), "metadata");
+    let refused =
+        client.post("/v1/payment_intents", &[INTENT_PARAMS, &many].concat()).await.assert_status(400);
+    assert_eq!(refused.str_at("/error/param"), "metadata");
 }

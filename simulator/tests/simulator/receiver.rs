@@ -18,13 +18,13 @@ use tokio::task::JoinHandle;
 
 /// A received webhook.
 #[derive(Debug)]
-pub(crate) struct Delivery {
+pub(crate) struct ReceivedWebhook {
     pub(crate) body: String,
     pub(crate) signature: String,
     pub(crate) event: Value,
 }
 
-impl Delivery {
+impl ReceivedWebhook {
     pub(crate) fn kind(&self) -> &str {
         self.event["type"].as_str().expect("event has a type")
     }
@@ -34,53 +34,53 @@ impl Delivery {
     }
 }
 
-pub(crate) struct Receiver {
+pub(crate) struct WebhookReceiver {
     pub(crate) url: String,
     statuses: Arc<Mutex<VecDeque<u16>>>,
-    deliveries: mpsc::UnboundedReceiver<Delivery>,
+    deliveries: mpsc::UnboundedReceiver<ReceivedWebhook>,
     task: JoinHandle<()>,
 }
 
-impl Drop for Receiver {
+impl Drop for WebhookReceiver {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-impl Receiver {
-    pub(crate) async fn new() -> Receiver {
+impl WebhookReceiver {
+    pub(crate) async fn new() -> WebhookReceiver {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind listener");
         let url = format!("http://{}/hook", listener.local_addr().expect("local address"));
         let statuses: Arc<Mutex<VecDeque<u16>>> = Arc::default();
-        let (send, deliveries) = mpsc::unbounded_channel();
-        let task = tokio::spawn(accept(listener, Arc::clone(&statuses), send));
-        Receiver { url, statuses, deliveries, task }
+        let (sender, deliveries) = mpsc::unbounded_channel();
+        let task = tokio::spawn(accept(listener, Arc::clone(&statuses), sender));
+        WebhookReceiver { url, statuses, deliveries, task }
     }
 
     /// Queues the statuses for the next deliveries. Later deliveries get 200.
-    pub(crate) fn answer(&self, statuses: &[u16]) {
+    pub(crate) fn respond_with(&self, statuses: &[u16]) {
         self.statuses.lock().expect("lock is not poisoned").extend(statuses);
     }
 
     /// Waits for the next delivery and panics on timeout.
-    pub(crate) async fn next(&mut self) -> Delivery {
+    pub(crate) async fn next(&mut self) -> ReceivedWebhook {
         let next = tokio::time::timeout(Duration::from_secs(20), self.deliveries.recv()).await;
         next.expect("timed out waiting for a delivery").expect("receiver task stopped")
     }
 
     /// Waits briefly for a delivery.
-    pub(crate) async fn soon(&mut self) -> Option<Delivery> {
+    pub(crate) async fn try_next(&mut self) -> Option<ReceivedWebhook> {
         tokio::time::timeout(Duration::from_millis(20), self.deliveries.recv()).await.ok().flatten()
     }
 
     /// Waits for `count` deliveries and returns them sorted by event id.
-    pub(crate) async fn take(&mut self, count: usize) -> Vec<Delivery> {
-        let mut taken = Vec::new();
+    pub(crate) async fn take(&mut self, count: usize) -> Vec<ReceivedWebhook> {
+        let mut received = Vec::new();
         for _ in 0..count {
-            taken.push(self.next().await);
+            received.push(self.next().await);
         }
-        taken.sort_by(|one, other| one.id().cmp(other.id()));
-        taken
+        received.sort_by(|one, other| one.id().cmp(other.id()));
+        received
     }
 
     /// Returns whether no delivery is waiting. Consumes one if there is.
@@ -92,12 +92,12 @@ impl Receiver {
 async fn accept(
     listener: TcpListener,
     statuses: Arc<Mutex<VecDeque<u16>>>,
-    send: mpsc::UnboundedSender<Delivery>,
+    sender: mpsc::UnboundedSender<ReceivedWebhook>,
 ) {
     while let Ok((stream, _)) = listener.accept().await {
-        let (statuses, send) = (Arc::clone(&statuses), send.clone());
+        let (statuses, sender) = (Arc::clone(&statuses), sender.clone());
         tokio::spawn(async move {
-            let service = service_fn(move |request| take(request, Arc::clone(&statuses), send.clone()));
+            let service = service_fn(move |request| handle(request, Arc::clone(&statuses), sender.clone()));
             let _ = hyper::server::conn::http1::Builder::new()
                 .serve_connection(TokioIo::new(stream), service)
                 .await;
@@ -105,10 +105,10 @@ async fn accept(
     }
 }
 
-async fn take(
+async fn handle(
     request: Request<Incoming>,
     statuses: Arc<Mutex<VecDeque<u16>>>,
-    send: mpsc::UnboundedSender<Delivery>,
+    sender: mpsc::UnboundedSender<ReceivedWebhook>,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
     let signature =
         request.headers()["stripe-signature"].to_str().expect("ASCII signature header").to_owned();
@@ -116,6 +116,6 @@ async fn take(
     let body = String::from_utf8(body.to_vec()).expect("UTF-8 body");
     let event = serde_json::from_str(&body).expect("JSON body");
     let status = statuses.lock().expect("lock is not poisoned").pop_front().unwrap_or(200);
-    let _ = send.send(Delivery { body, signature, event });
+    let _ = sender.send(ReceivedWebhook { body, signature, event });
     Ok(Response::builder().status(status).body(Full::default()).expect("build response"))
 }

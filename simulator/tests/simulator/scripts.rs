@@ -1,10 +1,10 @@
 //! Fault script validation.
 
-use simulator::Script;
+use simulator::FaultScript;
 
 #[test]
-fn a_script_that_makes_no_sense_says_why() {
-    for (script, why) in [
+fn invalid_script_error_names_the_cause() {
+    for (script, expected) in [
         ("color = 'red'", "unknown field `color`"),
         ("[[fault]]\nkind = 'reset_before'\ncolor = 'red'", "unknown field `color`"),
         ("[[fault]]\nstep = 'capture'", "missing field `kind`"),
@@ -28,15 +28,15 @@ fn a_script_that_makes_no_sense_says_why() {
         ("[[fault]]\nkind = 'conflict'\nevent = 'charge.*'", "`event` applies only to webhook faults"),
         ("[[fault]]\nkind = 'conflict'\n[[fault]]\nkind = 'conflict'\nevery = 0", "fault script rule 2"),
     ] {
-        let refused = Script::parse(script).expect_err(script).to_string();
-        assert!(refused.contains(why), "{script}\nerror: {refused}");
+        let error = FaultScript::parse(script).expect_err(script).to_string();
+        assert!(error.contains(expected), "{script}\nerror: {error}");
     }
 }
 
 #[test]
-fn the_documented_example_is_a_script() {
+fn documented_example_parses() {
     let page = include_str!("../../../docs/simulator.md");
     let (_, after) = page.split_once("```toml\n").expect("docs contain a TOML example");
     let (example, _) = after.split_once("```").expect("example has a closing fence");
-    Script::parse(example).expect("example in docs/simulator.md is valid");
+    FaultScript::parse(example).expect("example in docs/simulator.md is valid");
 }

@@ -5,16 +5,19 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
-use crate::client::{Answer, Client};
-use crate::fixture::{Fixture, PLAIN, captured, pay};
-use crate::receiver::{Delivery, Receiver};
+use crate::client::{TestClient, TestResponse};
+use crate::fixture::{Fixture, INTENT_PARAMS, authorize, authorize_and_capture};
+use crate::receiver::{ReceivedWebhook, WebhookReceiver};
 
-async fn subscribe(client: &Client, url: &str, events: &str) -> Answer {
-    client.post("/v1/webhook_endpoints", &[("url", url), ("enabled_events[]", events)]).await.is(200)
+async fn subscribe(client: &TestClient, url: &str, events: &str) -> TestResponse {
+    client
+        .post("/v1/webhook_endpoints", &[("url", url), ("enabled_events[]", events)])
+        .await
+        .assert_status(200)
 }
 
 /// Returns whether one of the delivery's signatures was made with `secret`.
-fn signed(delivery: &Delivery, secret: &str) -> bool {
+fn is_signed_with(delivery: &ReceivedWebhook, secret: &str) -> bool {
     let (time, signatures) = delivery.signature.split_once(',').expect("timestamp and signatures");
     let time = time.strip_prefix("t=").expect("t= prefix");
     let sent: u64 = time.parse().expect("numeric timestamp");
@@ -27,14 +30,14 @@ fn signed(delivery: &Delivery, secret: &str) -> bool {
 }
 
 #[tokio::test]
-async fn events_are_delivered_signed() {
+async fn deliveries_are_signed() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
-    let mut receiver = Receiver::new().await;
+    let mut receiver = WebhookReceiver::new().await;
     let endpoint = subscribe(&client, &receiver.url, "*").await;
-    let id = captured(&client, "pm_card_visa").await;
+    let id = authorize_and_capture(&client, "pm_card_visa").await;
     let deliveries = receiver.take(5).await;
-    let kinds: Vec<&str> = deliveries.iter().map(Delivery::kind).collect();
+    let kinds: Vec<&str> = deliveries.iter().map(ReceivedWebhook::kind).collect();
     assert_eq!(
         kinds,
         [
@@ -45,52 +48,53 @@ async fn events_are_delivered_signed() {
             "payment_intent.succeeded"
         ]
     );
-    assert!(deliveries.iter().all(|delivery| signed(delivery, endpoint.at("/secret"))));
-    assert!(!signed(&deliveries[0], "whsec_other"));
+    assert!(deliveries.iter().all(|delivery| is_signed_with(delivery, endpoint.str_at("/secret"))));
+    assert!(!is_signed_with(&deliveries[0], "whsec_other"));
     assert_eq!(deliveries[4].event["data"]["object"]["id"], id);
-    let kept = client.get(&format!("/v1/events/{}", deliveries[4].id())).await.is(200);
-    assert_eq!(kept.body["data"], deliveries[4].event["data"]);
-    let shown = client.get(&format!("/v1/webhook_endpoints/{}", endpoint.at("/id"))).await.is(200);
-    assert!(shown.body.get("secret").is_none(), "secret should be returned only on creation");
+    let stored = client.get(&format!("/v1/events/{}", deliveries[4].id())).await.assert_status(200);
+    assert_eq!(stored.body["data"], deliveries[4].event["data"]);
+    let retrieved =
+        client.get(&format!("/v1/webhook_endpoints/{}", endpoint.str_at("/id"))).await.assert_status(200);
+    assert!(retrieved.body.get("secret").is_none(), "secret should be returned only on creation");
 }
 
 #[tokio::test]
-async fn what_is_not_acknowledged_comes_again_for_three_days() {
+async fn failing_delivery_is_retried_then_abandoned() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
-    let mut receiver = Receiver::new().await;
-    receiver.answer(&[500; 100]);
+    let mut receiver = WebhookReceiver::new().await;
+    receiver.respond_with(&[500; 100]);
     subscribe(&client, &receiver.url, "payment_intent.created").await;
-    let before = client.post("/v1/payment_intents", PLAIN).await.is(200);
+    let intent = client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
     let first = receiver.next().await;
-    assert_eq!(first.event["data"]["object"]["id"], before.body["id"]);
-    let mut tries = 1;
+    assert_eq!(first.event["data"]["object"]["id"], intent.body["id"]);
+    let mut attempts = 1;
     let mut hours = 0;
-    while client.get("/_simulator/audit").await.is(200).number("/totals/deliveries_owed") > 0 {
+    while client.get("/_simulator/audit").await.assert_status(200).int_at("/totals/deliveries_owed") > 0 {
         fixture.advance(60 * 60);
         hours += 1;
         assert!(hours < 1_000, "delivery was never abandoned");
-        tries += u32::from(receiver.soon().await.is_some());
+        attempts += u32::from(receiver.try_next().await.is_some());
     }
-    assert!(tries > 3, "{tries} attempts in {hours} hours");
+    assert!(attempts > 3, "{attempts} attempts in {hours} hours");
 }
 
 #[tokio::test]
-async fn a_delivery_that_failed_is_sent_again_as_it_was() {
+async fn failed_delivery_is_retried_until_acknowledged() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
-    let mut receiver = Receiver::new().await;
-    receiver.answer(&[500, 302]);
+    let mut receiver = WebhookReceiver::new().await;
+    receiver.respond_with(&[500, 302]);
     subscribe(&client, &receiver.url, "payment_intent.created").await;
-    client.post("/v1/payment_intents", PLAIN).await.is(200);
+    client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
     let first = receiver.next().await;
     for _ in 0..2 {
-        assert_eq!(next_moving(&fixture, &mut receiver).await.id(), first.id());
+        assert_eq!(advance_until_delivery(&fixture, &mut receiver).await.id(), first.id());
     }
-    let mut looks = 0;
-    while client.get("/_simulator/audit").await.is(200).number("/totals/deliveries_owed") > 0 {
-        looks += 1;
-        assert!(looks < 5_000, "delivery was never acknowledged");
+    let mut polls = 0;
+    while client.get("/_simulator/audit").await.assert_status(200).int_at("/totals/deliveries_owed") > 0 {
+        polls += 1;
+        assert!(polls < 5_000, "delivery was never acknowledged");
     }
     fixture.advance(4 * 24 * 60 * 60);
     assert!(receiver.is_empty(), "acknowledged delivery should not be retried");
@@ -98,10 +102,10 @@ async fn a_delivery_that_failed_is_sent_again_as_it_was() {
 
 /// Advances the clock until a delivery arrives. One advance may not be enough, because the simulator records
 /// the previous failure asynchronously.
-async fn next_moving(fixture: &Fixture, receiver: &mut Receiver) -> Delivery {
+async fn advance_until_delivery(fixture: &Fixture, receiver: &mut WebhookReceiver) -> ReceivedWebhook {
     for _ in 0..500 {
         fixture.advance(10);
-        if let Some(delivery) = receiver.soon().await {
+        if let Some(delivery) = receiver.try_next().await {
             return delivery;
         }
     }
@@ -109,50 +113,60 @@ async fn next_moving(fixture: &Fixture, receiver: &mut Receiver) -> Delivery {
 }
 
 #[tokio::test]
-async fn endpoints_choose_and_change() {
+async fn endpoints_filter_update_and_delete() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
-    let mut receiver = Receiver::new().await;
+    let mut receiver = WebhookReceiver::new().await;
     let endpoint = subscribe(&client, &receiver.url, "payment_intent.created").await;
-    let path = format!("/v1/webhook_endpoints/{}", endpoint.at("/id"));
-    captured(&client, "pm_card_visa").await;
+    let path = format!("/v1/webhook_endpoints/{}", endpoint.str_at("/id"));
+    authorize_and_capture(&client, "pm_card_visa").await;
     assert_eq!(receiver.next().await.kind(), "payment_intent.created");
-    let changed = client.post(&path, &[("enabled_events[]", "payment_intent.canceled")]).await.is(200);
-    assert_eq!(changed.at("/enabled_events/0"), "payment_intent.canceled");
-    let held = pay(&client, "pm_card_visa").await.is(200);
-    client.post(&format!("/v1/payment_intents/{}/cancel", held.at("/id")), &[]).await.is(200);
+    let changed =
+        client.post(&path, &[("enabled_events[]", "payment_intent.canceled")]).await.assert_status(200);
+    assert_eq!(changed.str_at("/enabled_events/0"), "payment_intent.canceled");
+    let held = authorize(&client, "pm_card_visa").await.assert_status(200);
+    client.post(&format!("/v1/payment_intents/{}/cancel", held.str_at("/id")), &[]).await.assert_status(200);
     assert_eq!(receiver.next().await.kind(), "payment_intent.canceled");
-    assert_eq!(client.post(&path, &[("disabled", "true")]).await.is(200).at("/status"), "disabled");
-    assert_eq!(client.delete(&path).await.is(200).body["deleted"], true);
-    client.get(&path).await.fails(404, "resource_missing");
-    assert!(
-        client.get("/v1/webhook_endpoints").await.is(200).body["data"].as_array().is_some_and(Vec::is_empty)
+    assert_eq!(
+        client.post(&path, &[("disabled", "true")]).await.assert_status(200).str_at("/status"),
+        "disabled"
     );
-    let wrong = [("url", "ftp://shop.test/hook"), ("enabled_events[]", "*")];
-    client.post("/v1/webhook_endpoints", &wrong).await.fails(400, "url_invalid");
-    let wrong = [("url", "http://shop.test/hook"), ("enabled_events[]", "customer.created")];
-    client.post("/v1/webhook_endpoints", &wrong).await.is(400);
+    assert_eq!(client.delete(&path).await.assert_status(200).body["deleted"], true);
+    client.get(&path).await.assert_error(404, "resource_missing");
+    assert!(
+        client.get("/v1/webhook_endpoints").await.assert_status(200).body["data"]
+            .as_array()
+            .is_some_and(Vec::is_empty)
+    );
+    let invalid = [("url", "ftp://shop.test/hook"), ("enabled_events[]", "*")];
+    client.post("/v1/webhook_endpoints", &invalid).await.assert_error(400, "url_invalid");
+    let invalid = [("url", "http://shop.test/hook"), ("enabled_events[]", "customer.created")];
+    client.post("/v1/webhook_endpoints", &invalid).await.assert_status(400);
 }
 
 #[tokio::test]
-async fn a_rolled_secret_signs_beside_its_successor_for_a_while() {
+async fn rolled_secret_signs_during_overlap() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
-    let mut receiver = Receiver::new().await;
+    let mut receiver = WebhookReceiver::new().await;
     let endpoint = subscribe(&client, &receiver.url, "payment_intent.created").await;
-    let path = format!("/_simulator/webhook_endpoints/{}/roll", endpoint.at("/id"));
-    let rolled = client.post(&path, &[("seconds", "3600")]).await.is(200);
-    client.post("/v1/payment_intents", PLAIN).await.is(200);
+    let path = format!("/_simulator/webhook_endpoints/{}/roll", endpoint.str_at("/id"));
+    let rolled = client.post(&path, &[("seconds", "3600")]).await.assert_status(200);
+    client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
     let both = receiver.next().await;
-    assert!(signed(&both, endpoint.at("/secret")) && signed(&both, rolled.at("/secret")));
+    assert!(
+        is_signed_with(&both, endpoint.str_at("/secret")) && is_signed_with(&both, rolled.str_at("/secret"))
+    );
     fixture.advance(3600);
-    client.post("/v1/payment_intents", PLAIN).await.is(200);
+    client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
     let one = receiver.next().await;
-    assert!(!signed(&one, endpoint.at("/secret")) && signed(&one, rolled.at("/secret")));
+    assert!(
+        !is_signed_with(&one, endpoint.str_at("/secret")) && is_signed_with(&one, rolled.str_at("/secret"))
+    );
 }
 
 #[tokio::test]
-async fn faults_drop_repeat_and_delay() {
+async fn faults_drop_duplicate_and_delay_deliveries() {
     let script = "
         [[fault]]
         kind = 'webhook_drop'
@@ -166,32 +180,32 @@ async fn faults_drop_repeat_and_delay() {
         event = 'payment_intent.amount_capturable_updated'
         seconds = 259200
     ";
-    let fixture = Fixture::faulty(script).await;
+    let fixture = Fixture::with_faults(script).await;
     let client = fixture.client();
-    let mut receiver = Receiver::new().await;
+    let mut receiver = WebhookReceiver::new().await;
     subscribe(&client, &receiver.url, "*").await;
-    captured(&client, "pm_card_visa").await;
-    let now = receiver.take(4).await;
-    let kinds: Vec<&str> = now.iter().map(Delivery::kind).collect();
+    authorize_and_capture(&client, "pm_card_visa").await;
+    let immediate = receiver.take(4).await;
+    let kinds: Vec<&str> = immediate.iter().map(ReceivedWebhook::kind).collect();
     let created = "payment_intent.created";
     assert_eq!(kinds, [created, created, created, "payment_intent.succeeded"]);
-    assert_eq!(now[0].id(), now[2].id());
+    assert_eq!(immediate[0].id(), immediate[2].id());
     fixture.advance(259_200);
     assert_eq!(receiver.next().await.kind(), "payment_intent.amount_capturable_updated");
-    assert_eq!(fixture.running.faults_struck(), [2, 1, 1]);
+    assert_eq!(fixture.simulator.fault_counts(), [2, 1, 1]);
 }
 
 #[tokio::test]
-async fn what_is_owed_survives_a_restart() {
+async fn pending_delivery_survives_restart() {
     let fixture = Fixture::new().await;
     let client = fixture.client();
-    let mut receiver = Receiver::new().await;
-    receiver.answer(&[500]);
+    let mut receiver = WebhookReceiver::new().await;
+    receiver.respond_with(&[500]);
     let endpoint = subscribe(&client, &receiver.url, "payment_intent.created").await;
-    client.post("/v1/payment_intents", PLAIN).await.is(200);
+    client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
     let first = receiver.next().await;
-    let fixture = fixture.restarted().await;
-    let again = next_moving(&fixture, &mut receiver).await;
-    assert_eq!(again.id(), first.id());
-    assert!(signed(&again, endpoint.at("/secret")));
+    let fixture = fixture.restart().await;
+    let retry = advance_until_delivery(&fixture, &mut receiver).await;
+    assert_eq!(retry.id(), first.id());
+    assert!(is_signed_with(&retry, endpoint.str_at("/secret")));
 }

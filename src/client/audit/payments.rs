@@ -1,12 +1,12 @@
 //! The payments section of the `flashsale audit` output.
 
-use super::super::shape::{Alarms, AuditReport, OpenAlarm, PaymentAudit, PaymentCounts, Takings};
+use super::super::responses::{Alarms, AuditReport, CurrencyTotals, OpenAlarm, PaymentAudit, PaymentCounts};
 use super::super::table::Table;
 
 /// Formats per-product counts, currency totals and open alarms. Returns `None` if no product has provider
 /// payments.
 pub(super) fn show(report: &AuditReport) -> Option<String> {
-    let paid = || report.products.iter().filter(|product| is_any(&product.payments));
+    let paid = || report.products.iter().filter(|product| has_payments(&product.payments));
     paid().next()?;
     let rows = paid().map(|product| {
         let payments = &product.payments;
@@ -19,7 +19,7 @@ pub(super) fn show(report: &AuditReport) -> Option<String> {
             orders.failed,
             refunds.pending,
             refunds.failed,
-            count(&payments.alarms),
+            alarm_count(&payments.alarms),
         ];
         let [node, paying, pending, captured, failed, refunding, unrefunded, alarms] =
             counts.map(|count| count.to_string());
@@ -38,40 +38,40 @@ pub(super) fn show(report: &AuditReport) -> Option<String> {
     ];
     let mut lines = vec![String::new(), "provider payments".to_owned()];
     lines.push(Table::new(headings).rows(rows).render());
-    lines.extend(report.payments.counts.takings.iter().map(takings));
-    lines.extend(alarms(&report.payments));
+    lines.extend(report.payments.counts.takings.iter().map(totals));
+    lines.extend(format_alarms(&report.payments));
     lines.push(String::new());
     Some(lines.join("\n"))
 }
 
 /// Returns a line with the number of open alarms, if there are any.
-pub(super) fn verdict(payments: &PaymentAudit) -> Option<String> {
-    match count(&payments.counts.alarms) {
+pub(super) fn alarm_summary(payments: &PaymentAudit) -> Option<String> {
+    match alarm_count(&payments.counts.alarms) {
         0 => None,
         1 => Some("1 payment alarm is open: not a violation, but it needs attention".to_owned()),
-        many => Some(format!("{many} payment alarms are open: not violations, but they need attention")),
+        total => Some(format!("{total} payment alarms are open: not violations, but they need attention")),
     }
 }
 
-fn is_any(payments: &PaymentCounts) -> bool {
+fn has_payments(payments: &PaymentCounts) -> bool {
     let (orders, refunds) = (&payments.orders, &payments.refunds);
     let counts = [orders.pending, orders.captured, orders.failed, refunds.pending, refunds.failed];
-    counts.into_iter().chain([payments.paying, count(&payments.alarms)]).any(|count| count > 0)
+    counts.into_iter().chain([payments.paying, alarm_count(&payments.alarms)]).any(|count| count > 0)
 }
 
-fn count(alarms: &Alarms) -> u64 {
+fn alarm_count(alarms: &Alarms) -> u64 {
     alarms.unsettled + alarms.compensating + alarms.capture_failed + alarms.refund_returned
 }
 
-fn takings(takings: &Takings) -> String {
-    let Takings { currency, pending, captured, refunded, refunding } = takings;
+fn totals(totals: &CurrencyTotals) -> String {
+    let CurrencyTotals { currency, pending, captured, refunded, refunding } = totals;
     let [pending, captured, refunded, refunding] =
         [pending, captured, refunded, refunding].map(|amount| catalog::money::display(*amount, currency));
     format!("{pending} to capture, {captured} captured, {refunded} refunded, {refunding} being refunded")
 }
 
 /// Formats the listed alarms and the number of unlisted ones.
-fn alarms(payments: &PaymentAudit) -> Option<String> {
+fn format_alarms(payments: &PaymentAudit) -> Option<String> {
     let open = &payments.open_alarms;
     let rows = open.iter().map(|alarm| {
         let OpenAlarm { alarm, reservation_id, product_id, attempt, payment_id } = alarm;
@@ -79,7 +79,7 @@ fn alarms(payments: &PaymentAudit) -> Option<String> {
         [alarm.clone(), reservation_id.clone(), product_id.clone(), attempt.to_string(), payment]
     });
     let table = Table::new(["ALARM", "reservation", "product", "try", "payment"]).rows(rows).render();
-    let more = count(&payments.counts.alarms).saturating_sub(open.len() as u64);
+    let more = alarm_count(&payments.counts.alarms).saturating_sub(open.len() as u64);
     match (open.is_empty(), more) {
         (true, _) => None,
         (false, 0) => Some(format!("\n{table}")),
@@ -101,7 +101,7 @@ mod tests {
             "takings": [{ "currency": "usd", "pending": 10, "captured": 20, "refunded": 7, "refunding": 3 }],
             "alarms": { "unsettled": unsettled, "compensating": 0, "capture_failed": 0, "refund_returned": 0 },
         });
-        let nothing = json!({
+        let zeros = json!({
             "orders": { "pending": 0, "captured": 0, "failed": 0 },
             "paying": 0,
             "refunds": { "pending": 0, "failed": 0 },
@@ -122,16 +122,16 @@ mod tests {
             "violations": [],
             "reached": [1, 2, 3],
             "not_reached": [],
-            "products": [product("shoe", &counts), product("book", &nothing)],
+            "products": [product("shoe", &counts), product("book", &zeros)],
             "payments": payments,
         });
         serde_json::from_value(report).expect("a report")
     }
 
     #[test]
-    fn payments_are_counted_and_products_without_any_left_out() {
-        let shown = show(&report(0)).expect("there are payments");
-        let lines: Vec<&str> = shown.lines().collect();
+    fn products_without_payments_are_omitted() {
+        let text = show(&report(0)).expect("there are payments");
+        let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines[1], "provider payments");
         let row: Vec<&str> = lines[3].split_whitespace().collect();
         assert_eq!(row, ["shoe", "1", "4", "1", "2", "3", "5", "6", "0"]);
@@ -139,22 +139,22 @@ mod tests {
             lines[4],
             "0.10 USD to capture, 0.20 USD captured, 0.07 USD refunded, 0.03 USD being refunded"
         );
-        assert_eq!(lines.len(), 5, "{shown}");
-        assert_eq!(verdict(&report(0).payments), None);
+        assert_eq!(lines.len(), 5, "{text}");
+        assert_eq!(alarm_summary(&report(0).payments), None);
     }
 
     #[test]
-    fn open_alarms_are_named_and_told_with_the_verdict() {
-        let shown = show(&report(1)).expect("there are payments");
-        assert!(shown.contains("ALARM      reservation  product  try  payment"), "{shown}");
-        assert!(shown.contains("\nunsettled  r-1          shoe       2  pi_1"), "{shown}");
-        assert!(!shown.contains("more"), "{shown}");
+    fn open_alarms_are_listed() {
+        let text = show(&report(1)).expect("there are payments");
+        assert!(text.contains("ALARM      reservation  product  try  payment"), "{text}");
+        assert!(text.contains("\nunsettled  r-1          shoe       2  pi_1"), "{text}");
+        assert!(!text.contains("more"), "{text}");
         let many = show(&report(7)).expect("there are payments");
         assert!(many.contains("\nand 6 more"), "{many}");
     }
 
     #[test]
-    fn nothing_is_shown_where_nobody_pays_so() {
+    fn section_is_omitted_without_payments() {
         let mut report = report(0);
         report.products.remove(0);
         assert_eq!(show(&report), None);

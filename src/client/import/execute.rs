@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::summary::Progress;
 use crate::client::reply::Reply;
-use crate::client::{Api, Call, Error, of_product};
+use crate::client::{Api, Call, Error, product_path};
 
 /// Enough for writes to share disk syncs, and well below the default limit on connections per address.
 const CONCURRENCY: usize = 32;
@@ -70,7 +70,7 @@ pub(super) async fn run(api: &Api, steps: &[Step], outcome: &mut Outcome) -> Res
 }
 
 async fn apply(api: &Api, step: &Step) -> Result<(), Error> {
-    let path = of_product(&step.id, "");
+    let path = product_path(&step.id, "");
     match &step.action {
         Action::Unchanged => {}
         Action::Create { product } => {

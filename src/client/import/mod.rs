@@ -97,7 +97,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
 
     let api = args.target.api()?;
     let provider = has_provider(&api).await?.then_some(charge_limits as fn(&str) -> _);
-    let status: ClusterStatus = execute::send(&api, Call::get("/v1/cluster")).await?.read()?;
+    let status: ClusterStatus = execute::send(&api, Call::get("/v1/cluster")).await?.json()?;
     let shards = u16::try_from(status.shards.len()).ok().and_then(NonZeroU16::new).unwrap_or(NonZeroU16::MIN);
     let plan = catalog.plan(Cluster { shards, products: &products(&api).await?, provider });
     let refusal = match (plan.products.len(), plan.report.invalid.len()) {
@@ -143,8 +143,8 @@ async fn has_provider(api: &Api) -> Result<bool, Error> {
 }
 
 fn charge_limits(currency: &str) -> Option<ChargeLimits> {
-    let amounts = payment::Amounts::of(currency.parse().ok()?)?;
-    Some(ChargeLimits { min: amounts.least, max: amounts.most, step: amounts.step })
+    let amounts = payment::AmountLimits::for_currency(currency.parse().ok()?)?;
+    Some(ChargeLimits { min: amounts.min, max: amounts.max, step: amounts.step })
 }
 
 /// Lists all products. A stale list could miss a SKU, and the import would then create a duplicate.
@@ -153,7 +153,7 @@ async fn products(api: &Api) -> Result<Vec<Product>, Error> {
     let (mut products, mut after) = (Vec::new(), None::<String>);
     let mut progress = summary::Progress::new("existing products read", None);
     loop {
-        let page: List<Product> = execute::send(api, first.clone().query("after", after)).await?.read()?;
+        let page: List<Product> = execute::send(api, first.clone().query("after", after)).await?.json()?;
         progress.advance(page.data.len());
         products.extend(page.data);
         after = page.next_cursor.filter(|_| page.has_more);

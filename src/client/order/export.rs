@@ -52,7 +52,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let export = Export { api: args.target.api()?, filter: args.filter, since };
     export.check_group().await?;
     let result = if is_jsonl { export.jsonl().await } else { export.csv(args.csv, args.timezone).await };
-    let count = result.inspect_err(|_| output::complain(&"the export is incomplete; discard its output"))?;
+    let count =
+        result.inspect_err(|_| output::print_error(&"the export is incomplete; discard its output"))?;
     output::note(format_args!("exported {count} {}", if count == 1 { "order" } else { "orders" }));
     Ok(())
 }
@@ -111,7 +112,7 @@ impl Export {
         let mut count = 0;
         while let Some(page) = pages.next::<OrderDetails>().await? {
             for (details, json) in page {
-                let garbled = |error| Error::Garbled {
+                let garbled = |error| Error::InvalidResponse {
                     url: "a node".to_owned(),
                     reason: format!("created_at: {error}"),
                 };

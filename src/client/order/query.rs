@@ -49,7 +49,7 @@ impl Filter {
     pub(super) fn call(&self) -> Call {
         let call = match (&self.product, &self.buyer) {
             (Some(product), buyer) => {
-                Call::get(path::of_product(product, "/orders")).query("buyer_id", buyer.as_ref())
+                Call::get(path::product_path(product, "/orders")).query("buyer_id", buyer.as_ref())
             }
             (None, Some(buyer)) => Call::get("/v1/orders").header("Buyer-Id", buyer),
             (None, None) => Call::get("/v1/orders"),
@@ -78,8 +78,8 @@ impl Pages<'_> {
         let Some(call) = self.next.take() else { return Ok(None) };
         let reply = self.fetch(call).await?;
         let url = reply.url.clone();
-        let garbled = |reason: String| Error::Garbled { url: url.clone(), reason };
-        let page: List<Value> = reply.read()?;
+        let garbled = |reason: String| Error::InvalidResponse { url: url.clone(), reason };
+        let page: List<Value> = reply.json()?;
         if page.has_more {
             let cursor = page.next_cursor.ok_or_else(|| garbled("a page has no cursor".to_owned()))?;
             self.next = Some(self.first.clone().query("after", Some(cursor)));

@@ -9,15 +9,15 @@ use serde_json::{Value, json};
 use crate::output::escape;
 
 /// Formats the result as text. `currencies` is keyed by payment id.
-pub(super) fn show(found: &Reconciliation, currencies: &HashMap<String, String>) -> String {
+pub(super) fn show(result: &Reconciliation, currencies: &HashMap<String, String>) -> String {
     let mut lines: Vec<String> =
-        found.differences.iter().map(|difference| escape(&sentence(difference, currencies))).collect();
-    if found.unlisted > 0 {
-        lines.push(format!("and {} more", found.unlisted));
+        result.differences.iter().map(|difference| escape(&describe(difference, currencies))).collect();
+    if result.unlisted > 0 {
+        lines.push(format!("and {} more", result.unlisted));
     }
-    let Reconciliation { orders, intents, foreign, .. } = found;
-    let verdict = if found.is_clean() { "no differences" } else { "differences found" };
-    lines.push(format!("{verdict}: {orders} orders, {intents} payments, {foreign} unrelated payments"));
+    let Reconciliation { orders, intents, foreign, .. } = result;
+    let summary = if result.is_clean() { "no differences" } else { "differences found" };
+    lines.push(format!("{summary}: {orders} orders, {intents} payments, {foreign} unrelated payments"));
     lines.join("\n")
 }
 
@@ -28,7 +28,7 @@ fn display_text(money: &str) -> String {
     parsed.unwrap_or_else(|| money.to_owned())
 }
 
-fn sentence(difference: &Difference, currencies: &HashMap<String, String>) -> String {
+fn describe(difference: &Difference, currencies: &HashMap<String, String>) -> String {
     let money = |amount: u64, intent: &str| match currencies.get(intent) {
         Some(currency) => display(amount, currency),
         None => format!("{amount} minor units"),
@@ -55,7 +55,7 @@ fn sentence(difference: &Difference, currencies: &HashMap<String, String>) -> St
                  for {order}"
             )
         }
-        Difference::WrongAmount { order, intent, expected, taken } => {
+        Difference::WrongAmount { order, intent, expected, captured: taken } => {
             let (expected, taken) = (display_text(expected), display_text(taken));
             format!("order {order}: payment {intent} captured {taken} instead of {expected}")
         }
@@ -67,19 +67,19 @@ fn sentence(difference: &Difference, currencies: &HashMap<String, String>) -> St
 }
 
 /// Formats the result as JSON.
-pub(super) fn object(found: &Reconciliation) -> Value {
-    let differences: Vec<Value> = found.differences.iter().map(member).collect();
+pub(super) fn to_json(result: &Reconciliation) -> Value {
+    let differences: Vec<Value> = result.differences.iter().map(difference_json).collect();
     json!({
-        "ok": found.is_clean(),
+        "ok": result.is_clean(),
         "differences": differences,
-        "unlisted": found.unlisted,
-        "orders": found.orders,
-        "payments": found.intents,
-        "payments_of_others": found.foreign,
+        "unlisted": result.unlisted,
+        "orders": result.orders,
+        "payments": result.intents,
+        "payments_of_others": result.foreign,
     })
 }
 
-fn member(difference: &Difference) -> Value {
+fn difference_json(difference: &Difference) -> Value {
     match difference {
         Difference::MissingCharge { order, intent, status } => {
             json!({"kind": "missing_charge", "order_id": order.to_string(), "payment_id": intent, "status": status})
@@ -92,7 +92,7 @@ fn member(difference: &Difference) -> Value {
             "kind": "held_charge", "account": account.to_string(), "payment_id": intent,
             "reservation_id": reservation, "order_id": order.map(|order| order.to_string()), "amount": held,
         }),
-        Difference::WrongAmount { order, intent, expected, taken } => json!({
+        Difference::WrongAmount { order, intent, expected, captured: taken } => json!({
             "kind": "wrong_amount", "order_id": order.to_string(), "payment_id": intent,
             "expected": expected, "taken": taken,
         }),
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_differs_is_told_in_sentences_and_in_members() {
+    fn differences_render_as_text_and_json() {
         let order = "0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f".parse().expect("an id");
         let missing = Difference::MissingCharge { order, intent: "pi_1".to_owned(), status: None };
         let held = Difference::HeldCharge {
@@ -118,9 +118,9 @@ mod tests {
             order: None,
             held: 500,
         };
-        let found =
+        let result =
             Reconciliation { differences: vec![missing, held], orders: 1, ..Reconciliation::default() };
-        let text = show(&found, &HashMap::from([("pi_2".to_owned(), "usd".to_owned())]));
+        let text = show(&result, &HashMap::from([("pi_2".to_owned(), "usd".to_owned())]));
         assert_eq!(display_text("499 usd"), "4.99 USD");
         assert!(
             text.contains("pi_1 is missing")
@@ -128,9 +128,9 @@ mod tests {
                 && text.ends_with("differences found: 1 orders, 0 payments, 0 unrelated payments"),
             "{text}"
         );
-        let object = object(&found);
+        let object = to_json(&result);
         assert_eq!(object["differences"][0]["kind"], "missing_charge");
         assert_eq!(object["differences"][1]["order_id"], Value::Null);
-        assert_eq!(super::object(&Reconciliation::default())["ok"], true);
+        assert_eq!(super::to_json(&Reconciliation::default())["ok"], true);
     }
 }

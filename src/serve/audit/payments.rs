@@ -1,55 +1,57 @@
 //! The payments part of the audit: totals over all shards, open alarms, and mismatches between orders and
 //! charges.
 
-use engine::snapshot::{Fault, First, Mismatch, OpenAlarms, Payments};
+use engine::snapshot::{CappedList, Mismatch, MismatchKind, OpenAlarms, PaymentStats};
 use gateway::port::PaymentAudit;
-use raft::node::{Audited, Report};
+use raft::node::{AuditResult, ReplicaReport};
 
 /// Payment counts and alarms summed over shards.
 #[derive(Default)]
-pub(super) struct Total {
-    counts: Payments,
+pub(super) struct PaymentSum {
+    counts: PaymentStats,
     alarms: OpenAlarms,
 }
 
-impl Total {
+impl PaymentSum {
     /// Adds a shard's payments, using the replica with the highest applied index.
-    pub(super) fn add(&mut self, reports: &[Report]) {
-        let furthest =
+    pub(super) fn add(&mut self, reports: &[ReplicaReport]) {
+        let latest =
             reports.iter().filter_map(|report| report.audited.as_ref()).max_by_key(|audited| audited.index);
-        if let Some(Audited { products, payments, .. }) = furthest {
+        if let Some(AuditResult { products, payments, .. }) = latest {
             products.iter().for_each(|product| self.counts.add(&product.payments));
             self.alarms.append(payments.alarms.clone());
         }
     }
 
-    pub(super) fn told(self) -> PaymentAudit {
+    pub(super) fn into_audit(self) -> PaymentAudit {
         PaymentAudit::new(&self.counts, self.alarms)
     }
 }
 
 /// Describes one replica's mismatches between orders and charges: the first ones, then a count of the rest.
-pub(super) fn violations(node: u64, audited: &Audited) -> impl Iterator<Item = String> {
-    let First { count, first } = &audited.payments.mismatches;
-    let at = format!("on node {node} at log index {}", audited.index);
+pub(super) fn violations(node: u64, audited: &AuditResult) -> impl Iterator<Item = String> {
+    let CappedList { count, items: first } = &audited.payments.mismatches;
+    let location = format!("on node {node} at log index {}", audited.index);
     let more = count.saturating_sub(first.len() as u64);
-    let more = (more > 0).then(|| format!("{more} more mismatches between orders and charges {at}"));
-    first.iter().map(move |mismatch| sentence(mismatch, &at)).chain(more)
+    let more = (more > 0).then(|| format!("{more} more mismatches between orders and charges {location}"));
+    first.iter().map(move |mismatch| describe_mismatch(mismatch, &location)).chain(more)
 }
 
-fn sentence(Mismatch { reservation, order, fault }: &Mismatch, at: &str) -> String {
+fn describe_mismatch(Mismatch { reservation, order, kind: fault }: &Mismatch, location: &str) -> String {
     let order = order.map_or("without an order".to_owned(), |order| format!("with order {order}"));
-    format!("reservation {reservation} {order} {at}: {}", says(*fault))
+    format!("reservation {reservation} {order} {location}: {}", describe_fault(*fault))
 }
 
-fn says(fault: Fault) -> &'static str {
+fn describe_fault(fault: MismatchKind) -> &'static str {
     match fault {
-        Fault::NoOrder => "funds are authorized or captured, but no order references the charge",
-        Fault::OtherCapture => "the order's capture status differs from its payment's",
-        Fault::TakenForNothing => "the order is cancelled, but its captured amount is not fully refunded",
-        Fault::NothingTaken => "the capture failed, but the order is not cancelled",
-        Fault::RefundedTooMuch => "completed and pending refunds exceed the amount paid",
-        Fault::RefundedTooEarly => "an uncaptured amount was refunded",
-        Fault::OtherRefunds => "the refunded and pending amounts do not match the sum of the refunds",
+        MismatchKind::MissingOrder => "funds are authorized or captured, but no order references the charge",
+        MismatchKind::CaptureStatus => "the order's capture status differs from its payment's",
+        MismatchKind::CancelledButCaptured => {
+            "the order is cancelled, but its captured amount is not fully refunded"
+        }
+        MismatchKind::ActiveButCaptureFailed => "the capture failed, but the order is not cancelled",
+        MismatchKind::OverRefunded => "completed and pending refunds exceed the amount paid",
+        MismatchKind::RefundedBeforeCapture => "an uncaptured amount was refunded",
+        MismatchKind::RefundSum => "the refunded and pending amounts do not match the sum of the refunds",
     }
 }

@@ -1,6 +1,6 @@
 //! Tests for combining replica reports.
 
-use engine::snapshot::{Fault, Mismatch, OpenAlarm, Payments};
+use engine::snapshot::{Mismatch, MismatchKind, OpenAlarm, PaymentStats};
 use engine::{OrderId, PaymentAudit, ReservationId, Stock};
 use gateway::port::{self, AlarmKind};
 
@@ -8,24 +8,24 @@ use super::*;
 
 const NODES: [u64; 3] = [1, 2, 3];
 
-fn report(node: u64, hash: u64) -> Report {
-    let product = Recount {
+fn report(node: u64, hash: u64) -> ReplicaReport {
+    let product = EngineAudit {
         product: "shoe".parse().expect("a product"),
         stock: Stock::default(),
         counted_held: 0,
         counted_sold: 0,
         orders: 0,
         frozen: false,
-        payments: Payments::default(),
+        payments: PaymentStats::default(),
     };
-    let audited = Audited {
+    let audited = AuditResult {
         index: 7,
         hashes: vec![(7, hash)],
-        hash_holds: true,
+        hash_matches: true,
         products: vec![product],
         payments: PaymentAudit::default(),
     };
-    Report {
+    ReplicaReport {
         node,
         pid: 1,
         leader: Some(1),
@@ -37,33 +37,33 @@ fn report(node: u64, hash: u64) -> Report {
     }
 }
 
-fn judged(shards: &[&[(u64, u64)]]) -> AuditReport {
-    let reports = |of: &&[(u64, u64)]| of.iter().map(|&(node, hash)| report(node, hash)).collect();
-    judged_reports(shards.iter().map(reports).collect())
+fn audit_hashes(shards: &[&[(u64, u64)]]) -> AuditReport {
+    let reports = |hashes: &&[(u64, u64)]| hashes.iter().map(|&(node, hash)| report(node, hash)).collect();
+    audit_reports(shards.iter().map(reports).collect())
 }
 
-fn judged_reports(shards: Vec<Vec<Report>>) -> AuditReport {
-    judge(&NODES.into(), &(0..).map(ShardId).zip(shards).collect::<Vec<_>>())
+fn audit_reports(shards: Vec<Vec<ReplicaReport>>) -> AuditReport {
+    build_report(&NODES.into(), &(0..).map(ShardId).zip(shards).collect::<Vec<_>>())
 }
 
 #[test]
-fn a_majority_that_adds_up_is_good_and_who_was_not_asked_is_named() {
-    let all = judged(&[&[(1, 5), (2, 5), (3, 5)]]);
+fn quorum_passes_and_unreached_nodes_are_listed() {
+    let all = audit_hashes(&[&[(1, 5), (2, 5), (3, 5)]]);
     assert_eq!((all.ok, all.reached, all.not_reached), (true, vec![1, 2, 3], vec![]));
-    let two = judged(&[&[(1, 5), (3, 5)], &[(1, 6), (2, 6), (3, 6)]]);
+    let two = audit_hashes(&[&[(1, 5), (3, 5)], &[(1, 6), (2, 6), (3, 6)]]);
     assert_eq!((two.ok, two.reached, two.not_reached), (true, vec![1, 3], vec![2]));
 }
 
 #[test]
-fn a_minority_is_not_good_however_it_adds_up() {
-    let one = judged(&[&[(1, 5)]]);
+fn minority_fails() {
+    let one = audit_hashes(&[&[(1, 5)]]);
     assert_eq!((one.ok, one.reached, one.not_reached), (false, vec![1], vec![2, 3]));
     assert_eq!(one.violations, ["shard 0: only 1 of 3 replicas could be reached"]);
 }
 
 #[test]
-fn replicas_that_differ_are_told_of() {
-    let differ = judged(&[&[(1, 5), (2, 6)]]);
+fn hash_mismatch_is_violation() {
+    let differ = audit_hashes(&[&[(1, 5), (2, 6)]]);
     assert!(!differ.ok && differ.violations[0].contains("states differ"), "{:?}", differ.violations);
 }
 
@@ -77,7 +77,7 @@ fn alarm(number: u64) -> OpenAlarm {
 }
 
 /// Returns the report of a replica at `index` with the given unsettled payments.
-fn unsettled(node: u64, index: u64, numbers: impl Iterator<Item = u64>) -> Report {
+fn unsettled(node: u64, index: u64, numbers: impl Iterator<Item = u64>) -> ReplicaReport {
     let mut report = report(node, 5);
     let audited = report.audited.as_mut().expect("the report has audit data");
     audited.index = index;
@@ -88,14 +88,14 @@ fn unsettled(node: u64, index: u64, numbers: impl Iterator<Item = u64>) -> Repor
 }
 
 #[test]
-fn open_alarms_are_told_as_the_furthest_replica_has_them_and_are_no_violation() {
+fn alarms_come_from_latest_replica_and_are_not_violations() {
     let reports = vec![unsettled(1, 7, 0..9), unsettled(2, 8, 0..1), unsettled(3, 7, 0..9)];
-    let report = judged_reports(vec![reports]);
+    let report = audit_reports(vec![reports]);
     assert!(report.ok, "{:?}", report.violations);
     assert_eq!(report.payments.counts.alarms.unsettled, 1);
-    let told: Vec<_> = report.payments.open_alarms.iter().collect();
-    let [port::OpenAlarm { alarm, reservation_id, product_id, attempt, payment_id }] = told[..] else {
-        panic!("{told:?}")
+    let alarms: Vec<_> = report.payments.open_alarms.iter().collect();
+    let [port::OpenAlarm { alarm, reservation_id, product_id, attempt, payment_id }] = alarms[..] else {
+        panic!("{alarms:?}")
     };
     assert_eq!((alarm, *attempt), (&AlarmKind::Unsettled, 2));
     assert_eq!(reservation_id, &ReservationId::new(ShardId(0), 0, 0).to_string());
@@ -103,10 +103,10 @@ fn open_alarms_are_told_as_the_furthest_replica_has_them_and_are_no_violation() 
 }
 
 #[test]
-fn alarms_of_all_shards_are_counted_and_the_first_hundred_told() {
+fn alarms_are_summed_and_first_hundred_listed() {
     let shard =
         |numbers: std::ops::Range<u64>| (1..=3).map(|node| unsettled(node, 7, numbers.clone())).collect();
-    let payments = judged_reports(vec![shard(100..220), shard(0..60)]).payments;
+    let payments = audit_reports(vec![shard(100..220), shard(0..60)]).payments;
     assert_eq!(payments.counts.alarms.unsettled, 180);
     assert_eq!(payments.open_alarms.len(), 100);
     let id = |number| ReservationId::new(ShardId(0), 0, number).to_string();
@@ -115,13 +115,13 @@ fn alarms_of_all_shards_are_counted_and_the_first_hundred_told() {
 }
 
 #[test]
-fn orders_that_do_not_agree_with_their_charges_are_violations_of_their_replica() {
-    let mut reports: Vec<Report> = (1..=3).map(|node| report(node, 5)).collect();
+fn charge_mismatches_are_violations() {
+    let mut reports: Vec<ReplicaReport> = (1..=3).map(|node| report(node, 5)).collect();
     let audited = reports[1].audited.as_mut().expect("the report has audit data");
     let (reservation, order) = (ReservationId::new(ShardId(0), 0, 1), OrderId::new(ShardId(0), 0, 2));
-    let mismatch = Mismatch { reservation, order: Some(order), fault: Fault::RefundedTooMuch };
+    let mismatch = Mismatch { reservation, order: Some(order), kind: MismatchKind::OverRefunded };
     (0..102).for_each(|_| audited.payments.mismatches.add(mismatch.clone()));
-    let report = judged_reports(vec![reports]);
+    let report = audit_reports(vec![reports]);
     assert!(!report.ok);
     assert_eq!(report.violations.len(), 101);
     let first = format!(

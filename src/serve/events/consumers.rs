@@ -5,50 +5,50 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use engine::limits::CONSUMERS_MAX;
-use engine::{Command, ConsumerName, Settled, ShardId, Unsettled};
+use engine::{Command, CommandResult, ConsumerName, ShardId, SubmitError};
 use raft::node::Node;
-use raft::shard::request::Ask;
+use raft::shard::request::ShardOp;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
 /// Timeout for committing a change. After a timeout, the consumers are read again.
-const RECORDED_WITHIN: Duration = Duration::from_secs(5);
-const LOOK_EVERY: Duration = Duration::from_secs(60);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+const SYNC_INTERVAL: Duration = Duration::from_secs(60);
 /// Delay after a failed sync.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How long an unconfigured consumer keeps its cursor. Nodes have different configurations during a rolling
 /// restart.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(3_600);
+const REMOVAL_GRACE: Duration = Duration::from_secs(3_600);
 
 /// The configured consumers, and the time at which each unconfigured one was first seen.
-pub(super) struct Consumers {
-    wanted: Arc<BTreeSet<ConsumerName>>,
-    unwanted: BTreeMap<ConsumerName, Instant>,
+pub(super) struct ConsumerSync {
+    configured: Arc<BTreeSet<ConsumerName>>,
+    unconfigured: BTreeMap<ConsumerName, Instant>,
 }
 
-impl Consumers {
-    pub(super) fn new(wanted: Arc<BTreeSet<ConsumerName>>) -> Consumers {
-        Consumers { wanted, unwanted: BTreeMap::new() }
+impl ConsumerSync {
+    pub(super) fn new(configured: Arc<BTreeSet<ConsumerName>>) -> ConsumerSync {
+        ConsumerSync { configured, unconfigured: BTreeMap::new() }
     }
 
     /// Syncs the shard's consumers periodically while this node is its leader.
-    pub(super) async fn keep(mut self, node: Weak<Node>, shard: ShardId) {
-        let Some(mut standing) = node.upgrade().and_then(|node| node.standing(shard)) else { return };
-        while standing.wait_for(Option::is_some).await.is_ok() {
+    pub(super) async fn run(mut self, node: Weak<Node>, shard: ShardId) {
+        let Some(mut leader) = node.upgrade().and_then(|node| node.leader_info(shard)) else { return };
+        while leader.wait_for(Option::is_some).await.is_ok() {
             let Some(node) = node.upgrade() else { return };
-            let is_done = self.put_right(&node, shard).await;
+            let is_synced = self.sync(&node, shard).await;
             drop(node);
-            tokio::time::sleep(if is_done { LOOK_EVERY } else { PAUSE }).await;
+            tokio::time::sleep(if is_synced { SYNC_INTERVAL } else { RETRY_DELAY }).await;
         }
     }
 
     /// Proposes the necessary changes, and returns whether all of them were committed.
-    async fn put_right(&mut self, node: &Node, shard: ShardId) -> bool {
+    async fn sync(&mut self, node: &Node, shard: ShardId) -> bool {
         let names = |engine: &engine::Shard| engine.consumers().map(|(name, _)| name.clone()).collect();
-        let Some(there) = node.look(shard, names).await else { return false };
-        for change in self.changes(&there, Instant::now()) {
+        let Some(current) = node.inspect(shard, names).await else { return false };
+        for change in self.changes(&current, Instant::now()) {
             info!(%shard, ?change, "updating the shard's event consumers");
-            if !record(node, shard, change).await {
+            if !propose(node, shard, change).await {
                 return false;
             }
         }
@@ -57,32 +57,33 @@ impl Consumers {
 
     /// Returns the commands that turn `current` into the configured set. Unconfigured consumers are removed
     /// after `REMOVAL_GRACE`, or immediately if their slots are needed.
-    fn changes(&mut self, there: &BTreeSet<ConsumerName>, now: Instant) -> Vec<Command> {
-        self.unwanted.retain(|name, _| there.contains(name));
-        for name in there.difference(&self.wanted) {
-            self.unwanted.entry(name.clone()).or_insert(now);
+    fn changes(&mut self, current: &BTreeSet<ConsumerName>, now: Instant) -> Vec<Command> {
+        self.unconfigured.retain(|name, _| current.contains(name));
+        for name in current.difference(&self.configured) {
+            self.unconfigured.entry(name.clone()).or_insert(now);
         }
-        let missing = self.wanted.difference(there).cloned();
-        let too_many = (there.len() + missing.clone().count()).saturating_sub(CONSUMERS_MAX);
-        let mut longest: Vec<(&ConsumerName, &Instant)> = self.unwanted.iter().collect();
-        longest.sort_by_key(|(_, since)| **since);
-        let goes = |at: usize, since: Instant| at < too_many || now - since >= FORGOTTEN_AFTER;
-        let gone = longest.into_iter().enumerate().filter(|(at, (_, since))| goes(*at, **since));
-        let gone = gone.map(|(_, (name, _))| Command::Unsubscribe(name.clone()));
-        gone.chain(missing.map(Command::Subscribe)).collect()
+        let missing = self.configured.difference(current).cloned();
+        let excess = (current.len() + missing.clone().count()).saturating_sub(CONSUMERS_MAX);
+        let mut oldest_first: Vec<(&ConsumerName, &Instant)> = self.unconfigured.iter().collect();
+        oldest_first.sort_by_key(|(_, since)| **since);
+        let should_remove = |index: usize, since: Instant| index < excess || now - since >= REMOVAL_GRACE;
+        let removals =
+            oldest_first.into_iter().enumerate().filter(|(index, (_, since))| should_remove(*index, **since));
+        let removals = removals.map(|(_, (name, _))| Command::Unsubscribe(name.clone()));
+        removals.chain(missing.map(Command::Subscribe)).collect()
     }
 }
 
 /// Proposes a consumer command, and returns whether it definitely took effect.
-pub(super) async fn record(node: &Node, shard: ShardId, change: Command) -> bool {
-    let deadline = Instant::now() + RECORDED_WITHIN;
-    match node.ask(shard, Ask::Command(change, None), deadline).await {
-        Ok(Settled::Done { .. }) => true,
-        Ok(Settled::Refused(refusal)) => {
+pub(super) async fn propose(node: &Node, shard: ShardId, change: Command) -> bool {
+    let deadline = Instant::now() + COMMIT_TIMEOUT;
+    match node.request(shard, ShardOp::Command(change, None), deadline).await {
+        Ok(CommandResult::Done { .. }) => true,
+        Ok(CommandResult::Refused(refusal)) => {
             warn!(%shard, ?refusal, "cannot update the shard's event consumers");
             false
         }
-        Err(Unsettled::Overloaded | Unsettled::Unavailable | Unsettled::OutcomeUnknown) => false,
+        Err(SubmitError::Overloaded | SubmitError::Unavailable | SubmitError::OutcomeUnknown) => false,
     }
 }
 
@@ -94,33 +95,33 @@ mod tests {
         names.iter().map(|name| name.parse().expect("a name")).collect()
     }
 
-    fn changes(consumers: &mut Consumers, there: &BTreeSet<ConsumerName>, now: Instant) -> Vec<String> {
-        let said = |change| match change {
+    fn changes(consumers: &mut ConsumerSync, current: &BTreeSet<ConsumerName>, now: Instant) -> Vec<String> {
+        let describe = |change| match change {
             Command::Subscribe(name) => format!("+{name}"),
             Command::Unsubscribe(name) => format!("-{name}"),
             other => panic!("not a consumer command: {other:?}"),
         };
-        consumers.changes(there, now).into_iter().map(said).collect()
+        consumers.changes(current, now).into_iter().map(describe).collect()
     }
 
     #[test]
-    fn who_is_wanted_comes_and_others_go_after_an_hour() {
-        let mut consumers = Consumers::new(Arc::new(names(&["mail", "readers"])));
-        let (begin, there) = (Instant::now(), names(&["old", "readers"]));
-        assert_eq!(changes(&mut consumers, &there, begin), ["+mail"]);
-        let there = names(&["mail", "old", "readers"]);
-        assert_eq!(changes(&mut consumers, &there, begin + FORGOTTEN_AFTER / 2), [""; 0]);
-        assert_eq!(changes(&mut consumers, &there, begin + FORGOTTEN_AFTER), ["-old"]);
+    fn adds_configured_and_removes_others_after_grace() {
+        let mut consumers = ConsumerSync::new(Arc::new(names(&["mail", "readers"])));
+        let (start, current) = (Instant::now(), names(&["old", "readers"]));
+        assert_eq!(changes(&mut consumers, &current, start), ["+mail"]);
+        let current = names(&["mail", "old", "readers"]);
+        assert_eq!(changes(&mut consumers, &current, start + REMOVAL_GRACE / 2), [""; 0]);
+        assert_eq!(changes(&mut consumers, &current, start + REMOVAL_GRACE), ["-old"]);
     }
 
     #[test]
-    fn where_there_is_no_room_others_go_at_once() {
-        let mut consumers = Consumers::new(Arc::new(names(&["mail"])));
-        let mut there: BTreeSet<ConsumerName> =
+    fn evicts_unconfigured_consumer_when_full() {
+        let mut consumers = ConsumerSync::new(Arc::new(names(&["mail"])));
+        let mut current: BTreeSet<ConsumerName> =
             (2..=CONSUMERS_MAX).map(|number| format!("old-{number}").parse().expect("a name")).collect();
-        let begin = Instant::now();
-        assert_eq!(changes(&mut consumers, &there, begin), ["+mail"]);
-        there.insert("newer".parse().expect("a name"));
-        assert_eq!(changes(&mut consumers, &there, begin + PAUSE), ["-old-10", "+mail"]);
+        let start = Instant::now();
+        assert_eq!(changes(&mut consumers, &current, start), ["+mail"]);
+        current.insert("newer".parse().expect("a name"));
+        assert_eq!(changes(&mut consumers, &current, start + RETRY_DELAY), ["-old-10", "+mail"]);
     }
 }

@@ -11,12 +11,12 @@ use raft::node::Node;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use webhooks::{Couriers, Metrics, Patience};
+use webhooks::{DeliveryPolicy, Dispatcher, Metrics};
 
 use super::Error;
-use crate::config::{Config, Webhook};
+use crate::config::{Config, WebhookConfig};
 use crate::https::{self, Client};
-use consumers::Consumers;
+use consumers::ConsumerSync;
 use outbox::NodeOutbox;
 
 /// The consumer that retains events for readers of `/v1/events`, which never acknowledge them.
@@ -28,50 +28,50 @@ pub(super) fn client(config: &Config) -> Result<Client, Error> {
 }
 
 /// The node's event retention and delivery tasks. Stop them with [`EventFeed::shutdown`].
-pub(super) struct Feed {
-    couriers: Couriers,
-    end: CancellationToken,
+pub(super) struct EventFeed {
+    dispatcher: Dispatcher,
+    stop: CancellationToken,
     tasks: TaskTracker,
 }
 
-impl Feed {
+impl EventFeed {
     /// Starts the tasks. Webhooks are delivered with `client` on `runtime`.
-    pub(super) fn begin(
+    pub(super) fn start(
         config: &Config,
         node: &Arc<Node>,
         registry: &mut Registry,
         runtime: Handle,
         client: Client,
-    ) -> Feed {
+    ) -> EventFeed {
         let metrics = Metrics::register(registry);
-        let couriers = Couriers::new(client, Patience::default(), metrics, runtime);
+        let dispatcher = Dispatcher::new(client, DeliveryPolicy::default(), metrics, runtime);
         let shards = config.cluster.shards;
         for webhook in &config.webhooks {
             let consumer = consumer(webhook);
             let outbox = NodeOutbox { node: Arc::downgrade(node), consumer, events: webhook.events.clone() };
-            couriers.employ(webhook.endpoint.clone(), outbox, shards);
+            dispatcher.add_endpoint(webhook.endpoint.clone(), outbox, shards);
         }
         let readers = config.cluster.keep_events.then(|| READERS.parse().expect("a name"));
-        let wanted = Arc::new(readers.into_iter().chain(config.webhooks.iter().map(consumer)).collect());
-        let (end, tasks) = (CancellationToken::new(), TaskTracker::new());
+        let configured = Arc::new(readers.into_iter().chain(config.webhooks.iter().map(consumer)).collect());
+        let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
         for shard in (0..shards).map(engine::ShardId) {
-            let keeping = Consumers::new(Arc::clone(&wanted)).keep(Arc::downgrade(node), shard);
-            let end = end.clone();
-            tasks.spawn(async move { end.run_until_cancelled(keeping).await });
+            let sync = ConsumerSync::new(Arc::clone(&configured)).run(Arc::downgrade(node), shard);
+            let stop = stop.clone();
+            tasks.spawn(async move { stop.run_until_cancelled(sync).await });
         }
-        Feed { couriers, end, tasks }
+        EventFeed { dispatcher, stop, tasks }
     }
 
     /// Stops all tasks and waits for them.
-    pub(super) async fn end(self) {
-        self.end.cancel();
+    pub(super) async fn shutdown(self) {
+        self.stop.cancel();
         self.tasks.close();
-        tokio::join!(self.couriers.dismiss(), self.tasks.wait());
+        tokio::join!(self.dispatcher.shutdown(), self.tasks.wait());
     }
 }
 
 /// Returns a webhook's consumer name in the replicated state.
-fn consumer(webhook: &Webhook) -> ConsumerName {
+fn consumer(webhook: &WebhookConfig) -> ConsumerName {
     let name = format!("webhook-{}", webhook.endpoint.name);
     name.parse().expect("configuration validation accepts only valid webhook names")
 }

@@ -1,6 +1,6 @@
 //! The gateway's reservation and order lists, built from this node's shard states (ADR 22).
 
-mod keeper;
+mod worker;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,43 +14,45 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-use keeper::{Ask, Keeper, Wanted};
+use worker::{ListRequest, ListWorker, PageRequest};
 
 /// Maximum queued page requests. A page takes tens of microseconds, plus a shard lookup if it has a cursor.
-const WAITING_MAX: usize = 1_024;
+const QUEUE_MAX: usize = 1_024;
 
 /// A handle to the list worker thread.
 #[derive(Clone)]
 pub(super) struct NodeLists {
-    asks: SyncSender<Ask>,
-    is_outdated: Arc<AtomicBool>,
+    requests: SyncSender<ListRequest>,
+    is_stale: Arc<AtomicBool>,
 }
 
 impl NodeLists {
     /// Starts the worker thread, which exits when the last handle is dropped.
-    pub(super) fn begin(node: &Arc<Node>) -> (NodeLists, JoinHandle<()>) {
-        let (asks, asked) = sync_channel(WAITING_MAX);
-        let is_outdated = Arc::new(AtomicBool::new(false));
-        let keeper = Keeper::new(Arc::downgrade(node), Handle::current(), Arc::clone(&is_outdated));
-        (NodeLists { asks, is_outdated }, spawn_blocking(move || keeper.run(&asked)))
+    pub(super) fn start(node: &Arc<Node>) -> (NodeLists, JoinHandle<()>) {
+        let (requests, receiver) = sync_channel(QUEUE_MAX);
+        let is_stale = Arc::new(AtomicBool::new(false));
+        let worker = ListWorker::new(Arc::downgrade(node), Handle::current(), Arc::clone(&is_stale));
+        (NodeLists { requests, is_stale }, spawn_blocking(move || worker.run(&receiver)))
     }
 
     /// Makes the next page request reflect everything that this node has applied so far.
-    pub(super) fn outdate(&self) {
-        self.is_outdated.store(true, Ordering::Release);
+    pub(super) fn invalidate(&self) {
+        self.is_stale.store(true, Ordering::Release);
     }
 
-    async fn ask<S, I, T>(
+    async fn request_page<S, I, T>(
         &self,
         filter: Filter<S>,
         after: Option<I>,
         limit: usize,
-        ask: fn(Wanted<S, I, T>) -> Ask,
+        wrap: fn(PageRequest<S, I, T>) -> ListRequest,
     ) -> Result<Page<T>, ListsUnavailable> {
         let (reply, page) = oneshot::channel();
         let unavailable = |reason: &str| ListsUnavailable { reason: reason.to_owned() };
-        let wanted = Wanted { filter, after, limit, reply };
-        self.asks.try_send(ask(wanted)).map_err(|_| unavailable("too many list requests are queued"))?;
+        let request = PageRequest { filter, after, limit, reply };
+        self.requests
+            .try_send(wrap(request))
+            .map_err(|_| unavailable("too many list requests are queued"))?;
         page.await.map_err(|_| unavailable("the lists could not be built"))
     }
 }
@@ -62,7 +64,7 @@ impl Lists for NodeLists {
         after: Option<ReservationId>,
         limit: usize,
     ) -> Result<Page<ReservationView>, ListsUnavailable> {
-        self.ask(filter, after, limit, Ask::Reservations).await
+        self.request_page(filter, after, limit, ListRequest::Reservations).await
     }
 
     async fn orders(
@@ -71,7 +73,7 @@ impl Lists for NodeLists {
         after: Option<OrderId>,
         limit: usize,
     ) -> Result<Page<OrderView>, ListsUnavailable> {
-        self.ask(filter, after, limit, Ask::Orders).await
+        self.request_page(filter, after, limit, ListRequest::Orders).await
     }
 }
 
@@ -81,18 +83,18 @@ mod tests {
     use std::time::Duration;
 
     use engine::command::{PutProduct, Reserve};
-    use engine::{Command, Description, LogTime, Money, PaymentMode, Settled, ShardId, Span};
+    use engine::{Command, CommandResult, Description, LogDuration, LogTime, Money, PaymentMode, ShardId};
     use raft::shard::request;
     use tokio::net::TcpListener;
     use tokio::time::Instant;
 
     use super::*;
-    use crate::serve::stage::start;
+    use crate::serve::test_node::start;
 
     async fn command(node: &Node, command: Command) {
         let deadline = Instant::now() + Duration::from_secs(60);
-        let settled = node.ask(ShardId(0), request::Ask::Command(command, None), deadline).await;
-        assert!(matches!(settled, Ok(Settled::Done { .. })), "{settled:?}");
+        let result = node.request(ShardId(0), request::ShardOp::Command(command, None), deadline).await;
+        assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
     }
 
     fn put() -> Command {
@@ -102,7 +104,7 @@ mod tests {
             stock: 10,
             max_per_buyer: 10,
             max_per_buyer_in_group: None,
-            hold: Span::from_secs(600),
+            hold: LogDuration::from_secs(600),
             opens_at: LogTime(0),
             closes_at: None,
             payment: PaymentMode::External,
@@ -125,41 +127,38 @@ mod tests {
         })
     }
 
-    async fn listed(lists: &NodeLists, after: Option<ReservationId>) -> Vec<ReservationId> {
+    async fn list_ids(lists: &NodeLists, after: Option<ReservationId>) -> Vec<ReservationId> {
         let page = lists.reservations(Filter::default(), after, 10).await.expect("the node is running");
         page.items.iter().map(|reservation| reservation.id).collect()
     }
 
     #[tokio::test(flavor = "local")]
-    async fn lists_have_what_the_node_knows_and_end_with_it() {
+    async fn lists_track_node_state_and_fail_after_stop() {
         let data = tempfile::tempdir().expect("a directory");
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let members = BTreeMap::from([(1, listener.local_addr().expect("an address").to_string())]);
         let node = start(1, listener, &members, data.path()).await;
-        let (lists, keeper) = NodeLists::begin(&node);
+        let (lists, worker) = NodeLists::start(&node);
         command(&node, put()).await;
-        assert_eq!(listed(&lists, None).await, []);
+        assert_eq!(list_ids(&lists, None).await, []);
 
         let [first, second] = [1, 2].map(|random| ReservationId::new(ShardId(0), 1, random));
         command(&node, reserve(first)).await;
-        lists.outdate();
-        assert_eq!(listed(&lists, None).await, [first], "invalidation exposes earlier writes");
-        assert_eq!(listed(&lists, Some(first)).await, []);
+        lists.invalidate();
+        assert_eq!(list_ids(&lists, None).await, [first], "invalidation exposes earlier writes");
+        assert_eq!(list_ids(&lists, Some(first)).await, []);
 
         command(&node, reserve(second)).await;
         let deadline = Instant::now() + Duration::from_secs(60);
         let both = loop {
-            let known = listed(&lists, None).await;
-            if known.len() > 1 {
-                break known;
+            let ids = list_ids(&lists, None).await;
+            if ids.len() > 1 {
+                break ids;
             }
-            assert!(
-                known == [first] && Instant::now() < deadline,
-                "lists are at most 500 ms stale: {known:?}"
-            );
+            assert!(ids == [first] && Instant::now() < deadline, "lists are at most 500 ms stale: {ids:?}");
         };
         assert!(both.contains(&second));
-        assert_eq!(listed(&lists, Some(both[0])).await, both[1..]);
+        assert_eq!(list_ids(&lists, Some(both[0])).await, both[1..]);
 
         let node = loop {
             // The worker holds a reference to the node during each query.
@@ -169,9 +168,9 @@ mod tests {
             }
         };
         node.stop().await;
-        lists.outdate();
+        lists.invalidate();
         assert!(lists.orders(Filter::default(), None, 10).await.is_err(), "the node has stopped");
         drop(lists);
-        keeper.await.expect("the worker exits when its handles are dropped");
+        worker.await.expect("the worker exits when its handles are dropped");
     }
 }

@@ -1,13 +1,13 @@
 //! Node metrics, read from the node's state and counters on each scrape. A test keeps them in sync with
 //! `docs/metrics.md`.
 
-mod groups;
-mod machine;
 pub(super) mod payments;
+mod process;
+mod replication;
 mod sale;
 mod shards;
-mod sheet;
 mod storage;
+mod writer;
 
 use std::sync::{Arc, Weak};
 
@@ -18,13 +18,13 @@ use prometheus_client::registry::Registry;
 use raft::node::Node;
 use tokio::runtime::{Handle, RuntimeMetrics};
 
-use sheet::{Sheet, Written};
+use writer::{MetricWriter, WriteResult};
 
 /// Registers the node's metrics. Must be called on the node's main thread.
 pub(super) fn register(registry: &mut Registry, node: &Arc<Node>) {
     let config = node.config();
-    let who = Info::new([("cluster", config.cluster.clone()), ("node", config.node.to_string())]);
-    registry.register("flashsale_node", "Cluster name and node id", who);
+    let identity = Info::new([("cluster", config.cluster.clone()), ("node", config.node.to_string())]);
+    registry.register("flashsale_node", "Cluster name and node id", identity);
     registry.register_collector(Box::new(NodeMetrics(Arc::downgrade(node), Handle::current().metrics())));
 }
 
@@ -33,14 +33,14 @@ pub(super) fn register(registry: &mut Registry, node: &Arc<Node>) {
 struct NodeMetrics(Weak<Node>, RuntimeMetrics);
 
 impl Collector for NodeMetrics {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Written {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> WriteResult {
         let Some(node) = self.0.upgrade() else { return Ok(()) };
-        let sheet = &mut Sheet(&mut encoder);
-        sale::write(sheet, &node)?;
-        shards::write(sheet, &node)?;
-        groups::write(sheet, &node)?;
-        storage::write(sheet, &node)?;
-        machine::write(sheet, self.1.worker_total_busy_duration(0))
+        let writer = &mut MetricWriter(&mut encoder);
+        sale::write(writer, &node)?;
+        shards::write(writer, &node)?;
+        replication::write(writer, &node)?;
+        storage::write(writer, &node)?;
+        process::write(writer, self.1.worker_total_busy_duration(0))
     }
 }
 
@@ -50,14 +50,14 @@ mod tests {
     use std::time::Duration;
 
     use engine::{Command, ShardId};
-    use raft::shard::request::Ask;
+    use raft::shard::request::ShardOp;
     use tokio::net::TcpListener;
     use tokio::time::Instant;
 
     use super::*;
-    use crate::serve::stage::start;
+    use crate::serve::test_node::start;
 
-    fn exposed(node: &Arc<Node>) -> String {
+    fn scrape(node: &Arc<Node>) -> String {
         let mut registry = Registry::default();
         register(&mut registry, node);
         let mut text = String::new();
@@ -73,7 +73,7 @@ mod tests {
 
     /// Stops the third of three nodes, so that it lags.
     #[tokio::test(flavor = "local")]
-    async fn stages_and_lags_move_when_something_is_done() {
+    async fn commands_update_stage_and_lag_metrics() {
         let data = tempfile::tempdir().expect("a directory");
         let (mut listeners, mut members) = (Vec::new(), BTreeMap::new());
         for number in 1..=3 {
@@ -90,17 +90,17 @@ mod tests {
         let pause = Command::PauseProduct("nothing".parse().expect("valid product id"));
         let deadline = Instant::now() + Duration::from_secs(60);
         let third = nodes.pop().expect("three were started");
-        let asked = third.ask(ShardId(0), Ask::Command(pause.clone(), None), deadline).await;
-        assert!(asked.is_ok(), "the cluster bootstraps once all nodes are up: {asked:?}");
+        let result = third.request(ShardId(0), ShardOp::Command(pause.clone(), None), deadline).await;
+        assert!(result.is_ok(), "the cluster bootstraps once all nodes are up: {result:?}");
         Arc::into_inner(third).expect("no other references").stop().await;
         for node in &nodes {
-            let asked = node.ask(ShardId(0), Ask::Command(pause.clone(), None), deadline).await;
-            assert!(asked.is_ok(), "{asked:?}");
+            let result = node.request(ShardId(0), ShardOp::Command(pause.clone(), None), deadline).await;
+            assert!(result.is_ok(), "{result:?}");
         }
-        let texts: Vec<String> = nodes.iter().map(exposed).collect();
-        let leads = |text: &&String| value(text, "flashsale_raft_is_leader{shard=\"0\"}") == 1.0;
-        let leader = texts.iter().find(leads).expect("one node is the leader");
-        let other = texts.iter().find(|text| !leads(text)).expect("one node is a follower");
+        let texts: Vec<String> = nodes.iter().map(scrape).collect();
+        let is_leader = |text: &&String| value(text, "flashsale_raft_is_leader{shard=\"0\"}") == 1.0;
+        let leader = texts.iter().find(is_leader).expect("one node is the leader");
+        let follower = texts.iter().find(|text| !is_leader(text)).expect("one node is a follower");
         for stage in ["queue", "commit"] {
             let count = format!("flashsale_stage_duration_seconds_count{{shard=\"0\",stage=\"{stage}\"}}");
             let all = format!(
@@ -109,10 +109,12 @@ mod tests {
             assert!(value(leader, &count) >= 2.0, "{stage}");
             assert_eq!(value(leader, &all), value(leader, &count), "{stage}");
         }
-        assert!(value(other, "flashsale_stage_duration_seconds_count{shard=\"0\",stage=\"forward\"}") >= 1.0);
+        assert!(
+            value(follower, "flashsale_stage_duration_seconds_count{shard=\"0\",stage=\"forward\"}") >= 1.0
+        );
         assert!(value(leader, "flashsale_raft_replication_lag_entries{shard=\"0\",node=\"3\"}") > 0.0);
         assert!(
-            !other.contains("flashsale_raft_replication_lag_entries{"),
+            !follower.contains("flashsale_raft_replication_lag_entries{"),
             "only the leader reports replication lag"
         );
         assert!(leader.contains("flashsale_log_sync_duration_seconds_bucket{le=\"+Inf\"}"));

@@ -5,16 +5,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use engine::view::{OrderStatus, ProductView, ReservationStatus};
-use engine::{ProductId, ProductStatus, Revenue, ShardId, Stock, Tally};
-use raft::board::Board;
+use engine::{ProductId, ProductStatus, Revenue, SalesStats, ShardId, Stock};
 use raft::node::Node;
+use raft::product_cache::ProductCache;
 
-use super::sheet::{Sheet, Written};
+use super::writer::{MetricWriter, WriteResult};
 
 /// Maximum products with their own label per node.
-const NAMED_MAX: usize = 100;
+const LABELED_MAX: usize = 100;
 /// Products read from the cache per lock acquisition, which blocks writers.
-const PAGE: usize = 1_000;
+const PAGE_SIZE: usize = 1_000;
 
 const RESERVATIONS: [(&str, ReservationStatus); 5] = [
     ("held", ReservationStatus::Held),
@@ -35,68 +35,69 @@ const ORDERS: [(&str, OrderStatus); 4] = [
 struct Row {
     name: String,
     stock: Stock,
-    tally: Tally,
+    stats: SalesStats,
 }
 
 /// Writes stock, reservation, order and revenue metrics.
-pub(super) fn write(sheet: &mut Sheet<'_, '_>, node: &Node) -> Written {
-    let led = node.groups().filter(|(_, standing)| standing.leads).map(|(shard, _)| shard).collect();
+pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
+    let led = node.group_statuses().filter(|(_, group)| group.is_leader).map(|(shard, _)| shard).collect();
     // This label is not a valid product id and is unique per node, so sums over products stay correct.
-    let rest = format!("other (node {})", node.config().node);
-    let rows = rows(node.board(), &led, node.config().shards, rest);
+    let other_label = format!("other (node {})", node.config().node);
+    let rows = rows(node.product_cache(), &led, node.config().shards, other_label);
     let label = |row: &Row, name, value: &str| [("product", row.name.clone()), (name, value.to_owned())];
     let units = rows.iter().flat_map(|row| {
         let Stock { available, held, sold, .. } = row.stock;
         [("available", available), ("held", held), ("sold", sold)]
             .map(|(state, units)| (label(row, "state", state), units))
     });
-    sheet.gauges("flashsale_stock_units", "Units of a product by state: available, held or sold", units)?;
+    writer.gauges("flashsale_stock_units", "Units of a product by state: available, held or sold", units)?;
     let reservations = rows.iter().flat_map(|row| {
-        RESERVATIONS.map(|(name, status)| (label(row, "status", name), row.tally.reservations(status)))
+        RESERVATIONS.map(|(name, status)| (label(row, "status", name), row.stats.reservations(status)))
     });
     let help = "Reservations by status; finished ones are counted for one day";
-    sheet.gauges("flashsale_reservations", help, reservations)?;
+    writer.gauges("flashsale_reservations", help, reservations)?;
     let orders = rows
         .iter()
-        .flat_map(|row| ORDERS.map(|(name, status)| (label(row, "status", name), row.tally.orders(status))));
-    sheet.gauges("flashsale_orders", "Orders by status", orders)?;
+        .flat_map(|row| ORDERS.map(|(name, status)| (label(row, "status", name), row.stats.orders(status))));
+    writer.gauges("flashsale_orders", "Orders by status", orders)?;
     let money = |amount: fn(&Revenue) -> u64| {
         rows.iter().flat_map(move |row| {
-            let revenues = row.tally.revenues().iter();
-            revenues.map(move |of| (label(row, "currency", &of.currency.to_string()), amount(of)))
+            let revenues = row.stats.revenues().iter();
+            revenues
+                .map(move |revenue| (label(row, "currency", &revenue.currency.to_string()), amount(revenue)))
         })
     };
     let help = "Total amount of all uncancelled orders, in minor currency units";
-    sheet.gauges("flashsale_revenue_minor_units", help, money(|revenue| revenue.ordered))?;
+    writer.gauges("flashsale_revenue_minor_units", help, money(|revenue| revenue.ordered))?;
     let help = "Refunded part of the revenue, in minor currency units";
-    sheet.gauges("flashsale_refunds_minor_units", help, money(|revenue| revenue.refunded))
+    writer.gauges("flashsale_refunds_minor_units", help, money(|revenue| revenue.refunded))
 }
 
 /// Returns the rows for the products of the shards in `led`.
-fn rows(board: &Board, led: &BTreeSet<ShardId>, shards: u16, rest: String) -> Vec<Row> {
-    let (named, others) = name(products(board, led, shards));
-    let tally = |view: &ProductView| board.tally(&view.id).unwrap_or_default();
+fn rows(cache: &ProductCache, led: &BTreeSet<ShardId>, shards: u16, other_label: String) -> Vec<Row> {
+    let (labeled, others) = split_labeled(products(cache, led, shards));
+    let stats = |view: &ProductView| cache.sales_stats(&view.id).unwrap_or_default();
     let row =
-        |view: &Arc<ProductView>| Row { name: view.id.to_string(), stock: view.stock, tally: tally(view) };
-    let mut rows: Vec<Row> = named.iter().map(row).collect();
+        |view: &Arc<ProductView>| Row { name: view.id.to_string(), stock: view.stock, stats: stats(view) };
+    let mut rows: Vec<Row> = labeled.iter().map(row).collect();
     if !others.is_empty() {
-        let mut sum = Row { name: rest, ..Row::default() };
+        let mut sum = Row { name: other_label, ..Row::default() };
         for view in others {
             sum.stock.available += view.stock.available;
             sum.stock.held += view.stock.held;
             sum.stock.sold += view.stock.sold;
-            sum.tally.add(&tally(&view));
+            sum.stats.add(&stats(&view));
         }
         rows.push(sum);
     }
     rows
 }
 
-fn products(board: &Board, led: &BTreeSet<ShardId>, shards: u16) -> Vec<Arc<ProductView>> {
+fn products(cache: &ProductCache, led: &BTreeSet<ShardId>, shards: u16) -> Vec<Arc<ProductView>> {
     let mut products = Vec::new();
     let mut after: Option<ProductId> = None;
     loop {
-        let page = board.products(after.as_ref(), PAGE);
+        let page = cache.products(after.as_ref(), PAGE_SIZE);
         let Some(last) = page.last() else { return products };
         after = Some(last.id.clone());
         products.extend(page.into_iter().filter(|view| led.contains(&ShardId::of_product(&view.id, shards))));
@@ -107,7 +108,7 @@ fn products(board: &Board, led: &BTreeSet<ShardId>, shards: u16) -> Vec<Arc<Prod
 ///
 /// Products on sale rank first, then those with the most stock changes, so that a product keeps its label
 /// while its sale is active.
-fn name(mut products: Vec<Arc<ProductView>>) -> (Vec<Arc<ProductView>>, Vec<Arc<ProductView>>) {
+fn split_labeled(mut products: Vec<Arc<ProductView>>) -> (Vec<Arc<ProductView>>, Vec<Arc<ProductView>>) {
     let rank = |view: &Arc<ProductView>| {
         let is_on_sale = !matches!(
             view.status,
@@ -116,14 +117,14 @@ fn name(mut products: Vec<Arc<ProductView>>) -> (Vec<Arc<ProductView>>, Vec<Arc<
         Reverse((is_on_sale, view.stock.version))
     };
     products.sort_by(|one, other| rank(one).cmp(&rank(other)).then_with(|| one.id.cmp(&other.id)));
-    let others = products.split_off(products.len().min(NAMED_MAX));
+    let others = products.split_off(products.len().min(LABELED_MAX));
     products.sort_by(|one, other| one.id.cmp(&other.id));
     (products, others)
 }
 
 #[cfg(test)]
 mod tests {
-    use engine::{Description, LogTime, Money, PaymentMode, Span};
+    use engine::{Description, LogDuration, LogTime, Money, PaymentMode};
 
     use super::*;
 
@@ -134,7 +135,7 @@ mod tests {
             stock: 10,
             max_per_buyer: 1,
             max_per_buyer_in_group: None,
-            hold: Span::from_secs(60),
+            hold: LogDuration::from_secs(60),
             opens_at: LogTime(0),
             closes_at: None,
             payment: PaymentMode::None,
@@ -154,16 +155,19 @@ mod tests {
     }
 
     #[test]
-    fn what_is_on_sale_and_moves_has_a_name_and_the_rest_is_summed() {
-        let busy = (1..).take(NAMED_MAX).map(|version| (format!("p-{version:03}"), version));
+    fn most_active_products_get_labels() {
+        let busy = (1..).take(LABELED_MAX).map(|version| (format!("p-{version:03}"), version));
         let mut products: Vec<_> =
             busy.map(|(id, version)| product(&id, ProductStatus::SoldOut, version)).collect();
         products.push(product("closed", ProductStatus::Closed, 1_000_000));
         products.push(product("hot", ProductStatus::Open, 2_000));
-        let (named, others) = name(products);
+        let (labeled, others) = split_labeled(products);
         let ids =
             |views: &[Arc<ProductView>]| views.iter().map(|view| view.id.to_string()).collect::<Vec<_>>();
-        assert_eq!((named.len(), ids(&named[..2])), (NAMED_MAX, vec!["hot".to_owned(), "p-002".to_owned()]));
+        assert_eq!(
+            (labeled.len(), ids(&labeled[..2])),
+            (LABELED_MAX, vec!["hot".to_owned(), "p-002".to_owned()])
+        );
         assert_eq!(ids(&others), ["p-001", "closed"]);
     }
 }

@@ -6,7 +6,7 @@ use meters::Histogram;
 use raft::node::Node;
 use raft::shard::stats::ShardStats;
 
-use super::sheet::{Sheet, Written};
+use super::writer::{MetricWriter, WriteResult};
 
 /// A request stage's label and the accessor for its latency histogram.
 type Stage = (&'static str, fn(&ShardStats) -> &Histogram);
@@ -21,28 +21,30 @@ const STAGES: [Stage; 6] = [
 ];
 
 /// Writes stage latencies, backlog, batch sizes, clock spread, frozen products and payment alarms.
-pub(super) fn write(sheet: &mut Sheet<'_, '_>, node: &Node) -> Written {
+pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
     let stages = STAGES.iter().flat_map(|(stage, histogram)| {
         let labels = |shard: ShardId| [("shard", shard.to_string()), ("stage", (*stage).to_owned())];
-        node.shard_stats().map(move |(shard, stats)| (labels(shard), histogram(stats).read()))
+        node.shard_stats().map(move |(shard, stats)| (labels(shard), histogram(stats).snapshot()))
     });
     let help = "Time spent in each stage of request processing";
-    sheet.histograms("flashsale_stage_duration_seconds", help, stages)?;
-    let waiting = node.shard_stats().map(|(shard, stats)| (of(shard), stats.backlog_now()));
+    writer.histograms("flashsale_stage_duration_seconds", help, stages)?;
+    let waiting = node.shard_stats().map(|(shard, stats)| (shard_label(shard), stats.backlog()));
     let help = "Attempts waiting to be proposed or for in-flight proposals to finish";
-    sheet.gauges("flashsale_waiting_attempts", help, waiting)?;
-    let batches = node.shard_stats().map(|(shard, stats)| (of(shard), stats.batch_commands.read()));
-    sheet.histograms("flashsale_batch_commands", "Commands per log entry proposed by this node", batches)?;
-    let spread = |stats: &ShardStats| seconds(stats.clock_spread_now().0);
-    let spreads = node.shard_stats().map(|(shard, stats)| (of(shard), spread(stats)));
+    writer.gauges("flashsale_waiting_attempts", help, waiting)?;
+    let batches =
+        node.shard_stats().map(|(shard, stats)| (shard_label(shard), stats.batch_commands.snapshot()));
+    writer.histograms("flashsale_batch_commands", "Commands per log entry proposed by this node", batches)?;
+    let spread = |stats: &ShardStats| seconds(stats.clock_spread().0);
+    let spreads = node.shard_stats().map(|(shard, stats)| (shard_label(shard), spread(stats)));
     let help = "Spread between the nodes' wall clocks, as measured by the shard's leader";
-    sheet.gauges("flashsale_clock_spread_seconds", help, spreads)?;
-    let frozen = node.board().frozen();
-    let frozen = node.shard_stats().map(|(shard, _)| (of(shard), frozen.get(&shard).copied().unwrap_or(0)));
+    writer.gauges("flashsale_clock_spread_seconds", help, spreads)?;
+    let frozen = node.product_cache().frozen_counts();
+    let frozen =
+        node.shard_stats().map(|(shard, _)| (shard_label(shard), frozen.get(&shard).copied().unwrap_or(0)));
     let help = "Products frozen after an invariant violation";
-    sheet.gauges("flashsale_frozen_products", help, frozen)?;
+    writer.gauges("flashsale_frozen_products", help, frozen)?;
     let alarms = node.shard_stats().flat_map(|(shard, stats)| {
-        let Alarms { unsettled, compensating, capture_failed, refund_returned } = stats.alarms_now();
+        let Alarms { unsettled, compensating, capture_failed, refund_returned } = stats.alarms();
         let kinds = [
             ("unsettled", unsettled),
             ("compensating", compensating),
@@ -52,10 +54,10 @@ pub(super) fn write(sheet: &mut Sheet<'_, '_>, node: &Node) -> Written {
         kinds.map(|(kind, count)| ([("shard", shard.to_string()), ("kind", kind.to_owned())], count))
     });
     let help = "Open payment alarms, by kind";
-    sheet.gauges("flashsale_payment_alarms", help, alarms)
+    writer.gauges("flashsale_payment_alarms", help, alarms)
 }
 
-pub(super) fn of(shard: ShardId) -> [(&'static str, String); 1] {
+pub(super) fn shard_label(shard: ShardId) -> [(&'static str, String); 1] {
     [("shard", shard.to_string())]
 }
 

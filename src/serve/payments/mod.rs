@@ -1,15 +1,18 @@
 //! Connects the gateway to the payment provider.
 
-mod port;
+mod backend;
 
 use std::sync::Arc;
 
-use cashier::Cashier;
+use cashier::PaymentWorker;
 use raft::node::Node;
 
-pub(super) use port::NodePayments;
+pub(super) use backend::NodePayments;
 
 /// Builds the gateway's payments backend. Without a payment worker, provider payments are disabled.
-pub(super) fn port(node: &Arc<Node>, cashier: Option<&Cashier>) -> NodePayments {
-    NodePayments { node: Arc::clone(node), till: cashier.map(|cashier| cashier.till().clone()) }
+pub(super) fn backend(node: &Arc<Node>, payment_worker: Option<&PaymentWorker>) -> NodePayments {
+    NodePayments {
+        node: Arc::clone(node),
+        provider_handle: payment_worker.map(|payment_worker| payment_worker.provider_handle().clone()),
+    }
 }

@@ -13,28 +13,33 @@ use engine::{EventId, ShardId};
 use reqwest::Method;
 use serde_json::Value;
 
-use cluster::{ADMIN, Cluster, Crowd, Errand, Manners, Product, Settings, until, until_some};
+use cluster::{
+    ADMIN_TOKEN, ApiRequest, BuyerLoad, Cluster, LoadProfile, Product, Settings, until, until_some,
+};
 
 const KILLS: usize = 3;
 /// The endpoint fails every nth delivery.
-const REFUSED: usize = 7;
-const SOON: Duration = Duration::from_secs(60);
+const FAIL_EVERY: usize = 7;
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// State of the webhook endpoint, with the accepted events in arrival order.
 #[derive(Default)]
-struct Shop {
+struct EndpointState {
     deliveries: usize,
-    taken: Vec<EventId>,
+    accepted: Vec<EventId>,
 }
 
-async fn take(State(shop): State<Arc<Mutex<Shop>>>, Json(delivery): Json<Value>) -> StatusCode {
-    let mut shop = shop.lock().expect("lock is not poisoned");
-    shop.deliveries += 1;
-    if shop.deliveries.is_multiple_of(REFUSED) {
+async fn handle_delivery(
+    State(endpoint): State<Arc<Mutex<EndpointState>>>,
+    Json(delivery): Json<Value>,
+) -> StatusCode {
+    let mut endpoint = endpoint.lock().expect("lock is not poisoned");
+    endpoint.deliveries += 1;
+    if endpoint.deliveries.is_multiple_of(FAIL_EVERY) {
         return StatusCode::INTERNAL_SERVER_ERROR;
     }
     assert_eq!(delivery["missed"], 0);
-    shop.taken.extend(ids(&delivery["data"]));
+    endpoint.accepted.extend(ids(&delivery["data"]));
     StatusCode::NO_CONTENT
 }
 
@@ -44,17 +49,17 @@ fn ids(events: &Value) -> Vec<EventId> {
 }
 
 /// Returns an event's shard and sequence number.
-fn place(event: &EventId) -> (ShardId, u64) {
+fn position(event: &EventId) -> (ShardId, u64) {
     // The top two bits are the same in every id.
     (event.shard(), event.random() << 2 >> 2)
 }
 
 /// Reads all event ids from `node`.
-async fn read(cluster: &Cluster, node: u64) -> Vec<EventId> {
+async fn read_events(cluster: &Cluster, node: u64) -> Vec<EventId> {
     let (mut all, mut after) = (Vec::new(), String::new());
     loop {
-        let page = Errand::new(Method::GET, format!("/v1/events?limit=100{after}")).token(ADMIN);
-        let page = cluster.api.door.send(node, &page).await.expect("node responds").body;
+        let page = ApiRequest::new(Method::GET, format!("/v1/events?limit=100{after}")).token(ADMIN_TOKEN);
+        let page = cluster.api.client.send(node, &page).await.expect("node responds").body;
         all.extend(ids(&page["data"]));
         after = format!("&after={}", page["next_cursor"].as_str().expect("every page has a cursor"));
         if page["has_more"] == false {
@@ -64,50 +69,51 @@ async fn read(cluster: &Cluster, node: u64) -> Vec<EventId> {
 }
 
 #[tokio::test]
-async fn a_shop_is_told_of_every_event_in_order_whoever_dies() {
+async fn webhooks_deliver_every_event_in_order_across_failovers() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let url = format!("http://{}/", listener.local_addr().expect("an address"));
-    let shop = Arc::<Mutex<Shop>>::default();
-    let app = Router::new().route("/", post(take)).with_state(Arc::clone(&shop));
+    let endpoint = Arc::<Mutex<EndpointState>>::default();
+    let app = Router::new().route("/", post(handle_delivery)).with_state(Arc::clone(&endpoint));
     drop(tokio::spawn(axum::serve(listener, app).into_future()));
 
     let mut cluster = Cluster::start(Settings { webhook: Some(url), ..Settings::default() }).await;
-    let crowd = Crowd::enter(&cluster, Product::new("shoe", 100), Manners::default()).await;
+    let load = BuyerLoad::start(&cluster, Product::new("shoe", 100), LoadProfile::default()).await;
     for _ in 0..KILLS {
-        crowd.buys(100).await;
+        load.wait_for_grants(100).await;
         let leader = cluster.leader_of("shoe").await;
         cluster.kill(&[leader]);
-        crowd.buys(100).await;
+        load.wait_for_grants(100).await;
         cluster.start_node(leader);
-        cluster.ready().await;
+        cluster.wait_until_ready().await;
     }
-    crowd.leave().await;
+    load.stop().await;
 
-    let told = until_some("two nodes list the same events", SOON, async || {
-        let told = read(&cluster, 1).await;
-        (told == read(&cluster, 2).await).then_some(told)
+    let listed = until_some("two nodes list the same events", WAIT_TIMEOUT, async || {
+        let listed = read_events(&cluster, 1).await;
+        (listed == read_events(&cluster, 2).await).then_some(listed)
     })
     .await;
-    let last: BTreeMap<ShardId, u64> = told.iter().map(place).collect();
-    let is_taken = async || {
-        let taken: BTreeSet<_> = shop.lock().expect("lock is not poisoned").taken.iter().map(place).collect();
-        last.iter().all(|(shard, sequence)| taken.contains(&(*shard, *sequence)))
+    let last: BTreeMap<ShardId, u64> = listed.iter().map(position).collect();
+    let is_delivered = async || {
+        let accepted: BTreeSet<_> =
+            endpoint.lock().expect("lock is not poisoned").accepted.iter().map(position).collect();
+        last.iter().all(|(shard, sequence)| accepted.contains(&(*shard, *sequence)))
     };
-    until("the endpoint has the last event of each shard", SOON, is_taken).await;
+    until("the endpoint has the last event of each shard", WAIT_TIMEOUT, is_delivered).await;
 
-    let shop = shop.lock().expect("lock is not poisoned");
+    let endpoint = endpoint.lock().expect("lock is not poisoned");
     let mut newest: BTreeMap<ShardId, u64> = BTreeMap::new();
-    for (shard, sequence) in shop.taken.iter().map(place) {
-        let before = newest.entry(shard).or_insert(sequence - 1);
-        assert!(sequence <= *before + 1, "{shard}: gap between events {before} and {sequence}");
-        *before = sequence.max(*before);
+    for (shard, sequence) in endpoint.accepted.iter().map(position) {
+        let previous = newest.entry(shard).or_insert(sequence - 1);
+        assert!(sequence <= *previous + 1, "{shard}: gap between events {previous} and {sequence}");
+        *previous = sequence.max(*previous);
     }
-    let taken: BTreeSet<&EventId> = shop.taken.iter().collect();
-    let again = shop.taken.len() - taken.len();
-    assert!(taken.len() > 600, "expected at least one event per purchase, got {}", taken.len());
-    cluster.story.tell(format!(
-        "{} events in {} deliveries, {again} duplicates",
-        taken.len(),
-        shop.deliveries
+    let accepted: BTreeSet<&EventId> = endpoint.accepted.iter().collect();
+    let duplicates = endpoint.accepted.len() - accepted.len();
+    assert!(accepted.len() > 600, "expected at least one event per purchase, got {}", accepted.len());
+    cluster.timeline.record(format!(
+        "{} events in {} deliveries, {duplicates} duplicates",
+        accepted.len(),
+        endpoint.deliveries
     ));
 }

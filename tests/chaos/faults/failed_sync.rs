@@ -10,27 +10,27 @@ use raft::log::{Log, Options};
 use raft::types::{LeaderId, Vote};
 
 /// Environment variable that marks the child process.
-const VICTIM: &str = "FLASHSALE_TEST_VICTIM";
+const CHILD_ENV_VAR: &str = "FLASHSALE_TEST_VICTIM";
 
 #[test]
-fn a_sync_that_fails_ends_the_process_with_one_line_and_exit_code_1() {
-    let mut victim = Command::new(std::env::current_exe().expect("a test binary"));
-    victim.args(["--exact", "faults::failed_sync::ends_when_a_sync_fails", "--ignored", "--nocapture"]);
-    let output = victim.env(VICTIM, "1").output().expect("child process starts");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{said}");
-    let lines: Vec<&str> = said.lines().filter(|line| line.contains("ERROR")).collect();
-    assert_eq!(lines.len(), 1, "{said}");
-    for words in ["fatal write-ahead log error, exiting", "syncing /log/", "check it"] {
-        assert!(lines[0].contains(words), "`{words}` not found in: {}", lines[0]);
+fn failed_sync_logs_one_error_and_exits_with_1() {
+    let mut child = Command::new(std::env::current_exe().expect("a test binary"));
+    child.args(["--exact", "faults::failed_sync::ends_when_a_sync_fails", "--ignored", "--nocapture"]);
+    let output = child.env(CHILD_ENV_VAR, "1").output().expect("child process starts");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{stderr}");
+    let lines: Vec<&str> = stderr.lines().filter(|line| line.contains("ERROR")).collect();
+    assert_eq!(lines.len(), 1, "{stderr}");
+    for expected in ["fatal write-ahead log error, exiting", "syncing /log/", "check it"] {
+        assert!(lines[0].contains(expected), "`{expected}` not found in: {}", lines[0]);
     }
-    assert!(!said.contains("panicked") && !said.contains("STILL THERE"), "{said}");
+    assert!(!stderr.contains("panicked") && !stderr.contains("STILL THERE"), "{stderr}");
 }
 
 #[tokio::test]
 #[ignore = "exits its process; run as a child of the other test"]
 async fn ends_when_a_sync_fails() {
-    assert!(std::env::var_os(VICTIM).is_some(), "must be run by the other test");
+    assert!(std::env::var_os(CHILD_ENV_VAR).is_some(), "must be run by the other test");
     tracing_subscriber::fmt().with_writer(std::io::stderr).init();
     let disk = SimDisk::new();
     let log = Log::open(disk.process(), Path::new("/log"), Options::default()).expect("log opens");

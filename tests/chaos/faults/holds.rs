@@ -3,61 +3,72 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use cluster::invariants::punctual::Ending;
-use cluster::{Answer, Api, NODES, Placing};
+use cluster::invariants::hold_expiry::ExpiryObservation;
+use cluster::{Api, ApiResponse, NODES, ReserveAttempt};
 
-const LOOK_EVERY: Duration = Duration::from_millis(25);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A hold of one unit.
 #[derive(Clone, Debug)]
-pub(crate) struct Hold {
+pub(crate) struct GrantedHold {
     pub(crate) product: String,
     pub(crate) reservation: String,
     buyer: String,
     length: Duration,
-    pub(crate) asked: Instant,
-    pub(crate) granted: Instant,
+    pub(crate) requested_at: Instant,
+    pub(crate) granted_at: Instant,
     /// The node that responded with the grant.
     pub(crate) node: u64,
 }
 
 /// Concurrently reserves one unit of `product` for each of `buyers`, trying `node` first. `length` must match
 /// the product's hold duration.
-pub(crate) async fn hold_all(
+pub(crate) async fn reserve_all(
     api: &Api,
     node: u64,
     product: &str,
     length: Duration,
     buyers: Range<u64>,
-) -> Vec<Hold> {
+) -> Vec<GrantedHold> {
     let holds = buyers.map(|number| async move {
         let buyer = format!("buyer-{number}");
-        let placing = Placing { product: product.to_owned(), buyer, key: format!("key-{number}") };
-        let sent = api.settle(node, &placing.errand()).await;
-        let (asked, granted) = (sent.began, sent.ended);
-        let answer: Answer = sent.answer.filter(|answer| answer.status == 201).expect("a grant");
-        let reservation = answer.text("id").to_owned();
-        let Placing { product, buyer, .. } = placing;
-        Hold { product, reservation, buyer, length, asked, granted, node: answer.node }
+        let attempt = ReserveAttempt { product: product.to_owned(), buyer, key: format!("key-{number}") };
+        let result = api.send_with_retry(node, &attempt.request()).await;
+        let (requested_at, granted_at) = (result.started_at, result.finished_at);
+        let response: ApiResponse =
+            result.response.filter(|response| response.status == 201).expect("a grant");
+        let reservation = response.text("id").to_owned();
+        let ReserveAttempt { product, buyer, .. } = attempt;
+        GrantedHold { product, reservation, buyer, length, requested_at, granted_at, node: response.node }
     });
     futures_util::future::join_all(holds).await
 }
 
 /// Polls a hold on each node in turn until it expires.
-pub(crate) async fn watch(api: Api, hold: Hold) -> Ending {
-    let Hold { length, asked, granted, .. } = hold;
-    let mut last_held = asked;
+pub(crate) async fn poll_until_expired(api: Api, hold: GrantedHold) -> ExpiryObservation {
+    let GrantedHold { length, requested_at, granted_at, .. } = hold;
+    let mut last_held = requested_at;
     for node in NODES.into_iter().cycle() {
-        let looked = Instant::now();
-        let answer = api.reservation(node, &hold.reservation, &hold.buyer).await;
-        match answer.as_ref().map(|answer| (answer.status, answer.text("status"))) {
-            Ok((200, "held")) => last_held = looked,
+        let polled_at = Instant::now();
+        let response = api.reservation(node, &hold.reservation, &hold.buyer).await;
+        match response.as_ref().map(|response| (response.status, response.text("status"))) {
+            Ok((200, "held")) => last_held = polled_at,
             Ok((200, "expired")) => break,
             Ok((503, _)) | Err(_) => {}
             other => panic!("expected held or expired: {other:?}"),
         }
-        assert!(looked.elapsed() + (looked - asked) < length * 10, "hold did not expire: {hold:?}");
-        tokio::time::sleep(LOOK_EVERY).await;
+        assert!(
+            polled_at.elapsed() + (polled_at - requested_at) < length * 10,
+            "hold did not expire: {hold:?}"
+        );
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    Ending { length, asked, granted, last_held, first_ended: Instant::now(), back: None }
+    ExpiryObservation {
+        length,
+        requested_at,
+        granted_at,
+        last_held,
+        first_expired: Instant::now(),
+        recovered_at: None,
+    }
 }

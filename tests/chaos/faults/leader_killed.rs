@@ -2,35 +2,35 @@
 
 use std::time::Instant;
 
-use cluster::invariants::{Verdict, back, check_all, in_order};
-use cluster::{Cluster, Crowd, Manners, Product, Pulse, Settings, Watcher};
+use cluster::invariants::{Violations, check_all, grant_order, recovery};
+use cluster::{AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, Product, Settings, StockSampler};
 
 const STOCK: u64 = 2_000;
 const KILLS: usize = 4;
 
 #[tokio::test]
-async fn the_leader_is_killed_several_times_in_one_sale() {
+async fn sale_survives_repeated_leader_kills() {
     let mut cluster = Cluster::start(Settings::default()).await;
-    let mut pulse = Pulse::begin(&cluster.api).await;
+    let mut probe = AvailabilityProbe::start(&cluster.api).await;
     // No cancellations, so a sold-out product stays sold out.
-    let manners = Manners { cancel_percent: 0, restocked: false, ..Manners::default() };
-    let crowd = Crowd::enter(&cluster, Product::new("shoe", STOCK), manners).await;
-    let watcher = Watcher::begin(&cluster, &crowd);
+    let profile = LoadProfile { cancel_percent: 0, restock: false, ..LoadProfile::default() };
+    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), profile).await;
+    let sampler = StockSampler::for_load(&cluster, &load);
     let mut outages = Vec::new();
     for _ in 0..KILLS {
-        crowd.buys(50).await;
+        load.wait_for_grants(50).await;
         let leader = cluster.leader_of("shoe").await;
         cluster.kill(&[leader]);
-        let killed = Instant::now();
-        outages.push(back::look(&mut pulse, killed).await);
-        crowd.buys(1).await;
+        let killed_at = Instant::now();
+        outages.push(recovery::measure(&mut probe, killed_at).await);
+        load.wait_for_grants(1).await;
         cluster.start_node(leader);
-        cluster.ready().await;
+        cluster.wait_until_ready().await;
     }
-    crowd.reaches(STOCK).await;
-    let (deals, samples) = (crowd.leave().await, watcher.end().await);
-    check_all(&cluster, &deals, &samples, STOCK, &outages).await;
-    let granted = deals.iter().filter(|deal| deal.reservation().is_some()).count();
+    load.wait_for_total_grants(STOCK).await;
+    let (records, samples) = (load.stop().await, sampler.stop().await);
+    check_all(&cluster, &records, &samples, STOCK, &outages).await;
+    let granted = records.iter().filter(|record| record.reservation().is_some()).count();
     assert_eq!(granted as u64, STOCK, "grants must equal the stock");
-    Verdict::default().add(in_order::violations(&deals)).holds();
+    Violations::default().add(grant_order::violations(&records)).assert_none();
 }

@@ -3,36 +3,40 @@
 use std::future::ready;
 use std::time::Duration;
 
-use cluster::{Cluster, Settings, pass, until};
+use cluster::{Cluster, Settings, let_time_pass, until};
 
-const MEASURED: Duration = Duration::from_secs(3);
+const MEASUREMENT_WINDOW: Duration = Duration::from_secs(3);
 /// Allows a few lines for an election and leader changes.
 const BYTES_MAX: u64 = 4_000;
-const TOLD_WITHIN: Duration = Duration::from_secs(10);
+const LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::test]
-async fn a_node_that_is_away_is_told_of_once_and_not_all_the_time() {
+async fn unreachable_node_is_logged_once() {
     let mut cluster = Cluster::start(Settings::default()).await;
     let others = [1, 2];
-    let away = others.map(|node| cluster.node(node).said("peer is unreachable"));
-    let back = others.map(|node| cluster.node(node).said("reconnected after"));
+    let unreachable_counts = others.map(|node| cluster.node(node).log_count("peer is unreachable"));
+    let reconnect_counts = others.map(|node| cluster.node(node).log_count("reconnected after"));
     cluster.kill(&[3]);
-    for (node, before) in others.into_iter().zip(away) {
-        let told = || ready(cluster.node(node).said("peer is unreachable") == before + 1);
-        until("node 3 is logged as unreachable", TOLD_WITHIN, told).await;
+    for (node, before) in others.into_iter().zip(unreachable_counts) {
+        let is_logged = || ready(cluster.node(node).log_count("peer is unreachable") == before + 1);
+        until("node 3 is logged as unreachable", LOG_TIMEOUT, is_logged).await;
     }
     let before = others.map(|node| cluster.node(node).log_bytes());
-    pass(MEASURED).await;
+    let_time_pass(MEASUREMENT_WINDOW).await;
     for (node, before) in others.into_iter().zip(before) {
         let grown = cluster.node(node).log_bytes() - before;
-        assert!(grown < BYTES_MAX, "node {node} logged {grown} bytes in {MEASURED:?}");
+        assert!(grown < BYTES_MAX, "node {node} logged {grown} bytes in {MEASUREMENT_WINDOW:?}");
     }
     cluster.start_node(3);
-    for (node, before) in others.into_iter().zip(back) {
-        let told = || ready(cluster.node(node).said("reconnected after") == before + 1);
-        until("node 3 is logged as reconnected", TOLD_WITHIN, told).await;
+    for (node, before) in others.into_iter().zip(reconnect_counts) {
+        let is_logged = || ready(cluster.node(node).log_count("reconnected after") == before + 1);
+        until("node 3 is logged as reconnected", LOG_TIMEOUT, is_logged).await;
     }
-    for (node, before) in others.into_iter().zip(away) {
-        assert_eq!(cluster.node(node).said("peer is unreachable"), before + 1, "the outage is logged once");
+    for (node, before) in others.into_iter().zip(unreachable_counts) {
+        assert_eq!(
+            cluster.node(node).log_count("peer is unreachable"),
+            before + 1,
+            "the outage is logged once"
+        );
     }
 }

@@ -5,17 +5,17 @@ use std::time::Duration;
 use cluster::{Cluster, Settings, until};
 
 /// A killed node's connections reset immediately. The margin is for a busy machine.
-const SEEN_WITHIN: Duration = Duration::from_secs(10);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::test]
-async fn a_node_without_a_majority_is_not_ready_until_it_has_one_again() {
+async fn node_is_not_ready_without_quorum() {
     let mut cluster = Cluster::start(Settings::default()).await;
     let api = cluster.api.clone();
     cluster.kill(&[1]);
     assert!(api.is_ready(2).await, "two of three nodes are a quorum");
     cluster.kill(&[2]);
-    until("node 3 reports not ready", SEEN_WITHIN, || async { !api.is_ready(3).await }).await;
+    until("node 3 reports not ready", WAIT_TIMEOUT, || async { !api.is_ready(3).await }).await;
     cluster.start_node(1);
-    until("node 3 is ready again", SEEN_WITHIN, || api.is_ready(3)).await;
-    assert_eq!(cluster.up(), [1, 3]);
+    until("node 3 is ready again", WAIT_TIMEOUT, || api.is_ready(3)).await;
+    assert_eq!(cluster.running_nodes(), [1, 3]);
 }

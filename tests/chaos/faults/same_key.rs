@@ -6,66 +6,70 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use cluster::invariants::{Verdict, audited, caught_up};
-use cluster::{Answer, Cluster, NODES, Placing, Product, Settings, until};
+use cluster::invariants::{Violations, clean_audit, wait_until_caught_up};
+use cluster::{ApiResponse, Cluster, NODES, Product, ReserveAttempt, Settings, until};
 
 const STOCK: u64 = 200;
 const BUYERS: usize = 60;
 
 #[tokio::test]
-async fn the_same_key_has_one_answer_everywhere_and_for_good() {
+async fn same_key_returns_same_result_across_nodes_and_failover() {
     let mut cluster = Cluster::start(Settings::default()).await;
-    cluster.api.put(&Product { max_per_buyer: 5, ..Product::new("shoe", STOCK) }).await;
-    let placings: Vec<Placing> = (0..BUYERS).map(placing).collect();
+    cluster.api.put_product(&Product { max_per_buyer: 5, ..Product::new("shoe", STOCK) }).await;
+    let attempts: Vec<ReserveAttempt> = (0..BUYERS).map(attempt_for).collect();
 
-    cluster.story.tell("send each key to all nodes at once");
-    let mut first = Vec::new();
-    for placing in &placings {
-        first.push(one_grant(at_all_nodes(&cluster, placing).await));
+    cluster.timeline.record("send each key to all nodes at once");
+    let mut reservations = Vec::new();
+    for attempt in &attempts {
+        reservations.push(assert_single_grant(send_to_all_nodes(&cluster, attempt).await));
     }
 
     let leader = cluster.leader_of("shoe").await;
-    let answered = Arc::new(AtomicUsize::new(0));
-    let sends = placings.iter().map(|placing| across_the_kill(&cluster, placing, Arc::clone(&answered)));
-    cluster.story.tell("resend each key while the leader is killed");
-    let under_way = tokio::spawn(futures_util::future::join_all(sends));
+    let completed = Arc::new(AtomicUsize::new(0));
+    let sends = attempts.iter().map(|attempt| resend_across_kill(&cluster, attempt, Arc::clone(&completed)));
+    cluster.timeline.record("resend each key while the leader is killed");
+    let resends = tokio::spawn(futures_util::future::join_all(sends));
     until("a third of the resends have completed", Duration::from_secs(10), || {
-        ready(answered.load(Relaxed) >= 3 * BUYERS)
+        ready(completed.load(Relaxed) >= 3 * BUYERS)
     })
     .await;
     cluster.kill(&[leader]);
-    assert!(answered.load(Relaxed) < 9 * BUYERS, "the kill came too late");
-    for (reservation, again) in first.iter().zip(under_way.await.expect("sending does not panic")) {
-        assert_eq!((again.status, again.text("id"), again.replayed), (201, reservation.as_str(), true));
+    assert!(completed.load(Relaxed) < 9 * BUYERS, "the kill came too late");
+    for (reservation, replay) in reservations.iter().zip(resends.await.expect("sending does not panic")) {
+        assert_eq!((replay.status, replay.text("id"), replay.replayed), (201, reservation.as_str(), true));
     }
     cluster.start_node(leader);
-    cluster.ready().await;
+    cluster.wait_until_ready().await;
 
-    for (placing, node) in placings.iter().zip(NODES.into_iter().cycle()) {
-        let other =
-            cluster.api.settle(node, &placing.of_quantity(2)).await.answer.expect("definite response");
+    for (attempt, node) in attempts.iter().zip(NODES.into_iter().cycle()) {
+        let other = cluster
+            .api
+            .send_with_retry(node, &attempt.request_with_quantity(2))
+            .await
+            .response
+            .expect("definite response");
         assert_eq!((other.status, other.text("code")), (422, "idempotency_key_reused"), "{other:?}");
     }
-    caught_up(&cluster).await;
+    wait_until_caught_up(&cluster).await;
     for node in NODES {
         let stock = cluster.api.stock(node, "shoe").await.expect("node responds");
         assert_eq!(stock["held"], BUYERS as u64, "each key took effect once: {stock}");
     }
-    Verdict::default().add(audited::violations(1, &audit(&cluster).await)).holds();
+    Violations::default().add(clean_audit::violations(1, &audit(&cluster).await)).assert_none();
 }
 
 #[tokio::test]
-async fn a_key_that_is_first_sent_while_the_leader_dies_takes_effect_once() {
+async fn key_first_sent_during_failover_takes_effect_once() {
     let mut cluster = Cluster::start(Settings::default()).await;
-    cluster.api.put(&Product { max_per_buyer: 5, ..Product::new("shoe", STOCK) }).await;
-    let placings: Vec<Placing> = (0..BUYERS).map(placing).collect();
+    cluster.api.put_product(&Product { max_per_buyer: 5, ..Product::new("shoe", STOCK) }).await;
+    let attempts: Vec<ReserveAttempt> = (0..BUYERS).map(attempt_for).collect();
     let leader = cluster.leader_of("shoe").await;
-    let sends = placings.clone().into_iter().map(|placing| {
+    let sends = attempts.clone().into_iter().map(|attempt| {
         let api = cluster.api.clone();
         async move {
-            let errand = placing.errand();
-            let at_nodes = NODES.map(|node| api.settle(node, &errand));
-            futures_util::future::join_all(at_nodes).await
+            let request = attempt.request();
+            let per_node = NODES.map(|node| api.send_with_retry(node, &request));
+            futures_util::future::join_all(per_node).await
         }
     });
     let sends = tokio::spawn(futures_util::future::join_all(sends));
@@ -75,56 +79,63 @@ async fn a_key_that_is_first_sent_while_the_leader_dies_takes_effect_once() {
     })
     .await;
     cluster.kill(&[leader]);
-    let mut unsure = 0;
-    for sent in sends.await.expect("sending does not panic") {
-        unsure += sent.iter().filter(|sent| sent.unsure).count();
-        let answers: Vec<Answer> =
-            sent.into_iter().map(|sent| sent.answer.expect("definite response")).collect();
-        let ids: BTreeSet<&str> = answers.iter().map(|answer| answer.text("id")).collect();
-        assert!(answers.iter().all(Answer::is_done) && ids.len() == 1, "{answers:#?}");
+    let mut ambiguous = 0;
+    for results in sends.await.expect("sending does not panic") {
+        ambiguous += results.iter().filter(|result| result.is_ambiguous).count();
+        let responses: Vec<ApiResponse> =
+            results.into_iter().map(|result| result.response.expect("definite response")).collect();
+        let ids: BTreeSet<&str> = responses.iter().map(|response| response.text("id")).collect();
+        assert!(responses.iter().all(ApiResponse::is_success) && ids.len() == 1, "{responses:#?}");
     }
-    cluster.story.tell(format!("{unsure} requests had an ambiguous send"));
+    cluster.timeline.record(format!("{ambiguous} requests had an ambiguous send"));
     cluster.start_node(leader);
-    cluster.ready().await;
-    caught_up(&cluster).await;
+    cluster.wait_until_ready().await;
+    wait_until_caught_up(&cluster).await;
     for node in NODES {
         let stock = cluster.api.stock(node, "shoe").await.expect("node responds");
         assert_eq!(stock["held"], BUYERS as u64, "each key took effect once: {stock}");
     }
 }
 
-fn placing(number: usize) -> Placing {
-    Placing { product: "shoe".to_owned(), buyer: format!("buyer-{number}"), key: format!("key-{number}") }
+fn attempt_for(number: usize) -> ReserveAttempt {
+    ReserveAttempt {
+        product: "shoe".to_owned(),
+        buyer: format!("buyer-{number}"),
+        key: format!("key-{number}"),
+    }
 }
 
-async fn at_all_nodes(cluster: &Cluster, placing: &Placing) -> Vec<Answer> {
-    let errand = placing.errand();
-    let sends = NODES.map(|node| cluster.api.settle(node, &errand));
-    let sent = futures_util::future::join_all(sends).await;
-    sent.into_iter().map(|sent| sent.answer.expect("definite response")).collect()
+async fn send_to_all_nodes(cluster: &Cluster, attempt: &ReserveAttempt) -> Vec<ApiResponse> {
+    let request = attempt.request();
+    let sends = NODES.map(|node| cluster.api.send_with_retry(node, &request));
+    let results = futures_util::future::join_all(sends).await;
+    results.into_iter().map(|result| result.response.expect("definite response")).collect()
 }
 
 /// Asserts that all responses grant the same reservation and all but one are replays. Returns its id.
-fn one_grant(answers: Vec<Answer>) -> String {
-    let id = answers[0].text("id").to_owned();
-    assert!(answers.iter().all(|answer| answer.status == 201 && answer.text("id") == id), "{answers:#?}");
-    let fresh = answers.iter().filter(|answer| !answer.replayed).count();
-    assert_eq!(fresh, 1, "all but one response must be replays: {answers:#?}");
+fn assert_single_grant(responses: Vec<ApiResponse>) -> String {
+    let id = responses[0].text("id").to_owned();
+    assert!(
+        responses.iter().all(|response| response.status == 201 && response.text("id") == id),
+        "{responses:#?}"
+    );
+    let fresh = responses.iter().filter(|response| !response.replayed).count();
+    assert_eq!(fresh, 1, "all but one response must be replays: {responses:#?}");
     id
 }
 
-fn across_the_kill(
+fn resend_across_kill(
     cluster: &Cluster,
-    placing: &Placing,
-    answered: Arc<AtomicUsize>,
-) -> impl Future<Output = Answer> + use<> {
-    let (api, errand) = (cluster.api.clone(), placing.errand());
+    attempt: &ReserveAttempt,
+    completed: Arc<AtomicUsize>,
+) -> impl Future<Output = ApiResponse> + use<> {
+    let (api, request) = (cluster.api.clone(), attempt.request());
     async move {
         // Send enough times to cover the periods before, during and after the kill.
         let mut last = None;
         for node in NODES.into_iter().cycle().take(9) {
-            last = api.settle(node, &errand).await.answer;
-            answered.fetch_add(1, Relaxed);
+            last = api.send_with_retry(node, &request).await.response;
+            completed.fetch_add(1, Relaxed);
         }
         last.expect("definite response")
     }

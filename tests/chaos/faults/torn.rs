@@ -1,25 +1,31 @@
 //! A node is killed during a log write, and only the start of the frame reaches the disk.
 
-use super::forgery;
-use cluster::invariants::check_books;
-use cluster::{Cluster, Crowd, Manners, Product, Settings};
+use super::log_tampering;
+use cluster::invariants::check_state;
+use cluster::{BuyerLoad, Cluster, LoadProfile, Product, Settings};
 
 const SHARD: u16 = 0;
 
 #[tokio::test]
-async fn what_was_half_written_is_cut_and_the_node_goes_on() {
+async fn torn_frame_is_discarded_on_restart() {
     let mut cluster = Cluster::start(Settings::default()).await;
-    let crowd = Crowd::enter(&cluster, Product::on_shard(SHARD, "shoe", 400), Manners::default()).await;
-    crowd.buys(20).await;
-    let leader = cluster.leader_of(&crowd.product()).await;
+    let load =
+        BuyerLoad::start(&cluster, Product::on_shard(SHARD, "shoe", 400), LoadProfile::default()).await;
+    load.wait_for_grants(20).await;
+    let leader = cluster.leader_of(&load.product()).await;
     for victim in [leader, cluster.others(leader)[0]] {
         cluster.kill(&[victim]);
-        forgery::tear(&cluster.data(victim).join("log"), SHARD, Settings::default().segment_bytes).await;
+        log_tampering::append_torn_frame(
+            &cluster.data_dir(victim).join("log"),
+            SHARD,
+            Settings::default().segment_bytes,
+        )
+        .await;
         cluster.start_node(victim);
-        cluster.ready().await;
-        assert_eq!(cluster.node(victim).said("discarding torn final frame"), 1);
-        crowd.buys(20).await;
+        cluster.wait_until_ready().await;
+        assert_eq!(cluster.node(victim).log_count("discarding torn final frame"), 1);
+        load.wait_for_grants(20).await;
     }
-    let deals = crowd.leave().await;
-    check_books(&cluster, &deals).await;
+    let records = load.stop().await;
+    check_state(&cluster, &records).await;
 }

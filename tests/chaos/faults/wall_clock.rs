@@ -6,28 +6,28 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::holds::{Hold, hold_all, watch};
-use cluster::invariants::punctual::{Ending, violations};
-use cluster::invariants::{Verdict, back, caught_up};
-use cluster::{Cluster, NODES, NodeClock, Product, Pulse, Settings, until, until_some};
+use super::holds::{GrantedHold, poll_until_expired, reserve_all};
+use cluster::invariants::hold_expiry::{ExpiryObservation, violations};
+use cluster::invariants::{Violations, recovery, wait_until_caught_up};
+use cluster::{AvailabilityProbe, Cluster, NODES, NodeClock, Product, Settings, until, until_some};
 
 /// The node with the skewed clock.
-const WRONG: u64 = 2;
+const SKEWED_NODE: u64 = 2;
 /// Duration of the holds that expire during the test. `SHORT_HOLDS` is their number per shard.
-const HOLD: Duration = Duration::from_secs(3);
-const HOLDS: u64 = 8;
+const SHORT_HOLD: Duration = Duration::from_secs(3);
+const SHORT_HOLDS: u64 = 8;
 /// Duration of the holds that must not expire. Shorter than the skew, so trusting the skewed clock would
 /// expire them.
-const KEPT: Duration = Duration::from_secs(1_800);
-const KEPT_HOLDS: u64 = 30;
+const LONG_HOLD: Duration = Duration::from_secs(1_800);
+const LONG_HOLDS: u64 = 30;
 /// Time between the kill and the first expiry.
-const BEFORE: Duration = Duration::from_millis(400);
+const KILL_LEAD_TIME: Duration = Duration::from_millis(400);
 /// Interval between clock jumps.
-const JUMPS_EVERY: Duration = Duration::from_millis(15);
+const JUMP_INTERVAL: Duration = Duration::from_millis(15);
 /// Allowed difference between an id's timestamp and the skewed time.
-const MADE_WITHIN_MS: u64 = 2_000;
+const ID_TOLERANCE_MS: u64 = 2_000;
 /// Time allowed for the preferred leader to take over on a loaded machine.
-const LED_WITHIN: Duration = Duration::from_secs(20);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 
 const HOUR: i64 = 3_600_000;
 const DAY: i64 = 24 * HOUR;
@@ -41,173 +41,194 @@ struct Skew(&'static [i64]);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Victim {
     /// The skewed node. It restarts with the same skew and regains leadership.
-    Wrong,
+    Skewed,
     /// Another node, which leaves the skewed clock as one of only two time sources.
     Other,
 }
 
 /// Scenarios, run in order. Those that kill the skewed node first wait for it to lead a shard.
-const COURSES: [(Skew, Victim); 5] = [
-    (Skew(&[HOUR]), Victim::Wrong),
+const SCENARIOS: [(Skew, Victim); 5] = [
+    (Skew(&[HOUR]), Victim::Skewed),
     (Skew(&[-HOUR]), Victim::Other),
     (Skew(&[DAY]), Victim::Other),
-    (Skew(&[-DAY]), Victim::Wrong),
+    (Skew(&[-DAY]), Victim::Skewed),
     (Skew(&[DAY, -DAY, 0, HOUR, -HOUR]), Victim::Other),
 ];
 
 #[tokio::test]
-async fn one_wrong_wall_clock_ends_no_hold_early_or_late_whoever_leads() {
-    let mut cluster = Cluster::with_clocks(Settings::alone()).await;
-    let mut pulse = Pulse::begin(&cluster.api).await;
-    let kept = products("kept", KEPT_HOLDS, KEPT);
-    hold_each(&cluster, &kept, KEPT, KEPT_HOLDS).await;
-    let mut ended = Vec::new();
-    for (number, (skew, victim)) in COURSES.into_iter().enumerate() {
-        let products = products(&format!("course-{number}"), HOLDS, HOLD);
-        run(&mut cluster, &mut pulse, &products, skew, victim).await;
-        ended.extend(products);
+async fn skewed_clock_does_not_affect_hold_expiry() {
+    let mut cluster = Cluster::start_with_clocks(Settings::exclusive()).await;
+    let mut probe = AvailabilityProbe::start(&cluster.api).await;
+    let long_lived = products("kept", LONG_HOLDS, LONG_HOLD);
+    reserve_each(&cluster, &long_lived, LONG_HOLD, LONG_HOLDS).await;
+    let mut expired = Vec::new();
+    for (number, (skew, victim)) in SCENARIOS.into_iter().enumerate() {
+        let products = products(&format!("course-{number}"), SHORT_HOLDS, SHORT_HOLD);
+        run_scenario(&mut cluster, &mut probe, &products, skew, victim).await;
+        expired.extend(products);
     }
-    caught_up(&cluster).await;
-    let mut wrong = stocked(&cluster, &kept, (0, KEPT_HOLDS)).await;
-    wrong.extend(stocked(&cluster, &ended, (HOLDS, 0)).await);
-    Verdict::default().add(wrong).holds();
+    wait_until_caught_up(&cluster).await;
+    let mut violations = stock_violations(&cluster, &long_lived, (0, LONG_HOLDS)).await;
+    violations.extend(stock_violations(&cluster, &expired, (SHORT_HOLDS, 0)).await);
+    Violations::default().add(violations).assert_none();
 }
 
 /// Creates holds on `products` under `skew`, kills a leader just before they expire, and checks the expiry
 /// times.
-async fn run(cluster: &mut Cluster, pulse: &mut Pulse, products: &[Product], skew: Skew, victim: Victim) {
-    cluster.story.tell(format!("node {WRONG} clock offsets: {skew:?} ms; next victim: {victim:?}"));
-    if victim == Victim::Wrong {
-        leads_its_shard(cluster).await;
+async fn run_scenario(
+    cluster: &mut Cluster,
+    probe: &mut AvailabilityProbe,
+    products: &[Product],
+    skew: Skew,
+    victim: Victim,
+) {
+    cluster
+        .timeline
+        .record(format!("node {SKEWED_NODE} clock offsets: {skew:?} ms; next victim: {victim:?}"));
+    if victim == Victim::Skewed {
+        wait_until_skewed_node_leads(cluster).await;
     }
-    let setting = Setting::begin(cluster.clock(WRONG), skew);
-    let holds = hold_each(cluster, products, HOLD, HOLDS).await;
-    made_by_that_clock(&holds, skew);
-    let first = holds.iter().map(|hold| hold.asked).min().expect("at least one hold");
-    let watching: Vec<_> = holds
+    let skew_task = SkewTask::start(cluster.clock(SKEWED_NODE), skew);
+    let holds = reserve_each(cluster, products, SHORT_HOLD, SHORT_HOLDS).await;
+    assert_ids_show_skew(&holds, skew);
+    let first = holds.iter().map(|hold| hold.requested_at).min().expect("at least one hold");
+    let pollers: Vec<_> = holds
         .into_iter()
-        .map(|hold| (hold.product.clone(), tokio::spawn(watch(cluster.api.clone(), hold))))
+        .map(|hold| (hold.product.clone(), tokio::spawn(poll_until_expired(cluster.api.clone(), hold))))
         .collect();
-    until("the first hold is about to expire", HOLD, || std::future::ready(first.elapsed() >= HOLD - BEFORE))
-        .await;
+    until("the first hold is about to expire", SHORT_HOLD, || {
+        std::future::ready(first.elapsed() >= SHORT_HOLD - KILL_LEAD_TIME)
+    })
+    .await;
     let mut leaders = Vec::new();
     for product in products {
         leaders.push((product.id.clone(), cluster.leader_of(&product.id).await));
     }
-    let leads = |leader: &u64| (*leader == WRONG) == (victim == Victim::Wrong);
-    let killed = leaders.iter().map(|(_, leader)| *leader).find(leads).expect("each node leads a shard");
+    let is_victim = |leader: &u64| (*leader == SKEWED_NODE) == (victim == Victim::Skewed);
+    let killed = leaders.iter().map(|(_, leader)| *leader).find(is_victim).expect("each node leads a shard");
     cluster.kill(&[killed]);
-    let at = Instant::now();
-    let outage = back::look(pulse, at).await;
-    let mut endings: Vec<Ending> = Vec::new();
-    for (product, ending) in watching {
-        let mut ending = ending.await.expect("poll task does not panic");
-        let led_by_killed = leaders.iter().any(|(of, leader)| *of == product && *leader == killed);
-        ending.back = led_by_killed.then_some(at + outage);
-        endings.push(ending);
+    let killed_at = Instant::now();
+    let outage = recovery::measure(probe, killed_at).await;
+    let mut observations: Vec<ExpiryObservation> = Vec::new();
+    for (product, observation) in pollers {
+        let mut observation = observation.await.expect("poll task does not panic");
+        let led_by_killed = leaders.iter().any(|(id, leader)| *id == product && *leader == killed);
+        observation.recovered_at = led_by_killed.then_some(killed_at + outage);
+        observations.push(observation);
     }
-    cluster.story.tell(format!("recovered after {outage:?}"));
-    Verdict::default().add(violations(&endings)).add(back::violations(&[outage])).holds();
+    cluster.timeline.record(format!("recovered after {outage:?}"));
+    Violations::default().add(violations(&observations)).add(recovery::violations(&[outage])).assert_none();
     cluster.start_node(killed);
-    cluster.ready().await;
-    setting.end().await;
+    cluster.wait_until_ready().await;
+    skew_task.stop().await;
 }
 
 /// Returns one product per shard.
 fn products(name: &str, stock: u64, hold: Duration) -> Vec<Product> {
-    (0..SHARDS).map(|shard| Product::on_shard(shard, name, stock).holding(hold.as_secs())).collect()
+    (0..SHARDS).map(|shard| Product::on_shard(shard, name, stock).with_hold_seconds(hold.as_secs())).collect()
 }
 
 /// Creates `products` and reserves `count` units of each through the skewed node.
-async fn hold_each(cluster: &Cluster, products: &[Product], length: Duration, count: u64) -> Vec<Hold> {
+async fn reserve_each(
+    cluster: &Cluster,
+    products: &[Product],
+    length: Duration,
+    count: u64,
+) -> Vec<GrantedHold> {
     let mut holds = Vec::new();
     for product in products {
-        cluster.api.put(product).await;
+        cluster.api.put_product(product).await;
         // Reserve two at a time, so that a jumping clock changes between requests.
         for buyer in (0..count).step_by(2) {
-            holds.extend(hold_all(&cluster.api, WRONG, &product.id, length, buyer..buyer + 2).await);
+            holds.extend(reserve_all(&cluster.api, SKEWED_NODE, &product.id, length, buyer..buyer + 2).await);
         }
     }
     holds
 }
 
 /// Waits until the skewed node leads a shard.
-async fn leads_its_shard(cluster: &Cluster) {
-    let (api, story) = (&cluster.api, &cluster.story);
-    let leaders = until_some("the skewed node leads a shard", LED_WITHIN, || async move {
-        let shards = api.shards(WRONG).await?;
+async fn wait_until_skewed_node_leads(cluster: &Cluster) {
+    let (api, timeline) = (&cluster.api, &cluster.timeline);
+    let leaders = until_some("the skewed node leads a shard", LEADER_TIMEOUT, || async move {
+        let shards = api.shards(SKEWED_NODE).await?;
         let leaders: Option<Vec<u64>> = shards.iter().map(|shard| shard.leader).collect();
-        leaders.filter(|leaders| leaders.contains(&WRONG))
+        leaders.filter(|leaders| leaders.contains(&SKEWED_NODE))
     })
     .await;
-    story.tell(format!("shard leaders: {leaders:?}"));
+    timeline.record(format!("shard leaders: {leaders:?}"));
 }
 
 /// Asserts that the skew took effect, using the timestamps in the ids that the node generated.
-fn made_by_that_clock(holds: &[Hold], Skew(ahead): Skew) {
+fn assert_ids_show_skew(holds: &[GrantedHold], Skew(skew_ms): Skew) {
     let now = SystemTime::now()
         .duration_since(SystemTime::UNIX_EPOCH)
         .expect("clock is after the Unix epoch")
         .as_millis();
     let now = i64::try_from(now).expect("timestamp fits in i64");
-    let is_at = |ahead: &i64, made: i64| made.abs_diff(now + ahead) < MADE_WITHIN_MS;
-    let mut shown = vec![false; ahead.len()];
-    for hold in holds.iter().filter(|hold| hold.node == WRONG) {
-        let made = made_at(&hold.reservation);
-        let which = ahead.iter().position(|ahead| is_at(ahead, made));
-        shown[which.unwrap_or_else(|| {
-            panic!("id matches none of the offsets {ahead:?} ms: {hold:?}, created at {made}")
+    let matches_offset =
+        |skew_ms: &i64, created_at: i64| created_at.abs_diff(now + skew_ms) < ID_TOLERANCE_MS;
+    let mut seen = vec![false; skew_ms.len()];
+    for hold in holds.iter().filter(|hold| hold.node == SKEWED_NODE) {
+        let created_at = id_timestamp_ms(&hold.reservation);
+        let index = skew_ms.iter().position(|skew_ms| matches_offset(skew_ms, created_at));
+        seen[index.unwrap_or_else(|| {
+            panic!("id matches none of the offsets {skew_ms:?} ms: {hold:?}, created at {created_at}")
         })] = true;
     }
-    let times = shown.iter().filter(|shown| **shown).count();
-    assert!(times >= 1 && times >= ahead.len().min(2), "too few of the offsets {ahead:?} ms appear in ids");
+    let seen_count = seen.iter().filter(|seen| **seen).count();
+    assert!(
+        seen_count >= 1 && seen_count >= skew_ms.len().min(2),
+        "too few of the offsets {skew_ms:?} ms appear in ids"
+    );
 }
 
 /// Returns the Unix timestamp of a UUIDv7 in milliseconds.
-fn made_at(id: &str) -> i64 {
-    let made = uuid::Uuid::try_parse(id).expect("valid UUID").get_timestamp().expect("UUID has a timestamp");
-    let (seconds, nanos) = made.to_unix();
+fn id_timestamp_ms(id: &str) -> i64 {
+    let created_at =
+        uuid::Uuid::try_parse(id).expect("valid UUID").get_timestamp().expect("UUID has a timestamp");
+    let (seconds, nanos) = created_at.to_unix();
     i64::try_from(seconds).expect("timestamp fits in i64") * 1_000 + i64::from(nanos / 1_000_000)
 }
 
 /// Reports products whose `(available, held)` counts differ from `expected` on any node.
-async fn stocked(cluster: &Cluster, products: &[Product], expected: (u64, u64)) -> Vec<String> {
-    let mut wrong = Vec::new();
+async fn stock_violations(cluster: &Cluster, products: &[Product], expected: (u64, u64)) -> Vec<String> {
+    let mut violations = Vec::new();
     for node in NODES {
         for product in products {
             let stock = cluster.api.stock(node, &product.id).await.expect("node responds");
             let units = (stock["available"].as_u64(), stock["held"].as_u64());
             if units != (Some(expected.0), Some(expected.1)) {
-                wrong.push(format!("I6: at node {node}, {} is {stock}, expected: {expected:?}", product.id));
+                violations
+                    .push(format!("I6: at node {node}, {} is {stock}, expected: {expected:?}", product.id));
             }
         }
     }
-    wrong
+    violations
 }
 
 /// Background task that cycles a clock through its offsets until stopped.
-struct Setting {
-    end: oneshot::Sender<()>,
-    jumping: JoinHandle<()>,
+struct SkewTask {
+    stop: oneshot::Sender<()>,
+    task: JoinHandle<()>,
 }
 
-impl Setting {
-    fn begin(clock: NodeClock, Skew(ahead): Skew) -> Setting {
-        clock.set(ahead[0]);
-        let (end, mut ended) = oneshot::channel();
-        let jumping = tokio::spawn(async move {
-            for ahead in ahead.iter().cycle() {
-                clock.set(*ahead);
-                if tokio::time::timeout(JUMPS_EVERY, &mut ended).await.is_ok() {
+impl SkewTask {
+    fn start(clock: NodeClock, Skew(skew_ms): Skew) -> SkewTask {
+        clock.set(skew_ms[0]);
+        let (stop, mut stopped) = oneshot::channel();
+        let task = tokio::spawn(async move {
+            for skew_ms in skew_ms.iter().cycle() {
+                clock.set(*skew_ms);
+                if tokio::time::timeout(JUMP_INTERVAL, &mut stopped).await.is_ok() {
                     return;
                 }
             }
         });
-        Setting { end, jumping }
+        SkewTask { stop, task }
     }
 
-    async fn end(self) {
-        drop(self.end);
-        self.jumping.await.expect("skew task does not panic");
+    async fn stop(self) {
+        drop(self.stop);
+        self.task.await.expect("skew task does not panic");
     }
 }

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use cluster::{self, Chance, Cluster, NODES, Weather};
+use cluster::{self, Cluster, LinkState, NODES, TestRng};
 
 /// Upper bound of a fault's duration. Some faults end before an election and some long after.
-const LASTS_MS: u64 = 2_500;
+const DURATION_MS_MAX: u64 = 2_500;
 /// Clock skew magnitudes: none, 30 seconds, an hour and a day.
-const WRONG_BY_MS: [i64; 4] = [0, 30_000, 3_600_000, 86_400_000];
+const SKEWS_MS: [i64; 4] = [0, 30_000, 3_600_000, 86_400_000];
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,10 +19,10 @@ pub(crate) enum Fault {
     Isolate,
     OneWay,
     Bridge,
-    SlowWires,
-    RoughWires,
+    SlowNetwork,
+    LossyNetwork,
     IsolateAndKill,
-    HandOver,
+    GracefulRestart,
     WallClock,
 }
 
@@ -34,73 +34,73 @@ pub(crate) const FAULTS: [Fault; 12] = [
     Fault::Isolate,
     Fault::OneWay,
     Fault::Bridge,
-    Fault::SlowWires,
-    Fault::RoughWires,
+    Fault::SlowNetwork,
+    Fault::LossyNetwork,
     Fault::IsolateAndKill,
-    Fault::HandOver,
+    Fault::GracefulRestart,
     Fault::WallClock,
 ];
 
 /// Injects faults into a cluster.
-pub(crate) struct Havoc<'a> {
+pub(crate) struct Nemesis<'a> {
     pub(crate) cluster: &'a mut Cluster,
-    pub(crate) chance: &'a mut Chance,
+    pub(crate) rng: &'a mut TestRng,
 }
 
-impl Havoc<'_> {
+impl Nemesis<'_> {
     /// Injects a fault, biased toward the leader, and then heals it. Clock skew persists until the next clock
     /// fault.
-    pub(crate) async fn strike(&mut self, fault: Fault, leader: u64) {
-        let victim = if self.chance.below(2) == 0 { leader } else { self.chance.pick(&NODES) };
+    pub(crate) async fn inject(&mut self, fault: Fault, leader: u64) {
+        let victim = if self.rng.below(2) == 0 { leader } else { self.rng.pick(&NODES) };
         let [one, other] = self.cluster.others(victim);
         match fault {
-            Fault::KillOne => self.kill(&[victim]).await,
-            Fault::KillTwo => self.kill(&[victim, one]).await,
-            Fault::KillAll => self.kill(&NODES).await,
+            Fault::KillOne => self.kill_and_restart(&[victim]).await,
+            Fault::KillTwo => self.kill_and_restart(&[victim, one]).await,
+            Fault::KillAll => self.kill_and_restart(&NODES).await,
             Fault::Pause => {
                 self.cluster.pause(victim);
-                self.lasts().await;
+                self.wait_fault_duration().await;
                 self.cluster.resume(victim);
             }
             Fault::Isolate => {
-                let weather = self.parting();
-                self.cluster.weather_around(victim, weather);
-                self.clears_up().await;
+                let link_state = self.random_partition();
+                self.cluster.set_node_links(victim, link_state);
+                self.wait_and_heal().await;
             }
             Fault::OneWay => {
-                let weather = self.parting();
-                let (from, to) = if self.chance.below(2) == 0 { (victim, one) } else { (other, victim) };
-                self.cluster.weather(from, to, weather);
-                self.clears_up().await;
+                let link_state = self.random_partition();
+                let (from, to) = if self.rng.below(2) == 0 { (victim, one) } else { (other, victim) };
+                self.cluster.set_link(from, to, link_state);
+                self.wait_and_heal().await;
             }
             Fault::Bridge => {
-                let weather = self.parting();
-                self.cluster.weather_between(victim, one, weather);
-                self.clears_up().await;
+                let link_state = self.random_partition();
+                self.cluster.set_links_between(victim, one, link_state);
+                self.wait_and_heal().await;
             }
-            Fault::SlowWires => {
-                let delay = Duration::from_millis(5 + self.chance.below(60));
-                self.cluster.weather_everywhere(Weather::Slow(delay));
-                self.clears_up().await;
+            Fault::SlowNetwork => {
+                let delay = Duration::from_millis(5 + self.rng.below(60));
+                self.cluster.set_all_links(LinkState::Delayed(delay));
+                self.wait_and_heal().await;
             }
-            Fault::RoughWires => {
-                let weather = Weather::Rough { lost_percent: 20, reset_permille: self.chance.below(10) };
-                self.cluster.weather_everywhere(weather);
-                self.clears_up().await;
+            Fault::LossyNetwork => {
+                let link_state = LinkState::Lossy { lost_percent: 20, reset_permille: self.rng.below(10) };
+                self.cluster.set_all_links(link_state);
+                self.wait_and_heal().await;
             }
             Fault::IsolateAndKill => {
-                let weather = self.parting();
-                self.cluster.weather_around(one, weather);
-                self.kill(&[other]).await;
-                self.clears_up().await;
+                let link_state = self.random_partition();
+                self.cluster.set_node_links(one, link_state);
+                self.kill_and_restart(&[other]).await;
+                self.wait_and_heal().await;
             }
-            Fault::HandOver => {
+            Fault::GracefulRestart => {
                 let status = self.cluster.stop(leader).await;
                 assert!(status.success(), "graceful shutdown failed: {status}");
-                self.lasts().await;
+                self.wait_fault_duration().await;
                 self.cluster.start_node(leader);
             }
-            Fault::WallClock => self.set_the_clock(),
+            Fault::WallClock => self.skew_clock(),
         }
     }
 
@@ -108,30 +108,30 @@ impl Havoc<'_> {
     ///
     /// The cluster cannot tolerate two wrong clocks. Even if the first were reset, its old readings could
     /// still be in flight when a second is skewed.
-    fn set_the_clock(&mut self) {
+    fn skew_clock(&mut self) {
         let node = NODES[usize::try_from(self.cluster.seed % 3).expect("below three")];
-        let by = self.chance.pick(&WRONG_BY_MS);
-        let ahead = if self.chance.below(2) == 0 { by } else { -by };
-        self.cluster.story.tell(format!("the clock of {node} is {ahead} ms ahead"));
-        self.cluster.clock(node).set(ahead);
+        let magnitude = self.rng.pick(&SKEWS_MS);
+        let offset_ms = if self.rng.below(2) == 0 { magnitude } else { -magnitude };
+        self.cluster.timeline.record(format!("the clock of {node} is {offset_ms} ms ahead"));
+        self.cluster.clock(node).set(offset_ms);
     }
 
-    async fn kill(&mut self, victims: &[u64]) {
+    async fn kill_and_restart(&mut self, victims: &[u64]) {
         self.cluster.kill(victims);
-        self.lasts().await;
+        self.wait_fault_duration().await;
         victims.iter().for_each(|&victim| self.cluster.start_node(victim));
     }
 
-    fn parting(&mut self) -> Weather {
-        self.chance.pick(&[Weather::Silent, Weather::Cut, Weather::Deaf])
+    fn random_partition(&mut self) -> LinkState {
+        self.rng.pick(&[LinkState::Blackhole, LinkState::Disconnected, LinkState::OneWay])
     }
 
-    async fn lasts(&mut self) {
-        cluster::pass(Duration::from_millis(self.chance.below(LASTS_MS))).await;
+    async fn wait_fault_duration(&mut self) {
+        cluster::let_time_pass(Duration::from_millis(self.rng.below(DURATION_MS_MAX))).await;
     }
 
-    async fn clears_up(&mut self) {
-        self.lasts().await;
-        self.cluster.weather_everywhere(Weather::Fair);
+    async fn wait_and_heal(&mut self) {
+        self.wait_fault_duration().await;
+        self.cluster.set_all_links(LinkState::Healthy);
     }
 }

@@ -4,16 +4,19 @@
 //! --nocapture`. Set `FLASHSALE_BIN` to test a different binary, which must be built with the `offset`
 //! feature of `wall-clock`.
 
+mod card_payments;
 mod fault;
-mod payers;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use cluster::invariants::{Verdict, back, check_answers, check_books, conserved};
-use cluster::{Chance, Cluster, Crowd, Deal, Manners, Product, Pulse, Settings, Watcher};
-use fault::{FAULTS, Fault, Havoc};
-use payers::Payers;
+use card_payments::CardPayments;
+use cluster::invariants::{Violations, check_replays, check_state, conservation, recovery};
+use cluster::{
+    AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, Product, Settings, StockSampler,
+    TestRng,
+};
+use fault::{FAULTS, Fault, Nemesis};
 
 /// Units per product.
 const STOCK: u64 = 60;
@@ -22,100 +25,103 @@ const FAULTS_PER_ROUND: usize = 5;
 /// Default for `FLASHSALE_MINUTES`.
 const MINUTES: f64 = 0.5;
 /// Upper bound of the random delay before a fault.
-const LATE_MS: u64 = 500;
+const DELAY_MS_MAX: u64 = 500;
 
 #[tokio::test]
-async fn anything_happens_at_any_moment() {
+async fn invariants_hold_under_random_faults() {
     let minutes = std::env::var("FLASHSALE_MINUTES").map_or(MINUTES, |text| text.parse().expect("a number"));
-    let mut mix = Mix::begin().await;
-    let until = Instant::now() + Duration::from_secs_f64(60.0 * minutes);
-    while Instant::now() < until || mix.fired.is_empty() {
-        mix.round().await;
-        mix.tell();
+    let mut mix = MixRun::start().await;
+    let deadline = Instant::now() + Duration::from_secs_f64(60.0 * minutes);
+    while Instant::now() < deadline || mix.fired.is_empty() {
+        mix.run_round().await;
+        mix.print_progress();
     }
     // Writes acknowledged in earlier rounds must have survived all later faults.
-    check_books(&mix.cluster, &mix.deals).await;
-    check_answers(&mix.cluster, &mix.deals).await;
-    mix.payers.check(&mix.cluster).await;
-    mix.tell();
-    assert!(mix.deals.iter().any(|deal| deal.unsure), "no fault interrupted a request");
+    check_state(&mix.cluster, &mix.records).await;
+    check_replays(&mix.cluster, &mix.records).await;
+    mix.payments.check(&mix.cluster).await;
+    mix.print_progress();
+    assert!(mix.records.iter().any(|record| record.is_ambiguous), "no fault interrupted a request");
 }
 
-struct Mix {
+struct MixRun {
     cluster: Cluster,
-    pulse: Pulse,
-    chance: Chance,
-    payers: Payers,
-    deals: Vec<Deal>,
+    probe: AvailabilityProbe,
+    rng: TestRng,
+    payments: CardPayments,
+    records: Vec<AttemptRecord>,
     fired: BTreeMap<Fault, u64>,
     rounds: u64,
 }
 
-impl Mix {
-    async fn begin() -> Mix {
-        let mut cluster = Cluster::prepare(Settings { banked: true, ..Settings::small() });
-        let payers = Payers::prepare(&cluster).await;
-        cluster.string_wires().await;
-        cluster.clock_all();
-        cluster.begin().await;
-        let pulse = Pulse::begin(&cluster.api).await;
-        let chance = Chance::new(cluster.seed, u64::MAX);
-        Mix { cluster, pulse, chance, payers, deals: Vec::new(), fired: BTreeMap::new(), rounds: 0 }
+impl MixRun {
+    async fn start() -> MixRun {
+        let mut cluster = Cluster::prepare(Settings { has_provider: true, ..Settings::small() });
+        let payments = CardPayments::prepare(&cluster).await;
+        cluster.install_proxies().await;
+        cluster.install_clocks();
+        cluster.start_all().await;
+        let probe = AvailabilityProbe::start(&cluster.api).await;
+        let rng = TestRng::new(cluster.seed, u64::MAX);
+        MixRun { cluster, probe, rng, payments, records: Vec::new(), fired: BTreeMap::new(), rounds: 0 }
     }
 
     /// Injects faults under load, then checks the writes acknowledged in this round.
-    async fn round(&mut self) {
+    async fn run_round(&mut self) {
         let product = Product::new(format!("drop-{}", self.rounds), STOCK);
         self.rounds += 1;
-        let patience = Duration::from_millis(1_500);
+        let timeout = Duration::from_millis(1_500);
         let pause = Duration::from_millis(10);
-        let manners = Manners { buyers: 24, pause, patience, ..Manners::default() };
-        let crowd = Crowd::enter(&self.cluster, product, manners).await;
-        let watcher = Watcher::begin(&self.cluster, &crowd);
-        let paying = self.payers.come(&self.cluster, self.rounds).await;
+        let profile = LoadProfile { buyers: 24, pause, timeout, ..LoadProfile::default() };
+        let load = BuyerLoad::start(&self.cluster, product, profile).await;
+        let sampler = StockSampler::for_load(&self.cluster, &load);
+        let pending_payments = self.payments.start_round(&self.cluster, self.rounds).await;
         let mut outages = Vec::new();
         for _ in 0..FAULTS_PER_ROUND {
-            crowd.buys(1).await;
+            load.wait_for_grants(1).await;
             // This sleep randomizes the time of the fault. It does not wait for a condition.
-            cluster::pass(Duration::from_millis(self.chance.below(LATE_MS))).await;
-            let fault = self.chance.pick(&FAULTS);
+            cluster::let_time_pass(Duration::from_millis(self.rng.below(DELAY_MS_MAX))).await;
+            let fault = self.rng.pick(&FAULTS);
             *self.fired.entry(fault).or_default() += 1;
-            self.cluster.story.tell(format!("{fault:?}"));
-            let leader = self.cluster.leader_of(&crowd.product()).await;
-            let (cluster, chance) = (&mut self.cluster, &mut self.chance);
-            Havoc { cluster, chance }.strike(fault, leader).await;
-            outages.push(back::look(&mut self.pulse, Instant::now()).await);
+            self.cluster.timeline.record(format!("{fault:?}"));
+            let leader = self.cluster.leader_of(&load.product()).await;
+            let (cluster, rng) = (&mut self.cluster, &mut self.rng);
+            Nemesis { cluster, rng }.inject(fault, leader).await;
+            outages.push(recovery::measure(&mut self.probe, Instant::now()).await);
             // One time in three, inject the next fault before all nodes are ready.
-            if self.chance.below(3) > 0 {
-                self.cluster.ready().await;
+            if self.rng.below(3) > 0 {
+                self.cluster.wait_until_ready().await;
             }
         }
-        self.cluster.ready().await;
-        let (deals, samples) = (crowd.leave().await, watcher.end().await);
-        assert!(deals.iter().any(|deal| deal.reservation().is_some()), "nothing was sold");
+        self.cluster.wait_until_ready().await;
+        let (records, samples) = (load.stop().await, sampler.stop().await);
+        assert!(records.iter().any(|record| record.reservation().is_some()), "nothing was sold");
         assert!(!samples.is_empty(), "no stock samples were taken");
-        let mut verdict = Verdict::default();
-        verdict.add(conserved::violations(&samples, STOCK)).add(back::violations(&outages)).holds();
-        check_books(&self.cluster, &deals).await;
-        self.deals.extend(deals);
-        self.payers.leave(&self.cluster, paying).await;
+        let mut violations = Violations::default();
+        violations
+            .add(conservation::violations(&samples, STOCK))
+            .add(recovery::violations(&outages))
+            .assert_none();
+        check_state(&self.cluster, &records).await;
+        self.records.extend(records);
+        self.payments.finish_round(&self.cluster, pending_payments).await;
     }
 
     /// Prints the totals so far. The violation count is always zero, because the first violation fails the
     /// test.
-    fn tell(&self) {
+    fn print_progress(&self) {
         let fired: u64 = self.fired.values().sum();
-        let granted = self.deals.iter().filter(|deal| deal.reservation().is_some()).count();
-        let unsure = self.deals.iter().filter(|deal| deal.unsure).count();
-        let sends: u64 = self.deals.iter().map(|deal| u64::from(deal.sends)).sum();
+        let granted = self.records.iter().filter(|record| record.reservation().is_some()).count();
+        let ambiguous = self.records.iter().filter(|record| record.is_ambiguous).count();
+        let sends: u64 = self.records.iter().map(|record| u64::from(record.sends)).sum();
         eprintln!(
             "seed {}: {} rounds, {fired} faults {:?}; {} attempts in {sends} sends, {granted} granted, \
-             {unsure} ambiguous; {}; 0 violations",
+             {ambiguous} ambiguous; {}; 0 violations",
             self.cluster.seed,
             self.rounds,
             self.fired,
-            self.deals.len(),
-            self.payers.told()
+            self.records.len(),
+            self.payments.summary()
         );
     }
 }

@@ -1,10 +1,10 @@
 //! Network faults between nodes under load: partitions, delay, loss and connection resets.
 
-mod alone;
 mod bridge;
 mod install;
+mod isolation;
+mod lossy;
 mod one_way;
+mod pinned_buyers;
 mod restarting;
-mod rough;
 mod sale;
-mod stubborn;

@@ -1,34 +1,34 @@
 //! Seeded generation of customers: their product, cards and checkout flow.
 
-use cluster::{Card, Chance, Customer};
+use cluster::{Card, Customer, TestRng};
 
 /// Card sequences with their percentage of customers. Holders pass any challenge, except with `AUTH_FAILS`.
 const WALLETS: [(u64, &[Card]); 8] = [
     (44, &[GOOD]),
-    (12, &[Card::EMPTY, GOOD]),
-    (14, &[Card::APPROVED]),
-    (8, &[Card::STOLEN, GOOD]),
-    (5, &[Card::APPROVED_AND_EMPTY, Card::EMPTY, GOOD]),
-    (5, &[Card::EMPTY, Card::EMPTY, Card::EMPTY]),
-    (6, &[Card::FAILS_LATER.approved()]),
-    (6, &[Card::TAKES_TIME.approved()]),
+    (12, &[Card::INSUFFICIENT_FUNDS, GOOD]),
+    (14, &[Card::AUTH_SUCCEEDS]),
+    (8, &[Card::AUTH_FAILS, GOOD]),
+    (5, &[Card::DECLINED_AFTER_AUTH, Card::INSUFFICIENT_FUNDS, GOOD]),
+    (5, &[Card::INSUFFICIENT_FUNDS, Card::INSUFFICIENT_FUNDS, Card::INSUFFICIENT_FUNDS]),
+    (6, &[Card::REFUND_FAILS.passing_auth()]),
+    (6, &[Card::REFUND_PENDS.passing_auth()]),
 ];
-const GOOD: Card = Card::GOOD.approved();
+const GOOD: Card = Card::GOOD.passing_auth();
 /// Card sequences for the short-hold product. Each triggers a challenge, to which the holder responds after
 /// the hold's expiry time.
-const SLOW: [&[Card]; 3] = [
-    &[Card::APPROVED.dawdling()],
-    &[Card::STOLEN.dawdling()],
-    &[Card::EMPTY, Card::APPROVED.dawdling(), Card::APPROVED.dawdling()],
+const LATE_WALLETS: [&[Card]; 3] = [
+    &[Card::AUTH_SUCCEEDS.responding_late()],
+    &[Card::AUTH_FAILS.responding_late()],
+    &[Card::INSUFFICIENT_FUNDS, Card::AUTH_SUCCEEDS.responding_late(), Card::AUTH_SUCCEEDS.responding_late()],
 ];
 
 /// Percentage of customers that buy the short-hold product.
 const SHORT_PERCENT: u64 = 20;
-const GONE_PERCENT: u64 = 5;
+const ABANDON_PERCENT: u64 = 5;
 
 /// Ids of the two products on sale.
 #[derive(Clone, Debug)]
-pub(crate) struct Goods {
+pub(crate) struct ProductIds {
     /// Product whose holds outlast the test.
     pub(crate) long: String,
     /// Product whose holds reach their expiry time during payment.
@@ -36,18 +36,23 @@ pub(crate) struct Goods {
 }
 
 /// Generates customer `number`. With `allow_abandon`, some customers never respond to the challenge.
-pub(crate) fn buyer(seed: u64, number: usize, goods: &Goods, some_leave: bool) -> Customer {
-    let mut chance = Chance::new(seed, (1 << 32) + number as u64);
-    let is_short = chance.below(100) < SHORT_PERCENT;
-    let leaves = some_leave && chance.below(100) < GONE_PERCENT;
-    let cards = match (leaves, is_short) {
-        (true, _) => &[Card::ABANDONED],
-        (_, true) => chance.pick(&SLOW),
-        (_, false) => wallet(chance.below(100)),
+pub(crate) fn generate_customer(
+    seed: u64,
+    number: usize,
+    products: &ProductIds,
+    allow_abandon: bool,
+) -> Customer {
+    let mut rng = TestRng::new(seed, (1 << 32) + number as u64);
+    let is_short = rng.below(100) < SHORT_PERCENT;
+    let abandons = allow_abandon && rng.below(100) < ABANDON_PERCENT;
+    let cards = match (abandons, is_short) {
+        (true, _) => &[Card::AUTH_ABANDONED],
+        (_, true) => rng.pick(&LATE_WALLETS),
+        (_, false) => wallet(rng.below(100)),
     };
-    let customer = Customer::new(if is_short { &goods.short } else { &goods.long }, number, cards);
+    let customer = Customer::new(if is_short { &products.short } else { &products.long }, number, cards);
     // Only a single request guarantees that the payment starts before a short hold expires.
-    if is_short || chance.below(2) == 0 { customer.at_once() } else { customer }
+    if is_short || rng.below(2) == 0 { customer.single_request() } else { customer }
 }
 
 fn wallet(mut percent: u64) -> &'static [Card] {
@@ -65,16 +70,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_brings_the_same_buyers_and_all_kinds_of_them() {
+    fn customers_are_deterministic_and_varied() {
         assert_eq!(WALLETS.iter().map(|(share, _)| share).sum::<u64>(), 100);
-        let goods = Goods { long: "long".to_owned(), short: "short".to_owned() };
-        let all = |seed: u64| (0..150).map(|number| buyer(seed, number, &goods, true)).collect::<Vec<_>>();
+        let products = ProductIds { long: "long".to_owned(), short: "short".to_owned() };
+        let all = |seed: u64| {
+            (0..150).map(|number| generate_customer(seed, number, &products, true)).collect::<Vec<_>>()
+        };
         assert_eq!(format!("{:?}", all(7)), format!("{:?}", all(7)));
         for seed in 0..20 {
             let (short, long): (Vec<_>, Vec<_>) =
-                all(seed).into_iter().partition(|one| one.product == "short");
+                all(seed).into_iter().partition(|customer| customer.product == "short");
             assert!(short.len() >= 10 && long.len() >= 100, "{} and {}", short.len(), long.len());
-            assert!(long.iter().chain(&short).any(|one| one.cards == [Card::ABANDONED]));
+            assert!(long.iter().chain(&short).any(|customer| customer.cards == [Card::AUTH_ABANDONED]));
         }
     }
 }

@@ -11,12 +11,12 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::task::JoinHandle;
 
-use cluster::{self, Bank, Chance, Cluster, Intent, NODES, WEBHOOKS};
+use cluster::{self, Cluster, Intent, NODES, PROVIDER_WEBHOOK_PATH, ProviderSimulator, TestRng};
 
 /// Delay between events. Shorter than a payment takes.
-const PAUSE: Duration = Duration::from_millis(100);
+const SEND_INTERVAL: Duration = Duration::from_millis(100);
 /// Event types to forge.
-const LIES: [&str; 5] = [
+const EVENT_TYPES: [&str; 5] = [
     "payment_intent.succeeded",
     "payment_intent.canceled",
     "payment_intent.amount_capturable_updated",
@@ -24,90 +24,90 @@ const LIES: [&str; 5] = [
     "charge.refunded",
 ];
 /// Signature age beyond the accepted tolerance.
-const STALE: Duration = Duration::from_secs(600);
+const STALE_AGE: Duration = Duration::from_secs(600);
 
 /// Background task that sends forged events.
-pub(crate) struct Forger {
-    closing: Arc<AtomicBool>,
-    forging: JoinHandle<Forged>,
+pub(crate) struct EventForger {
+    stopping: Arc<AtomicBool>,
+    task: JoinHandle<ForgeryResults>,
 }
 
 /// Results of the forged events.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Forged {
+pub(crate) struct ForgeryResults {
     /// Number of invalid events that were correctly rejected.
-    pub(crate) refused: usize,
-    pub(crate) taken: usize,
-    pub(crate) wrong: Vec<String>,
+    pub(crate) rejected: usize,
+    pub(crate) accepted: usize,
+    pub(crate) violations: Vec<String>,
 }
 
 /// Kind of forged event.
 #[derive(Clone, Copy, Debug)]
 enum Forgery {
     /// Signed with the wrong secret.
-    Unknowing,
+    WrongSecret,
     /// Signed correctly, but too long ago.
     Stale,
     /// Signed correctly, but not necessarily true of the intent's current state.
-    Untrue,
+    FalseContent,
 }
 
-impl Forger {
+impl EventForger {
     /// Starts sending events.
-    pub(crate) fn begin(cluster: &Cluster, bank: Arc<Bank>) -> Forger {
-        let closing = Arc::new(AtomicBool::new(false));
+    pub(crate) fn start(cluster: &Cluster, provider: Arc<ProviderSimulator>) -> EventForger {
+        let stopping = Arc::new(AtomicBool::new(false));
         let addresses = NODES.map(|node| cluster.ports.http(node));
-        let chance = Chance::new(cluster.seed, u64::MAX - 2);
-        let forging = tokio::spawn(forge(addresses, bank, chance, Arc::clone(&closing)));
-        Forger { closing, forging }
+        let rng = TestRng::new(cluster.seed, u64::MAX - 2);
+        let task = tokio::spawn(forge(addresses, provider, rng, Arc::clone(&stopping)));
+        EventForger { stopping, task }
     }
 
     /// Stops sending and returns the results.
-    pub(crate) async fn end(self) -> Forged {
-        self.closing.store(true, Relaxed);
-        self.forging.await.expect("forger task does not panic")
+    pub(crate) async fn stop(self) -> ForgeryResults {
+        self.stopping.store(true, Relaxed);
+        self.task.await.expect("forger task does not panic")
     }
 }
 
 async fn forge(
     addresses: [SocketAddr; 3],
-    bank: Arc<Bank>,
-    mut chance: Chance,
-    closing: Arc<AtomicBool>,
-) -> Forged {
+    provider: Arc<ProviderSimulator>,
+    mut rng: TestRng,
+    stopping: Arc<AtomicBool>,
+) -> ForgeryResults {
     let http = reqwest::Client::builder().no_proxy().build().expect("HTTP client builds");
-    let mut forged = Forged::default();
+    let mut results = ForgeryResults::default();
     for number in 0_u64.. {
-        if closing.load(Relaxed) {
+        if stopping.load(Relaxed) {
             break;
         }
-        tokio::time::sleep(PAUSE).await;
-        let ledger = bank.ledger();
+        tokio::time::sleep(SEND_INTERVAL).await;
+        let ledger = provider.ledger();
         if ledger.is_empty() {
             continue;
         }
-        let place = ledger.len()
+        let index = ledger.len()
             - 1
-            - usize::try_from(chance.below(ledger.len().min(20) as u64)).expect("index fits in usize");
-        let intent = &ledger[place];
-        let forgery = chance.pick(&[Forgery::Unknowing, Forgery::Stale, Forgery::Untrue]);
-        let event = event(number, chance.pick(&LIES), intent);
-        let signature = sign(&bank, intent, &event, forgery);
-        let url = format!("http://{}{WEBHOOKS}", chance.pick(&addresses));
-        let answer = http.post(url).header("Stripe-Signature", signature).body(event.clone()).send().await;
+            - usize::try_from(rng.below(ledger.len().min(20) as u64)).expect("index fits in usize");
+        let intent = &ledger[index];
+        let forgery = rng.pick(&[Forgery::WrongSecret, Forgery::Stale, Forgery::FalseContent]);
+        let event = event(number, rng.pick(&EVENT_TYPES), intent);
+        let signature = sign(&provider, intent, &event, forgery);
+        let url = format!("http://{}{PROVIDER_WEBHOOK_PATH}", rng.pick(&addresses));
+        let response = http.post(url).header("Stripe-Signature", signature).body(event.clone()).send().await;
         // The node may have been killed.
-        let Ok(answer) = answer else { continue };
-        match (forgery, answer.status().as_u16()) {
+        let Ok(response) = response else { continue };
+        match (forgery, response.status().as_u16()) {
             // There is no leader or the outcome is unknown. The real provider would retry.
             (_, 503 | 504) => {}
-            (Forgery::Untrue, 200) => forged.taken += 1,
-            (Forgery::Unknowing | Forgery::Stale, 400) => forged.refused += 1,
+            (Forgery::FalseContent, 200) => results.accepted += 1,
+            (Forgery::WrongSecret | Forgery::Stale, 400) => results.rejected += 1,
             (_, status) => {
-                forged.wrong.push(format!("unexpected status {status} for {forgery:?} event: {event}"))
+                results.violations.push(format!("unexpected status {status} for {forgery:?} event: {event}"))
             }
         }
     }
-    forged
+    results
 }
 
 fn event(number: u64, kind: &str, intent: &Intent) -> String {
@@ -123,11 +123,11 @@ fn event(number: u64, kind: &str, intent: &Intent) -> String {
     cluster::event(&format!("evt_forged_{number}"), kind, &object)
 }
 
-fn sign(bank: &Bank, intent: &Intent, event: &str, forgery: Forgery) -> String {
+fn sign(provider: &ProviderSimulator, intent: &Intent, event: &str, forgery: Forgery) -> String {
     let (secret, age) = match forgery {
-        Forgery::Unknowing => ("whsec_guessed", Duration::ZERO),
-        Forgery::Stale => (bank.secret(&intent.account), STALE),
-        Forgery::Untrue => (bank.secret(&intent.account), Duration::ZERO),
+        Forgery::WrongSecret => ("whsec_guessed", Duration::ZERO),
+        Forgery::Stale => (provider.secret(&intent.account), STALE_AGE),
+        Forgery::FalseContent => (provider.secret(&intent.account), Duration::ZERO),
     };
     cluster::signature(secret, event, age)
 }

@@ -4,11 +4,11 @@
 #[path = "../../payments/sale.rs"]
 mod sale;
 
-mod books;
 mod buyers;
+mod combined_faults;
+mod coverage;
 mod forger;
-mod tally;
-mod troubles;
+mod provider_faults;
+mod session;
+mod settlement;
 mod unrecorded;
-mod visit;
-mod whatever_fails;

@@ -8,20 +8,22 @@ use reqwest::Method;
 use serde_json::json;
 use simulator::IntentStatus;
 
-use super::sale::{PRODUCT, Sale};
-use cluster::invariants::{Verdict, check_payments, conserved};
-use cluster::{ADMIN, Card, Cluster, Customer, Dashboard, Deal, Errand, Fate, Intent, NODES};
+use super::sale::{PRODUCT, SaleFixture};
+use cluster::invariants::{Violations, check_payments, conservation};
+use cluster::{
+    ADMIN_TOKEN, ApiRequest, AttemptRecord, Card, Cluster, Customer, HoldState, Intent, NODES, ProviderApi,
+};
 use cluster::{until, until_some};
 
 const STOCK: u64 = 10;
 /// Delay of the provider's response, which leaves time to inject the fault.
-const ANSWERED_AFTER: Duration = Duration::from_secs(5);
-const SEEN_WITHIN: Duration = Duration::from_secs(20);
-const OVER_WITHIN: Duration = Duration::from_secs(60);
+const RESPONSE_DELAY: Duration = Duration::from_secs(5);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A payment step, the provider call that the next leader makes for it, the card that triggers it, and a
 /// predicate that detects its execution in the ledger.
-struct Moment {
+struct StepScenario {
     step: &'static str,
     call: &'static str,
     card: Card,
@@ -29,27 +31,37 @@ struct Moment {
 }
 
 /// Scenario n applies to the nth intent.
-const MOMENTS: [Moment; 6] = [
-    Moment { step: "create", call: "create_intent", card: Card::GOOD, is_done: |_| true },
-    Moment { step: "confirm", call: "confirm_intent", card: Card::GOOD, is_done: Intent::holds_money },
-    Moment {
+const SCENARIOS: [StepScenario; 6] = [
+    StepScenario { step: "create", call: "create_intent", card: Card::GOOD, is_done: |_| true },
+    StepScenario {
+        step: "confirm",
+        call: "confirm_intent",
+        card: Card::GOOD,
+        is_done: Intent::is_uncaptured,
+    },
+    StepScenario {
         step: "capture",
         call: "capture_intent",
         card: Card::GOOD,
         is_done: |intent| intent.captured > 0,
     },
-    Moment {
+    StepScenario {
         step: "cancel",
         call: "cancel_intent",
-        card: Card::EMPTY,
+        card: Card::INSUFFICIENT_FUNDS,
         is_done: |intent| intent.status == IntentStatus::Canceled,
     },
-    Moment { step: "refund", call: "create_refund", card: Card::GOOD, is_done: |intent| intent.refunded > 0 },
-    Moment {
+    StepScenario {
+        step: "refund",
+        call: "create_refund",
+        card: Card::GOOD,
+        is_done: |intent| intent.refunded > 0,
+    },
+    StepScenario {
         step: COMPENSATE,
         // A full refund first lists the existing refunds.
         call: "list_refunds",
-        card: Card::EMPTY,
+        card: Card::INSUFFICIENT_FUNDS,
         is_done: |intent| intent.refunded > 0,
     },
 ];
@@ -58,7 +70,7 @@ const COMPENSATE: &str = "compensate";
 
 /// The fault injected into the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Blow {
+enum LeaderFault {
     Killed,
     /// Paused until another leader has finished. It then resumes as a stale leader and reads the responses to
     /// its own calls.
@@ -66,140 +78,156 @@ enum Blow {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_done_and_not_recorded_is_found_by_the_next_leader() {
-    all_are_met(Blow::Killed).await;
+async fn next_leader_recovers_uncommitted_provider_result() {
+    run_all_scenarios(LeaderFault::Killed).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_leaders_that_carry_out_one_payment_do_it_once() {
-    all_are_met(Blow::Paused).await;
+async fn stale_and_new_leader_execute_payment_once() {
+    run_all_scenarios(LeaderFault::Paused).await;
 }
 
-async fn all_are_met(blow: Blow) {
-    let mut sale = Sale::open(STOCK, &script()).await;
-    let mut deals = Vec::new();
-    for (number, moment) in (1..).zip(&MOMENTS) {
-        deals.push(meet(&mut sale, number, moment, blow).await);
+async fn run_all_scenarios(fault: LeaderFault) {
+    let mut sale = SaleFixture::start(STOCK, &script()).await;
+    let mut records = Vec::new();
+    for (number, scenario) in (1..).zip(&SCENARIOS) {
+        records.push(run_scenario(&mut sale, number, scenario, fault).await);
     }
-    let Sale { cluster, bank, watcher, .. } = sale;
-    Verdict::default().add(conserved::violations(&watcher.end().await, STOCK)).holds();
-    check_payments(&cluster, &bank, PRODUCT, &deals).await;
-    let mut ledger = bank.ledger();
+    let SaleFixture { cluster, provider, sampler, .. } = sale;
+    Violations::default().add(conservation::violations(&sampler.stop().await, STOCK)).assert_none();
+    check_payments(&cluster, &provider, PRODUCT, &records).await;
+    let mut ledger = provider.ledger();
     ledger.sort_by_key(|intent| intent.number);
-    let done: Vec<_> = ledger.iter().map(|intent| (intent.status, intent.charges, intent.refunds)).collect();
-    let taken = (IntentStatus::Succeeded, 1, 0);
+    let actual: Vec<_> =
+        ledger.iter().map(|intent| (intent.status, intent.charges, intent.refunds)).collect();
+    let captured = (IntentStatus::Succeeded, 1, 0);
     let expected = [
-        taken,
-        taken,
-        taken,
+        captured,
+        captured,
+        captured,
         (IntentStatus::Canceled, 1, 0),
         (IntentStatus::Succeeded, 1, 1),
         (IntentStatus::Succeeded, 2, 1),
     ];
-    assert_eq!(done, expected, "each step must take effect once: {ledger:#?}");
+    assert_eq!(actual, expected, "each step must take effect once: {ledger:#?}");
 }
 
 /// Returns a fault script that delays the response to each scenario's step. It also drops all webhooks, which
 /// would otherwise reveal the result.
 fn script() -> String {
-    let ms = ANSWERED_AFTER.as_millis();
-    let late = (1..).zip(&MOMENTS).map(|(order, Moment { step, .. })| {
+    let ms = RESPONSE_DELAY.as_millis();
+    let delayed_responses = (1..).zip(&SCENARIOS).map(|(order, StepScenario { step, .. })| {
         let step = if *step == COMPENSATE { "refund" } else { step };
         format!("[[fault]]\nkind = \"delay_after\"\nstep = \"{step}\"\norder = {order}\ntimes = 1\nmilliseconds = {ms}\n")
     });
-    let by_hand = MOMENTS.len();
-    let slow = format!(
-        "[[fault]]\nkind = \"delay_before\"\nstep = \"cancel\"\norder = {by_hand}\ntimes = 1\nmilliseconds = {ms}\n"
+    let manual_capture_order = SCENARIOS.len();
+    let delayed_cancel = format!(
+        "[[fault]]\nkind = \"delay_before\"\nstep = \"cancel\"\norder = {manual_capture_order}\ntimes = 1\nmilliseconds = {ms}\n"
     );
-    late.chain([slow, "[[fault]]\nkind = \"webhook_drop\"\n".to_owned()]).collect()
+    delayed_responses.chain([delayed_cancel, "[[fault]]\nkind = \"webhook_drop\"\n".to_owned()]).collect()
 }
 
 /// Runs one payment and injects `fault` into the leader once the ledger shows the step as executed. The other
 /// nodes finish the payment before the old leader returns.
-async fn meet(sale: &mut Sale, number: u64, moment: &Moment, blow: Blow) -> Deal {
-    let Sale { cluster, bank, till, .. } = sale;
+async fn run_scenario(
+    sale: &mut SaleFixture,
+    number: u64,
+    scenario: &StepScenario,
+    fault: LeaderFault,
+) -> AttemptRecord {
+    let SaleFixture { cluster, provider, checkout, .. } = sale;
     let customer = Customer::new(
         PRODUCT,
         usize::try_from(number).expect("scenario number fits in usize"),
-        &[moment.card],
+        &[scenario.card],
     );
-    let served = {
-        let (till, api) = (till.clone(), cluster.api.clone());
-        let wants_refund = moment.step == "refund";
+    let customer_task = {
+        let (checkout, api) = (checkout.clone(), cluster.api.clone());
+        let wants_refund = scenario.step == "refund";
         tokio::spawn(async move {
-            let deal = till.serve(&customer.at_once(), number).await;
-            if let (true, Fate::Paid { order }) = (wants_refund, &deal.fate) {
+            let record = checkout.run(&customer.single_request(), number).await;
+            if let (true, HoldState::Paid { order }) = (wants_refund, &record.hold_state) {
                 let path = format!("/v1/orders/{order}/refunds");
-                let errand = Errand::new(Method::POST, path).token(ADMIN).key("back");
-                api.settle(1, &errand.body(json!({ "restock": false }))).await;
+                let request = ApiRequest::new(Method::POST, path).token(ADMIN_TOKEN).key("back");
+                api.send_with_retry(1, &request.body(json!({ "restock": false }))).await;
             }
-            deal
+            record
         })
     };
-    if moment.step == COMPENSATE {
-        let declined = until_some("the card is declined", SEEN_WITHIN, || {
-            let waits = |intent: &Intent| {
+    if scenario.step == COMPENSATE {
+        let declined = until_some("the card is declined", WAIT_TIMEOUT, || {
+            let is_declined = |intent: &Intent| {
                 intent.number == number
                     && intent.status == IntentStatus::RequiresPaymentMethod
                     && intent.charges > 0
             };
-            ready(bank.ledger().into_iter().find(waits))
+            ready(provider.ledger().into_iter().find(is_declined))
         });
         let declined = declined.await;
-        Dashboard::of(cluster).take(&declined, "pm_card_visa").await;
+        ProviderApi::new(cluster).confirm_and_capture(&declined, "pm_card_visa").await;
     }
-    let is_done = || bank.ledger().iter().any(|intent| intent.number == number && (moment.is_done)(intent));
-    let mut not_yet = Instant::now();
-    until(&format!("the provider has executed the {}", moment.step), SEEN_WITHIN, || {
-        let (looked, is_done) = (Instant::now(), is_done());
+    let is_done =
+        || provider.ledger().iter().any(|intent| intent.number == number && (scenario.is_done)(intent));
+    let mut last_pending_at = Instant::now();
+    until(&format!("the provider has executed the {}", scenario.step), WAIT_TIMEOUT, || {
+        let (polled_at, is_done) = (Instant::now(), is_done());
         if !is_done {
-            not_yet = looked;
+            last_pending_at = polled_at;
         }
         ready(is_done)
     })
     .await;
     // Look up the leader only now, because leadership is rebalanced during the first seconds.
     let leader = cluster.leader_of(PRODUCT).await;
-    let calls = calls(cluster, leader, moment).await.expect("the other nodes are running");
-    match blow {
-        Blow::Killed => cluster.kill(&[leader]),
-        Blow::Paused => cluster.pause(leader),
+    let calls_before = call_count(cluster, leader, scenario).await.expect("the other nodes are running");
+    match fault {
+        LeaderFault::Killed => cluster.kill(&[leader]),
+        LeaderFault::Paused => cluster.pause(leader),
     }
-    assert!(not_yet.elapsed() < ANSWERED_AFTER, "the {} response arrived before the fault", moment.step);
-    goes_on(cluster, leader, moment, calls).await;
-    match blow {
-        Blow::Killed => cluster.start_node(leader),
-        Blow::Paused => cluster.resume(leader),
+    assert!(
+        last_pending_at.elapsed() < RESPONSE_DELAY,
+        "the {} response arrived before the fault",
+        scenario.step
+    );
+    wait_for_takeover(cluster, leader, scenario, calls_before).await;
+    match fault {
+        LeaderFault::Killed => cluster.start_node(leader),
+        LeaderFault::Paused => cluster.resume(leader),
     }
-    let deal = served.await.expect("buyer task does not panic");
-    cluster.story.tell(format!("{}: {deal:?}", moment.step));
-    cluster.ready().await;
-    until("no payment tasks remain", OVER_WITHIN, || async {
+    let record = customer_task.await.expect("buyer task does not panic");
+    cluster.timeline.record(format!("{}: {record:?}", scenario.step));
+    cluster.wait_until_ready().await;
+    until("no payment tasks remain", SETTLE_TIMEOUT, || async {
         cluster.api.payment_tasks(&NODES).await == Some(0)
     })
     .await;
-    assert_eq!(bank.ledger().len() as u64, number, "expected one intent per payment: {:#?}", bank.ledger());
-    deal
+    assert_eq!(
+        provider.ledger().len() as u64,
+        number,
+        "expected one intent per payment: {:#?}",
+        provider.ledger()
+    );
+    record
 }
 
 /// Waits until another leader has repeated the call and no payment tasks remain.
-async fn goes_on(cluster: &Cluster, dead: u64, moment: &Moment, before: u64) {
-    until(&format!("another leader repeats the {}", moment.step), SEEN_WITHIN, || async move {
-        calls(cluster, dead, moment).await.is_some_and(|now| now > before)
+async fn wait_for_takeover(cluster: &Cluster, old_leader: u64, scenario: &StepScenario, before: u64) {
+    until(&format!("another leader repeats the {}", scenario.step), WAIT_TIMEOUT, || async move {
+        call_count(cluster, old_leader, scenario).await.is_some_and(|now| now > before)
     })
     .await;
-    let others = cluster.others(dead);
-    until(&format!("the {} is complete", moment.step), OVER_WITHIN, || async move {
+    let others = cluster.others(old_leader);
+    until(&format!("the {} is complete", scenario.step), SETTLE_TIMEOUT, || async move {
         cluster.api.payment_tasks(&others).await == Some(0)
     })
     .await;
 }
 
 /// Returns how many of the scenario's provider calls have completed on nodes other than `old_leader`.
-async fn calls(cluster: &Cluster, dead: u64, moment: &Moment) -> Option<u64> {
+async fn call_count(cluster: &Cluster, old_leader: u64, scenario: &StepScenario) -> Option<u64> {
     let mut calls = 0;
-    for node in cluster.others(dead) {
-        calls += cluster.api.metric(node, "flashsale_payment_calls_total", moment.call).await?;
+    for node in cluster.others(old_leader) {
+        calls += cluster.api.metric(node, "flashsale_payment_calls_total", scenario.call).await?;
     }
     Some(calls)
 }

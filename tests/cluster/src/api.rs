@@ -5,22 +5,22 @@ use std::time::Duration;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::door::{Answer, Door, Errand, Lost, Sent};
-use crate::settings::{ADMIN, SERVICE};
-use crate::shelf::{PRICE, Product};
+use crate::client::{ApiRequest, ApiResponse, ClusterClient, RequestFailure, RetryResult};
+use crate::product::{PRICE, Product};
+use crate::settings::{ADMIN_TOKEN, SERVICE_TOKEN};
 
 /// Time allowed for a definite response. Covers several elections on a loaded machine.
-pub(crate) const SETTLED_WITHIN: Duration = Duration::from_secs(30);
+pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// API client for a test cluster.
 #[derive(Clone, Debug)]
 pub struct Api {
-    pub door: Door,
+    pub client: ClusterClient,
 }
 
 /// A buyer's reservation attempt. Retries reuse its idempotency key.
 #[derive(Clone, Debug)]
-pub struct Placing {
+pub struct ReserveAttempt {
     pub product: String,
     pub buyer: String,
     pub key: String,
@@ -51,76 +51,84 @@ impl ShardState {
     }
 }
 
-impl Placing {
+impl ReserveAttempt {
     /// Builds the request for one unit.
-    pub fn errand(&self) -> Errand {
-        self.of_quantity(1)
+    pub fn request(&self) -> ApiRequest {
+        self.request_with_quantity(1)
     }
 
     /// Builds the request for `quantity` units, with the same idempotency key.
-    pub fn of_quantity(&self, quantity: u32) -> Errand {
+    pub fn request_with_quantity(&self, quantity: u32) -> ApiRequest {
         let path = format!("/v1/products/{}/reservations", self.product);
-        let errand = Errand::new(Method::POST, path).by(&self.buyer).key(&self.key);
-        errand.body(json!({ "quantity": quantity }))
+        let request = ApiRequest::new(Method::POST, path).buyer(&self.buyer).key(&self.key);
+        request.body(json!({ "quantity": quantity }))
     }
 }
 
 /// Builds a request that cancels a reservation.
-pub(crate) fn cancel(reservation: &str, buyer: &str) -> Errand {
-    Errand::new(Method::DELETE, format!("/v1/reservations/{reservation}")).by(buyer)
+pub(crate) fn cancel(reservation: &str, buyer: &str) -> ApiRequest {
+    ApiRequest::new(Method::DELETE, format!("/v1/reservations/{reservation}")).buyer(buyer)
 }
 
 /// Builds a request that confirms an external payment for a reservation.
-pub fn confirm(reservation: &str, buyer: &str) -> Errand {
+pub fn confirm(reservation: &str, buyer: &str) -> ApiRequest {
     let body = json!({ "payment_reference": format!("paid-{buyer}"), "amount": PRICE, "currency": "usd" });
-    let errand = Errand::new(Method::POST, format!("/v1/reservations/{reservation}/confirm"));
-    errand.by(buyer).key(format!("confirm-{reservation}")).token(SERVICE).body(body)
+    let request = ApiRequest::new(Method::POST, format!("/v1/reservations/{reservation}/confirm"));
+    request.buyer(buyer).key(format!("confirm-{reservation}")).token(SERVICE_TOKEN).body(body)
 }
 
 impl Api {
     /// Creates or updates a product.
-    pub async fn put(&self, product: &Product) {
+    pub async fn put_product(&self, product: &Product) {
         let path = format!("/v1/products/{}", product.id);
-        let errand = Errand::new(Method::PUT, path).token(ADMIN).body(product.form());
-        let sent = self.settle(1, &errand).await;
-        let answer =
-            sent.answer.unwrap_or_else(|| panic!("cannot create product {}: {:?}", product.id, sent.heard));
-        assert!(answer.is_done(), "cannot create product {}: {answer:?}", product.id);
+        let request = ApiRequest::new(Method::PUT, path).token(ADMIN_TOKEN).body(product.to_json());
+        let result = self.send_with_retry(1, &request).await;
+        let response = result
+            .response
+            .unwrap_or_else(|| panic!("cannot create product {}: {:?}", product.id, result.failures));
+        assert!(response.is_success(), "cannot create product {}: {response:?}", product.id);
     }
 
     /// Retries a request across the nodes, starting at `first`, until the response is definite or time runs
     /// out.
-    pub async fn settle(&self, first: u64, errand: &Errand) -> Sent {
-        self.door.settle(first, errand, SETTLED_WITHIN).await
+    pub async fn send_with_retry(&self, first: u64, request: &ApiRequest) -> RetryResult {
+        self.client.send_with_retry(first, request, RETRY_TIMEOUT).await
     }
 
     /// Reads a reservation from `node`.
-    pub async fn reservation(&self, node: u64, id: &str, buyer: &str) -> Result<Answer, Lost> {
-        let errand = Errand::new(Method::GET, format!("/v1/reservations/{id}")).by(buyer);
-        self.door.send(node, &errand).await
+    pub async fn reservation(&self, node: u64, id: &str, buyer: &str) -> Result<ApiResponse, RequestFailure> {
+        let request = ApiRequest::new(Method::GET, format!("/v1/reservations/{id}")).buyer(buyer);
+        self.client.send(node, &request).await
     }
 
     /// Reads a product's stock from `node`.
     pub async fn stock(&self, node: u64, product: &str) -> Option<Value> {
-        let errand = Errand::new(Method::GET, format!("/v1/products/{product}/stock"));
-        let answer = self.door.send(node, &errand).await.ok()?;
-        answer.is_done().then_some(answer.body)
+        let request = ApiRequest::new(Method::GET, format!("/v1/products/{product}/stock"));
+        let response = self.client.send(node, &request).await.ok()?;
+        response.is_success().then_some(response.body)
     }
 
     /// Runs an audit on `node`.
     pub async fn audit(&self, node: u64) -> Option<Value> {
-        let answer = self.door.send(node, &Errand::new(Method::GET, "/v1/audit").token(ADMIN)).await.ok()?;
-        answer.is_done().then_some(answer.body)
+        let response = self
+            .client
+            .send(node, &ApiRequest::new(Method::GET, "/v1/audit").token(ADMIN_TOKEN))
+            .await
+            .ok()?;
+        response.is_success().then_some(response.body)
     }
 
     /// Returns the sum of a gauge or counter on `node` over all series whose labels contain `label`.
     pub async fn metric(&self, node: u64, name: &str, label: &str) -> Option<u64> {
-        let text = self.door.text(node, &Errand::new(Method::GET, "/metrics").token(ADMIN)).await?;
+        let text = self
+            .client
+            .send_for_text(node, &ApiRequest::new(Method::GET, "/metrics").token(ADMIN_TOKEN))
+            .await?;
         let values = text.lines().filter_map(|line| {
             let rest = line.strip_prefix(name)?;
             let (labels, value) = rest.rsplit_once(' ')?;
-            let is_it = labels.is_empty() || labels.starts_with('{');
-            if is_it && labels.contains(label) { value.parse::<u64>().ok() } else { None }
+            let name_matches = labels.is_empty() || labels.starts_with('{');
+            if name_matches && labels.contains(label) { value.parse::<u64>().ok() } else { None }
         });
         Some(values.sum())
     }
@@ -136,8 +144,8 @@ impl Api {
 
     /// Returns whether `/readyz` succeeds on `node`.
     pub async fn is_ready(&self, node: u64) -> bool {
-        let answer = self.door.send(node, &Errand::new(Method::GET, "/readyz")).await;
-        answer.is_ok_and(|answer| answer.is_done())
+        let response = self.client.send(node, &ApiRequest::new(Method::GET, "/readyz")).await;
+        response.is_ok_and(|response| response.is_success())
     }
 
     /// Returns `node`'s view of a shard.
@@ -147,9 +155,12 @@ impl Api {
 
     /// Returns `node`'s view of all shards, in shard order.
     pub async fn shards(&self, node: u64) -> Option<Vec<ShardState>> {
-        let answer =
-            self.door.send(node, &Errand::new(Method::GET, "/v1/cluster").token(ADMIN)).await.ok()?;
-        Some(answer.body["shards"].as_array()?.iter().map(shard_state).collect())
+        let response = self
+            .client
+            .send(node, &ApiRequest::new(Method::GET, "/v1/cluster").token(ADMIN_TOKEN))
+            .await
+            .ok()?;
+        Some(response.body["shards"].as_array()?.iter().map(shard_state).collect())
     }
 }
 

@@ -7,109 +7,109 @@ use rustix::process::Signal;
 
 use crate::api::ShardState;
 use crate::local::{Cluster, NODES};
+use crate::network::LinkState;
 use crate::node::Exit;
-use crate::shelf::shard_of;
+use crate::product::shard_of;
 use crate::wait::until_some;
-use crate::wires::Weather;
 
 /// Time allowed for an election on a loaded machine.
-const ELECTED_WITHIN: Duration = Duration::from_secs(10);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Cluster {
     /// Starts a stopped node.
     pub fn start_node(&mut self, node: u64) {
-        self.story.tell(format!("start {node}"));
+        self.timeline.record(format!("start {node}"));
         let config = self.config();
         self.node(node).start(&config);
     }
 
     /// Sets the state of the connections that `from` opens to `to`. This affects both requests and their
     /// responses.
-    pub fn weather(&self, from: u64, to: u64, weather: Weather) {
-        self.story.tell(format!("{weather:?} from {from} to {to}"));
-        self.wires.as_ref().expect("cluster was started with proxies").set(from, to, weather);
+    pub fn set_link(&self, from: u64, to: u64, link_state: LinkState) {
+        self.timeline.record(format!("{link_state:?} from {from} to {to}"));
+        self.network.as_ref().expect("cluster was started with proxies").set(from, to, link_state);
     }
 
     /// Sets the state of all links to and from `node`.
-    pub fn weather_around(&self, node: u64, weather: Weather) {
+    pub fn set_node_links(&self, node: u64, link_state: LinkState) {
         for other in self.others(node) {
-            self.weather_between(node, other, weather);
+            self.set_links_between(node, other, link_state);
         }
     }
 
     /// Sets the state of both links between two nodes.
-    pub fn weather_between(&self, one: u64, other: u64, weather: Weather) {
-        self.weather(one, other, weather);
-        self.weather(other, one, weather);
+    pub fn set_links_between(&self, one: u64, other: u64, link_state: LinkState) {
+        self.set_link(one, other, link_state);
+        self.set_link(other, one, link_state);
     }
 
     /// Sets the state of every link.
-    pub fn weather_everywhere(&self, weather: Weather) {
+    pub fn set_all_links(&self, link_state: LinkState) {
         for (one, other) in [(1, 2), (1, 3), (2, 3)] {
-            self.weather_between(one, other, weather);
+            self.set_links_between(one, other, link_state);
         }
     }
 
     /// Returns the numbers of chunks delayed by simulated loss and of connections reset.
-    pub fn harm(&self) -> (u64, u64) {
-        self.wires.as_ref().expect("cluster was started with proxies").harm()
+    pub fn link_fault_counts(&self) -> (u64, u64) {
+        self.network.as_ref().expect("cluster was started with proxies").fault_counts()
     }
 
     /// Starts a stopped node with its own configuration file.
     pub fn start_node_with(&mut self, node: u64, config: &std::path::Path) {
-        self.story.tell(format!("start {node} with {}", config.display()));
+        self.timeline.record(format!("start {node} with {}", config.display()));
         self.node(node).start(config);
     }
 
     /// Kills nodes with SIGKILL.
     pub fn kill(&mut self, nodes: &[u64]) {
-        self.story.tell(format!("kill -9 {nodes:?}"));
+        self.timeline.record(format!("kill -9 {nodes:?}"));
         nodes.iter().for_each(|&node| self.node(node).kill());
     }
 
     /// Pauses a node with SIGSTOP, to simulate a hung machine.
     pub fn pause(&mut self, node: u64) {
-        self.story.tell(format!("SIGSTOP {node}"));
+        self.timeline.record(format!("SIGSTOP {node}"));
         self.node(node).signal(Signal::STOP);
     }
 
     /// Resumes a paused node with SIGCONT.
     pub fn resume(&mut self, node: u64) {
-        self.story.tell(format!("SIGCONT {node}"));
+        self.timeline.record(format!("SIGCONT {node}"));
         self.node(node).signal(Signal::CONT);
     }
 
     /// Sends SIGTERM to a node and waits for it to exit.
     pub async fn stop(&mut self, node: u64) -> ExitStatus {
-        self.story.tell(format!("SIGTERM {node}"));
+        self.timeline.record(format!("SIGTERM {node}"));
         self.node(node).signal(Signal::TERM);
-        let status = self.node(node).ended().await;
-        self.story.tell(format!("{node} exited: {status}"));
+        let status = self.node(node).wait_for_exit().await;
+        self.timeline.record(format!("{node} exited: {status}"));
         status
     }
 
     /// Starts a node that is expected to exit on its own, and waits for the exit.
-    pub async fn start_in_vain(&mut self, node: u64) -> Exit {
-        self.story.tell(format!("start {node}, expecting it to exit"));
+    pub async fn start_expecting_exit(&mut self, node: u64) -> Exit {
+        self.timeline.record(format!("start {node}, expecting it to exit"));
         let config = self.config();
-        self.node(node).run_to_its_end(&config).await
+        self.node(node).run_until_exit(&config).await
     }
 
     /// Waits until the shard of `product` has a running leader, and returns it.
     pub async fn leader_of(&self, product: &str) -> u64 {
-        self.leader_within(shard_of(product), &self.up()).await
+        self.leader_among(shard_of(product), &self.running_nodes()).await
     }
 
     /// Waits until one of `nodes` leads `shard`, and returns it. Only `nodes` are queried, and the highest
     /// term wins.
-    pub async fn leader_within(&self, shard: u16, nodes: &[u64]) -> u64 {
-        until_some("the shard has a running leader", ELECTED_WITHIN, || async move {
-            let mut said: Vec<ShardState> = Vec::new();
+    pub async fn leader_among(&self, shard: u16, nodes: &[u64]) -> u64 {
+        until_some("the shard has a running leader", ELECTION_TIMEOUT, || async move {
+            let mut views: Vec<ShardState> = Vec::new();
             for &node in nodes {
-                said.extend(self.api.shard(node, shard).await);
+                views.extend(self.api.shard(node, shard).await);
             }
             let newest =
-                said.into_iter().filter(|shard| shard.leader.is_some()).max_by_key(|shard| shard.term)?;
+                views.into_iter().filter(|shard| shard.leader.is_some()).max_by_key(|shard| shard.term)?;
             newest.leader.filter(|leader| nodes.contains(leader))
         })
         .await

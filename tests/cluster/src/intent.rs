@@ -24,16 +24,16 @@ pub struct Intent {
     /// Total of the pending refunds.
     pub refunding: i64,
     /// Times at which pending or succeeded refunds are scheduled to change status.
-    pub changes: Vec<SystemTime>,
+    pub refund_transitions: Vec<SystemTime>,
 }
 
 impl Intent {
     /// Returns the intents of an account.
-    pub fn of(account: &AccountAudit) -> impl Iterator<Item = Intent> {
-        account.intents.iter().map(|intent| Intent::read(&account.account, intent))
+    pub fn from_account(account: &AccountAudit) -> impl Iterator<Item = Intent> {
+        account.intents.iter().map(|intent| Intent::from_audit(&account.account, intent))
     }
 
-    fn read(account: &str, intent: &AuditedIntent) -> Intent {
+    fn from_audit(account: &str, intent: &AuditedIntent) -> Intent {
         let pending = intent.refunds.iter().filter(|refund| refund.status == RefundStatus::Pending);
         Intent {
             account: account.to_owned(),
@@ -47,7 +47,11 @@ impl Intent {
             captured: intent.captured,
             refunded: intent.refunded,
             refunding: pending.map(|refund| refund.amount).sum(),
-            changes: intent.refunds.iter().filter_map(|refund| Some(moment(refund.changes_at?))).collect(),
+            refund_transitions: intent
+                .refunds
+                .iter()
+                .filter_map(|refund| Some(from_unix_ms(refund.changes_at?)))
+                .collect(),
         }
     }
 
@@ -57,18 +61,18 @@ impl Intent {
     }
 
     /// Returns whether the intent is authorized but not yet captured or cancelled.
-    pub fn holds_money(&self) -> bool {
+    pub fn is_uncaptured(&self) -> bool {
         self.status == IntentStatus::RequiresCapture
     }
 }
 
-fn moment(ms: i64) -> SystemTime {
+fn from_unix_ms(ms: i64) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_millis(ms.unsigned_abs())
 }
 
 /// Builds an intent for unit tests of the invariants.
 #[cfg(test)]
-pub(crate) fn noted(reservation: &str, status: IntentStatus, captured: i64, refunded: i64) -> Intent {
+pub(crate) fn test_intent(reservation: &str, status: IntentStatus, captured: i64, refunded: i64) -> Intent {
     Intent {
         account: "acct".to_owned(),
         id: format!("pi-{reservation}"),
@@ -81,6 +85,6 @@ pub(crate) fn noted(reservation: &str, status: IntentStatus, captured: i64, refu
         captured,
         refunded,
         refunding: 0,
-        changes: Vec::new(),
+        refund_transitions: Vec::new(),
     }
 }

@@ -7,24 +7,24 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use crate::api::Api;
-use crate::built;
-use crate::certificates::{DIRECTORY, certify};
-use crate::chance;
-use crate::door::Door;
+use crate::build_paths;
+use crate::certificates::{TLS_DIRECTORY, run_certs};
+use crate::client::ClusterClient;
+use crate::last_panic;
+use crate::network::ProxyNetwork;
 use crate::node::Node;
-use crate::reason;
+use crate::rng;
 use crate::settings::{Ports, Settings};
-use crate::story::Story;
-use crate::tunnel::Tunnel;
-use crate::turn::Turn;
+use crate::slot::ClusterSlot;
+use crate::timeline::Timeline;
+use crate::tls_proxy::TlsProxy;
 use crate::wait::until;
-use crate::wires::Wires;
 
 /// Node ids of a cluster of the default size.
 pub const NODES: [u64; 3] = [1, 2, 3];
 
 /// Time allowed for a cluster or node to become ready, even while the machine is running a build.
-pub(crate) const READY_WITHIN: Duration = Duration::from_secs(30);
+pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of log lines printed per node on failure.
 const LOG_LINES: usize = 40;
 
@@ -36,81 +36,82 @@ const LOG_LINES: usize = 40;
 pub struct Cluster {
     pub seed: u64,
     pub api: Api,
-    pub story: Story,
+    pub timeline: Timeline,
     pub nodes: Vec<Node>,
     pub ports: Ports,
-    pub(super) wires: Option<Wires>,
+    pub(super) network: Option<ProxyNetwork>,
     /// Proxies that let plain HTTP clients reach HTTPS nodes.
-    _tunnels: Vec<Tunnel>,
+    _tls_proxies: Vec<TlsProxy>,
     directory: TempDir,
     settings: Settings,
     // Dropped last, so that the next test starts only after this cluster is gone.
-    turn: Turn,
+    slot: ClusterSlot,
 }
 
 impl Cluster {
     /// Starts a cluster and waits until it is ready.
     pub async fn start(settings: Settings) -> Cluster {
         let mut cluster = Cluster::prepare(settings);
-        cluster.begin().await;
+        cluster.start_all().await;
         cluster
     }
 
     /// Starts a cluster whose peer connections go through proxies, for [`Cluster::set_link`].
-    pub async fn wired(settings: Settings) -> Cluster {
+    pub async fn start_with_proxies(settings: Settings) -> Cluster {
         let mut cluster = Cluster::prepare(settings);
-        cluster.string_wires().await;
-        cluster.begin().await;
+        cluster.install_proxies().await;
+        cluster.start_all().await;
         cluster
     }
 
     /// Routes peer connections through proxies. Call this before starting any node.
-    pub async fn string_wires(&mut self) {
-        let wires = Wires::string(self.ports, self.seed).await;
-        NODES.into_iter().for_each(|node| self.node(node).told(wires.environment(node)));
-        self.wires = Some(wires);
+    pub async fn install_proxies(&mut self) {
+        let network = ProxyNetwork::start(self.ports, self.seed).await;
+        NODES.into_iter().for_each(|node| self.node(node).add_env(network.environment(node)));
+        self.network = Some(network);
     }
 
     /// Starts all nodes for the first time and waits until they are ready.
-    pub async fn begin(&mut self) {
+    pub async fn start_all(&mut self) {
         (1..=self.settings.nodes).for_each(|node| self.start_node(node));
-        self.ready().await;
+        self.wait_until_ready().await;
     }
 
     /// Creates the directory and configuration of a cluster without starting any node.
     pub fn prepare(settings: Settings) -> Cluster {
-        reason::remember();
-        let turn = if settings.alone { Turn::take_alone() } else { Turn::take() };
-        let seed = chance::seed();
-        let directory = tempfile::tempdir_in(built::scratch()).expect("a directory");
-        let ports = Ports::free(turn.place);
-        std::fs::write(directory.path().join("cluster.toml"), settings.text(ports)).expect("file is written");
+        last_panic::install_hook();
+        let slot = if settings.exclusive { ClusterSlot::acquire_all() } else { ClusterSlot::acquire() };
+        let seed = rng::seed();
+        let directory = tempfile::tempdir_in(build_paths::scratch_dir()).expect("a directory");
+        let ports = Ports::find_free(slot.index);
+        std::fs::write(directory.path().join("cluster.toml"), settings.to_toml(ports))
+            .expect("file is written");
         let ids = (1..=settings.nodes).chain(settings.spares.iter().copied());
-        let nodes = ids.map(|id| Node::new(id, ports.http(id), directory.path(), settings.also_logs));
+        let nodes = ids.map(|id| Node::new(id, ports.http(id), directory.path(), settings.extra_log_filter));
         let nodes: Vec<Node> = nodes.collect();
-        let mut doors: Vec<(u64, SocketAddr)> = nodes.iter().map(|node| (node.id, node.http)).collect();
-        let mut tunnels = Vec::new();
+        let mut addresses: Vec<(u64, SocketAddr)> = nodes.iter().map(|node| (node.id, node.http)).collect();
+        let mut tls_proxies = Vec::new();
         if settings.tls {
-            certify(&directory.path().join("cluster.toml"), &[]);
-            for (_, address) in &mut doors {
-                let tunnel = Tunnel::dig(*address, directory.path().join(DIRECTORY).join("ca.crt"));
-                *address = tunnel.address;
-                tunnels.push(tunnel);
+            run_certs(&directory.path().join("cluster.toml"), &[]);
+            for (_, address) in &mut addresses {
+                let proxy = TlsProxy::start(*address, directory.path().join(TLS_DIRECTORY).join("ca.crt"));
+                *address = proxy.address;
+                tls_proxies.push(proxy);
             }
         }
-        let door = Door::new(doors);
-        door.set_members(1..=settings.nodes);
+        let client = ClusterClient::new(addresses);
+        client.set_members(1..=settings.nodes);
         Cluster {
             seed,
-            api: Api { door },
-            story: Story::begin(seed),
+            api: Api { client },
+            timeline: Timeline::new(seed),
             nodes,
             ports,
-            wires: None,
-            _tunnels: tunnels,
+            network: None,
+            _tls_proxies: tls_proxies,
             directory,
             settings,
-            turn,
+            slot,
         }
     }
 
@@ -125,32 +126,33 @@ impl Cluster {
     }
 
     /// Rewrites the configuration with `settings` and new ports. Running nodes are unaffected.
-    pub fn configure_aside(&mut self, settings: &Settings) {
-        self.ports = Ports::free(self.turn.place);
-        std::fs::write(self.config(), settings.text(self.ports)).expect("file is written");
+    pub fn reconfigure_on_new_ports(&mut self, settings: &Settings) {
+        self.ports = Ports::find_free(self.slot.index);
+        std::fs::write(self.config(), settings.to_toml(self.ports)).expect("file is written");
     }
 
     /// Writes a separate configuration in which `new` replaces `old`, and returns its path.
-    pub fn config_with(&self, old: u64, new: u64) -> PathBuf {
-        let members = self.api.door.members().into_iter();
+    pub fn config_replacing(&self, old: u64, new: u64) -> PathBuf {
+        let members = self.api.client.members().into_iter();
         let nodes: Vec<u64> = members.map(|node| if node == old { new } else { node }).collect();
         let path = self.file(&format!("cluster-with-{new}.toml"));
-        std::fs::write(&path, self.settings.text_of(self.ports, &nodes)).expect("file is written");
+        std::fs::write(&path, self.settings.to_toml_with_nodes(self.ports, &nodes)).expect("file is written");
         path
     }
 
     /// Writes the configuration of a second cluster with its own data directory, and returns its path.
-    pub fn config_of_another(&self, name: &'static str, nodes: &[u64], banked: bool) -> PathBuf {
-        let settings = Settings { name, banked, ..self.settings.clone() };
-        let text =
-            settings.text_of(self.ports, nodes).replace("data = \"nodes\"", &format!("data = \"{name}\""));
+    pub fn other_cluster_config(&self, name: &'static str, nodes: &[u64], has_provider: bool) -> PathBuf {
+        let settings = Settings { name, has_provider, ..self.settings.clone() };
+        let text = settings
+            .to_toml_with_nodes(self.ports, nodes)
+            .replace("data = \"nodes\"", &format!("data = \"{name}\""));
         let path = self.file(&format!("{name}.toml"));
         std::fs::write(&path, text).expect("file is written");
         path
     }
 
     /// Returns a node's data directory.
-    pub fn data(&self, node: u64) -> PathBuf {
+    pub fn data_dir(&self, node: u64) -> PathBuf {
         self.directory.path().join("nodes").join(format!("node-{node}"))
     }
 
@@ -160,15 +162,15 @@ impl Cluster {
     }
 
     /// Returns the ids of the running nodes.
-    pub fn up(&self) -> Vec<u64> {
-        self.nodes.iter().filter(|node| node.is_up()).map(|node| node.id).collect()
+    pub fn running_nodes(&self) -> Vec<u64> {
+        self.nodes.iter().filter(|node| node.is_running()).map(|node| node.id).collect()
     }
 
     /// Waits until every running node is ready and knows a leader for every shard.
-    pub async fn ready(&mut self) {
-        let (api, up) = (self.api.clone(), self.up());
-        until("the cluster is ready", READY_WITHIN, || all_ready(&api, &up)).await;
-        self.story.tell(format!("ready: {up:?}"));
+    pub async fn wait_until_ready(&mut self) {
+        let (api, running) = (self.api.clone(), self.running_nodes());
+        until("the cluster is ready", READY_TIMEOUT, || all_ready(&api, &running)).await;
+        self.timeline.record(format!("ready: {running:?}"));
     }
 }
 
@@ -190,15 +192,15 @@ impl Drop for Cluster {
         if !std::thread::panicking() {
             return;
         }
-        eprintln!("\n--- timeline; reproduce with {}", self.story.text());
+        eprintln!("\n--- timeline; reproduce with {}", self.timeline.render());
         for node in &mut self.nodes {
-            let (id, condition) = (node.id, node.condition());
-            eprintln!("--- node {id} {condition}; log tail:\n{}\n", node.last_words(LOG_LINES));
+            let (id, status) = (node.id, node.describe_status());
+            eprintln!("--- node {id} {status}; log tail:\n{}\n", node.log_tail(LOG_LINES));
         }
         if std::env::var_os("FLASHSALE_KEEP").is_some() {
             self.directory.disable_cleanup(true);
             eprintln!("--- kept: {}", self.directory.path().display());
         }
-        eprintln!("--- failure, FLASHSALE_SEED={}: {}", self.seed, reason::last());
+        eprintln!("--- failure, FLASHSALE_SEED={}: {}", self.seed, last_panic::message());
     }
 }

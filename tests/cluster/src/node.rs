@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::built::binary;
+use crate::build_paths::binary;
 use crate::wait::until_some;
 
 /// Time allowed for a node to exit.
-const END_WITHIN: Duration = Duration::from_secs(20);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Length of the clock tick in which Linux reports CPU time.
 const MILLIS_PER_TICK: u64 = 10;
@@ -26,7 +26,7 @@ pub struct Node {
     pub http: SocketAddr,
     pub log: PathBuf,
     /// Log filter directives added to the defaults.
-    also_logs: Option<&'static str>,
+    extra_log_filter: Option<&'static str>,
     /// Wrapper command and its arguments, or empty to run the binary directly.
     launcher: Vec<String>,
     /// Extra environment variables.
@@ -43,12 +43,12 @@ pub struct Exit {
 
 impl Node {
     /// Creates a node without starting it.
-    pub fn new(id: u64, http: SocketAddr, directory: &Path, also_logs: Option<&'static str>) -> Node {
+    pub fn new(id: u64, http: SocketAddr, directory: &Path, extra_log_filter: Option<&'static str>) -> Node {
         Node {
             id,
             http,
             log: directory.join(format!("node-{id}.log")),
-            also_logs,
+            extra_log_filter,
             launcher: Vec::new(),
             environment: Vec::new(),
             child: None,
@@ -59,25 +59,25 @@ impl Node {
     pub fn start(&mut self, config: &Path) {
         assert!(self.child.is_none(), "node {} is already running", self.id);
         let log = OpenOptions::new().create(true).append(true).open(&self.log).expect("a log file");
-        let mut command = serve(&self.launcher, config, self.id, self.also_logs);
+        let mut command = serve_command(&self.launcher, config, self.id, self.extra_log_filter);
         command.envs(self.environment.iter().cloned());
         let mut child = command.stderr(log).spawn().expect("binary starts");
-        let leash = child.stdin.take().expect("stdin is piped");
-        self.child = Some((child, leash));
+        let stdin = child.stdin.take().expect("stdin is piped");
+        self.child = Some((child, stdin));
     }
 
     /// Sets the wrapper command for later starts.
-    pub fn launched_by(&mut self, launcher: Vec<String>) {
+    pub fn set_launcher(&mut self, launcher: Vec<String>) {
         self.launcher = launcher;
     }
 
     /// Adds environment variables for later starts.
-    pub fn told(&mut self, environment: Vec<(String, String)>) {
+    pub fn add_env(&mut self, environment: Vec<(String, String)>) {
         self.environment.extend(environment);
     }
 
     /// Returns the exit status if the process has exited, without blocking.
-    pub fn has_ended(&mut self) -> Option<ExitStatus> {
+    pub fn try_wait(&mut self) -> Option<ExitStatus> {
         let (child, _) = self.child.as_mut().expect("the node was started");
         let status = child.try_wait().expect("child status is readable")?;
         self.child = None;
@@ -85,13 +85,13 @@ impl Node {
     }
 
     /// Returns whether the node was started and has not been killed or waited for since.
-    pub fn is_up(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         self.child.is_some()
     }
 
     /// Kills the process with SIGKILL and waits for it.
     pub fn kill(&mut self) {
-        let (mut child, _leash) = self.child.take().expect("node is running");
+        let (mut child, _stdin) = self.child.take().expect("node is running");
         child.kill().expect("a child can be killed");
         child.wait().expect("killed child exits");
     }
@@ -115,8 +115,8 @@ impl Node {
 
     /// Returns the user and system CPU time consumed.
     pub fn cpu_time(&self) -> Duration {
-        let (own, kernel) = (self.stat(14), self.stat(15));
-        Duration::from_millis((own + kernel) * MILLIS_PER_TICK)
+        let (user, kernel) = (self.stat(14), self.stat(15));
+        Duration::from_millis((user + kernel) * MILLIS_PER_TICK)
     }
 
     /// Returns the number of minor page faults.
@@ -134,9 +134,9 @@ impl Node {
     }
 
     /// Waits for the process to exit.
-    pub async fn ended(&mut self) -> ExitStatus {
-        let (mut child, _leash) = self.child.take().expect("node is running");
-        until_some("the node exits", END_WITHIN, || {
+    pub async fn wait_for_exit(&mut self) -> ExitStatus {
+        let (mut child, _stdin) = self.child.take().expect("node is running");
+        until_some("the node exits", EXIT_TIMEOUT, || {
             std::future::ready(child.try_wait().expect("child status is readable"))
         })
         .await
@@ -144,19 +144,19 @@ impl Node {
 
     /// Starts the node and waits for it to exit on its own. Its stderr is returned instead of being appended
     /// to its log.
-    pub async fn run_to_its_end(&mut self, config: &Path) -> Exit {
-        let log = self.log.with_extension("in-vain.log");
+    pub async fn run_until_exit(&mut self, config: &Path) -> Exit {
+        let log = self.log.with_extension("failed-start.log");
         let (launcher, environment) = (self.launcher.clone(), self.environment.clone());
-        let mut vain = Node { log, launcher, environment, child: None, ..*self };
-        vain.start(config);
-        let status = vain.ended().await.code();
-        let stderr = std::fs::read_to_string(&vain.log).expect("log file is readable");
-        std::fs::remove_file(&vain.log).expect("log file still exists");
+        let mut temporary = Node { log, launcher, environment, child: None, ..*self };
+        temporary.start(config);
+        let status = temporary.wait_for_exit().await.code();
+        let stderr = std::fs::read_to_string(&temporary.log).expect("log file is readable");
+        std::fs::remove_file(&temporary.log).expect("log file still exists");
         Exit { status, stderr }
     }
 
     /// Describes whether the node is running, was stopped by the test, or exited unexpectedly.
-    pub fn condition(&mut self) -> String {
+    pub fn describe_status(&mut self) -> String {
         match self.child.as_mut().map(|(child, _)| child.try_wait()) {
             None => "was killed or stopped by the test".to_owned(),
             Some(Ok(None)) => "is running".to_owned(),
@@ -166,7 +166,7 @@ impl Node {
     }
 
     /// Returns the last `lines` lines of the log.
-    pub fn last_words(&self, lines: usize) -> String {
+    pub fn log_tail(&self, lines: usize) -> String {
         let text = std::fs::read_to_string(&self.log).unwrap_or_default();
         let all: Vec<&str> = text.lines().collect();
         all[all.len().saturating_sub(lines)..].join("\n")
@@ -178,8 +178,8 @@ impl Node {
     }
 
     /// Returns how many times `needle` occurs in the log.
-    pub fn said(&self, words: &str) -> usize {
-        std::fs::read_to_string(&self.log).unwrap_or_default().matches(words).count()
+    pub fn log_count(&self, needle: &str) -> usize {
+        std::fs::read_to_string(&self.log).unwrap_or_default().matches(needle).count()
     }
 }
 
@@ -193,7 +193,7 @@ impl Drop for Node {
 
 /// Builds the `serve` command. It logs at the default level unless `FLASHSALE_LOG` or `extra_log_filter` is
 /// set.
-fn serve(launcher: &[String], config: &Path, id: u64, also_logs: Option<&str>) -> Command {
+fn serve_command(launcher: &[String], config: &Path, id: u64, extra_log_filter: Option<&str>) -> Command {
     let mut command = match launcher {
         [] => Command::new(binary()),
         [first, rest @ ..] => {
@@ -205,8 +205,10 @@ fn serve(launcher: &[String], config: &Path, id: u64, also_logs: Option<&str>) -
     command.arg("serve").arg("--config").arg(config).args(["--leashed", "--node", &id.to_string()]);
     command.stdin(Stdio::piped()).stdout(Stdio::null());
     command.env_clear().env("RUST_BACKTRACE", "1");
-    let filters =
-        [std::env::var("FLASHSALE_LOG").ok(), also_logs.map(|also| format!("info,openraft=error,{also}"))];
+    let filters = [
+        std::env::var("FLASHSALE_LOG").ok(),
+        extra_log_filter.map(|extra| format!("info,openraft=error,{extra}")),
+    ];
     let filters: Vec<String> = filters.into_iter().flatten().collect();
     if !filters.is_empty() {
         command.env("RUST_LOG", filters.join(","));

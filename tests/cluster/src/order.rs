@@ -6,8 +6,8 @@ use reqwest::Method;
 use serde_json::Value;
 
 use crate::api::Api;
-use crate::door::Errand;
-use crate::settings::ADMIN;
+use crate::client::ApiRequest;
+use crate::settings::ADMIN_TOKEN;
 
 /// An order, reduced to the fields that tests check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub struct Order {
 
 impl Order {
     /// Parses an order. A missing amount or timestamp becomes a value that no real order has.
-    pub fn read(order: &Value) -> Order {
+    pub fn from_json(order: &Value) -> Order {
         let text = |field: &str| order[field].as_str().unwrap_or_default().to_owned();
         let amount = |field: &str| order[field].as_i64().unwrap_or(-1);
         Order {
@@ -36,23 +36,24 @@ impl Order {
             refunded: amount("refunded_amount"),
             status: text("status"),
             capture: text("capture"),
-            created_at: moment(order, "created_at").unwrap_or(SystemTime::UNIX_EPOCH),
+            created_at: timestamp(order, "created_at").unwrap_or(SystemTime::UNIX_EPOCH),
         }
     }
 }
 
 /// Parses an RFC 3339 field of a JSON object.
-pub fn moment(object: &Value, field: &str) -> Option<SystemTime> {
+pub fn timestamp(object: &Value, field: &str) -> Option<SystemTime> {
     humantime::parse_rfc3339(object[field].as_str()?).ok()
 }
 
 /// Lists all orders of a product on `node`. Returns `None` if a request fails.
-pub async fn orders(api: &Api, node: u64, product: &str) -> Option<Vec<Order>> {
+pub async fn list_orders(api: &Api, node: u64, product: &str) -> Option<Vec<Order>> {
     let (mut orders, mut after) = (Vec::new(), String::new());
     loop {
         let path = format!("/v1/products/{product}/orders?limit=100{after}");
-        let page = api.door.send(node, &Errand::new(Method::GET, path).token(ADMIN)).await.ok()?;
-        orders.extend(page.body["data"].as_array()?.iter().map(Order::read));
+        let page =
+            api.client.send(node, &ApiRequest::new(Method::GET, path).token(ADMIN_TOKEN)).await.ok()?;
+        orders.extend(page.body["data"].as_array()?.iter().map(Order::from_json));
         match page.body["next_cursor"].as_str() {
             Some(cursor) => after = format!("&after={cursor}"),
             None => return Some(orders),

@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher, RandomState};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
-use crate::{bank, certificates};
+use crate::{certificates, provider};
 
 /// The settings that tests can override.
 #[derive(Clone, Debug)]
@@ -14,12 +14,12 @@ pub struct Settings {
     pub segment_bytes: u32,
     pub snapshot_log_bytes: u32,
     /// Log filter directives added to the defaults, for messages that a test waits for.
-    pub also_logs: Option<&'static str>,
+    pub extra_log_filter: Option<&'static str>,
     /// Extra lines for the `[limits]` section. Client rate limits are off, because test load comes from one
     /// address at full speed.
     pub limits: &'static str,
     /// Whether the nodes are configured to use a [`super::ProviderSimulator`].
-    pub banked: bool,
+    pub has_provider: bool,
     /// Interval for rechecking succeeded refunds. Defaults to daily.
     pub refund_recheck: Option<&'static str>,
     /// URL that receives webhook events.
@@ -30,11 +30,11 @@ pub struct Settings {
     pub tls: bool,
     /// Whether no other cluster may run concurrently. Set this for measurements, and for tests that cannot
     /// tolerate an election caused by CPU contention.
-    pub alone: bool,
+    pub exclusive: bool,
 }
 
 /// Log filter directive that reports Raft log purges.
-const PURGES: &str = "openraft::engine::handler::log_handler=info";
+const PURGE_LOG_FILTER: &str = "openraft::engine::handler::log_handler=info";
 
 impl Default for Settings {
     fn default() -> Settings {
@@ -44,14 +44,14 @@ impl Default for Settings {
             nodes: 3,
             segment_bytes: 4 << 20,
             snapshot_log_bytes: 64 << 20,
-            also_logs: None,
+            extra_log_filter: None,
             limits: "",
-            banked: false,
+            has_provider: false,
             refund_recheck: None,
             webhook: None,
             spares: &[],
             tls: false,
-            alone: false,
+            exclusive: false,
         }
     }
 }
@@ -59,56 +59,62 @@ impl Default for Settings {
 impl Settings {
     /// Returns settings with the smallest segment size and snapshot threshold, and with log purges logged.
     pub fn small() -> Settings {
-        let also_logs = Some(PURGES);
-        Settings { segment_bytes: 1 << 20, snapshot_log_bytes: 1 << 20, also_logs, ..Settings::default() }
+        let extra_log_filter = Some(PURGE_LOG_FILTER);
+        Settings {
+            segment_bytes: 1 << 20,
+            snapshot_log_bytes: 1 << 20,
+            extra_log_filter,
+            ..Settings::default()
+        }
     }
 
     /// Returns settings for a cluster that needs the whole machine.
-    pub fn alone() -> Settings {
-        Settings { alone: true, ..Settings::default() }
+    pub fn exclusive() -> Settings {
+        Settings { exclusive: true, ..Settings::default() }
     }
 
     /// Returns settings with a payment provider.
-    pub fn banked() -> Settings {
-        Settings { banked: true, ..Settings::default() }
+    pub fn with_provider() -> Settings {
+        Settings { has_provider: true, ..Settings::default() }
     }
 
     /// Renders `cluster.toml`.
-    pub fn text(&self, ports: Ports) -> String {
-        self.text_of(ports, &Vec::from_iter(1..=self.nodes))
+    pub fn to_toml(&self, ports: Ports) -> String {
+        self.to_toml_with_nodes(ports, &Vec::from_iter(1..=self.nodes))
     }
 
     /// Renders `cluster.toml` with `nodes` as the members.
-    pub fn text_of(&self, ports: Ports, nodes: &[u64]) -> String {
-        let Settings { name, segment_bytes, snapshot_log_bytes, limits, banked, .. } = self;
-        let payment = if *banked { bank::section(ports, self.refund_recheck) } else { String::new() };
-        let tls = format!("\n[tls]\ndirectory = \"{}\"\n", certificates::DIRECTORY);
+    pub fn to_toml_with_nodes(&self, ports: Ports, nodes: &[u64]) -> String {
+        let Settings { name, segment_bytes, snapshot_log_bytes, limits, has_provider, .. } = self;
+        let payment =
+            if *has_provider { provider::config_section(ports, self.refund_recheck) } else { String::new() };
+        let tls = format!("\n[tls]\ndirectory = \"{}\"\n", certificates::TLS_DIRECTORY);
         let tls = if self.tls { &tls } else { "" };
-        let webhook = self.webhook.as_deref().map(webhook).unwrap_or_default();
-        let nodes: String = nodes.iter().map(|&node| section(ports, node)).collect();
+        let webhook = self.webhook.as_deref().map(webhook_section).unwrap_or_default();
+        let nodes: String = nodes.iter().map(|&node| node_section(ports, node)).collect();
         format!(
             "[cluster]\nname = \"{name}\"\n\n\
              [storage]\ndata = \"nodes\"\nsegment_bytes = {segment_bytes}\nsnapshot_log_bytes = {snapshot_log_bytes}\n\n\
              [auth]\nbuyers = \"open\"\n\n\
-             [auth.tokens]\nservice = [\"{SERVICE}\"]\nadmin = [\"{ADMIN}\"]\n\n\
+             [auth.tokens]\nservice = [\"{SERVICE_TOKEN}\"]\nadmin = [\"{ADMIN_TOKEN}\"]\n\n\
              [limits]\nunlimited = [\"127.0.0.0/8\"]\nper_buyer = \"off\"\nsuspicious = \"off\"\n{limits}{tls}{payment}{webhook}{nodes}"
         )
     }
 }
 
 /// Admin token of every test cluster.
-pub const ADMIN: &str = "admin-token-of-a-test";
-pub(crate) const SERVICE: &str = "service-token-of-a-test";
+pub const ADMIN_TOKEN: &str = "admin-token-of-a-test";
+pub(crate) const SERVICE_TOKEN: &str = "service-token-of-a-test";
 
 /// Route that receives the provider's webhook events.
-pub const WEBHOOKS: &str = "/v1/webhooks/stripe";
+pub const PROVIDER_WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
 
-fn webhook(url: &str) -> String {
+fn webhook_section(url: &str) -> String {
     let key = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
     format!("\n[[webhook]]\nname = \"shop\"\nurl = \"{url}\"\nsecrets = [\"{key}\"]\n")
 }
 
-fn section(ports: Ports, node: u64) -> String {
+fn node_section(ports: Ports, node: u64) -> String {
     let (http, peer) = (ports.http(node), ports.peer(node));
     format!("\n[[node]]\nid = {node}\nhttp = {{ listen = \"{http}\" }}\npeer = {{ listen = \"{peer}\" }}\n")
 }
@@ -127,11 +133,11 @@ impl Ports {
     ///
     /// The range lies below the ephemeral ports and apart from the ranges of other slots, so that a killed
     /// node can bind its ports again.
-    pub(crate) fn free(place: u16) -> Ports {
-        let first = || 10_000 * (1 + u64::from(place)) + RandomState::new().hash_one(0) % (10_000 - PORTS);
-        let mut tries = (0..1_000).map(|_| Ports(first().try_into().expect("below 30000")));
-        let free = |ports: &Ports| (0..PORTS).all(|above| is_free(ports.address(above)));
-        tries.find(free).expect("there are free ports")
+    pub(crate) fn find_free(slot: u16) -> Ports {
+        let first = || 10_000 * (1 + u64::from(slot)) + RandomState::new().hash_one(0) % (10_000 - PORTS);
+        let mut candidates = (0..1_000).map(|_| Ports(first().try_into().expect("below 30000")));
+        let all_free = |ports: &Ports| (0..PORTS).all(|offset| is_free(ports.address(offset)));
+        candidates.find(all_free).expect("there are free ports")
     }
 
     /// Returns a node's HTTP address.
@@ -145,12 +151,12 @@ impl Ports {
     }
 
     /// Returns the provider simulator's address.
-    pub fn bank(self) -> SocketAddr {
+    pub fn provider(self) -> SocketAddr {
         self.address(PORTS - 1)
     }
 
-    fn address(self, above: u64) -> SocketAddr {
-        (Ipv4Addr::LOCALHOST, self.0 + u16::try_from(above).expect("offset fits in u16")).into()
+    fn address(self, offset: u64) -> SocketAddr {
+        (Ipv4Addr::LOCALHOST, self.0 + u16::try_from(offset).expect("offset fits in u16")).into()
     }
 }
 

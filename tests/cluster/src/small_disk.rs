@@ -8,8 +8,8 @@ use std::process::{Child, Command, Stdio};
 /// Absolute path, because nodes run without a `PATH`.
 const NSENTER: &str = "/usr/bin/nsenter";
 /// Write sizes for filling the disk: large writes until one fails, then small ones.
-const LARGE: usize = 64 << 10;
-const SMALL: usize = 4 << 10;
+const LARGE_WRITE_BYTES: usize = 64 << 10;
+const SMALL_WRITE_BYTES: usize = 4 << 10;
 
 /// A tmpfs mounted in its own user and mount namespaces, which requires no privileges. It exists until
 /// dropped, so its contents survive node restarts.
@@ -27,12 +27,12 @@ impl SmallDisk {
         let mut command = Command::new("unshare");
         command.args(["-Urm", "sh", "-c", script, "sh", size]).arg(directory);
         let mut holder = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("unshare runs");
-        let mut said = String::new();
+        let mut line = String::new();
         BufReader::new(holder.stdout.take().expect("piped"))
-            .read_line(&mut said)
+            .read_line(&mut line)
             .expect("stdout is readable");
         assert_eq!(
-            said.trim(),
+            line.trim(),
             "mounted",
             "this test needs user namespaces (`unshare -Urm`), to mount a tmpfs"
         );
@@ -48,7 +48,7 @@ impl SmallDisk {
     /// Fills all remaining space with a filler file.
     pub fn fill(&self) {
         let mut filler = File::create(self.filler()).expect("filler file is created");
-        for step in [LARGE, SMALL] {
+        for step in [LARGE_WRITE_BYTES, SMALL_WRITE_BYTES] {
             let zeros = vec![0; step];
             let error = std::iter::repeat_with(|| filler.write_all(&zeros)).find_map(Result::err);
             assert_eq!(error.map(|error| error.kind()), Some(ErrorKind::StorageFull));
@@ -69,7 +69,7 @@ impl SmallDisk {
 impl Drop for SmallDisk {
     fn drop(&mut self) {
         // The holder may already have exited, so errors are ignored.
-        let _ended = self.holder.kill();
+        let _killed = self.holder.kill();
         let _status = self.holder.wait();
     }
 }

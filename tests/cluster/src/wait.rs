@@ -3,10 +3,10 @@
 
 use std::time::{Duration, Instant};
 
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Sleeps for `time`. Use this only when the elapsed time is part of the scenario.
-pub async fn pass(time: Duration) {
+pub async fn let_time_pass(time: Duration) {
     tokio::time::sleep(time).await;
 }
 
@@ -17,20 +17,23 @@ pub async fn pass(time: Duration) {
 /// Panics with `description` after `timeout`.
 #[track_caller]
 pub fn until_some<T, F: Future<Output = Option<T>>>(
-    what: &str,
-    within: Duration,
-    mut look: impl FnMut() -> F,
+    description: &str,
+    timeout: Duration,
+    mut poll: impl FnMut() -> F,
 ) -> impl Future<Output = T> {
     let caller = std::panic::Location::caller();
-    let what = what.to_owned();
+    let description = description.to_owned();
     async move {
         let start = Instant::now();
         loop {
-            if let Some(found) = look().await {
-                return found;
+            if let Some(value) = poll().await {
+                return value;
             }
-            assert!(start.elapsed() < within, "{caller}: timed out after {within:?} waiting until {what}");
-            tokio::time::sleep(LOOK_EVERY).await;
+            assert!(
+                start.elapsed() < timeout,
+                "{caller}: timed out after {timeout:?} waiting until {description}"
+            );
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -41,25 +44,25 @@ pub fn until_some<T, F: Future<Output = Option<T>>>(
 ///
 /// Panics with `description` and the remaining items after `timeout`.
 #[track_caller]
-pub fn until_none<F: Future<Output = Vec<String>>>(
-    what: &str,
-    within: Duration,
-    mut look: impl FnMut() -> F,
+pub fn until_empty<F: Future<Output = Vec<String>>>(
+    description: &str,
+    timeout: Duration,
+    mut poll: impl FnMut() -> F,
 ) -> impl Future<Output = ()> {
     let caller = std::panic::Location::caller();
-    let what = what.to_owned();
+    let description = description.to_owned();
     async move {
         let start = Instant::now();
         loop {
-            let left = look().await;
-            if left.is_empty() {
+            let remaining = poll().await;
+            if remaining.is_empty() {
                 return;
             }
             assert!(
-                start.elapsed() < within,
-                "{caller}: timed out after {within:?} waiting until {what}: {left:#?}"
+                start.elapsed() < timeout,
+                "{caller}: timed out after {timeout:?} waiting until {description}: {remaining:#?}"
             );
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -71,12 +74,12 @@ pub fn until_none<F: Future<Output = Vec<String>>>(
 /// Panics with `description` after `timeout`.
 #[track_caller]
 pub fn until<F: Future<Output = bool>>(
-    what: &str,
-    within: Duration,
-    mut look: impl FnMut() -> F,
+    description: &str,
+    timeout: Duration,
+    mut poll: impl FnMut() -> F,
 ) -> impl Future<Output = ()> {
-    until_some(what, within, move || {
-        let looked = look();
-        async move { looked.await.then_some(()) }
+    until_some(description, timeout, move || {
+        let condition = poll();
+        async move { condition.await.then_some(()) }
     })
 }

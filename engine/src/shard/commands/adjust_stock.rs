@@ -1,42 +1,42 @@
 //! Adds units to a product, or removes available ones.
 
-use super::operation;
-use crate::shard::step::{About, Effect, Step};
+use super::product_edit;
+use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
 use crate::state::stock;
-use crate::vocabulary::command::{AdjustStock, ChangeStock, StockChange};
-use crate::vocabulary::event::Fact;
-use crate::vocabulary::limits::STOCK_MAX;
-use crate::vocabulary::outcome::Done;
-use crate::vocabulary::product::Stock;
-use crate::vocabulary::refusal::{Field, Refusal};
-use crate::vocabulary::view::Adjustment;
+use crate::types::command::{AdjustStock, ChangeStock, StockChange};
+use crate::types::event::EventPayload;
+use crate::types::limits::STOCK_MAX;
+use crate::types::outcome::Done;
+use crate::types::product::Stock;
+use crate::types::refusal::{Field, Refusal};
+use crate::types::view::Adjustment;
 
-pub(super) fn run(step: &mut Step<'_>, command: &AdjustStock) -> Effect {
+pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AdjustStock) -> HandlerResult {
     let AdjustStock { id, product, delta, reason } = command.clone();
     let delta = StockChange::Delta(delta);
-    change(step, &ChangeStock { id, product, change: delta, reason, expected_sold: None, if_revision: None })
+    change(ctx, &ChangeStock { id, product, change: delta, reason, expected_sold: None, if_revision: None })
 }
 
-pub(super) fn change(step: &mut Step<'_>, command: &ChangeStock) -> Effect {
-    step.key_fits_operators()?;
+pub(super) fn change(ctx: &mut ApplyContext<'_>, command: &ChangeStock) -> HandlerResult {
+    ctx.check_operator_key_limit()?;
     if matches!(command.change, StockChange::Delta(delta) if delta == 0 || delta.unsigned_abs() > STOCK_MAX) {
         return Err(Refusal::Invalid(Field::Delta));
     }
-    let slot = operation::find(step, &command.product)?;
-    let product = step.shard.products.at(slot);
-    let (before, closed) = (product.stock, product.archived || product.frozen);
+    let slot = product_edit::find(ctx, &command.product)?;
+    let product = ctx.shard.products.at(slot);
+    let (before, is_locked) = (product.stock, product.archived || product.frozen);
     let delta = delta(command.change, &before)?;
-    step.key_is_free()?;
-    operation::check_revision(step, slot, command.if_revision)?;
+    ctx.check_key_unused()?;
+    product_edit::check_revision(ctx, slot, command.if_revision)?;
     if command.expected_sold.is_some_and(|sold| sold != before.sold) {
         return Err(Refusal::SoldMismatch { sold: before.sold });
     }
-    if closed {
-        return operation::conflict(step, slot);
+    if is_locked {
+        return product_edit::conflict(ctx, slot);
     }
     let available = before.available.checked_add_signed(delta);
     let available = available.ok_or(Refusal::StockCommitted { held: before.held, sold: before.sold })?;
-    step.or_freeze(slot, stock::check(&before))?;
+    ctx.or_freeze(slot, stock::check(&before))?;
 
     let mut adjustment = Box::new(Adjustment {
         id: command.id,
@@ -44,16 +44,16 @@ pub(super) fn change(step: &mut Step<'_>, command: &ChangeStock) -> Effect {
         delta,
         reason: command.reason.clone(),
         stock: before,
-        created_at: step.now(),
+        created_at: ctx.now(),
     });
     // A periodic sync mostly confirms the current quantity, which is not an event.
     if delta != 0 {
-        let product = step.shard.products.change(slot);
-        product.keep(Stock { total: before.total.saturating_add_signed(delta), available, ..before });
+        let product = ctx.shard.products.change(slot);
+        product.set_stock(Stock { total: before.total.saturating_add_signed(delta), available, ..before });
         adjustment.stock = product.stock;
-        step.emit(|_| Fact::Adjustment(adjustment.clone()));
+        ctx.emit(|_| EventPayload::Adjustment(adjustment.clone()));
     }
-    Ok((Done::Adjusted(adjustment), About::Operation))
+    Ok((Done::Adjusted(adjustment), CommandTarget::Admin))
 }
 
 /// Returns the number of units to add. Refuses a resulting total above [`STOCK_MAX`].

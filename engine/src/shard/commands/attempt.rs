@@ -1,17 +1,17 @@
 //! Admission rules for reservation attempts, shared by apply and the leader's check before proposing.
 
 use crate::shard::Shard;
-use crate::shard::room::{Claim, Room};
-use crate::state::{Slot, keyed};
-use crate::vocabulary::command::{Attempt, Reserve};
-use crate::vocabulary::id::ReservationId;
-use crate::vocabulary::limits::{LIVE_NAMED_MAX, QUANTITY_MAX};
-use crate::vocabulary::product::PaymentMode;
-use crate::vocabulary::refusal::{Field, Refusal, Status};
+use crate::shard::availability::{Availability, Claim};
+use crate::state::{Slot, hashing};
+use crate::types::command::{Attempt, Reserve};
+use crate::types::id::ReservationId;
+use crate::types::limits::{LIVE_LISTED_MAX, QUANTITY_MAX};
+use crate::types::product::PaymentMode;
+use crate::types::refusal::{ConflictState, Field, Refusal};
 
 /// A buyer's keyed hash, and the slot if the buyer is already stored.
 #[derive(Clone, Copy)]
-pub(in crate::shard) struct Buyer {
+pub(in crate::shard) struct BuyerLookup {
     pub(super) hash: u64,
     pub(in crate::shard) slot: Option<Slot>,
 }
@@ -22,11 +22,14 @@ pub(in crate::shard) fn find_buyer(
     secret: &[u8; 16],
     command: &Reserve,
     hash: Option<u64>,
-) -> Buyer {
-    let anew = || keyed::of_text(secret, &command.buyer);
-    debug_assert!(hash.is_none_or(|hash| hash == anew()), "the precomputed hash must match the buyer");
-    let hash = hash.unwrap_or_else(anew);
-    Buyer { hash, slot: shard.buyers.find(hash, &command.buyer) }
+) -> BuyerLookup {
+    let compute_hash = || hashing::of_text(secret, &command.buyer);
+    debug_assert!(
+        hash.is_none_or(|hash| hash == compute_hash()),
+        "the precomputed hash must match the buyer"
+    );
+    let hash = hash.unwrap_or_else(compute_hash);
+    BuyerLookup { hash, slot: shard.buyers.find(hash, &command.buyer) }
 }
 
 /// Validates the attempt and looks up its product. These refusals rank above those of [`admit`].
@@ -41,7 +44,7 @@ pub(in crate::shard) fn find_product(
     }
     let slot = shard.products.find(secret, &command.product).ok_or(Refusal::NotFound)?;
     let payment = shard.products.at(slot).description.payment;
-    if command.purchase && !attempt.has_means && payment == PaymentMode::Provider {
+    if command.purchase && !attempt.has_payment_params && payment == PaymentMode::Provider {
         return Err(Refusal::Invalid(Field::PaymentMethod));
     }
     Ok(slot)
@@ -52,20 +55,20 @@ pub(in crate::shard) fn admit(
     shard: &Shard,
     attempt: &Attempt<'_>,
     product: Slot,
-    buyer: Buyer,
-) -> Result<Room, Refusal> {
+    buyer: BuyerLookup,
+) -> Result<Availability, Refusal> {
     let command = attempt.reserve;
     check_window(shard, product)?;
     let allowance = allowance(shard, command, product, buyer)?;
-    let in_group = group_allowance(shard, command, product, buyer)?;
+    let group_allowance = group_allowance(shard, command, product, buyer)?;
     let stock = shard.products.at(product).stock;
     if stock.available < u64::from(command.quantity) {
         return Err(Refusal::SoldOut { available: stock.available, may_return: stock.held > 0 });
     }
     check_state(shard, attempt, product)?;
-    let group = in_group.map(|_| shard.place(product).group);
+    let group = group_allowance.map(|_| shard.usage_key(product).group);
     let claim = Claim::new(command.quantity, product, group, buyer.hash);
-    Ok(Room { available: stock.available, allowance, in_group, claim })
+    Ok(Availability { available: stock.available, allowance, group_allowance, claim })
 }
 
 fn check_window(shard: &Shard, product: Slot) -> Result<(), Refusal> {
@@ -84,16 +87,16 @@ fn check_window(shard: &Shard, product: Slot) -> Result<(), Refusal> {
 }
 
 /// Returns the buyer's remaining quota for the product, or refuses if the attempt exceeds it.
-fn allowance(shard: &Shard, command: &Reserve, product: Slot, buyer: Buyer) -> Result<u64, Refusal> {
+fn allowance(shard: &Shard, command: &Reserve, product: Slot, buyer: BuyerLookup) -> Result<u64, Refusal> {
     let limit = shard.products.at(product).description.max_per_buyer;
-    let place = shard.place(product);
-    let units = buyer.slot.map_or(0, |buyer| shard.buyers.units(buyer, place));
+    let usage_key = shard.usage_key(product);
+    let units = buyer.slot.map_or(0, |buyer| shard.buyers.units(buyer, usage_key));
     let allowance = u64::from(limit.saturating_sub(units));
     if allowance >= u64::from(command.quantity) {
         return Ok(allowance);
     }
-    let live = buyer.slot.into_iter().flat_map(|buyer| shard.buyers.live(buyer, place));
-    Err(Refusal::LimitReached { limit, in_group: false, live: names(shard, live) })
+    let live = buyer.slot.into_iter().flat_map(|buyer| shard.buyers.live(buyer, usage_key));
+    Err(Refusal::LimitReached { limit, in_group: false, live: reservation_ids(shard, live) })
 }
 
 /// Like [`allowance`], for the group limit if the product has one.
@@ -101,21 +104,21 @@ fn group_allowance(
     shard: &Shard,
     command: &Reserve,
     product: Slot,
-    buyer: Buyer,
+    buyer: BuyerLookup,
 ) -> Result<Option<u64>, Refusal> {
     let Some(limit) = shard.products.at(product).description.max_per_buyer_in_group else { return Ok(None) };
-    let group = shard.place(product).group;
+    let group = shard.usage_key(product).group;
     let units = buyer.slot.map_or(0, |buyer| shard.buyers.units_of_group(buyer, group));
     let allowance = u64::from(limit).saturating_sub(units);
     if allowance >= u64::from(command.quantity) {
         return Ok(Some(allowance));
     }
     let live = buyer.slot.into_iter().flat_map(|buyer| shard.buyers.live_of_group(buyer, group));
-    Err(Refusal::LimitReached { limit, in_group: true, live: names(shard, live) })
+    Err(Refusal::LimitReached { limit, in_group: true, live: reservation_ids(shard, live) })
 }
 
-fn names(shard: &Shard, live: impl Iterator<Item = Slot>) -> Vec<ReservationId> {
-    live.take(LIVE_NAMED_MAX).map(|slot| shard.reservations.at(slot).id).collect()
+fn reservation_ids(shard: &Shard, live: impl Iterator<Item = Slot>) -> Vec<ReservationId> {
+    live.take(LIVE_LISTED_MAX).map(|slot| shard.reservations.at(slot).id).collect()
 }
 
 /// Checks that the payment mode supports a purchase, and that the new ids are unused. A purchase needs a
@@ -125,15 +128,15 @@ fn check_state(shard: &Shard, attempt: &Attempt<'_>, product: Slot) -> Result<()
     let product = shard.products.at(product);
     let becomes_order = match product.description.payment {
         PaymentMode::None => true,
-        PaymentMode::Provider => attempt.has_means,
+        PaymentMode::Provider => attempt.has_payment_params,
         PaymentMode::External => false,
     };
-    if (command.purchase || attempt.has_means) && !becomes_order {
+    if (command.purchase || attempt.has_payment_params) && !becomes_order {
         let (status, payment) = (product.status(shard.now), product.description.payment);
-        return Err(Refusal::Conflict(Status::PaidOtherwise(status, payment)));
+        return Err(Refusal::Conflict(ConflictState::PaymentModeMismatch(status, payment)));
     }
     if let Some(slot) = shard.reservations.find(command.reservation) {
-        return Err(Refusal::Conflict(Status::Reservation(shard.reservations.at(slot).status)));
+        return Err(Refusal::Conflict(ConflictState::Reservation(shard.reservations.at(slot).status)));
     }
-    if becomes_order { super::order::check_id(shard, command.order) } else { Ok(()) }
+    if becomes_order { super::order::check_id_unused(shard, command.order) } else { Ok(()) }
 }

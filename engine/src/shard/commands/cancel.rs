@@ -1,32 +1,32 @@
 //! Cancels a hold and releases its units immediately.
 
-use crate::shard::step::{About, Effect, Step};
-use crate::vocabulary::command::Cancel;
-use crate::vocabulary::outcome::Done;
-use crate::vocabulary::refusal::{Refusal, Status};
-use crate::vocabulary::view::ReservationStatus;
+use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
+use crate::types::command::Cancel;
+use crate::types::outcome::Done;
+use crate::types::refusal::{ConflictState, Refusal};
+use crate::types::view::ReservationStatus;
 
-pub(super) fn run(step: &mut Step<'_>, command: &Cancel) -> Effect {
-    let slot = step.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
-    let reservation = step.shard.reservations.at(slot);
+pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Cancel) -> HandlerResult {
+    let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
+    let reservation = ctx.shard.reservations.at(slot);
     let (status, product) = (reservation.status, reservation.product);
-    step.key_is_free()?;
-    let done = (Done::Cancelled(command.reservation), About::Reservation(slot));
+    ctx.check_key_unused()?;
+    let done = (Done::Cancelled(command.reservation), CommandTarget::Reservation(slot));
     match status {
-        ReservationStatus::Held => step.not_frozen(product)?,
+        ReservationStatus::Held => ctx.check_not_frozen(product)?,
         ReservationStatus::Cancelled => return Ok(done),
         ReservationStatus::Expired => return Err(Refusal::ReservationExpired),
         ReservationStatus::Paying | ReservationStatus::Paid => {
-            return Err(Refusal::Conflict(Status::Reservation(status)));
+            return Err(Refusal::Conflict(ConflictState::Reservation(status)));
         }
     }
-    let freed = step.check_hold(slot).and_then(|()| step.free_units(slot));
+    let freed = ctx.check_hold(slot).and_then(|()| ctx.free_units(slot));
     #[cfg(feature = "planted")]
-    if crate::planted::has(crate::planted::Bug::UnitsTwice) {
+    if crate::injected_bugs::is_active(crate::injected_bugs::Bug::UnitsTwice) {
         // No invariant check catches this if other units of the product are held.
-        let _again = step.free_units(slot);
+        let _again = ctx.free_units(slot);
     }
-    step.or_freeze(product, freed)?;
-    step.finish(slot, ReservationStatus::Cancelled);
+    ctx.or_freeze(product, freed)?;
+    ctx.finish(slot, ReservationStatus::Cancelled);
     Ok(done)
 }

@@ -1,20 +1,20 @@
 //! Pauses, resumes or schedules all products of a group.
 
-use super::operation;
-use crate::shard::step::{About, Effect, Step};
-use crate::vocabulary::command::{ChangeGroup, GroupChange};
-use crate::vocabulary::outcome::Done;
-use crate::vocabulary::refusal::{Field, Refusal};
-use crate::vocabulary::view::GroupSummary;
+use super::product_edit;
+use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
+use crate::types::command::{ChangeGroup, GroupChange};
+use crate::types::outcome::Done;
+use crate::types::refusal::{Field, Refusal};
+use crate::types::view::GroupSummary;
 
-pub(super) fn run(step: &mut Step<'_>, command: &ChangeGroup) -> Effect {
-    step.key_fits_operators()?;
+pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerResult {
+    ctx.check_operator_key_limit()?;
     let GroupChange { paused, opens_at, closes_at } = command.change;
     let mut summary = GroupSummary::default();
     // Validate every product before changing the first.
     let mut edits = Vec::new();
-    for slot in step.shard.products.of_group(&command.group) {
-        let product = step.shard.products.at(slot);
+    for slot in ctx.shard.products.of_group(&command.group) {
+        let product = ctx.shard.products.at(slot);
         summary.products += 1;
         if product.archived || product.frozen {
             summary.skipped += 1;
@@ -31,9 +31,9 @@ pub(super) fn run(step: &mut Step<'_>, command: &ChangeGroup) -> Effect {
     if summary.products == 0 {
         return Err(Refusal::NotFound);
     }
-    step.key_is_free()?;
+    ctx.check_key_unused()?;
     for (slot, description) in edits {
-        summary.changed += u32::from(operation::edit(step, slot, &description, None, paused));
+        summary.changed += u32::from(product_edit::edit(ctx, slot, &description, None, paused));
     }
-    Ok((Done::Group(summary), About::Operation))
+    Ok((Done::Group(summary), CommandTarget::Admin))
 }

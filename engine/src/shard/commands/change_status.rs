@@ -1,34 +1,34 @@
 //! Pauses, resumes or archives a product. Existing holds are not affected.
 
-use super::operation;
-use crate::shard::step::{Effect, Step};
-use crate::vocabulary::command::StatusChange;
-use crate::vocabulary::text::ProductId;
+use super::product_edit;
+use crate::shard::context::{ApplyContext, HandlerResult};
+use crate::types::command::StatusChange;
+use crate::types::text::ProductId;
 
 pub(super) fn run(
-    step: &mut Step<'_>,
+    ctx: &mut ApplyContext<'_>,
     product: &ProductId,
     change: StatusChange,
     if_revision: Option<u64>,
-) -> Effect {
-    step.key_fits_operators()?;
-    let slot = operation::find(step, product)?;
-    step.key_is_free()?;
-    operation::check_revision(step, slot, if_revision)?;
-    let product = step.shard.products.at(slot);
+) -> HandlerResult {
+    ctx.check_operator_key_limit()?;
+    let slot = product_edit::find(ctx, product)?;
+    ctx.check_key_unused()?;
+    product_edit::check_revision(ctx, slot, if_revision)?;
+    let product = ctx.shard.products.at(slot);
     let paused = change == StatusChange::Pause;
     if change == StatusChange::Archive {
         // Archiving is the only change that a frozen product allows.
         if !product.archived {
-            step.shard.products.unschedule(slot);
-            step.shard.products.change(slot).archived = true;
-            step.emit_product(slot);
+            ctx.shard.products.unschedule(slot);
+            ctx.shard.products.change(slot).archived = true;
+            ctx.emit_product(slot);
         }
     } else if product.archived || product.frozen {
-        return operation::conflict(step, slot);
+        return product_edit::conflict(ctx, slot);
     } else if product.paused != paused {
-        step.shard.products.change(slot).paused = paused;
-        step.emit_product(slot);
+        ctx.shard.products.change(slot).paused = paused;
+        ctx.emit_product(slot);
     }
-    operation::done(step, slot, false)
+    product_edit::done(ctx, slot, false)
 }

@@ -1,49 +1,54 @@
 //! Starts a provider payment. The final deadline is fixed, so further attempts cannot extend the hold.
 
 use super::order;
-use crate::shard::step::{About, Effect, Step};
+use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
 use crate::state::Slot;
-use crate::state::saga::{Saga, Try};
-use crate::vocabulary::command::Pay;
-use crate::vocabulary::id::OrderId;
-use crate::vocabulary::limits::TRIES_MAX;
-use crate::vocabulary::outcome::Done;
-use crate::vocabulary::product::PaymentMode;
-use crate::vocabulary::refusal::{Refusal, Status};
-use crate::vocabulary::saga::Means;
-use crate::vocabulary::view::ReservationStatus;
+use crate::state::saga::{PaymentAttempt, Saga};
+use crate::types::command::Pay;
+use crate::types::id::OrderId;
+use crate::types::limits::PAYMENT_ATTEMPTS_MAX;
+use crate::types::outcome::Done;
+use crate::types::product::PaymentMode;
+use crate::types::refusal::{ConflictState, Refusal};
+use crate::types::saga::PaymentParams;
+use crate::types::view::ReservationStatus;
 
-pub(super) fn run(step: &mut Step<'_>, command: &Pay) -> Effect {
-    let slot = step.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
-    let reservation = step.shard.reservations.at(slot);
+pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
+    let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
+    let reservation = ctx.shard.reservations.at(slot);
     let (status, product) = (reservation.status, reservation.product);
-    step.key_fits_buyer(Some(reservation.buyer))?;
-    step.key_is_free()?;
+    ctx.check_buyer_key_limit(Some(reservation.buyer))?;
+    ctx.check_key_unused()?;
     match status {
-        ReservationStatus::Held => step.not_frozen(product)?,
+        ReservationStatus::Held => ctx.check_not_frozen(product)?,
         ReservationStatus::Expired => return Err(Refusal::ReservationExpired),
         ReservationStatus::Paying | ReservationStatus::Paid | ReservationStatus::Cancelled => {
-            return Err(Refusal::Conflict(Status::Reservation(status)));
+            return Err(Refusal::Conflict(ConflictState::Reservation(status)));
         }
     }
-    let product_now = step.shard.products.at(product);
-    if product_now.description.payment != PaymentMode::Provider {
-        let (status, payment) = (product_now.status(step.now()), product_now.description.payment);
-        return Err(Refusal::Conflict(Status::PaidOtherwise(status, payment)));
+    let record = ctx.shard.products.at(product);
+    if record.description.payment != PaymentMode::Provider {
+        let (status, payment) = (record.status(ctx.now()), record.description.payment);
+        return Err(Refusal::Conflict(ConflictState::PaymentModeMismatch(status, payment)));
     }
-    if step.shard.sagas.find(command.reservation).map_or(0, Saga::last) >= TRIES_MAX {
-        return Err(Refusal::Conflict(Status::TriesUsedUp));
+    if ctx.shard.sagas.find(command.reservation).map_or(0, Saga::last_attempt) >= PAYMENT_ATTEMPTS_MAX {
+        return Err(Refusal::Conflict(ConflictState::PaymentAttemptsExhausted));
     }
-    order::check_id(step.shard, command.order)?;
-    let sound = step.check_hold(slot);
-    step.or_freeze(product, sound)?;
-    Ok(begin(step, slot, command.order, &command.means))
+    order::check_id_unused(ctx.shard, command.order)?;
+    let hold_check = ctx.check_hold(slot);
+    ctx.or_freeze(product, hold_check)?;
+    Ok(start(ctx, slot, command.order, &command.params))
 }
 
 /// Starts a payment attempt for a held reservation.
-pub(super) fn begin(step: &mut Step<'_>, slot: Slot, order: OrderId, means: &Means) -> (Done, About) {
-    let reservation = step.shard.reservations.at(slot).id;
-    let attempt = step.shard.add_try(slot, Try::new(order, means, step.now()));
-    step.turn(slot, ReservationStatus::Paying);
-    (Done::PaymentBegun { reservation, attempt }, About::Reservation(slot))
+pub(super) fn start(
+    ctx: &mut ApplyContext<'_>,
+    slot: Slot,
+    order: OrderId,
+    params: &PaymentParams,
+) -> (Done, CommandTarget) {
+    let reservation = ctx.shard.reservations.at(slot).id;
+    let attempt = ctx.shard.add_payment_attempt(slot, PaymentAttempt::new(order, params, ctx.now()));
+    ctx.set_live_status(slot, ReservationStatus::Paying);
+    (Done::PaymentStarted { reservation, attempt }, CommandTarget::Reservation(slot))
 }

@@ -1,16 +1,16 @@
 //! Creates or updates a product, or one lane of it.
 
-use super::operation::{self, done};
-use crate::shard::step::{Effect, Step};
+use super::product_edit::{self, done};
+use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::state::Slot;
 use crate::state::product::Product;
-use crate::vocabulary::command::{PutLane, PutProduct, SaveProduct};
-use crate::vocabulary::limits::{AMOUNT_MAX, HOLD_MAX, LANES_MAX, PRODUCTS_PER_SHARD, STOCK_MAX};
-use crate::vocabulary::product::{Description, Details};
-use crate::vocabulary::refusal::{Field, Refusal};
-use crate::vocabulary::time::Span;
+use crate::types::command::{PutLane, PutProduct, SaveProduct};
+use crate::types::limits::{AMOUNT_MAX, HOLD_MAX, LANES_MAX, PRODUCTS_PER_SHARD, STOCK_MAX};
+use crate::types::product::{Description, Details};
+use crate::types::refusal::{Field, Refusal};
+use crate::types::time::LogDuration;
 
-const HOLD_MIN: Span = Span::from_secs(1);
+const HOLD_MIN: LogDuration = LogDuration::from_secs(1);
 
 /// The parts of a command beyond its [`PutProduct`].
 #[derive(Clone, Copy, Default)]
@@ -20,38 +20,38 @@ struct Options<'a> {
     paused: Option<bool>,
 }
 
-pub(super) fn run(step: &mut Step<'_>, command: &PutProduct) -> Effect {
-    put(step, command, Options::default())
+pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &PutProduct) -> HandlerResult {
+    put(ctx, command, Options::default())
 }
 
-pub(super) fn save(step: &mut Step<'_>, command: &SaveProduct) -> Effect {
-    put(step, &command.put, Options { lane: None, details: Some(&command.details), paused: command.paused })
+pub(super) fn save(ctx: &mut ApplyContext<'_>, command: &SaveProduct) -> HandlerResult {
+    put(ctx, &command.put, Options { lane: None, details: Some(&command.details), paused: command.paused })
 }
 
 /// Creates or updates this shard's lane of a product.
-pub(super) fn run_lane(step: &mut Step<'_>, command: &PutLane) -> Effect {
-    put(step, &command.put, Options { lane: Some(command.lane), ..Options::default() })
+pub(super) fn run_lane(ctx: &mut ApplyContext<'_>, command: &PutLane) -> HandlerResult {
+    put(ctx, &command.put, Options { lane: Some(command.lane), ..Options::default() })
 }
 
-fn put(step: &mut Step<'_>, command: &PutProduct, options: Options<'_>) -> Effect {
-    step.key_fits_operators()?;
-    check(&command.description, options.lane)?;
-    match operation::find(step, &command.product) {
-        Err(_) => create(step, command, options),
-        Ok(slot) => update(step, command, options, slot),
+fn put(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: Options<'_>) -> HandlerResult {
+    ctx.check_operator_key_limit()?;
+    validate(&command.description, options.lane)?;
+    match product_edit::find(ctx, &command.product) {
+        Err(_) => create(ctx, command, options),
+        Ok(slot) => update(ctx, command, options, slot),
     }
 }
 
-fn create(step: &mut Step<'_>, command: &PutProduct, options: Options<'_>) -> Effect {
-    if step.shard.products.len() >= PRODUCTS_PER_SHARD {
+fn create(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: Options<'_>) -> HandlerResult {
+    if ctx.shard.products.len() >= PRODUCTS_PER_SHARD {
         return Err(Refusal::Invalid(Field::Products));
     }
-    step.key_is_free()?;
+    ctx.check_key_unused()?;
     if command.if_revision.is_some_and(|revision| revision != 0) {
         return Err(Refusal::RevisionMismatch { revision: 0 });
     }
-    let secret = step.shard.secret.ok_or(Refusal::NotReady)?;
-    let now = step.now();
+    let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
+    let now = ctx.now();
     let (id, description) = (command.product.clone(), command.description.clone());
     let product = match options.lane {
         Some(lane) => Product::of_lane(id, description, lane, now),
@@ -59,27 +59,32 @@ fn create(step: &mut Step<'_>, command: &PutProduct, options: Options<'_>) -> Ef
     };
     let details = options.details.cloned().unwrap_or_default();
     let product = Product { paused: options.paused == Some(true), ..product.with_details(details) };
-    let slot = step.shard.products.add(&secret, product);
-    step.shard.products.schedule(slot, now);
-    step.emit_product(slot);
-    done(step, slot, true)
+    let slot = ctx.shard.products.add(&secret, product);
+    ctx.shard.products.schedule(slot, now);
+    ctx.emit_product(slot);
+    done(ctx, slot, true)
 }
 
-fn update(step: &mut Step<'_>, command: &PutProduct, options: Options<'_>, slot: Slot) -> Effect {
-    step.key_is_free()?;
-    let product = step.shard.products.at(slot);
+fn update(
+    ctx: &mut ApplyContext<'_>,
+    command: &PutProduct,
+    options: Options<'_>,
+    slot: Slot,
+) -> HandlerResult {
+    ctx.check_key_unused()?;
+    let product = ctx.shard.products.at(slot);
     let (old, new) = (&product.description, &command.description);
-    operation::check_revision(step, slot, command.if_revision)?;
-    let is_other = product.lane.as_ref().map(|lane| lane.index) != options.lane || old.lanes != new.lanes;
-    if product.archived || product.frozen || old.stock != new.stock || is_other {
-        return operation::conflict(step, slot);
+    product_edit::check_revision(ctx, slot, command.if_revision)?;
+    let lanes_differ = product.lane.as_ref().map(|lane| lane.index) != options.lane || old.lanes != new.lanes;
+    if product.archived || product.frozen || old.stock != new.stock || lanes_differ {
+        return product_edit::conflict(ctx, slot);
     }
-    operation::edit(step, slot, new, options.details, options.paused);
-    done(step, slot, false)
+    product_edit::edit(ctx, slot, new, options.details, options.paused);
+    done(ctx, slot, false)
 }
 
 /// Validates a description's fields, in the order of [`Field`].
-fn check(description: &Description, lane: Option<u16>) -> Result<(), Refusal> {
+fn validate(description: &Description, lane: Option<u16>) -> Result<(), Refusal> {
     let Description {
         price,
         stock,
@@ -91,23 +96,23 @@ fn check(description: &Description, lane: Option<u16>) -> Result<(), Refusal> {
         lanes,
         ..
     } = description;
-    let wrong = [
+    let checks = [
         (*stock > STOCK_MAX, Field::Stock),
         (price.amount > AMOUNT_MAX, Field::Price),
         (*max_per_buyer == 0, Field::MaxPerBuyer),
         (*max_per_buyer_in_group == Some(0), Field::MaxPerBuyerInGroup),
         (!(HOLD_MIN..=HOLD_MAX).contains(hold), Field::HoldSeconds),
         (closes_at.is_some_and(|closes_at| closes_at <= *opens_at), Field::ClosesAt),
-        (!lanes_fit(*lanes, lane), Field::Lanes),
+        (!are_lanes_valid(*lanes, lane), Field::Lanes),
     ];
-    match wrong.into_iter().find(|&(wrong, _)| wrong) {
+    match checks.into_iter().find(|&(is_invalid, _)| is_invalid) {
         Some((_, field)) => Err(Refusal::Invalid(field)),
         None => Ok(()),
     }
 }
 
 /// Requires one lane for a whole product, and several for a product that is created lane by lane.
-fn lanes_fit(lanes: u16, lane: Option<u16>) -> bool {
+fn are_lanes_valid(lanes: u16, lane: Option<u16>) -> bool {
     match lane {
         None => lanes == 1,
         Some(lane) => (2..=LANES_MAX).contains(&lanes) && lane < lanes,

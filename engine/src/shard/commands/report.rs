@@ -1,50 +1,50 @@
 //! Applies the result of a payment task, or refuses it if it does not match the saga's state.
 
-use crate::shard::step::{About, Effect, Step};
-use crate::vocabulary::id::RefundId;
-use crate::vocabulary::outcome::Done;
-use crate::vocabulary::refusal::{Refusal, Status};
-use crate::vocabulary::saga::{Finding, Report};
+use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
+use crate::types::id::RefundId;
+use crate::types::outcome::Done;
+use crate::types::refusal::{ConflictState, Refusal};
+use crate::types::saga::{ProviderResult, TaskReport};
 
-pub(super) fn run(step: &mut Step<'_>, command: &Report) -> Effect {
-    step.key_fits_operators()?;
-    match refund_of(&command.finding) {
-        Some(refund) => of_refund(step, command, refund),
-        None => of_try(step, command),
+pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &TaskReport) -> HandlerResult {
+    ctx.check_operator_key_limit()?;
+    match refund_id(&command.result) {
+        Some(refund) => report_refund(ctx, command, refund),
+        None => report_payment(ctx, command),
     }
 }
 
-fn of_try(step: &mut Step<'_>, command: &Report) -> Effect {
-    let slot = step.shard.find_reservation(command.reservation, None)?;
-    let saga = step.shard.sagas.find(command.reservation).ok_or(Refusal::NotFound)?;
+fn report_payment(ctx: &mut ApplyContext<'_>, command: &TaskReport) -> HandlerResult {
+    let slot = ctx.shard.find_reservation(command.reservation, None)?;
+    let saga = ctx.shard.sagas.find(command.reservation).ok_or(Refusal::NotFound)?;
     saga.get(command.attempt).ok_or(Refusal::NotFound)?;
-    step.key_is_free()?;
-    let status = step.shard.reservations.at(slot).status;
-    let heard = step.hear(slot, command);
-    heard.map_err(|_| Refusal::Conflict(Status::Reservation(status)))?;
-    Ok((Done::Internal, About::Operation))
+    ctx.check_key_unused()?;
+    let status = ctx.shard.reservations.at(slot).status;
+    let transition = ctx.apply_report(slot, command);
+    transition.map_err(|_| Refusal::Conflict(ConflictState::Reservation(status)))?;
+    Ok((Done::Internal, CommandTarget::Admin))
 }
 
-fn of_refund(step: &mut Step<'_>, command: &Report, refund: RefundId) -> Effect {
-    let slot = step.shard.refunds.find(refund).ok_or(Refusal::NotFound)?;
-    let order = step.shard.orders.at(step.shard.refunds.at(slot).order);
+fn report_refund(ctx: &mut ApplyContext<'_>, command: &TaskReport, refund: RefundId) -> HandlerResult {
+    let slot = ctx.shard.refunds.find(refund).ok_or(Refusal::NotFound)?;
+    let order = ctx.shard.orders.at(ctx.shard.refunds.at(slot).order);
     let charge = order.charge.as_ref().filter(|charge| charge.attempt == command.attempt);
     if charge.is_none() || order.reservation != command.reservation {
         return Err(Refusal::NotFound);
     }
     let status = order.status;
-    step.key_is_free()?;
-    let heard = step.hear_of_refund(slot, command);
-    heard.map_err(|_| Refusal::Conflict(Status::Order(status)))?;
-    Ok((Done::Internal, About::Operation))
+    ctx.check_key_unused()?;
+    let transition = ctx.apply_refund_report(slot, command);
+    transition.map_err(|_| Refusal::Conflict(ConflictState::Order(status)))?;
+    Ok((Done::Internal, CommandTarget::Admin))
 }
 
-fn refund_of(finding: &Finding) -> Option<RefundId> {
-    match finding {
-        Finding::RefundMade(refund, _)
-        | Finding::RefundSucceeded(refund)
-        | Finding::RefundUnchanged(refund)
-        | Finding::RefundFailed(refund, _) => Some(*refund),
+fn refund_id(result: &ProviderResult) -> Option<RefundId> {
+    match result {
+        ProviderResult::RefundMade(refund, _)
+        | ProviderResult::RefundSucceeded(refund)
+        | ProviderResult::RefundUnchanged(refund)
+        | ProviderResult::RefundFailed(refund, _) => Some(*refund),
         _ => None,
     }
 }

@@ -1,27 +1,29 @@
 //! Handles failed payment attempts.
 
-use super::{Heard, Unfit};
-use crate::shard::step::Step;
+use super::{InvalidTransition, TransitionResult};
+use crate::shard::context::ApplyContext;
 use crate::state::Slot;
 use crate::state::saga::Stage;
-use crate::vocabulary::text::DeclineCode;
-use crate::vocabulary::view::{PaymentError, ReservationStatus};
+use crate::types::text::DeclineCode;
+use crate::types::view::{PaymentError, ReservationStatus};
 
-impl Step<'_> {
+impl ApplyContext<'_> {
     /// Handles a decline or rejection. The intent, if any, is cancelled in the background.
-    pub(super) fn declined(
+    pub(super) fn on_declined(
         &mut self,
         slot: Slot,
         attempt: u8,
         code: &DeclineCode,
-        before_it_began: bool,
-    ) -> Heard {
-        let one = self.one(slot, attempt)?;
-        if !one.is_active() || (one.stage == Stage::Queued && !before_it_began) {
-            return Err(Unfit);
+        allow_queued: bool,
+    ) -> TransitionResult {
+        let payment = self.payment_attempt(slot, attempt)?;
+        if !payment.is_active() || (payment.stage == Stage::Queued && !allow_queued) {
+            return Err(InvalidTransition);
         }
-        let stage = if one.intent.is_some() { Stage::Declined } else { Stage::Dead };
-        self.change_try(slot, attempt, |one| one.fail(stage, PaymentError::Declined(code.clone())));
+        let stage = if payment.intent.is_some() { Stage::Declined } else { Stage::Dead };
+        self.change_payment_attempt(slot, attempt, |payment| {
+            payment.fail(stage, PaymentError::Declined(code.clone()))
+        });
         self.leave_payment(slot, attempt);
         Ok(())
     }
@@ -29,14 +31,14 @@ impl Step<'_> {
     /// Moves a reservation that is waiting for this attempt back to `Held` with its original deadline, or
     /// expires it if that deadline has passed.
     pub(super) fn leave_payment(&mut self, slot: Slot, attempt: u8) {
-        if !self.waits_for(slot, attempt) {
+        if !self.is_waiting_for(slot, attempt) {
             return;
         }
         if self.now() < self.shard.reservations.at(slot).expires_at() {
-            self.turn(slot, ReservationStatus::Held);
+            self.set_live_status(slot, ReservationStatus::Held);
         } else {
-            let sound = self.check_hold(slot);
-            self.expire(slot, sound);
+            let hold_check = self.check_hold(slot);
+            self.expire(slot, hold_check);
         }
     }
 }

@@ -48,13 +48,13 @@ mod authorize;
 mod capture;
 mod compensate;
 mod fail;
-mod hear;
 mod refund;
 mod tasks;
-mod time;
+mod timeout;
+mod transition;
 
 /// A provider result is not valid in the current state. The state is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Unfit;
+pub(super) struct InvalidTransition;
 
-type Heard = Result<(), Unfit>;
+type TransitionResult = Result<(), InvalidTransition>;

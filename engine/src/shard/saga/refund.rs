@@ -3,69 +3,78 @@
 //! Units are restocked only after the whole order is refunded. If a refund fails, the buyer keeps the goods,
 //! so those units must not be sold again.
 
-use super::{Heard, Unfit};
-use crate::shard::step::Step;
+use super::{InvalidTransition, TransitionResult};
+use crate::shard::context::ApplyContext;
 use crate::state::Slot;
-use crate::vocabulary::saga::{Finding, Report};
-use crate::vocabulary::text::{DeclineCode, ProviderRefundId};
-use crate::vocabulary::view::{Capture, RefundStatus};
+use crate::types::saga::{ProviderResult, TaskReport};
+use crate::types::text::{DeclineCode, ProviderRefundId};
+use crate::types::view::{CaptureStatus, RefundStatus};
 
-impl Step<'_> {
+impl ApplyContext<'_> {
     /// Applies a report to a provider refund. Reports are refused until the payment is captured.
-    pub(in crate::shard) fn hear_of_refund(&mut self, slot: Slot, report: &Report) -> Heard {
+    pub(in crate::shard) fn apply_refund_report(
+        &mut self,
+        slot: Slot,
+        report: &TaskReport,
+    ) -> TransitionResult {
         let order = self.shard.orders.at(self.shard.refunds.at(slot).order);
-        if order.charge.as_ref().is_none_or(|charge| charge.capture != Capture::Captured) {
-            return Err(Unfit);
+        if order.charge.as_ref().is_none_or(|charge| charge.capture != CaptureStatus::Captured) {
+            return Err(InvalidTransition);
         }
-        match &report.finding {
-            Finding::RefundMade(_, made) => self.refund_made(slot, made)?,
-            Finding::RefundSucceeded(_) => self.refund_succeeded(slot)?,
-            Finding::RefundFailed(_, code) => self.refund_failed(slot, code)?,
-            Finding::RefundUnchanged(_) => {}
-            _ => return Err(Unfit),
+        match &report.result {
+            ProviderResult::RefundMade(_, id) => self.on_refund_made(slot, id)?,
+            ProviderResult::RefundSucceeded(_) => self.on_refund_succeeded(slot)?,
+            ProviderResult::RefundFailed(_, code) => self.on_refund_failed(slot, code)?,
+            ProviderResult::RefundUnchanged(_) => {}
+            _ => return Err(InvalidTransition),
         }
         self.shard.change_refund(slot, |refund| {
-            refund.payout.iter_mut().for_each(|payout| payout.notices.look(report.noticed));
+            refund.provider.iter_mut().for_each(|provider_refund| {
+                provider_refund.event_counter.mark_polled(report.last_seen_event)
+            });
         });
         Ok(())
     }
 
-    fn refund_made(&mut self, slot: Slot, made: &ProviderRefundId) -> Heard {
-        let payout = self.shard.refunds.at(slot).payout.as_ref().ok_or(Unfit)?;
-        match &payout.made {
-            Some(known) if known == made => Ok(()),
-            None if payout.status == RefundStatus::Pending => {
+    fn on_refund_made(&mut self, slot: Slot, id: &ProviderRefundId) -> TransitionResult {
+        let provider_refund = self.shard.refunds.at(slot).provider.as_ref().ok_or(InvalidTransition)?;
+        match &provider_refund.id {
+            Some(recorded) if recorded == id => Ok(()),
+            None if provider_refund.status == RefundStatus::Pending => {
                 self.shard.change_refund(slot, |refund| {
-                    refund.payout.iter_mut().for_each(|payout| payout.made = Some(made.clone()));
+                    refund
+                        .provider
+                        .iter_mut()
+                        .for_each(|provider_refund| provider_refund.id = Some(id.clone()));
                 });
                 Ok(())
             }
-            _ => Err(Unfit),
+            _ => Err(InvalidTransition),
         }
     }
 
     /// A failure is final at the provider, so a success reported after one is stale.
-    fn refund_succeeded(&mut self, slot: Slot) -> Heard {
+    fn on_refund_succeeded(&mut self, slot: Slot) -> TransitionResult {
         let refund = self.shard.refunds.at(slot);
         let order = refund.order;
         match refund.status() {
             RefundStatus::Succeeded => return Ok(()),
-            RefundStatus::Failed => return Err(Unfit),
+            RefundStatus::Failed => return Err(InvalidTransition),
             RefundStatus::Pending => {}
         }
-        self.end_refund(slot, RefundStatus::Succeeded, None);
+        self.finish_refund(slot, RefundStatus::Succeeded, None);
         self.emit_order(order);
         Ok(())
     }
 
     /// A succeeded refund can still fail if the bank returns it. Restocked units stay on sale.
-    fn refund_failed(&mut self, slot: Slot, code: &DeclineCode) -> Heard {
+    fn on_refund_failed(&mut self, slot: Slot, code: &DeclineCode) -> TransitionResult {
         let refund = self.shard.refunds.at(slot);
         let (order, status) = (refund.order, refund.status());
         if status == RefundStatus::Failed {
             return Ok(());
         }
-        self.end_refund(slot, RefundStatus::Failed, Some(code));
+        self.finish_refund(slot, RefundStatus::Failed, Some(code));
         if status == RefundStatus::Succeeded {
             self.emit_order(order);
         }
@@ -73,15 +82,15 @@ impl Step<'_> {
     }
 
     /// Sets or reverses a refund's final status and updates the order. The caller emits the order event.
-    pub(super) fn end_refund(&mut self, slot: Slot, status: RefundStatus, error: Option<&DeclineCode>) {
+    pub(super) fn finish_refund(&mut self, slot: Slot, status: RefundStatus, error: Option<&DeclineCode>) {
         let refund = self.shard.refunds.at(slot);
         let (order, amount, before) = (refund.order, refund.amount, refund.status());
-        let has_arrived = status == RefundStatus::Succeeded;
-        let wants_restock = refund.restock && has_arrived;
+        let has_succeeded = status == RefundStatus::Succeeded;
+        let wants_restock = refund.restock && has_succeeded;
         self.shard.change_refund(slot, |refund| {
-            refund.payout.iter_mut().for_each(|payout| {
-                payout.status = status;
-                payout.error = error.cloned();
+            refund.provider.iter_mut().for_each(|provider_refund| {
+                provider_refund.status = status;
+                provider_refund.error = error.cloned();
             });
         });
         self.shard.change_order(order, |order| {
@@ -90,18 +99,18 @@ impl Step<'_> {
             }
             order.charge.iter_mut().for_each(|charge| charge.restock |= wants_restock);
             match (before, status) {
-                (_, RefundStatus::Succeeded) => order.refund(order.refunded.saturating_add(amount)),
-                (RefundStatus::Succeeded, _) => order.refund(order.refunded.saturating_sub(amount)),
+                (_, RefundStatus::Succeeded) => order.set_refunded(order.refunded.saturating_add(amount)),
+                (RefundStatus::Succeeded, _) => order.set_refunded(order.refunded.saturating_sub(amount)),
                 _ => {}
             }
         });
-        if has_arrived && self.is_to_be_restocked(order) {
+        if has_succeeded && self.should_restock(order) {
             self.restock(order);
         }
         self.emit_refund(slot);
     }
 
-    fn is_to_be_restocked(&self, order: Slot) -> bool {
+    fn should_restock(&self, order: Slot) -> bool {
         let order = self.shard.orders.at(order);
         order.refunded >= order.amount && order.charge.as_ref().is_some_and(|charge| charge.restock)
     }

@@ -3,29 +3,31 @@
 use crate::shard::Shard;
 use crate::state::Slot;
 use crate::state::reservation::Reservation;
-use crate::state::saga::{Stage, Try};
-use crate::vocabulary::id::ReservationId;
-use crate::vocabulary::saga::{SagaTasks, Step, Task};
-use crate::vocabulary::time::LogTime;
-use crate::vocabulary::view::{Alarms, Capture};
+use crate::state::saga::{PaymentAttempt, Stage};
+use crate::types::id::ReservationId;
+use crate::types::saga::{SagaTasks, Task, TaskStep};
+use crate::types::time::LogTime;
+use crate::types::view::{Alarms, CaptureStatus};
 
 impl Shard {
     /// Iterates over the tasks of all open sagas after `after`, in reservation id order, so that a new leader
     /// can load them page by page. Cost: O(log sagas + items read).
     pub fn tasks(&self, after: Option<ReservationId>) -> impl Iterator<Item = SagaTasks> {
-        self.agenda.open(after).map(|reservation| self.tasks_of(reservation))
+        self.pending_tasks.open(after).map(|reservation| self.tasks_of(reservation))
     }
 
     /// Returns the pending tasks of a reservation and its order. An unknown reservation has none.
     pub fn tasks_of(&self, reservation: ReservationId) -> SagaTasks {
         let saga = self.sagas.find(reservation).zip(self.reservations.find(reservation));
-        let tries = saga.into_iter().flat_map(|(saga, slot)| {
-            let numbered = saga.numbered();
-            numbered.filter_map(move |(attempt, one)| self.task_of(self.reservations.at(slot), attempt, one))
+        let attempts = saga.into_iter().flat_map(|(saga, slot)| {
+            let numbered = saga.enumerate();
+            numbered.filter_map(move |(attempt, payment)| {
+                self.payment_task(self.reservations.at(slot), attempt, payment)
+            })
         });
-        let mut refunds = self.agenda.refunds(reservation).collect::<Vec<_>>();
+        let mut refunds = self.pending_tasks.refunds(reservation).collect::<Vec<_>>();
         refunds.sort_unstable_by_key(|&slot| (self.refunds.at(slot).created_at, self.refunds.at(slot).id));
-        let tasks = tries.chain(refunds.into_iter().filter_map(|slot| self.task_of_refund(slot))).collect();
+        let tasks = attempts.chain(refunds.into_iter().filter_map(|slot| self.refund_task(slot))).collect();
         SagaTasks { reservation, tasks }
     }
 
@@ -35,7 +37,7 @@ impl Shard {
     /// The change set is not replicated. Call this after each apply on every replica, or the set grows by one
     /// id per saga.
     pub fn take_changed_tasks(&mut self) -> Vec<SagaTasks> {
-        let changed = self.agenda.take_changed();
+        let changed = self.pending_tasks.take_changed();
         changed.into_iter().map(|reservation| self.tasks_of(reservation)).collect()
     }
 
@@ -44,64 +46,70 @@ impl Shard {
         Alarms { refund_returned: self.orders.refunds_returned(), ..self.sagas.alarms() }
     }
 
-    fn task_of(&self, reservation: &Reservation, attempt: u8, one: &Try) -> Option<Task> {
+    fn payment_task(&self, reservation: &Reservation, attempt: u8, payment: &PaymentAttempt) -> Option<Task> {
         let release_by = reservation.release_by();
-        let (step, due) = match &one.stage {
-            Stage::Queued => (Step::Begin, release_by),
-            Stage::Begun => (Step::Create { method: one.method.clone()? }, one.pay_by(release_by)),
+        let (step, due) = match &payment.stage {
+            Stage::Queued => (TaskStep::Start, release_by),
+            Stage::Started => {
+                (TaskStep::Create { method: payment.method.clone()? }, payment.pay_by(release_by))
+            }
             Stage::Created => {
-                let (intent, method) = (one.intent.clone()?, one.method.clone()?);
-                let return_url = one.return_url.clone();
-                (Step::Confirm { intent, method, return_url }, one.pay_by(release_by))
+                let (intent, method) = (payment.intent.clone()?, payment.method.clone()?);
+                let return_url = payment.return_url.clone();
+                (TaskStep::Confirm { intent, method, return_url }, payment.pay_by(release_by))
             }
             Stage::Processing | Stage::RequiresAction(_) => {
-                (Step::Watch { intent: one.intent.clone()? }, one.pay_by(release_by))
+                (TaskStep::Poll { intent: payment.intent.clone()? }, payment.pay_by(release_by))
             }
             Stage::Authorized => {
-                let due = one.capture_before.unwrap_or(LogTime::NEVER);
-                (Step::Capture { intent: one.intent.clone()?, order: one.order }, due)
+                let due = payment.capture_before.unwrap_or(LogTime::NEVER);
+                (TaskStep::Capture { intent: payment.intent.clone()?, order: payment.order }, due)
             }
             Stage::Cancelling | Stage::Declined | Stage::Unsettled => {
-                (Step::Cancel { intent: one.intent.clone()? }, LogTime::NEVER)
+                (TaskStep::Cancel { intent: payment.intent.clone()? }, LogTime::NEVER)
             }
             Stage::Compensating => {
-                let (intent, made) = (one.intent.clone()?, one.compensation.clone());
-                (Step::Compensate { intent, made }, LogTime::NEVER)
+                let (intent, provider_refund) = (payment.intent.clone()?, payment.compensation.clone());
+                (TaskStep::Compensate { intent, provider_refund }, LogTime::NEVER)
             }
-            Stage::Dead if one.has_news() => (Step::Watch { intent: one.intent.clone()? }, LogTime::NEVER),
+            Stage::Dead if payment.needs_poll() => {
+                (TaskStep::Poll { intent: payment.intent.clone()? }, LogTime::NEVER)
+            }
             Stage::Dead => {
-                let due = one.open_until().filter(|until| self.now < *until)?;
-                (Step::Recheck { made: one.compensation.clone()?, refund: None }, due)
+                let due = payment.open_until().filter(|until| self.now < *until)?;
+                (TaskStep::Recheck { provider_refund: payment.compensation.clone()?, refund: None }, due)
             }
             Stage::Captured => return None,
         };
         Some(Task {
             reservation: reservation.id,
             attempt,
-            account: one.account.clone(),
+            account: payment.account.clone(),
             product: self.products.at(reservation.product).id.clone(),
             buyer: self.buyers.id(reservation.buyer).clone(),
             price: reservation.price(),
-            since: one.since,
+            since: payment.since,
             due,
-            noticed: one.notices.open(),
+            pending_event: payment.event_counter.pending(),
             step,
         })
     }
 
     /// Returns a refund's task, or `None` until the payment is captured.
-    fn task_of_refund(&self, slot: Slot) -> Option<Task> {
+    fn refund_task(&self, slot: Slot) -> Option<Task> {
         let refund = self.refunds.at(slot);
         let order = self.orders.at(refund.order);
-        let (payout, charge) = (refund.payout.as_ref()?, order.charge.as_ref()?);
-        if charge.capture != Capture::Captured {
+        let (provider, charge) = (refund.provider.as_ref()?, order.charge.as_ref()?);
+        if charge.capture != CaptureStatus::Captured {
             return None;
         }
         let due = refund.open_until().filter(|until| self.now < *until)?;
-        let (intent, amount, made) = (charge.intent.clone(), refund.amount, payout.made.clone());
-        let step = match made {
-            Some(made) if due != LogTime::NEVER => Step::Recheck { made, refund: Some(refund.id) },
-            made => Step::Refund { refund: refund.id, intent, amount, made },
+        let (intent, amount, provider_refund) = (charge.intent.clone(), refund.amount, provider.id.clone());
+        let step = match provider_refund {
+            Some(provider_refund) if due != LogTime::NEVER => {
+                TaskStep::Recheck { provider_refund, refund: Some(refund.id) }
+            }
+            provider_refund => TaskStep::Refund { refund: refund.id, intent, amount, provider_refund },
         };
         Some(Task {
             reservation: order.reservation,
@@ -112,7 +120,7 @@ impl Shard {
             price: order.price(),
             since: refund.created_at,
             due,
-            noticed: payout.notices.open(),
+            pending_event: provider.event_counter.pending(),
             step,
         })
     }

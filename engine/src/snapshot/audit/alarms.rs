@@ -2,12 +2,12 @@
 
 use bincode::{Decode, Encode};
 
-use super::First;
+use super::CappedList;
 use crate::state::order::Order;
 use crate::state::saga::Saga;
-use crate::vocabulary::id::ReservationId;
-use crate::vocabulary::text::{IntentId, ProductId};
-use crate::vocabulary::view::Alarms;
+use crate::types::id::ReservationId;
+use crate::types::text::{IntentId, ProductId};
+use crate::types::view::Alarms;
 
 /// A payment that needs an operator's attention.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -26,13 +26,13 @@ pub struct OpenAlarm {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct OpenAlarms {
     /// Payments whose units were released but whose intent is not confirmed as cancelled.
-    pub unsettled: First<OpenAlarm>,
+    pub unsettled: CappedList<OpenAlarm>,
     /// Payments that were captured although they should have been cancelled, and are not yet refunded.
-    pub compensating: First<OpenAlarm>,
+    pub compensating: CappedList<OpenAlarm>,
     /// Orders whose capture failed.
-    pub capture_failed: First<OpenAlarm>,
+    pub capture_failed: CappedList<OpenAlarm>,
     /// Restocked orders whose refund the bank later returned.
-    pub refund_returned: First<OpenAlarm>,
+    pub refund_returned: CappedList<OpenAlarm>,
 }
 
 impl OpenAlarms {
@@ -47,16 +47,16 @@ impl OpenAlarms {
     }
 
     /// Adds the alarms of another shard.
-    pub fn append(&mut self, others: OpenAlarms) {
-        self.unsettled.append(others.unsettled);
-        self.compensating.append(others.compensating);
-        self.capture_failed.append(others.capture_failed);
-        self.refund_returned.append(others.refund_returned);
+    pub fn append(&mut self, other: OpenAlarms) {
+        self.unsettled.append(other.unsettled);
+        self.compensating.append(other.compensating);
+        self.capture_failed.append(other.capture_failed);
+        self.refund_returned.append(other.refund_returned);
     }
 
     /// Adds the order's returned-refund alarm, if it has one.
     pub(super) fn add_order(&mut self, order: &Order, product: &ProductId) {
-        if let Some(charge) = order.charge.as_ref().filter(|_| order.refund_returned()) {
+        if let Some(charge) = order.charge.as_ref().filter(|_| order.has_returned_refund()) {
             let (product, intent) = (product.clone(), Some(charge.intent.clone()));
             let (reservation, attempt) = (order.reservation, charge.attempt);
             self.refund_returned.add(OpenAlarm { reservation, attempt, product, intent });
@@ -64,16 +64,16 @@ impl OpenAlarms {
     }
 
     pub(super) fn add_saga(&mut self, saga: &Saga, product: &ProductId) {
-        for (attempt, one) in saga.numbered() {
+        for (attempt, payment) in saga.enumerate() {
             // Returned refunds are reported from the order, which outlives its saga.
-            let Alarms { unsettled, compensating, capture_failed, refund_returned: _ } = one.alarms();
+            let Alarms { unsettled, compensating, capture_failed, refund_returned: _ } = payment.alarms();
             let kinds = [
                 (unsettled, &mut self.unsettled),
                 (compensating, &mut self.compensating),
                 (capture_failed, &mut self.capture_failed),
             ];
             for (_, alarms) in kinds.into_iter().filter(|(count, _)| *count > 0) {
-                let (product, intent) = (product.clone(), one.intent.clone());
+                let (product, intent) = (product.clone(), payment.intent.clone());
                 alarms.add(OpenAlarm { reservation: saga.reservation, attempt, product, intent });
             }
         }

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
 
-use super::{First, OpenAlarms};
-use crate::snapshot::Capture;
+use super::{CappedList, OpenAlarms};
+use crate::snapshot::StateSnapshot;
 use crate::state::order::{Charge, Order};
 use crate::state::reservation::Reservation;
-use crate::state::saga::{Saga, Stage, Try};
-use crate::state::{NONE, Slot};
-use crate::vocabulary::id::{OrderId, ReservationId};
-use crate::vocabulary::text::ProductId;
-use crate::vocabulary::view::{self, OrderStatus, RefundStatus};
+use crate::state::saga::{PaymentAttempt, Saga, Stage};
+use crate::state::{NO_SLOT, Slot};
+use crate::types::id::{OrderId, ReservationId};
+use crate::types::text::ProductId;
+use crate::types::view::{self, OrderStatus, RefundStatus};
 
 /// The result of one replica's payment audit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -20,7 +20,7 @@ pub struct PaymentAudit {
     /// Known payment problems that need attention. They do not indicate an inconsistent state.
     pub alarms: OpenAlarms,
     /// Inconsistencies in the state. Any entry indicates a bug.
-    pub mismatches: First<Mismatch>,
+    pub mismatches: CappedList<Mismatch>,
 }
 
 /// An inconsistency between an order and its payment.
@@ -31,93 +31,100 @@ pub struct Mismatch {
     /// The order, if one exists.
     pub order: Option<OrderId>,
     /// The kind of inconsistency.
-    pub fault: Fault,
+    pub kind: MismatchKind,
 }
 
 /// The kind of a [`Mismatch`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub enum Fault {
+pub enum MismatchKind {
     /// An authorized or captured payment is not the charge of any order.
-    NoOrder,
+    MissingOrder,
     /// The order's capture status differs from the payment's, or the payment is missing.
-    OtherCapture,
+    CaptureStatus,
     /// The order is cancelled, but its captured amount is not fully refunded or being refunded.
-    TakenForNothing,
+    CancelledButCaptured,
     /// The capture failed, but the order is not cancelled.
-    NothingTaken,
+    ActiveButCaptureFailed,
     /// Succeeded and pending refunds exceed the amount paid.
-    RefundedTooMuch,
+    OverRefunded,
     /// The order has a refunded amount but was not captured.
-    RefundedTooEarly,
+    RefundedBeforeCapture,
     /// The order's refund totals differ from the sum of its refunds.
-    OtherRefunds,
+    RefundSum,
 }
 
 /// The sums of an order's refunds, in minor units.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-struct Refunds {
-    back: u64,
-    under_way: u64,
+struct RefundSums {
+    succeeded: u64,
+    pending: u64,
 }
 
 impl PaymentAudit {
     /// Returns whether there are no mismatches. Alarms may still be open.
-    pub fn is_sound(&self) -> bool {
+    pub fn is_consistent(&self) -> bool {
         self.mismatches.count == 0
     }
 }
 
-impl Capture {
+impl StateSnapshot {
     /// Checks the orders of one product, or of all, against their charges and refunds, and lists the open
     /// alarms. Cost: O(records), plus O(log n) for each of the n records with a provider payment.
     pub fn audit_payments(&self, product: Option<&ProductId>) -> PaymentAudit {
-        let is_asked_for = |slot: Slot| product.is_none_or(|product| self.products.at(slot).id == *product);
+        let is_selected = |slot: Slot| product.is_none_or(|product| self.products.at(slot).id == *product);
         let mut audit = PaymentAudit::default();
-        let mut note =
-            |reservation, order, fault| audit.mismatches.add(Mismatch { reservation, order, fault });
-        for (reservation, saga) in self.paid_by_provider() {
-            if is_asked_for(reservation.product) {
+        let mut add_mismatch =
+            |reservation, order, kind| audit.mismatches.add(Mismatch { reservation, order, kind });
+        for (reservation, saga) in self.reservations_with_saga() {
+            if is_selected(reservation.product) {
                 audit.alarms.add_saga(saga, &self.products.at(reservation.product).id);
-                let without =
-                    saga.numbered().filter(|(attempt, one)| self.lacks_order(reservation, *attempt, one));
-                without.for_each(|_| {
-                    note(reservation.id, self.order_of(reservation).map(|order| order.id), Fault::NoOrder)
+                let orphans = saga
+                    .enumerate()
+                    .filter(|(attempt, payment)| self.lacks_order(reservation, *attempt, payment));
+                orphans.for_each(|_| {
+                    add_mismatch(
+                        reservation.id,
+                        self.order_of(reservation).map(|order| order.id),
+                        MismatchKind::MissingOrder,
+                    )
                 });
             }
         }
         let (sagas, refunds) = (self.sagas_by_reservation(), self.refunds_by_order());
-        for order in self.orders.iter().filter(|order| is_asked_for(order.product)) {
+        for order in self.orders.iter().filter(|order| is_selected(order.product)) {
             audit.alarms.add_order(order, &self.products.at(order.product).id);
             let refunds = refunds.get(&order.id).copied().unwrap_or_default();
-            let of_charge =
-                order.charge.iter().flat_map(|charge| faults(order, charge, sagas.get(&order.reservation)));
-            for fault in of_charge.chain(faults_of_refunds(order, refunds)) {
-                note(order.reservation, Some(order.id), fault);
+            let from_charge = order
+                .charge
+                .iter()
+                .flat_map(|charge| charge_mismatches(order, charge, sagas.get(&order.reservation)));
+            for kind in from_charge.chain(refund_mismatches(order, refunds)) {
+                add_mismatch(order.reservation, Some(order.id), kind);
             }
         }
         audit
     }
 
     /// Returns whether an authorized or captured attempt is not the charge of the reservation's order.
-    fn lacks_order(&self, reservation: &Reservation, attempt: u8, one: &Try) -> bool {
+    fn lacks_order(&self, reservation: &Reservation, attempt: u8, payment: &PaymentAttempt) -> bool {
         let charge = self.order_of(reservation).and_then(|order| order.charge.as_ref());
-        let is_its =
-            |charge: &Charge| charge.attempt == attempt && one.intent.as_ref() == Some(&charge.intent);
-        matches!(one.stage, Stage::Authorized | Stage::Captured)
-            && !charge.is_some_and(|charge| is_its(charge))
+        let is_same_payment =
+            |charge: &Charge| charge.attempt == attempt && payment.intent.as_ref() == Some(&charge.intent);
+        matches!(payment.stage, Stage::Authorized | Stage::Captured)
+            && !charge.is_some_and(|charge| is_same_payment(charge))
     }
 
     fn order_of(&self, reservation: &Reservation) -> Option<&Order> {
-        (reservation.order != NONE).then(|| self.orders.at(reservation.order))
+        (reservation.order != NO_SLOT).then(|| self.orders.at(reservation.order))
     }
 
-    fn refunds_by_order(&self) -> BTreeMap<OrderId, Refunds> {
-        let mut sums = BTreeMap::<OrderId, Refunds>::new();
+    fn refunds_by_order(&self) -> BTreeMap<OrderId, RefundSums> {
+        let mut sums = BTreeMap::<OrderId, RefundSums>::new();
         for refund in self.refunds.iter() {
             let sum = sums.entry(self.orders.at(refund.order).id).or_default();
             match refund.status() {
-                RefundStatus::Succeeded => sum.back = sum.back.saturating_add(refund.amount),
-                RefundStatus::Pending => sum.under_way = sum.under_way.saturating_add(refund.amount),
+                RefundStatus::Succeeded => sum.succeeded = sum.succeeded.saturating_add(refund.amount),
+                RefundStatus::Pending => sum.pending = sum.pending.saturating_add(refund.amount),
                 RefundStatus::Failed => {}
             }
         }
@@ -125,37 +132,43 @@ impl Capture {
     }
 }
 
-fn faults(order: &Order, charge: &Charge, saga: Option<&&Saga>) -> impl Iterator<Item = Fault> {
+fn charge_mismatches(
+    order: &Order,
+    charge: &Charge,
+    saga: Option<&&Saga>,
+) -> impl Iterator<Item = MismatchKind> {
     let (is_cancelled, capture) = (order.status == OrderStatus::Cancelled, charge.capture);
-    let is_captured = capture == view::Capture::Captured;
-    let faults = [
-        (!agrees(charge, saga), Fault::OtherCapture),
-        (is_cancelled && is_captured && order.rest() > 0, Fault::TakenForNothing),
-        (!is_cancelled && capture == view::Capture::Failed, Fault::NothingTaken),
-        (!is_captured && order.refunded > 0, Fault::RefundedTooEarly),
+    let is_captured = capture == view::CaptureStatus::Captured;
+    let checks = [
+        (!capture_matches_saga(charge, saga), MismatchKind::CaptureStatus),
+        (is_cancelled && is_captured && order.refundable() > 0, MismatchKind::CancelledButCaptured),
+        (!is_cancelled && capture == view::CaptureStatus::Failed, MismatchKind::ActiveButCaptureFailed),
+        (!is_captured && order.refunded > 0, MismatchKind::RefundedBeforeCapture),
     ];
-    faults.into_iter().filter_map(|(is_so, fault)| is_so.then_some(fault))
+    checks.into_iter().filter_map(|(has_failed, kind)| has_failed.then_some(kind))
 }
 
 /// Returns whether a charge's capture status matches its payment attempt. Closed sagas are purged, so a
 /// missing saga is valid unless the capture is pending.
-fn agrees(charge: &Charge, saga: Option<&&Saga>) -> bool {
-    let Some(saga) = saga else { return charge.capture != view::Capture::Pending };
-    let stage = saga.get(charge.attempt).map(|one| &one.stage);
+fn capture_matches_saga(charge: &Charge, saga: Option<&&Saga>) -> bool {
+    let Some(saga) = saga else { return charge.capture != view::CaptureStatus::Pending };
+    let stage = saga.get(charge.attempt).map(|payment| &payment.stage);
     match charge.capture {
-        view::Capture::Pending => matches!(stage, Some(Stage::Authorized)),
-        view::Capture::Captured => matches!(stage, Some(Stage::Captured)),
-        view::Capture::Failed => matches!(stage, Some(Stage::Unsettled | Stage::Compensating | Stage::Dead)),
-        view::Capture::External => false,
+        view::CaptureStatus::Pending => matches!(stage, Some(Stage::Authorized)),
+        view::CaptureStatus::Captured => matches!(stage, Some(Stage::Captured)),
+        view::CaptureStatus::Failed => {
+            matches!(stage, Some(Stage::Unsettled | Stage::Compensating | Stage::Dead))
+        }
+        view::CaptureStatus::External => false,
     }
 }
 
-fn faults_of_refunds(order: &Order, refunds: Refunds) -> impl Iterator<Item = Fault> {
-    let under_way = order.charge.as_ref().map_or(0, |charge| charge.refunding);
-    let books = Refunds { back: order.refunded, under_way };
-    let faults = [
-        (order.refunded.saturating_add(under_way) > order.amount, Fault::RefundedTooMuch),
-        (books != refunds, Fault::OtherRefunds),
+fn refund_mismatches(order: &Order, refunds: RefundSums) -> impl Iterator<Item = MismatchKind> {
+    let pending = order.charge.as_ref().map_or(0, |charge| charge.refunding);
+    let recorded = RefundSums { succeeded: order.refunded, pending };
+    let checks = [
+        (order.refunded.saturating_add(pending) > order.amount, MismatchKind::OverRefunded),
+        (recorded != refunds, MismatchKind::RefundSum),
     ];
-    faults.into_iter().filter_map(|(is_so, fault)| is_so.then_some(fault))
+    checks.into_iter().filter_map(|(has_failed, kind)| has_failed.then_some(kind))
 }

@@ -2,15 +2,15 @@
 //! orders, and each order against its charge.
 
 mod alarms;
+mod capped_list;
 mod charges;
-mod first;
 mod payments;
 mod product;
-mod takings;
+mod totals;
 
 pub use alarms::{OpenAlarm, OpenAlarms};
-pub use charges::{Fault, Mismatch, PaymentAudit};
-pub use first::{FIRST_MAX, First};
-pub use payments::Payments;
+pub use capped_list::{CAPPED_LIST_MAX, CappedList};
+pub use charges::{Mismatch, MismatchKind, PaymentAudit};
+pub use payments::PaymentStats;
 pub use product::ProductAudit;
-pub use takings::Takings;
+pub use totals::PaymentTotals;

@@ -2,15 +2,15 @@
 
 use bincode::{Decode, Encode};
 
-use super::Takings;
-use crate::snapshot::Capture;
+use super::PaymentTotals;
+use crate::snapshot::StateSnapshot;
 use crate::state::order::{Charge, Order};
-use crate::state::refund::Payout;
-use crate::vocabulary::view::{self, Alarms, RefundStatus, ReservationStatus};
+use crate::state::refund::ProviderRefund;
+use crate::types::view::{self, Alarms, RefundStatus, ReservationStatus};
 
 /// Counts and totals of provider payments. External payments and their refunds are excluded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Payments {
+pub struct PaymentStats {
     /// Orders that are authorized and await capture.
     pub pending: u64,
     /// Captured orders.
@@ -26,37 +26,37 @@ pub struct Payments {
     /// The alarm counts.
     pub alarms: Alarms,
     /// The amounts for each currency that has orders, sorted by currency code.
-    pub takings: Vec<Takings>,
+    pub totals: Vec<PaymentTotals>,
 }
 
-impl Payments {
+impl PaymentStats {
     /// Adds the statistics of another product or shard.
-    pub fn add(&mut self, others: &Payments) {
+    pub fn add(&mut self, other: &PaymentStats) {
         let counts = [
-            (&mut self.pending, others.pending),
-            (&mut self.captured, others.captured),
-            (&mut self.failed, others.failed),
-            (&mut self.paying, others.paying),
-            (&mut self.refunds_pending, others.refunds_pending),
-            (&mut self.refunds_failed, others.refunds_failed),
+            (&mut self.pending, other.pending),
+            (&mut self.captured, other.captured),
+            (&mut self.failed, other.failed),
+            (&mut self.paying, other.paying),
+            (&mut self.refunds_pending, other.refunds_pending),
+            (&mut self.refunds_failed, other.refunds_failed),
         ];
         counts.into_iter().for_each(|(count, more)| *count = count.saturating_add(more));
-        self.alarms = self.alarms.and(others.alarms);
-        others.takings.iter().for_each(|takings| takings.add_to(&mut self.takings));
+        self.alarms = self.alarms.saturating_add(other.alarms);
+        other.totals.iter().for_each(|totals| totals.add_to(&mut self.totals));
     }
 
     fn count_order(&mut self, order: &Order, charge: &Charge) {
         match charge.capture {
-            view::Capture::Pending => self.pending += 1,
-            view::Capture::Captured => self.captured += 1,
-            view::Capture::Failed => self.failed += 1,
-            view::Capture::External => {}
+            view::CaptureStatus::Pending => self.pending += 1,
+            view::CaptureStatus::Captured => self.captured += 1,
+            view::CaptureStatus::Failed => self.failed += 1,
+            view::CaptureStatus::External => {}
         }
-        Takings::of(order, charge).add_to(&mut self.takings);
+        PaymentTotals::of_order(order, charge).add_to(&mut self.totals);
     }
 
-    fn count_refund(&mut self, payout: &Payout) {
-        match payout.status {
+    fn count_refund(&mut self, provider_refund: &ProviderRefund) {
+        match provider_refund.status {
             RefundStatus::Pending => self.refunds_pending += 1,
             RefundStatus::Failed => self.refunds_failed += 1,
             RefundStatus::Succeeded => {}
@@ -64,25 +64,25 @@ impl Payments {
     }
 }
 
-impl Capture {
+impl StateSnapshot {
     /// Returns each product's statistics, indexed by slot. Product slots have no gaps.
-    pub(super) fn recount_payments(&self) -> Vec<Payments> {
-        let mut all = self.products.iter().map(|_| Payments::default()).collect::<Vec<_>>();
-        for (reservation, saga) in self.paid_by_provider() {
+    pub(super) fn recount_payments(&self) -> Vec<PaymentStats> {
+        let mut all = self.products.iter().map(|_| PaymentStats::default()).collect::<Vec<_>>();
+        for (reservation, saga) in self.reservations_with_saga() {
             let payments = &mut all[reservation.product as usize];
             payments.paying += u64::from(reservation.status == ReservationStatus::Paying);
-            payments.alarms = payments.alarms.and(saga.alarms());
+            payments.alarms = payments.alarms.saturating_add(saga.alarms());
         }
         for order in self.orders.iter() {
             if let Some(charge) = &order.charge {
                 let payments = &mut all[order.product as usize];
                 payments.count_order(order, charge);
-                payments.alarms.refund_returned += u64::from(order.refund_returned());
+                payments.alarms.refund_returned += u64::from(order.has_returned_refund());
             }
         }
         for refund in self.refunds.iter() {
-            if let Some(payout) = &refund.payout {
-                all[self.orders.at(refund.order).product as usize].count_refund(payout);
+            if let Some(provider_refund) = &refund.provider {
+                all[self.orders.at(refund.order).product as usize].count_refund(provider_refund);
             }
         }
         all

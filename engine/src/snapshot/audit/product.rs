@@ -2,10 +2,10 @@
 
 use bincode::{Decode, Encode};
 
-use super::Payments;
-use crate::snapshot::Capture;
-use crate::vocabulary::product::Stock;
-use crate::vocabulary::text::ProductId;
+use super::PaymentStats;
+use crate::snapshot::StateSnapshot;
+use crate::types::product::Stock;
+use crate::types::text::ProductId;
 
 /// A product's stock counters and the result of the recount.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -23,12 +23,12 @@ pub struct ProductAudit {
     /// Whether the product is frozen.
     pub frozen: bool,
     /// The product's provider payments.
-    pub payments: Payments,
+    pub payments: PaymentStats,
 }
 
 impl ProductAudit {
     /// Returns whether the counters add up, match the recount, and the product is not frozen.
-    pub fn is_sound(&self) -> bool {
+    pub fn is_consistent(&self) -> bool {
         crate::state::stock::check(&self.stock).is_ok()
             && self.counted_held == self.stock.held
             && self.counted_sold == self.stock.sold
@@ -36,7 +36,7 @@ impl ProductAudit {
     }
 }
 
-impl Capture {
+impl StateSnapshot {
     /// Recounts one product, or all products in id order. Cost: O(records), plus O(log n) for each of the n
     /// records with a provider payment.
     pub fn audit(&self, product: Option<&ProductId>) -> Vec<ProductAudit> {
@@ -47,7 +47,7 @@ impl Capture {
             counted_sold: 0,
             orders: 0,
             frozen: product.frozen,
-            payments: Payments::default(),
+            payments: PaymentStats::default(),
         });
         let mut audits = audits.collect::<Vec<_>>();
         self.recount_units(&mut audits);

@@ -2,20 +2,20 @@
 
 use engine::command::{Cancel, Checkout, Confirm, Release};
 use engine::view::ReservationStatus;
-use engine::{BuyerId, Done, Field, PaymentMode, Refusal, ReservationId, Status};
+use engine::{BuyerId, ConflictState, Done, Field, PaymentMode, Refusal, ReservationId};
 
-use super::objections::Objections;
 use super::orders;
+use super::records::{OrderPayment, Reservation};
+use super::refusals::Refusals;
 use super::shop::Shop;
-use super::things::{Paid, Reservation};
 
 impl Shop {
-    pub(crate) fn against_cancel(&self, cancel: &Cancel, against: &mut Objections) {
-        let Some(one) = self.visible(cancel.reservation, cancel.buyer.as_ref()) else {
-            return against.add(Refusal::NotFound);
+    pub(crate) fn check_cancel(&self, cancel: &Cancel, refusals: &mut Refusals) {
+        let Some(reservation) = self.visible(cancel.reservation, cancel.buyer.as_ref()) else {
+            return refusals.add(Refusal::NotFound);
         };
         use ReservationStatus::{Cancelled, Held};
-        against_status(one, &[Held, Cancelled], against);
+        check_status(reservation, &[Held, Cancelled], refusals);
     }
 
     pub(crate) fn cancel(&mut self, id: ReservationId) -> Done {
@@ -25,53 +25,53 @@ impl Shop {
         Done::Cancelled(id)
     }
 
-    pub(crate) fn against_checkout(&self, checkout: &Checkout, has_key: bool, against: &mut Objections) {
-        let Some(one) = self.visible(checkout.reservation, checkout.buyer.as_ref()) else {
-            return against.add(Refusal::NotFound);
+    pub(crate) fn check_checkout(&self, checkout: &Checkout, has_key: bool, refusals: &mut Refusals) {
+        let Some(reservation) = self.visible(checkout.reservation, checkout.buyer.as_ref()) else {
+            return refusals.add(Refusal::NotFound);
         };
-        against.add_if(has_key && !self.has_room_for_answers(&one.buyer), Refusal::TooManyKeys);
-        against_status(one, &[ReservationStatus::Held], against);
-        self.against_outside(one, against);
+        refusals.add_if(has_key && !self.is_below_key_limit(&reservation.buyer), Refusal::TooManyKeys);
+        check_status(reservation, &[ReservationStatus::Held], refusals);
+        self.check_external_payment(reservation, refusals);
     }
 
     pub(crate) fn checkout(&mut self, id: ReservationId) -> Done {
-        let one = self.reservations.get_mut(&id).expect("existence was checked earlier");
-        one.status = ReservationStatus::Paying;
-        Done::CheckedOut { reservation: id, pay_by: one.release_by() }
+        let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
+        reservation.status = ReservationStatus::Paying;
+        Done::CheckedOut { reservation: id, pay_by: reservation.release_by() }
     }
 
-    pub(crate) fn against_confirm(&self, confirm: &Confirm, against: &mut Objections) {
-        let Some(one) = self.visible(confirm.reservation, confirm.buyer.as_ref()) else {
-            return against.add(Refusal::NotFound);
+    pub(crate) fn check_confirm(&self, confirm: &Confirm, refusals: &mut Refusals) {
+        let Some(reservation) = self.visible(confirm.reservation, confirm.buyer.as_ref()) else {
+            return refusals.add(Refusal::NotFound);
         };
-        let (paid, price) = (confirm.paid, one.price);
-        let takes = price.amount;
-        against.add_if(paid.amount != takes, Refusal::Invalid(Field::Amount { takes }));
-        against.add_if(paid.currency != price.currency, Refusal::Invalid(Field::Currency));
-        if self.is_paid_by(one, confirm) {
+        let (paid, price) = (confirm.paid, reservation.price);
+        let expected = price.amount;
+        refusals.add_if(paid.amount != expected, Refusal::Invalid(Field::Amount { expected }));
+        refusals.add_if(paid.currency != price.currency, Refusal::Invalid(Field::Currency));
+        if self.is_paid_by(reservation, confirm) {
             return;
         }
-        against_status(one, &[ReservationStatus::Held, ReservationStatus::Paying], against);
-        if one.status.is_live() {
-            self.against_outside(one, against);
-            orders::against_id(self, confirm.order, against);
+        check_status(reservation, &[ReservationStatus::Held, ReservationStatus::Paying], refusals);
+        if reservation.status.is_live() {
+            self.check_external_payment(reservation, refusals);
+            orders::check_id_unused(self, confirm.order, refusals);
         }
     }
 
     pub(crate) fn confirm(&mut self, confirm: &Confirm) -> Done {
         let id = confirm.reservation;
         if self.reservations[&id].status.is_live() {
-            self.make_order(id, confirm.order, Paid::Outside(confirm.payment.clone()));
+            self.create_order(id, confirm.order, OrderPayment::External(confirm.payment.clone()));
         }
         Done::Confirmed(id)
     }
 
-    pub(crate) fn against_release(&self, release: &Release, against: &mut Objections) {
-        let Some(one) = self.visible(release.reservation, release.buyer.as_ref()) else {
-            return against.add(Refusal::NotFound);
+    pub(crate) fn check_release(&self, release: &Release, refusals: &mut Refusals) {
+        let Some(reservation) = self.visible(release.reservation, release.buyer.as_ref()) else {
+            return refusals.add(Refusal::NotFound);
         };
-        against_status(one, &[ReservationStatus::Paying], against);
-        self.against_outside(one, against);
+        check_status(reservation, &[ReservationStatus::Paying], refusals);
+        self.check_external_payment(reservation, refusals);
     }
 
     pub(crate) fn release(&mut self, id: ReservationId) -> Done {
@@ -86,34 +86,41 @@ impl Shop {
 
     /// Returns the reservation unless it belongs to another buyer.
     pub(crate) fn visible(&self, id: ReservationId, buyer: Option<&BuyerId>) -> Option<&Reservation> {
-        self.reservations.get(&id).filter(|one| buyer.is_none_or(|buyer| *buyer == one.buyer))
+        self.reservations.get(&id).filter(|reservation| buyer.is_none_or(|buyer| *buyer == reservation.buyer))
     }
 
     /// Refuses an external payment if the reservation has had a provider payment attempt, or is held for a
     /// provider-paid product.
-    fn against_outside(&self, one: &Reservation, against: &mut Objections) {
-        if !one.status.is_live() {
+    fn check_external_payment(&self, reservation: &Reservation, refusals: &mut Refusals) {
+        if !reservation.status.is_live() {
             return;
         }
-        let mode = self.products[&one.product].description.payment;
-        let is_held = one.status == ReservationStatus::Held;
-        let was_asked = !one.tries.is_empty();
-        against.add_if(was_asked, Refusal::Conflict(Status::Reservation(one.status)));
-        let status = self.product_status(&one.product);
-        let otherwise = Refusal::Conflict(Status::PaidOtherwise(status, mode));
-        against.add_if(is_held && mode == PaymentMode::Provider, otherwise);
+        let mode = self.products[&reservation.product].description.payment;
+        let is_held = reservation.status == ReservationStatus::Held;
+        let has_attempts = !reservation.attempts.is_empty();
+        refusals.add_if(has_attempts, Refusal::Conflict(ConflictState::Reservation(reservation.status)));
+        let status = self.product_status(&reservation.product);
+        let mode_mismatch = Refusal::Conflict(ConflictState::PaymentModeMismatch(status, mode));
+        refusals.add_if(is_held && mode == PaymentMode::Provider, mode_mismatch);
     }
 
-    fn is_paid_by(&self, one: &Reservation, confirm: &Confirm) -> bool {
-        let paid = one.order.map(|order| &self.orders[&order].paid);
-        matches!(paid, Some(Paid::Outside(payment)) if *payment == confirm.payment)
+    fn is_paid_by(&self, reservation: &Reservation, confirm: &Confirm) -> bool {
+        let paid = reservation.order.map(|order| &self.orders[&order].payment);
+        matches!(paid, Some(OrderPayment::External(payment)) if *payment == confirm.payment)
     }
 }
 
 /// Refuses a reservation whose status is not in `allowed`. An expired one always gets `ReservationExpired`.
-pub(crate) fn against_status(one: &Reservation, will_do: &[ReservationStatus], against: &mut Objections) {
-    if one.status == ReservationStatus::Expired {
-        return against.add(Refusal::ReservationExpired);
+pub(crate) fn check_status(
+    reservation: &Reservation,
+    allowed: &[ReservationStatus],
+    refusals: &mut Refusals,
+) {
+    if reservation.status == ReservationStatus::Expired {
+        return refusals.add(Refusal::ReservationExpired);
     }
-    against.add_if(!will_do.contains(&one.status), Refusal::Conflict(Status::Reservation(one.status)));
+    refusals.add_if(
+        !allowed.contains(&reservation.status),
+        Refusal::Conflict(ConflictState::Reservation(reservation.status)),
+    );
 }

@@ -6,25 +6,25 @@
 //! be obviously correct.
 
 mod attempts;
-mod findings;
+mod dispatch;
+mod durations;
 mod holds;
-mod memory;
-mod objections;
+mod idempotency;
 mod orders;
+mod payment_attempt;
 mod payments;
 mod products;
+mod records;
 mod refunds;
+mod refusals;
 mod reports;
-mod sends;
 mod shop;
-mod spans;
-mod things;
 mod time;
-mod tries;
+mod transitions;
 mod views;
 
-pub(crate) use findings::Leads;
-pub(crate) use sends::Sent;
+pub(crate) use dispatch::Request;
+pub(crate) use payment_attempt::{PaymentAttempt, Stage};
+pub(crate) use records::{OrderPayment, Reservation};
 pub(crate) use shop::Shop;
-pub(crate) use things::{Paid, Reservation};
-pub(crate) use tries::{Stage, Try};
+pub(crate) use transitions::Transition;

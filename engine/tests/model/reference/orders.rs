@@ -1,38 +1,38 @@
 //! Order creation.
 
 use engine::view::ReservationStatus;
-use engine::{OrderId, Refusal, ReservationId, Status};
+use engine::{ConflictState, OrderId, Refusal, ReservationId};
 
-use super::objections::Objections;
+use super::durations::{DAY, add_millis};
+use super::records::{Order, OrderPayment};
+use super::refusals::Refusals;
 use super::shop::Shop;
-use super::spans::{DAY, later};
-use super::things::{Order, Paid};
 
 /// Refuses an order id that is already in use.
-pub(crate) fn against_id(shop: &Shop, id: OrderId, against: &mut Objections) {
+pub(crate) fn check_id_unused(shop: &Shop, id: OrderId, refusals: &mut Refusals) {
     if shop.orders.contains_key(&id) {
-        against.add(Refusal::Conflict(Status::Order(shop.order_status(id))));
+        refusals.add(Refusal::Conflict(ConflictState::Order(shop.order_status(id))));
     }
 }
 
 impl Shop {
-    pub(crate) fn make_order(&mut self, reservation: ReservationId, id: OrderId, paid: Paid) {
+    pub(crate) fn create_order(&mut self, reservation: ReservationId, id: OrderId, paid: OrderPayment) {
         self.finish(reservation, ReservationStatus::Paid);
-        let one = self.reservations.get_mut(&reservation).expect("the record exists");
-        one.order = Some(id);
+        let record = self.reservations.get_mut(&reservation).expect("the record exists");
+        record.order = Some(id);
         let order = Order {
             reservation,
-            product: one.product.clone(),
-            buyer: one.buyer.clone(),
-            quantity: one.quantity,
-            price: one.price,
-            sku: self.products[&one.product].details.sku.clone(),
-            metadata: one.metadata.clone(),
-            reference: one.reference.clone(),
-            paid,
+            product: record.product.clone(),
+            buyer: record.buyer.clone(),
+            quantity: record.quantity,
+            price: record.price,
+            sku: self.products[&record.product].details.sku.clone(),
+            metadata: record.metadata.clone(),
+            reference: record.reference.clone(),
+            payment: paid,
             cancelled: false,
-            returned: false,
-            restocks: false,
+            is_restocked: false,
+            wants_restock: false,
             created_at: self.now,
         };
         self.orders.insert(id, order);
@@ -40,8 +40,8 @@ impl Shop {
 
     /// Sets a reservation's final status and retains it for another day.
     pub(crate) fn finish(&mut self, id: ReservationId, status: ReservationStatus) {
-        let kept_until = later(self.now, DAY);
-        let one = self.reservations.get_mut(&id).expect("the record exists");
-        (one.status, one.kept_until) = (status, kept_until);
+        let retained_until = add_millis(self.now, DAY);
+        let record = self.reservations.get_mut(&id).expect("the record exists");
+        (record.status, record.retained_until) = (status, retained_until);
     }
 }

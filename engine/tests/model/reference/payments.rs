@@ -2,40 +2,43 @@
 
 use engine::command::Pay;
 use engine::view::ReservationStatus;
-use engine::{Done, PaymentMode, Refusal, ReservationId, Status};
+use engine::{ConflictState, Done, PaymentMode, Refusal, ReservationId};
 
 use super::holds;
-use super::objections::Objections;
 use super::orders;
+use super::payment_attempt::PaymentAttempt;
+use super::refusals::Refusals;
 use super::shop::Shop;
-use super::tries::Try;
 
 /// The maximum number of payment attempts per reservation.
-const TRIES_MOST: usize = 3;
+const PAYMENT_ATTEMPTS_MAX: usize = 3;
 
 impl Shop {
-    pub(crate) fn against_pay(&self, pay: &Pay, has_key: bool, against: &mut Objections) {
-        let Some(one) = self.visible(pay.reservation, pay.buyer.as_ref()) else {
-            return against.add(Refusal::NotFound);
+    pub(crate) fn check_pay(&self, pay: &Pay, has_key: bool, refusals: &mut Refusals) {
+        let Some(reservation) = self.visible(pay.reservation, pay.buyer.as_ref()) else {
+            return refusals.add(Refusal::NotFound);
         };
-        against.add_if(has_key && !self.has_room_for_answers(&one.buyer), Refusal::TooManyKeys);
-        holds::against_status(one, &[ReservationStatus::Held], against);
-        if one.status != ReservationStatus::Held {
+        refusals.add_if(has_key && !self.is_below_key_limit(&reservation.buyer), Refusal::TooManyKeys);
+        holds::check_status(reservation, &[ReservationStatus::Held], refusals);
+        if reservation.status != ReservationStatus::Held {
             return;
         }
-        let mode = self.products[&one.product].description.payment;
-        let status = self.product_status(&one.product);
-        let otherwise = Refusal::Conflict(Status::PaidOtherwise(status, mode));
-        against.add_if(mode != PaymentMode::Provider, otherwise);
-        against.add_if(one.tries.len() >= TRIES_MOST, Refusal::Conflict(Status::TriesUsedUp));
-        orders::against_id(self, pay.order, against);
+        let mode = self.products[&reservation.product].description.payment;
+        let status = self.product_status(&reservation.product);
+        let mode_mismatch = Refusal::Conflict(ConflictState::PaymentModeMismatch(status, mode));
+        refusals.add_if(mode != PaymentMode::Provider, mode_mismatch);
+        refusals.add_if(
+            reservation.attempts.len() >= PAYMENT_ATTEMPTS_MAX,
+            Refusal::Conflict(ConflictState::PaymentAttemptsExhausted),
+        );
+        orders::check_id_unused(self, pay.order, refusals);
     }
 
-    pub(crate) fn begin_payment(&mut self, id: ReservationId, one: Try) -> Done {
+    pub(crate) fn start_payment(&mut self, id: ReservationId, payment: PaymentAttempt) -> Done {
         let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
-        reservation.tries.push(one);
+        reservation.attempts.push(payment);
         reservation.status = ReservationStatus::Paying;
-        let attempt = u8::try_from(reservation.tries.len()).expect("at most three payment attempts");
-        Done::PaymentBegun { reservation: id, attempt }
+        let attempt = u8::try_from(reservation.attempts.len()).expect("at most three payment attempts");
+        Done::PaymentStarted { reservation: id, attempt }
     }
 }

@@ -2,20 +2,22 @@
 
 use engine::command::{ChangeGroup, ChangeStock, PutProduct, StockChange};
 use engine::view::{Adjustment, GroupSummary};
-use engine::{Description, Details, Done, Field, ProductId, ProductStatus, Refusal, Span, Status};
+use engine::{
+    ConflictState, Description, Details, Done, Field, LogDuration, ProductId, ProductStatus, Refusal,
+};
 
-use super::objections::Objections;
+use super::records::Product;
+use super::refusals::Refusals;
 use super::shop::Shop;
-use super::things::Product;
 
-const UNITS_MOST: u64 = 1_000_000_000;
+const STOCK_MAX: u64 = 1_000_000_000;
 
 impl Shop {
     /// Returns a product's status. The first matching condition wins.
     pub(crate) fn product_status(&self, id: &ProductId) -> ProductStatus {
         let product = &self.products[id];
         let Description { opens_at, closes_at, .. } = product.description;
-        let holds = [
+        let conditions = [
             (product.archived, ProductStatus::Archived),
             (product.paused, ProductStatus::Paused),
             (closes_at.is_some_and(|closes_at| self.now >= closes_at), ProductStatus::Closed),
@@ -23,23 +25,25 @@ impl Shop {
             (self.available(id) == 0, ProductStatus::SoldOut),
             (true, ProductStatus::Open),
         ];
-        holds.into_iter().find(|&(holds, _)| holds).expect("the last condition is always true").1
+        conditions.into_iter().find(|&(applies, _)| applies).expect("the last condition is always true").1
     }
 
-    pub(crate) fn against_put(&self, put: &PutProduct, against: &mut Objections) {
-        wrong_fields(&put.description).into_iter().for_each(|field| against.add(Refusal::Invalid(field)));
-        self.against_revision(&put.product, put.if_revision, against);
+    pub(crate) fn check_put(&self, put: &PutProduct, refusals: &mut Refusals) {
+        invalid_fields(&put.description).into_iter().for_each(|field| refusals.add(Refusal::Invalid(field)));
+        self.check_revision(&put.product, put.if_revision, refusals);
         if let Some(product) = self.products.get(&put.product) {
             let (old, new) = (&product.description, &put.description);
-            let is_fixed = product.archived || old.stock != new.stock || old.lanes != new.lanes;
-            against.add_if(is_fixed, self.conflict(&put.product));
+            let is_conflict = product.archived || old.stock != new.stock || old.lanes != new.lanes;
+            refusals.add_if(is_conflict, self.conflict(&put.product));
         }
     }
 
-    pub(crate) fn against_revision(&self, id: &ProductId, wanted: Option<u64>, against: &mut Objections) {
+    pub(crate) fn check_revision(&self, id: &ProductId, required: Option<u64>, refusals: &mut Refusals) {
         let revision = self.products.get(id).map_or(0, |product| product.revision);
-        against
-            .add_if(wanted.is_some_and(|wanted| wanted != revision), Refusal::RevisionMismatch { revision });
+        refusals.add_if(
+            required.is_some_and(|required| required != revision),
+            Refusal::RevisionMismatch { revision },
+        );
     }
 
     /// Returns one put per product of the group, or `None` for an archived product.
@@ -57,10 +61,10 @@ impl Shop {
         members.map(put).collect()
     }
 
-    pub(crate) fn against_group(&self, command: &ChangeGroup, against: &mut Objections) {
+    pub(crate) fn check_group(&self, command: &ChangeGroup, refusals: &mut Refusals) {
         let puts = self.group_puts(command);
-        against.add_if(puts.is_empty(), Refusal::NotFound);
-        puts.iter().flatten().for_each(|put| self.against_put(put, against));
+        refusals.add_if(puts.is_empty(), Refusal::NotFound);
+        puts.iter().flatten().for_each(|put| self.check_put(put, refusals));
     }
 
     pub(crate) fn change_group(&mut self, command: &ChangeGroup) -> Done {
@@ -100,32 +104,34 @@ impl Shop {
     }
 
     /// Collects the refusals for pausing, resuming or archiving. Archiving an archived product is allowed.
-    pub(crate) fn against_operation(&self, id: &ProductId, archives: bool, against: &mut Objections) {
-        let Some(product) = self.products.get(id) else { return against.add(Refusal::NotFound) };
+    pub(crate) fn check_status_change(&self, id: &ProductId, archives: bool, refusals: &mut Refusals) {
+        let Some(product) = self.products.get(id) else { return refusals.add(Refusal::NotFound) };
         if product.archived && !archives {
-            against.add(self.conflict(id));
+            refusals.add(self.conflict(id));
         }
     }
 
-    pub(crate) fn operate(&mut self, id: &ProductId, change: impl FnOnce(&mut Product)) -> Done {
+    pub(crate) fn change_status(&mut self, id: &ProductId, change: impl FnOnce(&mut Product)) -> Done {
         change(self.products.get_mut(id).expect("existence was checked earlier"));
         self.product_done(id, false)
     }
 
-    pub(crate) fn against_adjustment(&self, adjust: &ChangeStock, against: &mut Objections) {
-        let is_wrong = matches!(adjust.change, StockChange::Delta(delta) if delta == 0 || delta.unsigned_abs() > UNITS_MOST);
-        against.add_if(is_wrong, Refusal::Invalid(Field::Delta));
-        let Some(product) = self.products.get(&adjust.product) else { return against.add(Refusal::NotFound) };
+    pub(crate) fn check_adjustment(&self, adjust: &ChangeStock, refusals: &mut Refusals) {
+        let is_invalid = matches!(adjust.change, StockChange::Delta(delta) if delta == 0 || delta.unsigned_abs() > STOCK_MAX);
+        refusals.add_if(is_invalid, Refusal::Invalid(Field::Delta));
+        let Some(product) = self.products.get(&adjust.product) else {
+            return refusals.add(Refusal::NotFound);
+        };
         let (total, field) = self.new_total(adjust);
-        against.add_if(total > i128::from(UNITS_MOST), Refusal::Invalid(field));
-        self.against_revision(&adjust.product, adjust.if_revision, against);
-        against.add_if(product.archived, self.conflict(&adjust.product));
+        refusals.add_if(total > i128::from(STOCK_MAX), Refusal::Invalid(field));
+        self.check_revision(&adjust.product, adjust.if_revision, refusals);
+        refusals.add_if(product.archived, self.conflict(&adjust.product));
         let (held, sold) = (self.held(&adjust.product), self.sold(&adjust.product));
-        against.add_if(
+        refusals.add_if(
             adjust.expected_sold.is_some_and(|expected| expected != sold),
             Refusal::SoldMismatch { sold },
         );
-        against.add_if(total < i128::from(held + sold), Refusal::StockCommitted { held, sold });
+        refusals.add_if(total < i128::from(held + sold), Refusal::StockCommitted { held, sold });
     }
 
     fn new_total(&self, adjust: &ChangeStock) -> (i128, Field) {
@@ -153,7 +159,7 @@ impl Shop {
     }
 
     fn conflict(&self, id: &ProductId) -> Refusal {
-        Refusal::Conflict(Status::Product(self.product_status(id)))
+        Refusal::Conflict(ConflictState::Product(self.product_status(id)))
     }
 
     fn product_done(&self, id: &ProductId, created: bool) -> Done {
@@ -162,10 +168,10 @@ impl Shop {
 }
 
 /// Returns the invalid fields in order of precedence.
-fn wrong_fields(description: &Description) -> Vec<Field> {
-    let (shortest, longest) = (Span(1_000), Span(86_400_000));
-    let wrong = [
-        (description.stock > UNITS_MOST, Field::Stock),
+fn invalid_fields(description: &Description) -> Vec<Field> {
+    let (shortest, longest) = (LogDuration(1_000), LogDuration(86_400_000));
+    let checks = [
+        (description.stock > STOCK_MAX, Field::Stock),
         (description.price.amount > 5_000_000_000, Field::Price),
         (description.max_per_buyer < 1, Field::MaxPerBuyer),
         (description.max_per_buyer_in_group == Some(0), Field::MaxPerBuyerInGroup),
@@ -173,5 +179,5 @@ fn wrong_fields(description: &Description) -> Vec<Field> {
         (description.closes_at.is_some_and(|closes| closes <= description.opens_at), Field::ClosesAt),
         (description.lanes != 1, Field::Lanes),
     ];
-    wrong.into_iter().filter(|&(wrong, _)| wrong).map(|(_, field)| field).collect()
+    checks.into_iter().filter(|&(is_invalid, _)| is_invalid).map(|(_, field)| field).collect()
 }

@@ -1,96 +1,96 @@
 //! Refunds.
 
-use engine::command::Refund as Asked;
-use engine::saga::{Finding, Report};
-use engine::view::{Capture, OrderStatus, RefundStatus};
-use engine::{Done, Field, OrderId, RefundId, Refusal, Status};
+use engine::command::Refund as RefundCommand;
+use engine::saga::{ProviderResult, TaskReport};
+use engine::view::{CaptureStatus, OrderStatus, RefundStatus};
+use engine::{ConflictState, Done, Field, OrderId, RefundId, Refusal};
 
-use super::objections::Objections;
+use super::records::{Order, OrderPayment, Refund};
+use super::refusals::Refusals;
 use super::shop::Shop;
-use super::things::{Order, Paid, Refund};
 
 impl Shop {
-    pub(crate) fn against_refund(&self, asked: &Asked, has_key: bool, against: &mut Objections) {
-        let Some(order) = self.orders.get(&asked.order) else { return against.add(Refusal::NotFound) };
-        against.add_if(has_key && !self.has_room_for_answers(&order.buyer), Refusal::TooManyKeys);
-        let conflict = Refusal::Conflict(Status::Order(self.order_status(asked.order)));
-        against.add_if(self.refunds.contains_key(&asked.id), conflict.clone());
-        if self.has_nothing_left(asked.order) {
-            return against.add(conflict);
+    pub(crate) fn check_refund(&self, command: &RefundCommand, has_key: bool, refusals: &mut Refusals) {
+        let Some(order) = self.orders.get(&command.order) else { return refusals.add(Refusal::NotFound) };
+        refusals.add_if(has_key && !self.is_below_key_limit(&order.buyer), Refusal::TooManyKeys);
+        let conflict = Refusal::Conflict(ConflictState::Order(self.order_status(command.order)));
+        refusals.add_if(self.refunds.contains_key(&command.id), conflict.clone());
+        if self.has_nothing_left(command.order) {
+            return refusals.add(conflict);
         }
-        let (takes, amount) = (self.rest(asked.order), self.amount(asked));
-        let is_too_much = amount > takes;
-        let is_nothing = amount == 0 && order.price.amount > 0;
-        against.add_if(is_too_much || is_nothing, Refusal::Invalid(Field::Amount { takes }));
-        let cannot_restock = asked.restock && (amount != takes || order.returned);
-        against.add_if(cannot_restock, Refusal::Invalid(Field::Restock));
+        let (expected, amount) = (self.refundable(command.order), self.amount(command));
+        let is_too_much = amount > expected;
+        let is_zero = amount == 0 && order.price.amount > 0;
+        refusals.add_if(is_too_much || is_zero, Refusal::Invalid(Field::Amount { expected }));
+        let cannot_restock = command.restock && (amount != expected || order.is_restocked);
+        refusals.add_if(cannot_restock, Refusal::Invalid(Field::Restock));
     }
 
     /// Records an external refund as succeeded, or a provider refund as pending.
-    pub(crate) fn refund(&mut self, asked: &Asked) -> Done {
-        let amount = self.amount(asked);
-        let order = self.orders.get_mut(&asked.order).expect("existence was checked earlier");
-        let by_provider = matches!(order.paid, Paid::Provider { .. });
+    pub(crate) fn refund(&mut self, command: &RefundCommand) -> Done {
+        let amount = self.amount(command);
+        let order = self.orders.get_mut(&command.order).expect("existence was checked earlier");
+        let by_provider = matches!(order.payment, OrderPayment::Provider { .. });
         let status = if by_provider { RefundStatus::Pending } else { RefundStatus::Succeeded };
-        order.returned |= asked.restock && !by_provider;
+        order.is_restocked |= command.restock && !by_provider;
         let refund = Refund {
-            order: asked.order,
+            order: command.order,
             amount,
-            restock: asked.restock,
+            restock: command.restock,
             status,
-            arrived: !by_provider,
+            has_succeeded: !by_provider,
             error: None,
-            made: None,
+            provider_id: None,
             created_at: self.now,
         };
-        self.refunds.insert(asked.id, refund);
-        if by_provider { Done::RefundBegun(asked.id) } else { Done::Refunded(asked.id) }
+        self.refunds.insert(command.id, refund);
+        if by_provider { Done::RefundStarted(command.id) } else { Done::Refunded(command.id) }
     }
 
-    pub(crate) fn against_refund_report(&self, report: &Report, id: RefundId, against: &mut Objections) {
-        let Some(refund) = self.refunds.get(&id) else { return against.add(Refusal::NotFound) };
+    pub(crate) fn check_refund_report(&self, report: &TaskReport, id: RefundId, refusals: &mut Refusals) {
+        let Some(refund) = self.refunds.get(&id) else { return refusals.add(Refusal::NotFound) };
         let order = &self.orders[&refund.order];
-        let Some(capture) = its_capture(order, report) else { return against.add(Refusal::NotFound) };
-        let fits = capture == Capture::Captured && fits(refund, &report.finding);
-        against.add_if(!fits, Refusal::Conflict(Status::Order(self.order_status(refund.order))));
+        let Some(capture) = matching_capture(order, report) else { return refusals.add(Refusal::NotFound) };
+        let is_valid = capture == CaptureStatus::Captured && is_valid_result(refund, &report.result);
+        refusals.add_if(!is_valid, Refusal::Conflict(ConflictState::Order(self.order_status(refund.order))));
     }
 
-    pub(crate) fn refund_report(&mut self, finding: &Finding, id: RefundId) {
+    pub(crate) fn apply_refund_report(&mut self, result: &ProviderResult, id: RefundId) {
         let refund = self.refunds.get_mut(&id).expect("existence was checked earlier");
-        match finding {
-            Finding::RefundMade(_, made) => refund.made = Some(made.clone()),
-            Finding::RefundSucceeded(_) => {
-                (refund.status, refund.arrived) = (RefundStatus::Succeeded, true);
+        match result {
+            ProviderResult::RefundMade(_, provider_id) => refund.provider_id = Some(provider_id.clone()),
+            ProviderResult::RefundSucceeded(_) => {
+                (refund.status, refund.has_succeeded) = (RefundStatus::Succeeded, true);
             }
-            Finding::RefundFailed(_, code) if refund.status != RefundStatus::Failed => {
+            ProviderResult::RefundFailed(_, code) if refund.status != RefundStatus::Failed => {
                 (refund.status, refund.error) = (RefundStatus::Failed, Some(code.clone()));
             }
             _ => {}
         }
-        let (id, has_arrived) = (refund.order, matches!(finding, Finding::RefundSucceeded(_)));
-        let wants = refund.restock && refund.status == RefundStatus::Succeeded;
-        let back = self.refunded(id);
+        let (id, has_succeeded) = (refund.order, matches!(result, ProviderResult::RefundSucceeded(_)));
+        let wants_restock = refund.restock && refund.status == RefundStatus::Succeeded;
+        let refunded = self.refunded(id);
         let order = self.orders.get_mut(&id).expect("the record exists");
-        order.restocks |= wants;
-        order.returned |= has_arrived && order.restocks && back >= order.price.amount;
+        order.wants_restock |= wants_restock;
+        order.is_restocked |= has_succeeded && order.wants_restock && refunded >= order.price.amount;
     }
 
-    fn amount(&self, asked: &Asked) -> u64 {
-        asked.amount.unwrap_or(self.rest(asked.order))
+    fn amount(&self, command: &RefundCommand) -> u64 {
+        command.amount.unwrap_or(self.refundable(command.order))
     }
 
     /// Returns whether the order is cancelled, or fully covered by succeeded and pending refunds. A free
     /// order can be refunded once.
     fn has_nothing_left(&self, id: OrderId) -> bool {
-        let is_over = matches!(self.order_status(id), OrderStatus::Refunded | OrderStatus::Cancelled);
-        is_over || (self.orders[&id].price.amount > 0 && self.rest(id) == 0)
+        let is_final = matches!(self.order_status(id), OrderStatus::Refunded | OrderStatus::Cancelled);
+        is_final || (self.orders[&id].price.amount > 0 && self.refundable(id) == 0)
     }
 }
 
 /// Returns the order's capture status if the report names the payment attempt that paid for it.
-fn its_capture(order: &Order, report: &Report) -> Option<Capture> {
-    match order.paid {
-        Paid::Provider { attempt, capture, .. } => {
+fn matching_capture(order: &Order, report: &TaskReport) -> Option<CaptureStatus> {
+    match order.payment {
+        OrderPayment::Provider { attempt, capture, .. } => {
             (attempt == report.attempt && order.reservation == report.reservation).then_some(capture)
         }
         _ => None,
@@ -99,13 +99,13 @@ fn its_capture(order: &Order, report: &Report) -> Option<Capture> {
 
 /// Returns whether `result` is valid for the refund. A failure is final, but a succeeded refund can still
 /// fail.
-fn fits(refund: &Refund, finding: &Finding) -> bool {
-    match finding {
-        Finding::RefundMade(_, made) => match &refund.made {
-            Some(known) => known == made,
+fn is_valid_result(refund: &Refund, result: &ProviderResult) -> bool {
+    match result {
+        ProviderResult::RefundMade(_, provider_id) => match &refund.provider_id {
+            Some(recorded) => recorded == provider_id,
             None => refund.status == RefundStatus::Pending,
         },
-        Finding::RefundSucceeded(_) => refund.status != RefundStatus::Failed,
+        ProviderResult::RefundSucceeded(_) => refund.status != RefundStatus::Failed,
         _ => true,
     }
 }

@@ -5,63 +5,70 @@ use std::collections::BTreeMap;
 use engine::view::{OrderStatus, RefundStatus};
 use engine::{BuyerId, LogTime, OrderId, ProductId, RefundId, ReservationId};
 
-use super::things::{Order, Product, Refund, Remembered, Reservation};
+use super::records::{IdempotencyRecord, Order, Product, Refund, Reservation};
 
 /// The model of one shard.
 #[derive(Default)]
 pub(crate) struct Shop {
-    pub(crate) founded: bool,
+    pub(crate) is_initialized: bool,
     /// Whether rules 2 are active.
-    pub(crate) upgraded: bool,
+    pub(crate) is_upgraded: bool,
     pub(crate) now: LogTime,
     pub(crate) products: BTreeMap<ProductId, Product>,
     pub(crate) reservations: BTreeMap<ReservationId, Reservation>,
     pub(crate) orders: BTreeMap<OrderId, Order>,
     pub(crate) refunds: BTreeMap<RefundId, Refund>,
-    pub(crate) remembered: Vec<Remembered>,
+    pub(crate) idempotency_records: Vec<IdempotencyRecord>,
     /// Labels of the edge cases reached since the coverage counter last drained this list.
-    pub(crate) used: Vec<String>,
+    pub(crate) edge_cases: Vec<String>,
 }
 
 impl Shop {
     pub(crate) fn rules(&self) -> u16 {
-        if self.upgraded { 2 } else { 1 }
+        if self.is_upgraded { 2 } else { 1 }
     }
 
     pub(crate) fn held(&self, product: &ProductId) -> u64 {
         let all = self.reservations.values();
-        let live = all.filter(|one| one.product == *product && one.status.is_live());
-        live.map(|one| u64::from(one.quantity)).sum()
+        let live = all.filter(|reservation| reservation.product == *product && reservation.status.is_live());
+        live.map(|reservation| u64::from(reservation.quantity)).sum()
     }
 
     pub(crate) fn sold(&self, product: &ProductId) -> u64 {
-        let orders = self.orders.values().filter(|order| order.product == *product && !order.returned);
+        let orders = self.orders.values().filter(|order| order.product == *product && !order.is_restocked);
         orders.map(|order| u64::from(order.quantity)).sum()
     }
 
     pub(crate) fn available(&self, product: &ProductId) -> u64 {
-        let taken = self.held(product) + self.sold(product);
-        self.products[product].total.checked_sub(taken).expect("held and sold units never exceed the total")
+        let committed = self.held(product) + self.sold(product);
+        self.products[product]
+            .total
+            .checked_sub(committed)
+            .expect("held and sold units never exceed the total")
     }
 
     /// Returns the units that a buyer holds or has bought, excluding restocked ones, over the matching
     /// products.
-    pub(crate) fn units(&self, buyer: &BuyerId, counts: impl Fn(&ProductId) -> bool) -> u64 {
-        let live = self.reservations.values().filter(|one| one.status.is_live());
-        let held = live.filter(|one| one.buyer == *buyer && counts(&one.product)).map(|one| one.quantity);
-        let kept = self.orders.values().filter(|order| !order.returned);
-        let sold = kept.filter(|order| order.buyer == *buyer && counts(&order.product));
+    pub(crate) fn units(&self, buyer: &BuyerId, includes: impl Fn(&ProductId) -> bool) -> u64 {
+        let live = self.reservations.values().filter(|reservation| reservation.status.is_live());
+        let held = live
+            .filter(|reservation| reservation.buyer == *buyer && includes(&reservation.product))
+            .map(|reservation| reservation.quantity);
+        let orders = self.orders.values().filter(|order| !order.is_restocked);
+        let sold = orders.filter(|order| order.buyer == *buyer && includes(&order.product));
         held.chain(sold.map(|order| order.quantity)).map(u64::from).sum()
     }
 
     /// Returns a buyer's live reservations of the matching products.
-    pub(crate) fn live(&self, buyer: &BuyerId, counts: impl Fn(&ProductId) -> bool) -> Vec<ReservationId> {
-        let live = self.reservations.iter().filter(|(_, one)| one.status.is_live());
-        live.filter(|(_, one)| one.buyer == *buyer && counts(&one.product)).map(|(&id, _)| id).collect()
+    pub(crate) fn live(&self, buyer: &BuyerId, includes: impl Fn(&ProductId) -> bool) -> Vec<ReservationId> {
+        let live = self.reservations.iter().filter(|(_, reservation)| reservation.status.is_live());
+        live.filter(|(_, reservation)| reservation.buyer == *buyer && includes(&reservation.product))
+            .map(|(&id, _)| id)
+            .collect()
     }
 
     /// Returns the number of products of which a buyer has any units.
-    pub(crate) fn products_of(&self, buyer: &BuyerId) -> usize {
+    pub(crate) fn product_count(&self, buyer: &BuyerId) -> usize {
         self.products.keys().filter(|&product| self.units(buyer, |id| id == product) > 0).count()
     }
 
@@ -71,7 +78,7 @@ impl Shop {
     }
 
     /// Returns the amount not covered by succeeded or pending refunds.
-    pub(crate) fn rest(&self, order: OrderId) -> u64 {
+    pub(crate) fn refundable(&self, order: OrderId) -> u64 {
         let pending = self.refunds_of(order, RefundStatus::Pending).map(|refund| refund.amount);
         self.orders[&order].price.amount - self.refunded(order) - pending.sum::<u64>()
     }
@@ -80,8 +87,8 @@ impl Shop {
         let (order, refunded) = (&self.orders[&id], self.refunded(id));
         // Any successful refund marks a free order as refunded for good: there is no money for a bank to
         // return.
-        let mut arrived = self.refunds.values().filter(|refund| refund.order == id && refund.arrived);
-        let was_free_and_refunded = order.price.amount == 0 && arrived.next().is_some();
+        let mut succeeded = self.refunds.values().filter(|refund| refund.order == id && refund.has_succeeded);
+        let was_free_and_refunded = order.price.amount == 0 && succeeded.next().is_some();
         match refunded {
             _ if order.cancelled => OrderStatus::Cancelled,
             0 if !was_free_and_refunded => OrderStatus::Confirmed,

@@ -3,99 +3,106 @@
 use engine::view::{PaymentError, ReservationStatus};
 use engine::{LogTime, ReservationId};
 
+use super::durations::{DAY, REFUND_RECHECK_PERIOD, add_millis};
+use super::payment_attempt::{PaymentAttempt, Stage};
 use super::shop::Shop;
-use super::spans::{DAY, WATCH, later};
-use super::tries::{Stage, Try};
 
 impl Shop {
     /// Advances time to `now`, never backwards. Everything due by then takes effect at the new time.
-    pub(crate) fn pass(&mut self, now: LogTime) {
+    pub(crate) fn advance_time(&mut self, now: LogTime) {
         self.now = self.now.max(now);
-        self.forget();
-        while let Some((at, id)) = self.next_end().filter(|&(at, _)| at <= self.now) {
-            self.time_is_up(at, id);
+        self.purge_expired();
+        while let Some((at, id)) = self.next_timeout().filter(|&(at, _)| at <= self.now) {
+            self.fire_timeout(at, id);
         }
     }
 
     /// Returns the earliest hold or payment timeout and its reservation.
-    pub(crate) fn next_end(&self) -> Option<(LogTime, ReservationId)> {
-        self.reservations.iter().filter_map(|(&id, one)| Some((one.ends_at()?, id))).min()
+    pub(crate) fn next_timeout(&self) -> Option<(LogTime, ReservationId)> {
+        self.reservations.iter().filter_map(|(&id, reservation)| Some((reservation.deadline()?, id))).min()
     }
 
     /// Returns the future opening and closing times of all sales.
-    pub(crate) fn windows(&self) -> impl Iterator<Item = LogTime> {
+    pub(crate) fn window_times(&self) -> impl Iterator<Item = LogTime> {
         let on_sale = self.products.values().filter(|product| !product.archived);
-        let moments = on_sale.flat_map(|product| {
+        let times = on_sale.flat_map(|product| {
             [Some(product.description.opens_at), product.description.closes_at].into_iter().flatten()
         });
-        moments.filter(|&at| at > self.now)
+        times.filter(|&at| at > self.now)
     }
 
-    fn forget(&mut self) {
+    fn purge_expired(&mut self) {
         let now = self.now;
-        if self.remembered.iter().any(|remembered| remembered.ends_at() == now) {
-            self.used.push("idempotency record expires exactly on time".into());
+        if self.idempotency_records.iter().any(|record| record.expires_at() == now) {
+            self.edge_cases.push("idempotency record expires exactly on time".into());
         }
-        self.remembered.retain(|remembered| remembered.ends_at() > now);
-        self.reservations.retain(|_, one| {
-            if one.status.is_live() || one.kept_until > now {
+        self.idempotency_records.retain(|record| record.expires_at() > now);
+        self.reservations.retain(|_, reservation| {
+            if reservation.status.is_live() || reservation.retained_until > now {
                 return true;
             }
-            let is_wanted = one.tries.iter().any(|tried| is_wanted(tried, now));
-            let when = if one.kept_until == now { " exactly on time" } else { "" };
-            self.used.push(format!("reservation is {}{when}", if is_wanted { "retained" } else { "purged" }));
-            one.kept_until = later(now, DAY);
-            is_wanted
+            let is_open = reservation.attempts.iter().any(|payment| may_change(payment, now));
+            let when = if reservation.retained_until == now { " exactly on time" } else { "" };
+            self.edge_cases
+                .push(format!("reservation is {}{when}", if is_open { "retained" } else { "purged" }));
+            reservation.retained_until = add_millis(now, DAY);
+            is_open
         });
     }
 
-    fn time_is_up(&mut self, at: LogTime, id: ReservationId) {
-        let one = self.reservations.get_mut(&id).expect("existence was checked earlier");
-        let release_by = one.release_by();
-        let is_last_call = one.status == ReservationStatus::Held || at >= release_by;
-        let (rule, expected) = (format!("{:?}, {}", one.status, name(one.tries.last())), one.ends_at());
-        self.used.push(format!("timeout: {rule}{}", if is_last_call { ", final" } else { "" }));
+    fn fire_timeout(&mut self, at: LogTime, id: ReservationId) {
+        let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
+        let release_by = reservation.release_by();
+        let is_final = reservation.status == ReservationStatus::Held || at >= release_by;
+        let (label, expected) = (
+            format!("{:?}, {}", reservation.status, stage_label(reservation.attempts.last())),
+            reservation.deadline(),
+        );
+        self.edge_cases.push(format!("timeout: {label}{}", if is_final { ", final" } else { "" }));
         if at == self.now {
-            self.used.push("timeout fires exactly on time".into());
+            self.edge_cases.push("timeout fires exactly on time".into());
         }
         assert_eq!(expected, Some(at), "the timeout should match the reservation's deadline");
-        if one.status == ReservationStatus::Paying
-            && let Some(last) = one.tries.last_mut()
+        if reservation.status == ReservationStatus::Paying
+            && let Some(last) = reservation.attempts.last_mut()
         {
-            run_out_of_time(last, is_last_call);
+            time_out(last, is_final);
         }
-        if is_last_call {
+        if is_final {
             return self.finish(id, ReservationStatus::Expired);
         }
-        let attempt = u8::try_from(one.tries.len()).expect("at most three payment attempts");
-        if one.tries.last().is_some_and(|last| last.stage == Stage::Dead) {
+        let attempt = u8::try_from(reservation.attempts.len()).expect("at most three payment attempts");
+        if reservation.attempts.last().is_some_and(|last| last.stage == Stage::Dead) {
             self.leave_payment(id, attempt);
         }
     }
 }
 
 /// Returns whether a payment attempt can still change, which keeps its reservation from being purged.
-fn is_wanted(one: &Try, now: LogTime) -> bool {
-    let may_return = one.compensation.is_some() && now < later(one.back_since, WATCH);
-    match one.stage {
+fn may_change(payment: &PaymentAttempt, now: LogTime) -> bool {
+    let may_return =
+        payment.compensation.is_some() && now < add_millis(payment.compensated_at, REFUND_RECHECK_PERIOD);
+    match payment.stage {
         Stage::Captured => false,
-        Stage::Dead => (one.noticed > one.settled && one.intent.is_some()) || may_return,
+        Stage::Dead => {
+            (payment.events_received > payment.events_polled && payment.intent.is_some()) || may_return
+        }
         _ => true,
     }
 }
 
 /// Times out the last attempt. Without an intent it is dead. With one it is cancelling, or unsettled at the
 /// final deadline.
-fn run_out_of_time(last: &mut Try, is_last_call: bool) {
-    let undone = if is_last_call { Stage::Unsettled } else { Stage::Cancelling };
+fn time_out(last: &mut PaymentAttempt, is_final: bool) {
+    let next_stage = if is_final { Stage::Unsettled } else { Stage::Cancelling };
     if last.stage.is_active() {
-        last.blame(PaymentError::TimedOut);
-        last.go(if last.intent.is_some() { undone } else { Stage::Dead });
+        last.record_error(PaymentError::TimedOut);
+        last.set_stage(if last.intent.is_some() { next_stage } else { Stage::Dead });
     } else if last.stage == Stage::Cancelling {
-        last.go(undone);
+        last.set_stage(next_stage);
     }
 }
 
-fn name(last: Option<&Try>) -> String {
+fn stage_label(last: Option<&PaymentAttempt>) -> String {
     last.map_or("no attempt".into(), |last| format!("{:?}", last.stage))
 }

@@ -2,12 +2,12 @@
 //! increases.
 
 use engine::view::{
-    Capture, OrderView, PaymentView, ProductView, RefundView, ReservationStatus, ReservationView,
+    CaptureStatus, OrderView, PaymentView, ProductView, RefundView, ReservationStatus, ReservationView,
 };
 use engine::{Extension, OrderId, PaymentReference, ProductId, RefundId, ReservationId, Stock};
 
+use super::records::OrderPayment;
 use super::shop::Shop;
-use super::things::Paid;
 
 impl Shop {
     pub(crate) fn stock(&self, id: &ProductId) -> Stock {
@@ -34,30 +34,30 @@ impl Shop {
     }
 
     pub(crate) fn reservation_view(&self, id: ReservationId) -> ReservationView {
-        let one = &self.reservations[&id];
-        let is_paying = one.status == ReservationStatus::Paying;
-        let payment = one.tries.last().map(|last| {
+        let reservation = &self.reservations[&id];
+        let is_paying = reservation.status == ReservationStatus::Paying;
+        let payment = reservation.attempts.last().map(|last| {
             Box::new(PaymentView {
                 status: last.status(is_paying),
-                attempt: u8::try_from(one.tries.len()).expect("at most three payment attempts"),
-                pay_by: last.pay_by(one.release_by()),
+                attempt: u8::try_from(reservation.attempts.len()).expect("at most three payment attempts"),
+                pay_by: last.pay_by(reservation.release_by()),
                 next_action: last.action.clone(),
                 error: last.error.clone(),
             })
         });
-        let pay_by = payment.as_ref().map_or(one.release_by(), |payment| payment.pay_by);
+        let pay_by = payment.as_ref().map_or(reservation.release_by(), |payment| payment.pay_by);
         ReservationView {
             id,
-            product: one.product.clone(),
-            buyer: one.buyer.clone(),
-            quantity: one.quantity,
-            price: one.price,
-            metadata: Extension(one.metadata.clone()),
-            reference: one.reference.clone(),
-            status: one.status,
-            created_at: one.created_at,
-            expires_at: one.expires_at,
-            order: one.order,
+            product: reservation.product.clone(),
+            buyer: reservation.buyer.clone(),
+            quantity: reservation.quantity,
+            price: reservation.price,
+            metadata: Extension(reservation.metadata.clone()),
+            reference: reservation.reference.clone(),
+            status: reservation.status,
+            created_at: reservation.created_at,
+            expires_at: reservation.expires_at,
+            order: reservation.order,
             pay_by: is_paying.then_some(pay_by),
             payment,
         }
@@ -65,10 +65,12 @@ impl Shop {
 
     pub(crate) fn order_view(&self, id: OrderId) -> OrderView {
         let order = &self.orders[&id];
-        let (payment, capture) = match &order.paid {
-            Paid::Nothing => (None, Capture::External),
-            Paid::Outside(payment) => (Some(payment.clone()), Capture::External),
-            Paid::Provider { intent, capture, .. } => (Some(PaymentReference::from(intent)), *capture),
+        let (payment, capture) = match &order.payment {
+            OrderPayment::Free => (None, CaptureStatus::External),
+            OrderPayment::External(payment) => (Some(payment.clone()), CaptureStatus::External),
+            OrderPayment::Provider { intent, capture, .. } => {
+                (Some(PaymentReference::from(intent)), *capture)
+            }
         };
         OrderView {
             id,

@@ -6,7 +6,7 @@ use engine::{BuyerId, LogTime};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::refusal::Refusal;
+use super::error::JwtError;
 
 /// Raw claims, before type checking.
 #[derive(Deserialize)]
@@ -21,45 +21,45 @@ pub(super) struct Claims {
 
 /// Subject and validity period of a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Proof {
+pub(super) struct VerifiedClaims {
     pub(super) buyer: BuyerId,
     /// `nbf`, or the Unix epoch if the claim is absent.
-    from: LogTime,
-    until: LogTime,
+    not_before: LogTime,
+    expires_at: LogTime,
 }
 
 impl Claims {
-    pub(super) fn read(&self) -> Result<Proof, Refusal> {
-        let claim = |name: &str| Refusal::Claim(name.to_owned());
-        let buyer = self.sub.as_str().ok_or_else(|| claim("sub"))?;
-        let from = match &self.nbf {
+    pub(super) fn parse(&self) -> Result<VerifiedClaims, JwtError> {
+        let invalid_claim = |name: &str| JwtError::Claim(name.to_owned());
+        let buyer = self.sub.as_str().ok_or_else(|| invalid_claim("sub"))?;
+        let not_before = match &self.nbf {
             Value::Null => LogTime(0),
-            nbf => date(nbf).ok_or_else(|| claim("nbf"))?,
+            nbf => numeric_date(nbf).ok_or_else(|| invalid_claim("nbf"))?,
         };
-        Ok(Proof {
-            buyer: BuyerId::new(buyer).map_err(|_| Refusal::Subject)?,
-            from,
-            until: date(&self.exp).ok_or_else(|| claim("exp"))?,
+        Ok(VerifiedClaims {
+            buyer: BuyerId::new(buyer).map_err(|_| JwtError::Subject)?,
+            not_before,
+            expires_at: numeric_date(&self.exp).ok_or_else(|| invalid_claim("exp"))?,
         })
     }
 }
 
-impl Proof {
+impl VerifiedClaims {
     /// Returns the buyer if the token is valid at `now`, allowing `leeway` of clock skew.
-    pub(super) fn at(self, now: LogTime, leeway: Duration) -> Result<BuyerId, Refusal> {
+    pub(super) fn validate_at(self, now: LogTime, leeway: Duration) -> Result<BuyerId, JwtError> {
         let leeway = u64::try_from(leeway.as_millis()).unwrap_or(u64::MAX);
-        if now.0 >= self.until.0.saturating_add(leeway) {
-            return Err(Refusal::Ended(self.until));
+        if now.0 >= self.expires_at.0.saturating_add(leeway) {
+            return Err(JwtError::Expired(self.expires_at));
         }
-        if now.0.saturating_add(leeway) < self.from.0 {
-            return Err(Refusal::NotBegun(self.from));
+        if now.0.saturating_add(leeway) < self.not_before.0 {
+            return Err(JwtError::NotYetValid(self.not_before));
         }
         Ok(self.buyer)
     }
 }
 
 /// Parses a `NumericDate` (RFC 7519, section 2): seconds since the Unix epoch, possibly fractional.
-fn date(value: &Value) -> Option<LogTime> {
+fn numeric_date(value: &Value) -> Option<LogTime> {
     let seconds = value.as_f64().filter(|seconds| *seconds >= 0.0)?;
     // The cast saturates at `u64::MAX`, which effectively means never.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]

@@ -4,8 +4,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use super::key::BadKey;
-use super::keys::Keys;
+use super::key::KeyError;
+use super::keys::KeySet;
 
 /// Maximum number of bytes read from the file.
 const BYTES_MAX: u64 = 1 << 20;
@@ -15,12 +15,12 @@ const BYTES_MAX: u64 = 1 << 20;
 pub struct KeyFile {
     path: PathBuf,
     /// Hash of the last content or read error. The content is not kept because it may hold secrets.
-    said: u64,
+    fingerprint: u64,
 }
 
 /// Error loading a key file.
 #[derive(Debug, thiserror::Error)]
-pub enum BadKeyFile {
+pub enum KeyFileError {
     /// The file cannot be read.
     #[error("{path}: cannot be read: {source}", path = .path.display())]
     Unreadable {
@@ -31,11 +31,11 @@ pub enum BadKeyFile {
     },
     /// The content is not a valid key set.
     #[error("{path}: {source}", path = .path.display())]
-    Bad {
+    Invalid {
         /// Path of the file.
         path: PathBuf,
         /// Underlying error.
-        source: BadKey,
+        source: KeyError,
     },
 }
 
@@ -44,19 +44,19 @@ impl KeyFile {
     ///
     /// # Errors
     /// Returns [`KeyFileError`] if the file is unreadable or has no valid key set.
-    pub fn open(path: &Path) -> Result<(KeyFile, Keys), BadKeyFile> {
+    pub fn open(path: &Path) -> Result<(KeyFile, KeySet), KeyFileError> {
         let text = read(path);
-        let file = KeyFile { path: path.to_owned(), said: hash(&text) };
-        let keys = file.keys(text)?;
+        let file = KeyFile { path: path.to_owned(), fingerprint: hash(&text) };
+        let keys = file.parse(text)?;
         Ok((file, keys))
     }
 
     /// Rereads the file. Returns `None` if the content or read error is unchanged since the last read.
-    pub fn news(&mut self) -> Option<Result<Keys, BadKeyFile>> {
+    pub fn reload(&mut self) -> Option<Result<KeySet, KeyFileError>> {
         let text = read(&self.path);
-        let said = hash(&text);
-        let is_new = said != std::mem::replace(&mut self.said, said);
-        is_new.then(|| self.keys(text))
+        let fingerprint = hash(&text);
+        let has_changed = fingerprint != std::mem::replace(&mut self.fingerprint, fingerprint);
+        has_changed.then(|| self.parse(text))
     }
 
     /// Converts a JWKS or PEM file to UTF-8 without byte order marks. Concatenated files have a mark in front of each
@@ -73,10 +73,10 @@ impl KeyFile {
         text.replace('\u{feff}', "").into_bytes()
     }
 
-    fn keys(&self, text: std::io::Result<Vec<u8>>) -> Result<Keys, BadKeyFile> {
+    fn parse(&self, text: std::io::Result<Vec<u8>>) -> Result<KeySet, KeyFileError> {
         let path = || self.path.clone();
-        let text = text.map_err(|source| BadKeyFile::Unreadable { path: path(), source })?;
-        Keys::read(&text).map_err(|source| BadKeyFile::Bad { path: path(), source })
+        let text = text.map_err(|source| KeyFileError::Unreadable { path: path(), source })?;
+        KeySet::parse(&text).map_err(|source| KeyFileError::Invalid { path: path(), source })
     }
 }
 

@@ -6,46 +6,46 @@ use rustls_pki_types::pem::{PemObject, SectionKind};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use super::key::{BadKey, Key};
-use super::refusal::Refusal;
+use super::error::JwtError;
+use super::key::{KeyError, VerificationKey};
 
 const KEYS_MAX: usize = 64;
 /// Maximum number of keys without a `kid` per algorithm. Verifying a token may have to try all of them.
-const NAMELESS_MAX: usize = 4;
+const UNNAMED_KEYS_MAX: usize = 4;
 
 /// Keys for verifying token signatures.
 #[derive(Clone, Debug, Default)]
-pub struct Keys(Vec<Key>);
+pub struct KeySet(Vec<VerificationKey>);
 
-impl Keys {
+impl KeySet {
     /// Adds an HS256 secret shared with the issuer.
     ///
     /// # Errors
     /// Returns [`KeyError`] if the secret is shorter than 32 bytes or the set already has four secrets.
-    pub fn add_secret(&mut self, secret: &str) -> Result<(), BadKey> {
-        self.0.push(Key::secret(secret.as_bytes())?);
-        self.check_numbers()
+    pub fn add_secret(&mut self, secret: &str) -> Result<(), KeyError> {
+        self.0.push(VerificationKey::secret(secret.as_bytes())?);
+        self.check_limits()
     }
 
     /// Parses a JWKS (RFC 7517) or PEM public keys. Ignores JWKS keys with another use or algorithm.
     ///
     /// # Errors
     /// Returns [`KeyError`] if the format is unknown, a key is malformed or no key is usable.
-    pub fn read(text: &[u8]) -> Result<Keys, BadKey> {
+    pub fn parse(text: &[u8]) -> Result<KeySet, KeyError> {
         let is_json = text.trim_ascii_start().first() == Some(&b'{');
-        let keys = if is_json { of_jwks(text)? } else { of_pem(text)? };
+        let keys = if is_json { parse_jwks(text)? } else { parse_pem(text)? };
         if keys.is_empty() {
-            return Err(BadKey::None);
+            return Err(KeyError::None);
         }
-        let keys = Keys(keys);
-        keys.check_numbers()?;
+        let keys = KeySet(keys);
+        keys.check_limits()?;
         Ok(keys)
     }
 
     /// Returns the keys of both sets.
     #[must_use]
-    pub fn and(&self, others: &Keys) -> Keys {
-        Keys(self.0.iter().chain(&others.0).cloned().collect())
+    pub fn merge(&self, others: &KeySet) -> KeySet {
+        KeySet(self.0.iter().chain(&others.0).cloned().collect())
     }
 
     /// Returns whether the set has no keys.
@@ -58,32 +58,34 @@ impl Keys {
     ///
     /// A key is only used with its own algorithm. This prevents algorithm confusion, where a public key is
     /// used as an HS256 secret.
-    pub(super) fn meant(&self, header: &Header) -> Result<Vec<&Key>, Refusal> {
-        let fitting: Vec<&Key> = self.0.iter().filter(|key| key.algorithm == header.alg).collect();
-        let called = |id: Option<&str>| -> Vec<&Key> {
-            fitting.iter().copied().filter(|key| key.id.as_deref() == id).collect()
+    pub(super) fn candidates(&self, header: &Header) -> Result<Vec<&VerificationKey>, JwtError> {
+        let same_algorithm: Vec<&VerificationKey> =
+            self.0.iter().filter(|key| key.algorithm == header.alg).collect();
+        let with_id = |id: Option<&str>| -> Vec<&VerificationKey> {
+            same_algorithm.iter().copied().filter(|key| key.id.as_deref() == id).collect()
         };
-        let by_name = header.kid.as_deref().map(|id| called(Some(id))).unwrap_or_default();
-        let meant = if by_name.is_empty() { called(None) } else { by_name };
-        match (fitting.len(), meant.len()) {
-            (0, _) => Err(Refusal::Algorithm),
-            (1, 0) if header.kid.is_none() => Ok(fitting),
-            (_, 0) => Err(Refusal::UnknownKey),
-            _ => Ok(meant),
+        let by_kid = header.kid.as_deref().map(|id| with_id(Some(id))).unwrap_or_default();
+        let candidates = if by_kid.is_empty() { with_id(None) } else { by_kid };
+        match (same_algorithm.len(), candidates.len()) {
+            (0, _) => Err(JwtError::Algorithm),
+            (1, 0) if header.kid.is_none() => Ok(same_algorithm),
+            (_, 0) => Err(JwtError::UnknownKey),
+            _ => Ok(candidates),
         }
     }
 
-    fn check_numbers(&self) -> Result<(), BadKey> {
+    fn check_limits(&self) -> Result<(), KeyError> {
         if self.0.len() > KEYS_MAX {
-            return Err(BadKey::TooMany { most: KEYS_MAX, what: "keys" });
+            return Err(KeyError::TooMany { max: KEYS_MAX, what: "keys" });
         }
-        let nameless = |algorithm| {
-            self.0.iter().filter(|key| key.id.is_none() && key.algorithm == algorithm).count() > NAMELESS_MAX
+        let has_too_many_unnamed = |algorithm| {
+            self.0.iter().filter(|key| key.id.is_none() && key.algorithm == algorithm).count()
+                > UNNAMED_KEYS_MAX
         };
         let all = [Algorithm::HS256, Algorithm::RS256, Algorithm::ES256, Algorithm::EdDSA];
-        if all.into_iter().any(nameless) {
-            return Err(BadKey::TooMany {
-                most: NAMELESS_MAX,
+        if all.into_iter().any(has_too_many_unnamed) {
+            return Err(KeyError::TooMany {
+                max: UNNAMED_KEYS_MAX,
                 what: "keys of one algorithm without a `kid`",
             });
         }
@@ -93,34 +95,34 @@ impl Keys {
 
 /// Minimal view of a JWKS for detecting private keys by their `d` member (RFC 7518, section 6).
 #[derive(Deserialize)]
-struct Pairs {
-    keys: Vec<Pair>,
+struct PrivateJwksProbe {
+    keys: Vec<PrivateJwkProbe>,
 }
 
 #[derive(Deserialize)]
-struct Pair {
+struct PrivateJwkProbe {
     d: Option<IgnoredAny>,
 }
 
-fn of_jwks(text: &[u8]) -> Result<Vec<Key>, BadKey> {
-    let set: JwkSet = serde_json::from_slice(text).map_err(|_| BadKey::Unreadable)?;
-    let pairs: Pairs = serde_json::from_slice(text).map_err(|_| BadKey::Unreadable)?;
-    if pairs.keys.iter().any(|pair| pair.d.is_some()) {
-        return Err(BadKey::Private);
+fn parse_jwks(text: &[u8]) -> Result<Vec<VerificationKey>, KeyError> {
+    let set: JwkSet = serde_json::from_slice(text).map_err(|_| KeyError::UnknownFormat)?;
+    let probe: PrivateJwksProbe = serde_json::from_slice(text).map_err(|_| KeyError::UnknownFormat)?;
+    if probe.keys.iter().any(|key| key.d.is_some()) {
+        return Err(KeyError::PrivateKey);
     }
-    let keys = (1..).zip(&set.keys).map(|(number, jwk)| Key::of_jwk(jwk, number));
+    let keys = (1..).zip(&set.keys).map(|(number, jwk)| VerificationKey::from_jwk(jwk, number));
     keys.filter_map(Result::transpose).collect()
 }
 
-fn of_pem(text: &[u8]) -> Result<Vec<Key>, BadKey> {
+fn parse_pem(text: &[u8]) -> Result<Vec<VerificationKey>, KeyError> {
     let sections = <(SectionKind, Vec<u8>)>::pem_slice_iter(text);
     let keys = (1..).zip(sections).map(|(number, section)| match section {
-        Ok((SectionKind::PublicKey, der)) => Key::of_spki(&der, number),
+        Ok((SectionKind::PublicKey, der)) => VerificationKey::from_spki(&der, number),
         Ok((SectionKind::PrivateKey | SectionKind::RsaPrivateKey | SectionKind::EcPrivateKey, _)) => {
-            Err(BadKey::Private)
+            Err(KeyError::PrivateKey)
         }
-        Ok(_) | Err(_) => Err(BadKey::Unreadable),
+        Ok(_) | Err(_) => Err(KeyError::UnknownFormat),
     });
-    let keys = keys.collect::<Result<Vec<Key>, BadKey>>()?;
-    if keys.is_empty() { Err(BadKey::Unreadable) } else { Ok(keys) }
+    let keys = keys.collect::<Result<Vec<VerificationKey>, KeyError>>()?;
+    if keys.is_empty() { Err(KeyError::UnknownFormat) } else { Ok(keys) }
 }

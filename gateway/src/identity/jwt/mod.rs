@@ -3,22 +3,22 @@
 //! [`keys`] holds the verification keys, loaded from the configuration and a [`key_file`]. [`verifier`]
 //! checks a token against the keys and the [`policy`], and stores verified tokens in a [`cache`].
 
+mod cache;
 mod claims;
-mod cryptography;
+mod crypto;
+mod error;
 mod key;
 mod key_file;
 mod keys;
-mod memory;
-mod refusal;
+mod policy;
 mod spki;
-mod terms;
 #[cfg(test)]
 mod tests;
 mod verifier;
 
-pub use key::BadKey;
-pub use key_file::{BadKeyFile, KeyFile};
-pub use keys::Keys;
-pub use refusal::Refusal;
-pub use terms::Terms;
-pub use verifier::Jwt;
+pub use error::JwtError;
+pub use key::KeyError;
+pub use key_file::{KeyFile, KeyFileError};
+pub use keys::KeySet;
+pub use policy::ClaimsPolicy;
+pub use verifier::JwtVerifier;

@@ -3,37 +3,37 @@
 use jsonwebtoken::{Algorithm, DecodingKey};
 
 /// Fixed DER prefix of a P-256 key (RFC 5480).
-const P256: &[u8] = b"\x30\x59\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x03\x42\x00";
+const P256_PREFIX: &[u8] = b"\x30\x59\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x03\x42\x00";
 /// Fixed DER prefix of an Ed25519 key (RFC 8410).
-const ED25519: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
+const ED25519_PREFIX: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
 /// Content of the RSA `AlgorithmIdentifier` sequence (RFC 3279).
-const RSA: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01\x05\x00";
+const RSA_ALGORITHM: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01\x05\x00";
 
 const SEQUENCE: u8 = 0x30;
 const BIT_STRING: u8 = 0x03;
 const INTEGER: u8 = 0x02;
 
 /// Returns the key and its algorithm, or `None` if the key type is unsupported.
-pub(super) fn read(der: &[u8]) -> Option<(Algorithm, DecodingKey)> {
-    if let Some(point) = der.strip_prefix(P256) {
+pub(super) fn parse(der: &[u8]) -> Option<(Algorithm, DecodingKey)> {
+    if let Some(point) = der.strip_prefix(P256_PREFIX) {
         return Some((Algorithm::ES256, DecodingKey::from_ec_der(point)));
     }
-    if let Some(key) = der.strip_prefix(ED25519) {
+    if let Some(key) = der.strip_prefix(ED25519_PREFIX) {
         return Some((Algorithm::EdDSA, DecodingKey::from_ed_der(key)));
     }
-    let (n, e) = rsa(der)?;
+    let (n, e) = parse_rsa(der)?;
     Some((Algorithm::RS256, DecodingKey::from_rsa_raw_components(n, e)))
 }
 
 /// Returns the modulus and exponent of an RSA key.
-fn rsa(der: &[u8]) -> Option<(&[u8], &[u8])> {
+fn parse_rsa(der: &[u8]) -> Option<(&[u8], &[u8])> {
     let (info, _) = element(der, SEQUENCE)?;
     let (algorithm, rest) = element(info, SEQUENCE)?;
     let (bits, _) = element(rest, BIT_STRING)?;
     let (key, _) = element(bits.strip_prefix(b"\0")?, SEQUENCE)?;
     let (n, rest) = element(key, INTEGER)?;
     let (e, _) = element(rest, INTEGER)?;
-    (algorithm == RSA).then_some((n, e))
+    (algorithm == RSA_ALGORITHM).then_some((n, e))
 }
 
 /// Splits `der` into the content of its first element and the remaining bytes, if that element has `tag`.

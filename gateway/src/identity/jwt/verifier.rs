@@ -6,38 +6,38 @@ use std::sync::{Arc, PoisonError, RwLock};
 use engine::{BuyerId, LogTime};
 use jsonwebtoken::{decode, decode_header};
 
-use super::claims::{Claims, Proof};
-use super::cryptography;
-use super::keys::Keys;
-use super::memory::Memory;
-use super::refusal::Refusal;
-use super::terms::Terms;
+use super::cache::TokenCache;
+use super::claims::{Claims, VerifiedClaims};
+use super::crypto;
+use super::error::JwtError;
+use super::keys::KeySet;
+use super::policy::ClaimsPolicy;
 
 /// Verifier of buyer JWTs. Clones are cheap and share their keys and cache.
 #[derive(Clone)]
-pub struct Jwt(Arc<Judge>);
+pub struct JwtVerifier(Arc<Shared>);
 
-struct Judge {
-    terms: Terms,
-    bench: RwLock<Arc<Bench>>,
+struct Shared {
+    policy: ClaimsPolicy,
+    state: RwLock<Arc<KeyState>>,
 }
 
 /// A key set and the tokens verified with it. Replacing the keys also discards the cache.
-struct Bench {
-    keys: Keys,
-    memory: Memory,
+struct KeyState {
+    keys: KeySet,
+    cache: TokenCache,
 }
 
-impl Jwt {
+impl JwtVerifier {
     /// Creates a verifier that accepts tokens signed with one of `keys` that satisfy `policy`.
-    pub fn new(terms: Terms, keys: Keys) -> Jwt {
-        cryptography::choose();
-        Jwt(Arc::new(Judge { terms, bench: RwLock::new(Bench::new(keys)) }))
+    pub fn new(policy: ClaimsPolicy, keys: KeySet) -> JwtVerifier {
+        crypto::install_provider();
+        JwtVerifier(Arc::new(Shared { policy, state: RwLock::new(KeyState::new(keys)) }))
     }
 
     /// Replaces all keys and clears the cache.
-    pub fn replace(&self, keys: Keys) {
-        *self.0.bench.write().unwrap_or_else(PoisonError::into_inner) = Bench::new(keys);
+    pub fn replace_keys(&self, keys: KeySet) {
+        *self.0.state.write().unwrap_or_else(PoisonError::into_inner) = KeyState::new(keys);
     }
 
     /// Verifies `token` at `now` and returns its buyer.
@@ -47,45 +47,45 @@ impl Jwt {
     ///
     /// # Errors
     /// Returns a [`JwtError`] whose message is suitable for the client.
-    pub fn buyer(&self, token: &[u8], now: LogTime) -> Result<BuyerId, Refusal> {
-        let bench = Arc::clone(&self.0.bench.read().unwrap_or_else(PoisonError::into_inner));
-        let name = bench.memory.name(token);
-        let proof = match bench.memory.recall(name) {
-            Some(proof) => proof,
+    pub fn verify(&self, token: &[u8], now: LogTime) -> Result<BuyerId, JwtError> {
+        let state = Arc::clone(&self.0.state.read().unwrap_or_else(PoisonError::into_inner));
+        let digest = state.cache.digest(token);
+        let claims = match state.cache.get(digest) {
+            Some(claims) => claims,
             None => {
-                let proof = bench.check(token, &self.0.terms)?;
-                bench.memory.keep(name, proof.clone());
-                proof
+                let claims = state.verify(token, &self.0.policy)?;
+                state.cache.insert(digest, claims.clone());
+                claims
             }
         };
-        proof.at(now, self.0.terms.leeway)
+        claims.validate_at(now, self.0.policy.leeway)
     }
 }
 
-impl Bench {
-    fn new(keys: Keys) -> Arc<Bench> {
-        Arc::new(Bench { keys, memory: Memory::new() })
+impl KeyState {
+    fn new(keys: KeySet) -> Arc<KeyState> {
+        Arc::new(KeyState { keys, cache: TokenCache::new() })
     }
 
-    fn check(&self, token: &[u8], terms: &Terms) -> Result<Proof, Refusal> {
-        let header = decode_header(token).map_err(|_| Refusal::NoJwt)?;
-        let mut refused = Refusal::UnknownKey;
-        for key in self.keys.meant(&header)? {
-            match decode::<Claims>(token, &key.decoding, &terms.validation(key.algorithm)) {
-                Ok(token) => return token.claims.read(),
-                Err(error) => refused = error.into(),
+    fn verify(&self, token: &[u8], policy: &ClaimsPolicy) -> Result<VerifiedClaims, JwtError> {
+        let header = decode_header(token).map_err(|_| JwtError::Malformed)?;
+        let mut last_error = JwtError::UnknownKey;
+        for key in self.keys.candidates(&header)? {
+            match decode::<Claims>(token, &key.decoding, &policy.validation(key.algorithm)) {
+                Ok(token) => return token.claims.parse(),
+                Err(error) => last_error = error.into(),
             }
-            if refused != Refusal::Signature {
+            if last_error != JwtError::Signature {
                 break;
             }
         }
-        Err(refused)
+        Err(last_error)
     }
 }
 
 /// Omits the keys.
-impl fmt::Debug for Jwt {
+impl fmt::Debug for JwtVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("JwtVerifier").field("policy", &self.0.terms).finish_non_exhaustive()
+        f.debug_struct("JwtVerifier").field("policy", &self.0.policy).finish_non_exhaustive()
     }
 }

@@ -1,22 +1,22 @@
 //! The event feed.
 
 use crate::identity::Role;
-use crate::openapi::caller::Caller;
+use crate::openapi::caller::Access;
 use crate::openapi::operation::{Operation, get};
-use crate::openapi::text;
+use crate::openapi::schemas;
 use crate::problem::Code;
 use crate::view::EventJson;
 
-pub(super) fn described() -> Vec<Operation> {
+pub(super) fn operations() -> Vec<Operation> {
     vec![
         get("/v1/events", "list_events", "List events")
-            .by(Caller::Role(Role::Service))
-            .says(
+            .access(Access::Role(Role::Service))
+            .description(
                 "Returns events oldest first, starting after the `after` cursor or else at the oldest \
                  retained event. `next_cursor` is always set: poll with it to receive new events. An event \
                  can be returned more than once, so deduplicate by `id`.",
             )
-            .lists::<EventJson<'_>>(text::event_cursor())
-            .refuses(&[Code::EventsMissed]),
+            .list_response::<EventJson<'_>>(schemas::event_cursor())
+            .errors(&[Code::EventsMissed]),
     ]
 }

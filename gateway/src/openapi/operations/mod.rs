@@ -11,48 +11,52 @@ mod reservations;
 use super::operation::Operation;
 
 /// An OpenAPI tag and its operations.
-pub(super) struct Group {
+pub(super) struct TagGroup {
     pub(super) name: &'static str,
-    pub(super) says: &'static str,
+    pub(super) description: &'static str,
     pub(super) operations: Vec<Operation>,
 }
 
-pub(super) fn described() -> Vec<Group> {
+pub(super) fn tag_groups() -> Vec<TagGroup> {
     vec![
-        Group {
+        TagGroup {
             name: "Products",
-            says: "Products are the items that you sell. Each has a price, a stock level and an optional sale \
+            description: "Products are the items that you sell. Each has a price, a stock level and an optional sale \
                  window.",
-            operations: products::described(),
+            operations: products::operations(),
         },
-        Group {
+        TagGroup {
             name: "Reservations",
-            says: "A reservation holds units for a buyer for a limited time. Its status moves from `held` \
+            description: "A reservation holds units for a buyer for a limited time. Its status moves from `held` \
                  through `paying` to `paid`, or ends as `expired` or `cancelled`.",
-            operations: reservations::described(),
+            operations: reservations::operations(),
         },
-        Group {
+        TagGroup {
             name: "Payments",
-            says: "If a product's `payment` is `provider`, the payment provider collects the payment. If it \
+            description: "If a product's `payment` is `provider`, the payment provider collects the payment. If it \
                  is `external`, you collect the payment and report the result.",
-            operations: payments::described(),
+            operations: payments::operations(),
         },
-        Group {
+        TagGroup {
             name: "Orders",
-            says: "An order records a completed purchase. You can refund it fully or in part.",
-            operations: orders::described(),
+            description: "An order records a completed purchase. You can refund it fully or in part.",
+            operations: orders::operations(),
         },
-        Group {
+        TagGroup {
             name: "Events",
-            says: "Events record changes to products, stock, reservations, orders and refunds. Use them to \
+            description: "Events record changes to products, stock, reservations, orders and refunds. Use them to \
                  keep your own systems in sync.",
-            operations: events::described(),
+            operations: events::operations(),
         },
-        Group {
+        TagGroup {
             name: "Operation",
-            says: "Monitor and administer the cluster.",
-            operations: operators::described(),
+            description: "Monitor and administer the cluster.",
+            operations: operators::operations(),
         },
-        Group { name: "Pages", says: "Health checks and documentation.", operations: pages::described() },
+        TagGroup {
+            name: "Pages",
+            description: "Health checks and documentation.",
+            operations: pages::operations(),
+        },
     ]
 }

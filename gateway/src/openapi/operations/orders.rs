@@ -4,29 +4,33 @@ use engine::view::OrderStatus;
 
 use crate::body::RefundForm;
 use crate::identity::Role;
-use crate::openapi::caller::Caller;
+use crate::openapi::caller::Access;
 use crate::openapi::operation::{Operation, get, post};
 use crate::openapi::parameters::{consistent, group, query, reference};
-use crate::openapi::text;
+use crate::openapi::schemas;
 use crate::problem::Code;
 use crate::view::{OrderJson, RefundJson};
 
-pub(super) fn described() -> Vec<Operation> {
+pub(super) fn operations() -> Vec<Operation> {
     vec![
         get("/v1/orders", "list_orders", "List orders, newest first")
-            .by(Caller::Reader)
-            .with([query("status", text::word::<OrderStatus>(), "Only return orders with this status.")])
-            .with([reference(), group(), consistent()])
-            .lists::<OrderJson<'_>>(text::id()),
+            .access(Access::Reader)
+            .parameters([query(
+                "status",
+                schemas::enum_of::<OrderStatus>(),
+                "Only return orders with this status.",
+            )])
+            .parameters([reference(), group(), consistent()])
+            .list_response::<OrderJson<'_>>(schemas::id()),
         get("/v1/orders/{id}", "get_order", "Retrieve an order")
-            .by(Caller::Reader)
-            .shows::<OrderJson<'_>>(200, "Returns the order."),
+            .access(Access::Reader)
+            .json_response::<OrderJson<'_>>(200, "Returns the order."),
         post("/v1/orders/{id}/refunds", "refund_order", "Create a refund")
-            .by(Caller::Role(Role::Admin))
-            .keyed()
-            .takes::<RefundForm>()
-            .shows::<RefundJson<'_>>(202, "Returns the refund, which may still be pending.")
-            .headed(&[
+            .access(Access::Role(Role::Admin))
+            .requires_idempotency_key()
+            .request_body::<RefundForm>()
+            .json_response::<RefundJson<'_>>(202, "Returns the refund, which may still be pending.")
+            .response_headers(&[
                 ("Location", "The path of the refund."),
                 (
                     "Idempotent-Replayed",
@@ -34,12 +38,12 @@ pub(super) fn described() -> Vec<Operation> {
                      key.",
                 ),
             ])
-            .refuses(&[Code::Conflict]),
+            .errors(&[Code::Conflict]),
         get("/v1/orders/{id}/refunds", "list_refunds", "List an order's refunds, newest first")
-            .by(Caller::Role(Role::Viewer))
-            .lists::<RefundJson<'_>>(text::id()),
+            .access(Access::Role(Role::Viewer))
+            .list_response::<RefundJson<'_>>(schemas::id()),
         get("/v1/refunds/{id}", "get_refund", "Retrieve a refund")
-            .by(Caller::Role(Role::Viewer))
-            .shows::<RefundJson<'_>>(200, "Returns the refund."),
+            .access(Access::Role(Role::Viewer))
+            .json_response::<RefundJson<'_>>(200, "Returns the refund."),
     ]
 }

@@ -1,7 +1,7 @@
 //! Simulated power loss and process kills.
 
 use super::SimDisk;
-use super::chance::Chance;
+use super::rng::SplitMix64;
 use super::state::State;
 
 impl SimDisk {
@@ -10,13 +10,13 @@ impl SimDisk {
     /// Synced data and directory entries survive. For each unsynced change, `seed` determines whether it is
     /// lost, kept, torn or garbled. Open files become invalid and locks are released.
     pub fn crash(&self, seed: u64) {
-        let mut chance = Chance::new(seed);
+        let mut rng = SplitMix64::new(seed);
         let mut state = self.shared.state();
         for inode in state.inodes.values_mut() {
-            inode.crash(&mut chance);
+            inode.crash(&mut rng);
         }
         for change in std::mem::take(&mut state.unsynced_names) {
-            if chance.coin() {
+            if rng.next_bool() {
                 change.apply(&mut state.durable_names);
             }
         }
@@ -35,9 +35,9 @@ impl SimDisk {
         state.boot += 1;
         state.locks.clear();
         state.faults.power_on();
-        state.forget_handles();
+        state.clear_handles();
         state.drop_orphans();
         drop(state);
-        self.shared.syncs_released.notify_all();
+        self.shared.syncs_resumed.notify_all();
     }
 }

@@ -9,38 +9,38 @@ use super::inode::InodeId;
 #[derive(Default)]
 pub(super) struct Faults {
     /// Number of operations that succeed before the power fails.
-    steps_left: Option<u64>,
+    operations_left: Option<u64>,
     /// Number of syncs that succeed before one fails.
     syncs_left: Option<u64>,
     /// The file whose next sync fails.
-    pub(super) failing: Option<InodeId>,
-    pub(super) syncs_held: bool,
+    pub(super) failing_inode: Option<InodeId>,
+    pub(super) syncs_stalled: bool,
     pub(super) capacity_bytes: Option<usize>,
     pub(super) writes: u64,
     /// Number of writes rejected for lack of space.
-    pub(super) refused: u64,
+    pub(super) refused_writes: u64,
     syncs: u64,
     pub(super) failed_syncs: u64,
 }
 
 impl Faults {
     /// Counts one mutating operation. Fails once the power is off.
-    pub(super) fn step(&mut self) -> io::Result<()> {
-        match &mut self.steps_left {
+    pub(super) fn count_operation(&mut self) -> io::Result<()> {
+        match &mut self.operations_left {
             Some(0) => Err(io::Error::other("simulated power failure")),
-            Some(left) => {
-                *left -= 1;
+            Some(remaining) => {
+                *remaining -= 1;
                 Ok(())
             }
             None => Ok(()),
         }
     }
 
-    pub(super) fn power_is_off(&self) -> bool {
-        self.steps_left == Some(0)
+    pub(super) fn is_powered_off(&self) -> bool {
+        self.operations_left == Some(0)
     }
 
-    pub(super) fn next_sync(&mut self) -> io::Result<()> {
+    pub(super) fn count_sync(&mut self) -> io::Result<()> {
         self.syncs += 1;
         match &mut self.syncs_left {
             Some(0) => {
@@ -48,8 +48,8 @@ impl Faults {
                 self.failed_syncs += 1;
                 Err(device_error())
             }
-            Some(left) => {
-                *left -= 1;
+            Some(remaining) => {
+                *remaining -= 1;
                 Ok(())
             }
             None => Ok(()),
@@ -60,7 +60,7 @@ impl Faults {
         *self = Faults {
             capacity_bytes: self.capacity_bytes,
             writes: self.writes,
-            refused: self.refused,
+            refused_writes: self.refused_writes,
             syncs: self.syncs,
             failed_syncs: self.failed_syncs,
             ..Faults::default()
@@ -76,12 +76,12 @@ impl SimDisk {
     /// Cuts the power after `operations` more mutating operations (create, write, sync, rename, remove).
     /// Every call then fails until [`SimDisk::crash`] or [`SimDisk::kill`].
     pub fn cut_power_after(&self, operations: u64) {
-        self.shared.state().faults.steps_left = Some(operations);
+        self.shared.state().faults.operations_left = Some(operations);
     }
 
     /// Returns `true` if the power has been cut.
-    pub fn power_is_off(&self) -> bool {
-        self.shared.state().faults.power_is_off()
+    pub fn is_powered_off(&self) -> bool {
+        self.shared.state().faults.is_powered_off()
     }
 
     /// Fails one sync after `syncs` more have succeeded.
@@ -99,18 +99,18 @@ impl SimDisk {
     pub fn fail_next_sync_of(&self, path: &Path) {
         let mut state = self.shared.state();
         let id = *state.names.get(path).expect("file must exist");
-        state.faults.failing = Some(id);
+        state.faults.failing_inode = Some(id);
     }
 
     /// Blocks every sync until [`SimDisk::resume_syncs`] is called.
-    pub fn hold_syncs(&self) {
-        self.shared.state().faults.syncs_held = true;
+    pub fn stall_syncs(&self) {
+        self.shared.state().faults.syncs_stalled = true;
     }
 
     /// Unblocks stalled syncs and allows new ones.
-    pub fn release_syncs(&self) {
-        self.shared.state().faults.syncs_held = false;
-        self.shared.syncs_released.notify_all();
+    pub fn resume_syncs(&self) {
+        self.shared.state().faults.syncs_stalled = false;
+        self.shared.syncs_resumed.notify_all();
     }
 
     /// Limits the total size of all files, or removes the limit if `bytes` is `None`. A write that would
@@ -126,7 +126,7 @@ impl SimDisk {
 
     /// Returns the number of writes rejected because of [`SimDisk::set_capacity`].
     pub fn refused_writes(&self) -> u64 {
-        self.shared.state().faults.refused
+        self.shared.state().faults.refused_writes
     }
 
     /// Returns the number of syncs that failed because of [`SimDisk::fail_sync_after`].
@@ -145,15 +145,15 @@ impl SimDisk {
     /// # Panics
     /// Panics if the file does not exist.
     pub fn flip_bit(&self, path: &Path, offset: usize, bit: u8) {
-        self.change(path, |inode| inode.flip_bit(offset, bit));
+        self.visit(path, |inode| inode.flip_bit(offset, bit));
     }
 
     /// Durably truncates a file to `len` bytes.
     ///
     /// # Panics
     /// Panics if the file does not exist.
-    pub fn shorten(&self, path: &Path, len: usize) {
-        self.change(path, |inode| inode.shorten(len));
+    pub fn truncate(&self, path: &Path, len: usize) {
+        self.visit(path, |inode| inode.truncate(len));
     }
 
     /// Returns a file's contents, including unsynced writes.
@@ -162,7 +162,7 @@ impl SimDisk {
     /// Panics if the file does not exist.
     pub fn bytes(&self, path: &Path) -> Vec<u8> {
         let mut bytes = Vec::new();
-        self.change(path, |inode| bytes.clone_from(&inode.visible));
+        self.visit(path, |inode| bytes.clone_from(&inode.visible));
         bytes
     }
 
@@ -171,9 +171,9 @@ impl SimDisk {
         self.shared.state().names.keys().cloned().collect()
     }
 
-    fn change(&self, path: &Path, change: impl FnOnce(&mut super::inode::Inode)) {
+    fn visit(&self, path: &Path, visit: impl FnOnce(&mut super::inode::Inode)) {
         let mut state = self.shared.state();
         let id = *state.names.get(path).expect("file must exist");
-        change(state.inodes.get_mut(&id).expect("directory entry refers to an inode"));
+        visit(state.inodes.get_mut(&id).expect("directory entry refers to an inode"));
     }
 }

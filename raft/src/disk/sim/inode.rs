@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::chance::Chance;
+use super::rng::SplitMix64;
 
 /// Sector size. Devices promise atomic sector writes, but some simulated crashes break that promise.
 const SECTOR_BYTES: usize = 512;
@@ -34,26 +34,26 @@ impl Inode {
     }
 
     pub(super) fn write(&mut self, offset: usize, bytes: &[u8]) {
-        put(&mut self.visible, offset, bytes);
+        copy_into(&mut self.visible, offset, bytes);
         self.unsynced.push(Write { offset, bytes: bytes.to_vec() });
     }
 
     pub(super) fn sync(&mut self) {
         for write in self.unsynced.drain(..) {
-            put(&mut self.durable, write.offset, &write.bytes);
+            copy_into(&mut self.durable, write.offset, &write.bytes);
         }
     }
 
     /// Models a failed sync: unsynced pages stay readable but are marked clean and never reach the device.
-    pub(super) fn forget_unsynced(&mut self) {
+    pub(super) fn discard_unsynced(&mut self) {
         self.unsynced.clear();
     }
 
     /// Resets the visible contents to the durable contents plus the unsynced writes.
-    pub(super) fn forget_cached(&mut self) {
+    pub(super) fn drop_cache(&mut self) {
         self.visible.clone_from(&self.durable);
         for write in &self.unsynced {
-            put(&mut self.visible, write.offset, &write.bytes);
+            copy_into(&mut self.visible, write.offset, &write.bytes);
         }
     }
 
@@ -66,7 +66,7 @@ impl Inode {
     }
 
     /// Truncates both the visible and the durable contents to `len` bytes.
-    pub(super) fn shorten(&mut self, len: usize) {
+    pub(super) fn truncate(&mut self, len: usize) {
         self.visible.truncate(len);
         self.durable.truncate(len);
         self.unsynced.clear();
@@ -74,40 +74,42 @@ impl Inode {
 
     /// Picks an outcome for each unsynced write: lost, complete, a prefix only, some sectors only, or
     /// garbled.
-    pub(super) fn crash(&mut self, chance: &mut Chance) {
+    pub(super) fn crash(&mut self, rng: &mut SplitMix64) {
         for write in std::mem::take(&mut self.unsynced) {
-            match chance.below(5) {
+            match rng.below(5) {
                 0 => {}
-                1 => put(&mut self.durable, write.offset, &write.bytes),
-                2 => {
-                    put(&mut self.durable, write.offset, &write.bytes[..chance.below(write.bytes.len() + 1)])
-                }
-                3 => self.keep_some_sectors(&write, chance),
-                _ => self.garble(&write, chance),
+                1 => copy_into(&mut self.durable, write.offset, &write.bytes),
+                2 => copy_into(
+                    &mut self.durable,
+                    write.offset,
+                    &write.bytes[..rng.below(write.bytes.len() + 1)],
+                ),
+                3 => self.keep_some_sectors(&write, rng),
+                _ => self.garble(&write, rng),
             }
         }
         self.visible.clone_from(&self.durable);
     }
 
-    fn keep_some_sectors(&mut self, write: &Write, chance: &mut Chance) {
+    fn keep_some_sectors(&mut self, write: &Write, rng: &mut SplitMix64) {
         for (number, sector) in write.bytes.chunks(SECTOR_BYTES).enumerate() {
-            if chance.coin() {
-                put(&mut self.durable, write.offset + number * SECTOR_BYTES, sector);
+            if rng.next_bool() {
+                copy_into(&mut self.durable, write.offset + number * SECTOR_BYTES, sector);
             }
         }
     }
 
-    fn garble(&mut self, write: &Write, chance: &mut Chance) {
+    fn garble(&mut self, write: &Write, rng: &mut SplitMix64) {
         let mut bytes = write.bytes.clone();
-        let from = chance.below(bytes.len() + 1);
+        let from = rng.below(bytes.len() + 1);
         for byte in &mut bytes[from..] {
-            *byte = chance.next().to_le_bytes()[0];
+            *byte = rng.next_u64().to_le_bytes()[0];
         }
-        put(&mut self.durable, write.offset, &bytes);
+        copy_into(&mut self.durable, write.offset, &bytes);
     }
 }
 
-fn put(target: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
+fn copy_into(target: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
     let end = offset + bytes.len();
     if target.len() < end {
         target.resize(end, 0);

@@ -1,10 +1,10 @@
 //! An in-memory disk with fault injection. In a simulated crash, a seed determines which unsynced changes
 //! survive.
 
-mod chance;
 mod crash;
 mod faults;
 mod inode;
+mod rng;
 mod state;
 
 use std::io;
@@ -27,7 +27,7 @@ pub struct SimDisk {
 #[derive(Default)]
 struct Shared {
     state: Mutex<State>,
-    syncs_released: Condvar,
+    syncs_resumed: Condvar,
 }
 
 impl Shared {
@@ -36,10 +36,10 @@ impl Shared {
     }
 
     /// Locks the state, blocking while syncs are stalled by [`SimDisk::stall_syncs`].
-    fn state_once_released(&self) -> MutexGuard<'_, State> {
+    fn state_for_sync(&self) -> MutexGuard<'_, State> {
         let state = self.state();
-        self.syncs_released
-            .wait_while(state, |state| state.faults.syncs_held)
+        self.syncs_resumed
+            .wait_while(state, |state| state.faults.syncs_stalled)
             .unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -59,7 +59,7 @@ impl SimDisk {
 
     fn state(&self) -> io::Result<MutexGuard<'_, State>> {
         let state = self.shared.state();
-        state.alive(self.boot)?;
+        state.check_alive(self.boot)?;
         Ok(state)
     }
 
@@ -82,7 +82,7 @@ impl Disk for SimDisk {
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>> {
         let mut state = self.state()?;
         let inode = state.find(path)?;
-        state.opened(inode);
+        state.add_handle(inode);
         Ok(self.file(inode, state.boot))
     }
 
@@ -99,8 +99,8 @@ impl Disk for SimDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        let mut state = self.shared.state_once_released();
-        state.alive(self.boot)?;
+        let mut state = self.shared.state_for_sync();
+        state.check_alive(self.boot)?;
         state.sync_dir(dir)
     }
 
@@ -136,11 +136,11 @@ impl File for SimFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.shared.state_once_released().sync(self.inode, self.boot)
+        self.shared.state_for_sync().sync(self.inode, self.boot)
     }
 
-    fn forget_cached(&self) -> io::Result<()> {
-        self.shared.state().forget_cached(self.inode, self.boot)
+    fn drop_cache(&self) -> io::Result<()> {
+        self.shared.state().drop_cache(self.inode, self.boot)
     }
 
     fn len(&self) -> io::Result<u64> {

@@ -28,14 +28,14 @@ pub(super) struct State {
 /// An atomic directory change. A rename removes one entry and adds another.
 pub(super) struct NameChange {
     dir: PathBuf,
-    pub(super) gone: Option<PathBuf>,
-    pub(super) come: Option<(PathBuf, InodeId)>,
+    pub(super) removed: Option<PathBuf>,
+    pub(super) added: Option<(PathBuf, InodeId)>,
 }
 
 impl State {
     /// Fails if the power is off or if `boot` is not the current boot.
-    pub(super) fn alive(&self, boot: Option<u64>) -> io::Result<()> {
-        if self.faults.power_is_off() {
+    pub(super) fn check_alive(&self, boot: Option<u64>) -> io::Result<()> {
+        if self.faults.is_powered_off() {
             return Err(io::Error::other("simulated power failure"));
         }
         if boot.is_some_and(|boot| boot != self.boot) {
@@ -45,18 +45,18 @@ impl State {
     }
 
     pub(super) fn inode(&self, id: InodeId, boot: u64) -> io::Result<&Inode> {
-        self.alive(Some(boot))?;
+        self.check_alive(Some(boot))?;
         Ok(&self.inodes[&id])
     }
 
     pub(super) fn create_dir(&mut self, dir: &Path) -> io::Result<()> {
-        self.faults.step()?;
+        self.faults.count_operation()?;
         self.dirs.extend(dir.ancestors().map(Path::to_owned));
         Ok(())
     }
 
     pub(super) fn create(&mut self, path: &Path) -> io::Result<InodeId> {
-        self.faults.step()?;
+        self.faults.count_operation()?;
         let dir = dir_of(path);
         if !self.dirs.contains(&dir) {
             return Err(io::ErrorKind::NotFound.into());
@@ -66,7 +66,7 @@ impl State {
         self.inodes.insert(id, Inode::default());
         *self.handles.entry(id).or_default() += 1;
         self.names.insert(path.to_owned(), id);
-        self.unsynced_names.push(NameChange { dir, gone: None, come: Some((path.to_owned(), id)) });
+        self.unsynced_names.push(NameChange { dir, removed: None, added: Some((path.to_owned(), id)) });
         self.drop_orphans();
         Ok(id)
     }
@@ -75,7 +75,7 @@ impl State {
         self.names.get(path).copied().ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
-    pub(super) fn opened(&mut self, id: InodeId) {
+    pub(super) fn add_handle(&mut self, id: InodeId) {
         *self.handles.entry(id).or_default() += 1;
     }
 
@@ -92,18 +92,22 @@ impl State {
     }
 
     pub(super) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
-        self.faults.step()?;
+        self.faults.count_operation()?;
         let id = self.names.remove(from).ok_or(io::ErrorKind::NotFound)?;
         self.names.insert(to.to_owned(), id);
-        let (gone, come) = (Some(from.to_owned()), Some((to.to_owned(), id)));
-        self.unsynced_names.push(NameChange { dir: dir_of(to), gone, come });
+        let (removed, added) = (Some(from.to_owned()), Some((to.to_owned(), id)));
+        self.unsynced_names.push(NameChange { dir: dir_of(to), removed, added });
         Ok(())
     }
 
     pub(super) fn remove(&mut self, path: &Path) -> io::Result<()> {
-        self.faults.step()?;
+        self.faults.count_operation()?;
         self.names.remove(path).ok_or(io::ErrorKind::NotFound)?;
-        self.unsynced_names.push(NameChange { dir: dir_of(path), gone: Some(path.to_owned()), come: None });
+        self.unsynced_names.push(NameChange {
+            dir: dir_of(path),
+            removed: Some(path.to_owned()),
+            added: None,
+        });
         Ok(())
     }
 
@@ -111,13 +115,13 @@ impl State {
         if !self.dirs.contains(dir) {
             return Err(io::ErrorKind::NotFound.into());
         }
-        let inside = self.names.keys().filter(|path| path.parent() == Some(dir));
-        Ok(inside.filter_map(|path| Some(path.file_name()?.to_str()?.to_owned())).collect())
+        let children = self.names.keys().filter(|path| path.parent() == Some(dir));
+        Ok(children.filter_map(|path| Some(path.file_name()?.to_str()?.to_owned())).collect())
     }
 
     pub(super) fn sync_dir(&mut self, dir: &Path) -> io::Result<()> {
-        self.faults.step()?;
-        self.faults.next_sync()?;
+        self.faults.count_operation()?;
+        self.faults.count_sync()?;
         for change in self.unsynced_names.extract_if(.., |change| change.dir == dir) {
             change.apply(&mut self.durable_names);
         }
@@ -128,40 +132,40 @@ impl State {
     pub(super) fn write(&mut self, id: InodeId, boot: u64, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.inode(id, boot)?;
         let offset = usize::try_from(offset).map_err(|_| io::ErrorKind::InvalidInput)?;
-        let power = self.faults.step();
+        let power_result = self.faults.count_operation();
         self.check_capacity(id, offset + bytes.len())?;
         self.faults.writes += 1;
         // A write interrupted by a power failure may still reach the device.
         self.inodes.get_mut(&id).expect("inode was looked up above").write(offset, bytes);
-        power
+        power_result
     }
 
     pub(super) fn sync(&mut self, id: InodeId, boot: u64) -> io::Result<()> {
         self.inode(id, boot)?;
-        self.faults.step()?;
+        self.faults.count_operation()?;
         let inode = self.inodes.get_mut(&id).expect("inode was looked up above");
-        let targeted = self.faults.failing.take_if(|failing| *failing == id);
-        if let Err(error) = targeted.map_or_else(|| self.faults.next_sync(), |_| Err(device_error())) {
-            inode.forget_unsynced();
+        let targeted = self.faults.failing_inode.take_if(|failing| *failing == id);
+        if let Err(error) = targeted.map_or_else(|| self.faults.count_sync(), |_| Err(device_error())) {
+            inode.discard_unsynced();
             return Err(error);
         }
         inode.sync();
         Ok(())
     }
 
-    pub(super) fn forget_cached(&mut self, id: InodeId, boot: u64) -> io::Result<()> {
+    pub(super) fn drop_cache(&mut self, id: InodeId, boot: u64) -> io::Result<()> {
         self.inode(id, boot)?;
-        self.inodes.get_mut(&id).expect("inode was looked up above").forget_cached();
+        self.inodes.get_mut(&id).expect("inode was looked up above").drop_cache();
         Ok(())
     }
 
     fn check_capacity(&mut self, id: InodeId, len: usize) -> io::Result<()> {
-        let others =
+        let other_lens =
             self.inodes.iter().filter(|(other, _)| **other != id).map(|(_, inode)| inode.visible.len());
-        let own = self.inodes[&id].visible.len();
+        let current_len = self.inodes[&id].visible.len();
         match self.faults.capacity_bytes {
-            Some(capacity) if len > own && others.sum::<usize>() + len > capacity => {
-                self.faults.refused += 1;
+            Some(capacity) if len > current_len && other_lens.sum::<usize>() + len > capacity => {
+                self.faults.refused_writes += 1;
                 Err(io::ErrorKind::StorageFull.into())
             }
             _ => Ok(()),
@@ -171,23 +175,24 @@ impl State {
     /// Frees inodes that have no open handle and no visible, durable or unsynced directory entry.
     pub(super) fn drop_orphans(&mut self) {
         let State { inodes, names, durable_names, unsynced_names, handles, .. } = self;
-        let mut kept: BTreeSet<InodeId> = names.values().chain(durable_names.values()).copied().collect();
-        kept.extend(unsynced_names.iter().filter_map(|change| change.come.as_ref()).map(|(_, id)| *id));
-        kept.extend(handles.keys());
-        inodes.retain(|id, _| kept.contains(id));
+        let mut reachable: BTreeSet<InodeId> =
+            names.values().chain(durable_names.values()).copied().collect();
+        reachable.extend(unsynced_names.iter().filter_map(|change| change.added.as_ref()).map(|(_, id)| *id));
+        reachable.extend(handles.keys());
+        inodes.retain(|id, _| reachable.contains(id));
     }
 
-    pub(super) fn forget_handles(&mut self) {
+    pub(super) fn clear_handles(&mut self) {
         self.handles.clear();
     }
 }
 
 impl NameChange {
     pub(super) fn apply(self, names: &mut BTreeMap<PathBuf, InodeId>) {
-        if let Some(gone) = self.gone {
-            names.remove(&gone);
+        if let Some(removed) = self.removed {
+            names.remove(&removed);
         }
-        if let Some((path, id)) = self.come {
+        if let Some((path, id)) = self.added {
             names.insert(path, id);
         }
     }

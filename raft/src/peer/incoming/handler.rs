@@ -7,8 +7,8 @@ use bytes::Bytes;
 use openraft::Raft;
 use openraft::storage::RaftStateMachine;
 
-use super::answer::Answer;
-use super::requests::Called;
+use super::call_responder::CallResponder;
+use super::requests::IncomingCall;
 use crate::peer::{CallKind, Refusal, SnapshotSink};
 use crate::types::{NodeId, SnapshotMeta, Types, Vote};
 
@@ -37,8 +37,12 @@ pub trait Handler: Send + Sync + 'static {
     ///
     /// Must be fast: it runs on the connection's reader. An implementation that keeps the responder must
     /// enforce the caller's deadline.
-    fn take_over(&self, called: Called, answer: Answer) -> Option<(Called, Answer)> {
-        Some((called, answer))
+    fn call_inline(
+        &self,
+        incoming: IncomingCall,
+        responder: CallResponder,
+    ) -> Option<(IncomingCall, CallResponder)> {
+        Some((incoming, responder))
     }
 
     /// Executes a call. The future is dropped when the caller's deadline expires or the connection closes.

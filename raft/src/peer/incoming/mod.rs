@@ -1,17 +1,17 @@
 //! Accepts connections from peers and serves their requests.
 
-mod answer;
-mod append_lane;
+mod append_queue;
+mod call_responder;
 mod dispatch;
 mod handler;
-mod newcomers;
+mod pending_handshakes;
 mod receive_snapshot;
-mod reply;
 mod requests;
+mod responder;
 mod server;
 mod session;
 
-pub use answer::Answer;
+pub use call_responder::CallResponder;
 pub use handler::Handler;
-pub use requests::Called;
+pub use requests::IncomingCall;
 pub use server::{Server, ServerHandle};

@@ -11,16 +11,16 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::Handler;
-use super::reply::Reply;
+use super::responder::Responder;
 use crate::peer::{Refusal, SnapshotSink, wire};
 use crate::types::{SnapshotMeta, Types, Vote};
 
 /// Maximum number of queued parts. The sender waits for each response before sending the next.
-const WAITING_MAX: usize = 2;
+const QUEUE_MAX: usize = 2;
 
 /// Metadata from the start of a transfer.
 #[derive(Debug)]
-pub(super) struct Announced {
+pub(super) struct TransferInfo {
     pub(super) shard: u16,
     pub(super) vote: Vote,
     pub(super) meta: SnapshotMeta,
@@ -28,111 +28,118 @@ pub(super) struct Announced {
 
 /// A message that follows the start of a transfer.
 #[derive(Debug)]
-pub(super) enum Piece {
+pub(super) enum TransferPart {
     Chunk { offset: u64, bytes: Bytes },
     End,
 }
 
 /// Timeouts of a transfer.
 #[derive(Debug, Clone)]
-pub(super) struct Limits {
+pub(super) struct TransferLimits {
     /// Timeout for the next part.
-    pub(super) idle_max: Duration,
+    pub(super) idle_timeout: Duration,
     /// Timeout for openraft to install the snapshot.
-    pub(super) install_max: Duration,
+    pub(super) install_timeout: Duration,
     /// Cancelled when the connection closes.
-    pub(super) ended: CancellationToken,
+    pub(super) closed: CancellationToken,
 }
 
 /// A transfer in progress. Dropping it discards the received data.
 #[derive(Debug)]
 pub(super) struct IncomingSnapshot {
     pub(super) shard: u16,
-    pieces: mpsc::Sender<(Piece, Reply)>,
+    parts: mpsc::Sender<(TransferPart, Responder)>,
 }
 
 impl IncomingSnapshot {
     /// Returns the transfer and the future that runs it. `responder` belongs to the initial request.
     pub(super) fn new<H: Handler>(
         handler: Arc<H>,
-        announced: Announced,
-        reply: Reply,
-        limits: Limits,
+        info: TransferInfo,
+        responder: Responder,
+        limits: TransferLimits,
     ) -> (Self, impl Future<Output = ()> + Send) {
-        let (pieces, waiting) = mpsc::channel(WAITING_MAX);
-        let shard = announced.shard;
-        (Self { shard, pieces }, receive(handler, announced, reply, waiting, limits))
+        let (parts, queued) = mpsc::channel(QUEUE_MAX);
+        let shard = info.shard;
+        (Self { shard, parts }, receive(handler, info, responder, queued, limits))
     }
 
     /// Returns whether the transfer still accepts parts.
     pub(super) fn is_open(&self) -> bool {
-        !self.pieces.is_closed()
+        !self.parts.is_closed()
     }
 
     /// Queues a part or refuses it. Never blocks the connection's reader.
-    pub(super) fn push(&self, piece: Piece, reply: Reply) {
-        if let Err(error) = self.pieces.try_send((piece, reply)) {
-            let (mpsc::error::TrySendError::Full((_, reply)) | mpsc::error::TrySendError::Closed((_, reply))) =
-                error;
-            reply.refuse_now(&Refusal::failed("the snapshot transfer has ended or its queue is full"));
+    pub(super) fn push(&self, part: TransferPart, responder: Responder) {
+        if let Err(error) = self.parts.try_send((part, responder)) {
+            let (mpsc::error::TrySendError::Full((_, responder))
+            | mpsc::error::TrySendError::Closed((_, responder))) = error;
+            responder.refuse_now(&Refusal::failed("the snapshot transfer has ended or its queue is full"));
         }
     }
 }
 
 async fn receive<H: Handler>(
     handler: Arc<H>,
-    announced: Announced,
-    reply: Reply,
-    mut pieces: mpsc::Receiver<(Piece, Reply)>,
-    limits: Limits,
+    info: TransferInfo,
+    responder: Responder,
+    mut parts: mpsc::Receiver<(TransferPart, Responder)>,
+    limits: TransferLimits,
 ) {
-    let Some(raft) = handler.raft(announced.shard) else {
-        return reply.refuse(&Refusal::UnknownShard).await;
+    let Some(raft) = handler.raft(info.shard) else {
+        return responder.refuse(&Refusal::UnknownShard).await;
     };
-    let mut sink = match handler.receive_snapshot(announced.shard, &announced.meta).await {
+    let mut sink = match handler.receive_snapshot(info.shard, &info.meta).await {
         Ok(sink) => sink,
-        Err(error) => return reply.refuse(&Refusal::failed(error)).await,
+        Err(error) => return responder.refuse(&Refusal::failed(error)).await,
     };
-    reply.answer(&()).await;
+    responder.respond(&()).await;
     let mut received = 0;
-    while let Ok(Some((piece, reply))) = timeout(limits.idle_max, pieces.recv()).await {
-        match piece {
-            Piece::End => return install(&raft, announced, sink, reply, limits).await,
-            Piece::Chunk { offset, .. } if offset != received => {
-                let why = format!("snapshot chunk has offset {offset}, expected {received}");
-                return reply.refuse(&Refusal::failed(why)).await;
+    while let Ok(Some((part, responder))) = timeout(limits.idle_timeout, parts.recv()).await {
+        match part {
+            TransferPart::End => return install(&raft, info, sink, responder, limits).await,
+            TransferPart::Chunk { offset, .. } if offset != received => {
+                let reason = format!("snapshot chunk has offset {offset}, expected {received}");
+                return responder.refuse(&Refusal::failed(reason)).await;
             }
-            Piece::Chunk { bytes, .. } => {
+            TransferPart::Chunk { bytes, .. } => {
                 received += bytes.len() as u64;
                 sink = match sink.write(bytes).await {
                     Ok(sink) => sink,
-                    Err(error) => return reply.refuse(&Refusal::failed(error)).await,
+                    Err(error) => return responder.refuse(&Refusal::failed(error)).await,
                 };
-                reply.answer(&()).await;
+                responder.respond(&()).await;
             }
         }
     }
 }
 
-async fn install<M, S>(raft: &Raft<Types, M>, announced: Announced, sink: S, reply: Reply, limits: Limits)
-where
+async fn install<M, S>(
+    raft: &Raft<Types, M>,
+    info: TransferInfo,
+    sink: S,
+    responder: Responder,
+    limits: TransferLimits,
+) where
     M: RaftStateMachine<Types>,
     S: SnapshotSink<Snapshot = M::SnapshotData>,
 {
-    let Announced { vote, meta, .. } = announced;
+    let TransferInfo { vote, meta, .. } = info;
     let snapshot = match sink.finish().await {
         Ok(snapshot) => snapshot,
-        Err(error) => return reply.refuse(&Refusal::failed(error)).await,
+        Err(error) => return responder.refuse(&Refusal::failed(error)).await,
     };
     let installing =
-        timeout(limits.install_max, raft.install_full_snapshot(vote, Snapshot { meta, snapshot }));
+        timeout(limits.install_timeout, raft.install_full_snapshot(vote, Snapshot { meta, snapshot }));
     let installed = tokio::select! {
         installed = installing => installed,
-        () = limits.ended.cancelled() => return,
+        () = limits.closed.cancelled() => return,
     };
     match installed {
-        Ok(Ok(installed)) => reply.answer(&wire::SnapshotInstalled { vote: installed.vote.into() }).await,
-        Ok(Err(fatal)) => reply.refuse(&Refusal::failed(fatal)).await,
-        Err(_) => reply.refuse(&Refusal::Expired).await,
+        Ok(Ok(installed)) => {
+            responder.respond(&wire::SnapshotInstalled { vote: installed.vote.into() }).await
+        }
+        Ok(Err(fatal)) => responder.refuse(&Refusal::failed(fatal)).await,
+        Err(_) => responder.refuse(&Refusal::Expired).await,
     }
 }

@@ -10,14 +10,14 @@ use openraft::storage::RaftStateMachine;
 use tokio::time::timeout;
 
 use super::Handler;
-use super::answer::Answer;
-use super::reply::Reply;
+use super::call_responder::CallResponder;
+use super::responder::Responder;
 use crate::peer::{CallKind, Refusal, wire};
 use crate::types::{NodeId, Types};
 
 /// A request that openraft handles directly.
 #[derive(Debug)]
-pub(super) enum Asked {
+pub(super) enum RaftRequest {
     Heartbeat(AppendEntriesRequest<Types>),
     Vote(wire::VoteRequest),
     PreVote(wire::VoteRequest),
@@ -25,40 +25,40 @@ pub(super) enum Asked {
 }
 
 /// Passes a request to openraft and sends its response.
-pub(super) async fn ask<M: RaftStateMachine<Types>>(
+pub(super) async fn handle_raft_request<M: RaftStateMachine<Types>>(
     raft: Raft<Types, M>,
-    asked: Asked,
-    reply: Reply,
-    time: Duration,
+    raft_request: RaftRequest,
+    responder: Responder,
+    time_left: Duration,
 ) {
-    let asking = async {
-        match asked {
-            Asked::Heartbeat(append) => wire::encode(&heartbeat(&raft, append).await?),
-            Asked::Vote(request) => wire::encode(&wire::VoteAnswer::from(
+    let handling = async {
+        match raft_request {
+            RaftRequest::Heartbeat(append) => wire::encode(&heartbeat(&raft, append).await?),
+            RaftRequest::Vote(request) => wire::encode(&wire::VoteResponse::from(
                 raft.vote(request.into()).await.map_err(Refusal::failed)?,
             )),
-            Asked::PreVote(request) => wire::encode(&wire::VoteAnswer::from(
+            RaftRequest::PreVote(request) => wire::encode(&wire::VoteResponse::from(
                 raft.pre_vote(request.into()).await.map_err(Refusal::failed)?,
             )),
-            Asked::TransferLeader(request) => {
-                let answer = raft.handle_transfer_leader(request.into()).await.map_err(Refusal::failed)?;
-                wire::encode(&wire::TransferAnswer::from(answer))
+            RaftRequest::TransferLeader(request) => {
+                let response = raft.handle_transfer_leader(request.into()).await.map_err(Refusal::failed)?;
+                wire::encode(&wire::TransferResponse::from(response))
             }
         }
         .into_iter()
         .next()
         .ok_or(Refusal::Abandoned)
     };
-    settle(timeout(time, asking).await.unwrap_or(Err(Refusal::Expired)), reply).await;
+    respond(timeout(time_left, handling).await.unwrap_or(Err(Refusal::Expired)), responder).await;
 }
 
 async fn heartbeat<M: RaftStateMachine<Types>>(
     raft: &Raft<Types, M>,
     append: AppendEntriesRequest<Types>,
-) -> Result<wire::AppendAnswer, Refusal> {
+) -> Result<wire::AppendResponse, Refusal> {
     let prev = append.prev_log_id;
-    let answer = raft.append_entries(append).await.map_err(Refusal::failed)?;
-    match answer {
+    let response = raft.append_entries(append).await.map_err(Refusal::failed)?;
+    match response {
         AppendEntriesResponse::Success => Ok(Ok(prev).into()),
         AppendEntriesResponse::PartialSuccess(matching) => Ok(Ok(matching).into()),
         AppendEntriesResponse::HigherVote(vote) => Ok(Err(StreamAppendError::HigherVote(vote)).into()),
@@ -71,7 +71,7 @@ async fn heartbeat<M: RaftStateMachine<Types>>(
 
 /// An application-level call from a peer.
 #[derive(Debug)]
-pub struct Called {
+pub struct IncomingCall {
     /// The calling node.
     pub from: NodeId,
     /// The target shard.
@@ -81,19 +81,23 @@ pub struct Called {
     /// The request body.
     pub body: Bytes,
     /// Time left until the caller's deadline.
-    pub time: Duration,
+    pub time_left: Duration,
 }
 
 /// Passes a call to the handler and sends its response.
-pub(super) async fn call<H: Handler>(handler: Arc<H>, called: Called, answer: Answer) {
-    let Called { from, shard, kind, body, time } = called;
-    let done = timeout(time, handler.call(from, shard, kind, body)).await;
-    answer.send(done.unwrap_or(Err(Refusal::Expired))).await;
+pub(super) async fn handle_call<H: Handler>(
+    handler: Arc<H>,
+    incoming: IncomingCall,
+    responder: CallResponder,
+) {
+    let IncomingCall { from, shard, kind, body, time_left } = incoming;
+    let result = timeout(time_left, handler.call(from, shard, kind, body)).await;
+    responder.send(result.unwrap_or(Err(Refusal::Expired))).await;
 }
 
-async fn settle(result: Result<Bytes, Refusal>, reply: Reply) {
+async fn respond(result: Result<Bytes, Refusal>, responder: Responder) {
     match result {
-        Ok(body) => reply.answer_bytes(body).await,
-        Err(refusal) => reply.refuse(&refusal).await,
+        Ok(body) => responder.respond_bytes(body).await,
+        Err(refusal) => responder.refuse(&refusal).await,
     }
 }

@@ -13,15 +13,15 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::Handler;
-use super::newcomers::{Newcomer, Newcomers};
+use super::pending_handshakes::{HandshakePermit, PendingHandshakes};
 use super::session::serve;
-use crate::peer::counters::count;
-use crate::peer::log_limit::LogLimit;
-use crate::peer::stream::{FrameReader, Greeted, HelloError, admit};
+use crate::peer::counters::increment;
+use crate::peer::log_limiter::LogLimiter;
+use crate::peer::stream::{Established, FrameReader, HelloError, accept_hello};
 use crate::peer::{Counters, Listener, Options, Stream};
 
 /// Delay after an accept error, such as too many open files, that is unlikely to clear immediately.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Server for peer requests.
 #[derive(Debug)]
@@ -33,19 +33,19 @@ pub struct ServerHandle {
     address: SocketAddr,
     counters: Arc<Counters>,
     stop: CancellationToken,
-    accepting: JoinHandle<()>,
+    accept_task: JoinHandle<()>,
 }
 
-struct Accepting<H> {
+struct Acceptor<H> {
     handler: Arc<H>,
     options: Arc<Options>,
     counters: Arc<Counters>,
     stop: CancellationToken,
     connections: Arc<Semaphore>,
-    newcomers: Newcomers,
+    pending_handshakes: PendingHandshakes,
     tasks: TaskTracker,
     /// Limits warnings that any remote host can trigger.
-    complaints: Arc<LogLimit>,
+    log_limiter: Arc<LogLimiter>,
 }
 
 impl Server {
@@ -61,18 +61,18 @@ impl Server {
         let address = listener.address()?;
         let counters = Arc::<Counters>::default();
         let stop = CancellationToken::new();
-        let accepting = Accepting {
+        let acceptor = Acceptor {
             handler,
             counters: counters.clone(),
             stop: stop.clone(),
             connections: Arc::new(Semaphore::new(options.connections_max)),
-            newcomers: Newcomers::new(options.newcomers_max),
+            pending_handshakes: PendingHandshakes::new(options.pending_handshakes_max),
             tasks: TaskTracker::new(),
-            complaints: Arc::new(LogLimit::new(Duration::from_secs(1))),
+            log_limiter: Arc::new(LogLimiter::new(Duration::from_secs(1))),
             options: Arc::new(options),
         };
-        let accepting = tokio::spawn(accepting.run(listener));
-        Ok(ServerHandle { address, counters, stop, accepting })
+        let accept_task = tokio::spawn(acceptor.run(listener));
+        Ok(ServerHandle { address, counters, stop, accept_task })
     }
 }
 
@@ -91,13 +91,13 @@ impl ServerHandle {
     /// responses to inline calls are discarded, so their callers see a lost connection.
     pub async fn shutdown(self) {
         self.stop.cancel();
-        if let Err(error) = self.accepting.await {
+        if let Err(error) = self.accept_task.await {
             tracing::error!("the peer accept loop failed: {error}");
         }
     }
 }
 
-impl<H: Handler> Accepting<H> {
+impl<H: Handler> Acceptor<H> {
     async fn run(self, mut listener: Box<dyn Listener>) {
         loop {
             let accepted = tokio::select! {
@@ -107,9 +107,9 @@ impl<H: Handler> Accepting<H> {
             match accepted {
                 Ok((stream, address)) => self.accept(stream, address),
                 Err(error) => {
-                    self.complain(&format!("failed to accept a connection: {error}"));
+                    self.warn_limited(&format!("failed to accept a connection: {error}"));
                     tokio::select! {
-                        () = sleep(ACCEPT_PAUSE) => {}
+                        () = sleep(ACCEPT_BACKOFF) => {}
                         () = self.stop.cancelled() => break,
                     }
                 }
@@ -120,23 +120,23 @@ impl<H: Handler> Accepting<H> {
         self.tasks.wait().await;
     }
 
-    fn complain(&self, what: &str) {
-        complain(&self.complaints, what);
+    fn warn_limited(&self, message: &str) {
+        warn_limited(&self.log_limiter, message);
     }
 
     fn accept(&self, stream: Stream, address: SocketAddr) {
         let Ok(permit) = self.connections.clone().try_acquire_owned() else {
-            count(&self.counters.turned_away);
-            let most = self.options.connections_max;
-            return self.complain(&format!(
-                "closed a connection from {address}: the limit of {most} connections is reached"
+            increment(&self.counters.connect_failures);
+            let limit = self.options.connections_max;
+            return self.warn_limited(&format!(
+                "closed a connection from {address}: the limit of {limit} connections is reached"
             ));
         };
-        let Some(newcomer) = self.newcomers.let_in(address.ip()) else {
-            count(&self.counters.turned_away);
-            let most = self.options.newcomers_max;
-            return self.complain(&format!(
-                "closed a connection from {address}: {most} connections from this source have not completed \
+        let Some(handshake_permit) = self.pending_handshakes.try_acquire(address.ip()) else {
+            increment(&self.counters.connect_failures);
+            let limit = self.options.pending_handshakes_max;
+            return self.warn_limited(&format!(
+                "closed a connection from {address}: {limit} connections from this source have not completed \
                  the handshake"
             ));
         };
@@ -146,14 +146,14 @@ impl<H: Handler> Accepting<H> {
             options: self.options.clone(),
             counters: self.counters.clone(),
             stop: self.stop.clone(),
-            complaints: self.complaints.clone(),
+            log_limiter: self.log_limiter.clone(),
         };
-        self.tasks.spawn(connection.run(stream, permit, newcomer));
+        self.tasks.spawn(connection.run(stream, permit, handshake_permit));
     }
 }
 
 /// An incoming connection that has completed the hello.
-type Accepted = Greeted<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
+type Accepted = Established<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
 
 /// An accepted connection with the server state that it needs.
 struct Connection<H> {
@@ -162,53 +162,59 @@ struct Connection<H> {
     options: Arc<Options>,
     counters: Arc<Counters>,
     stop: CancellationToken,
-    complaints: Arc<LogLimit>,
+    log_limiter: Arc<LogLimiter>,
 }
 
 impl<H: Handler> Connection<H> {
     /// Performs the handshake and serves the connection until it closes.
-    async fn run(self, stream: Stream, _permit: OwnedSemaphorePermit, newcomer: Newcomer) {
+    async fn run(self, stream: Stream, _permit: OwnedSemaphorePermit, handshake_permit: HandshakePermit) {
         let address = self.address;
-        let greeted = self.greeted(stream).await;
-        drop(newcomer);
-        let greeted = match greeted {
-            Ok(greeted) => greeted,
+        let established = self.handshake_with_timeout(stream).await;
+        drop(handshake_permit);
+        let established = match established {
+            Ok(established) => established,
             Err(error) => {
-                count(&self.counters.turned_away);
-                return complain(&self.complaints, &format!("rejected a connection from {address}: {error}"));
+                increment(&self.counters.connect_failures);
+                return warn_limited(
+                    &self.log_limiter,
+                    &format!("rejected a connection from {address}: {error}"),
+                );
             }
         };
-        count(&self.counters.connected);
-        let node = greeted.node;
+        increment(&self.counters.connected);
+        let node = established.node;
         tracing::debug!(node, %address, "accepted");
-        let end = serve(self.handler, greeted, self.options, self.counters.clone(), &self.stop).await;
-        count(&self.counters.disconnected);
-        if end.is_malformed() {
-            count(&self.counters.malformed);
+        let reason = serve(self.handler, established, self.options, self.counters.clone(), &self.stop).await;
+        increment(&self.counters.disconnected);
+        if reason.is_malformed() {
+            increment(&self.counters.malformed);
         }
-        complain(&self.complaints, &format!("the connection from node {node} at {address} closed: {end}"));
+        warn_limited(
+            &self.log_limiter,
+            &format!("the connection from node {node} at {address} closed: {reason}"),
+        );
     }
 
-    async fn greeted(&self, stream: Stream) -> Result<Accepted, HelloError> {
-        let within = self.options.connect_timeout;
+    async fn handshake_with_timeout(&self, stream: Stream) -> Result<Accepted, HelloError> {
+        let connect_timeout = self.options.connect_timeout;
         tokio::select! {
-            hello = timeout(within, self.hello(stream)) => hello.unwrap_or(Err(HelloError::Silent(within))),
+            result = timeout(connect_timeout, self.handshake(stream)) => result.unwrap_or(Err(HelloError::Timeout(connect_timeout))),
             () = self.stop.cancelled() => Err(HelloError::Closed),
         }
     }
 
-    async fn hello(&self, stream: Stream) -> Result<Accepted, HelloError> {
+    async fn handshake(&self, stream: Stream) -> Result<Accepted, HelloError> {
         let (Stream { reader, writer }, certificate) = match &self.options.tls {
-            Some(tls) => tls.answer(stream).await.map(|(stream, shown)| (stream, Some(shown)))?,
+            Some(tls) => tls.accept(stream).await.map(|(stream, shown)| (stream, Some(shown)))?,
             None => (stream, None),
         };
         let reader = FrameReader::new(reader, self.options.frame_bytes_max, self.counters.clone());
-        admit(reader, writer, &self.options, certificate.as_ref()).await
+        accept_hello(reader, writer, &self.options, certificate.as_ref()).await
     }
 }
 
-fn complain(complaints: &LogLimit, what: &str) {
-    if let Some(held_back) = complaints.pass() {
-        tracing::warn!(held_back, "{what}");
+fn warn_limited(log_limiter: &LogLimiter, message: &str) {
+    if let Some(held_back) = log_limiter.allow() {
+        tracing::warn!(held_back, "{message}");
     }
 }

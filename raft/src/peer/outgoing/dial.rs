@@ -5,8 +5,8 @@ use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
-use crate::peer::stream::{FrameReader, Greeted, HelloError, ReadError, greet};
-use crate::peer::tls::Unproven;
+use crate::peer::stream::{Established, FrameReader, HelloError, ReadError, send_hello};
+use crate::peer::tls::HandshakeError;
 use crate::peer::{Counters, Options, Stream};
 use crate::types::NodeId;
 
@@ -16,22 +16,22 @@ pub(super) enum DialError {
     #[error("connecting to {address} failed: {error}")]
     Connect { address: Arc<str>, error: std::io::Error },
     #[error("connecting to {address} timed out after {after:?}")]
-    Slow { address: Arc<str>, after: std::time::Duration },
+    Timeout { address: Arc<str>, after: std::time::Duration },
     #[error("cannot authenticate the peer at {address}: {error}")]
-    Unproven { address: Arc<str>, error: Unproven },
+    Tls { address: Arc<str>, error: HandshakeError },
     #[error("hello with the peer at {address} failed: {error}")]
     Hello { address: Arc<str>, error: HelloError },
 }
 
 impl DialError {
     /// Returns whether the host refused the connection, meaning that no process listens there.
-    pub(super) fn is_refusal(&self) -> bool {
+    pub(super) fn is_connection_refused(&self) -> bool {
         matches!(self, DialError::Connect { error, .. } if error.kind() == std::io::ErrorKind::ConnectionRefused)
     }
 }
 
 /// An outgoing connection that has completed the hello.
-pub(super) type Dialled = Greeted<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
+pub(super) type Dialled = Established<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
 
 /// Connects to `node` at `address` within `Options::connect_timeout`.
 pub(super) async fn dial(
@@ -43,20 +43,24 @@ pub(super) async fn dial(
     let after = options.connect_timeout;
     let dialled = async {
         let connect_error = |error| DialError::Connect { address: address.clone(), error };
-        let unproven = |error| DialError::Unproven { address: address.clone(), error };
+        let tls_error = |error| DialError::Tls { address: address.clone(), error };
         let plain = options.transport.dial(address).await.map_err(connect_error)?;
         let Stream { reader, writer } = match &options.tls {
-            Some(tls) => tls.call(plain, &options.cluster, node).await.map_err(unproven)?,
+            Some(tls) => tls.connect(plain, &options.cluster, node).await.map_err(tls_error)?,
             None => plain,
         };
         let reader = FrameReader::new(reader, options.frame_bytes_max, counters);
-        let greeted = greet(reader, writer, options, node).await;
-        greeted.map_err(|error| match &error {
-            HelloError::Read(ReadError::Io(broken)) if let Some(refused) = Unproven::refused(broken) => {
-                unproven(refused)
+        let established = send_hello(reader, writer, options, node).await;
+        established.map_err(|error| match &error {
+            HelloError::Read(ReadError::Io(io_error))
+                if let Some(rejected) = HandshakeError::from_alert(io_error) =>
+            {
+                tls_error(rejected)
             }
             _ => DialError::Hello { address: address.clone(), error },
         })
     };
-    timeout(after, dialled).await.unwrap_or_else(|_| Err(DialError::Slow { address: address.clone(), after }))
+    timeout(after, dialled)
+        .await
+        .unwrap_or_else(|_| Err(DialError::Timeout { address: address.clone(), after }))
 }

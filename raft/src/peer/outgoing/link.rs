@@ -12,11 +12,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
 
-use super::pending::{Answer, Pending};
-use crate::peer::counters::count;
+use super::pending::{PendingRequests, ResponseResult};
+use crate::peer::counters::increment;
 use crate::peer::stream::{
-    Body, Budget, Class, Frame, FrameReader, Greeted, Header, Kind, Outbox, Outgoing, Permit, body_bytes,
-    body_bytes_max, outbox, write_frames,
+    Body, BudgetPermit, Established, Frame, FrameKind, FrameReader, Header, InflightBudget, OutgoingFrame,
+    Priority, SendQueue, body_bytes, body_bytes_max, send_queue, write_frames,
 };
 use crate::peer::{CallKind, Counters, Error, Options, Refusal};
 use crate::types::NodeId;
@@ -26,18 +26,18 @@ use crate::types::NodeId;
 pub(super) struct Link {
     node: NodeId,
     bytes_max: usize,
-    outbox: Outbox,
-    pending: Pending,
-    raft: Budget,
-    calls: Budget,
-    urgent: Budget,
+    send_queue: SendQueue,
+    pending: PendingRequests,
+    raft_budget: InflightBudget,
+    call_budget: InflightBudget,
+    urgent_budget: InflightBudget,
     silent_intervals: AtomicU32,
     counters: Arc<Counters>,
 }
 
 #[derive(Debug)]
 pub(super) struct Request {
-    pub(super) kind: Kind,
+    pub(super) kind: FrameKind,
     pub(super) shard: u16,
     pub(super) body: Body,
     pub(super) deadline: Instant,
@@ -45,58 +45,59 @@ pub(super) struct Request {
 
 /// Handle to a sent request. Dropping it discards the response, but the peer may still execute the request.
 #[derive(Debug)]
-pub(super) struct Sent {
+pub(super) struct SentRequest {
     link: Arc<Link>,
-    request: u64,
-    answer: oneshot::Receiver<Answer>,
+    request_id: u64,
+    response: oneshot::Receiver<ResponseResult>,
     sent_at: Instant,
 }
 
 impl Link {
     /// Runs the connection until it closes and returns the reason. Calls `on_ready` once it is usable.
     pub(super) async fn run<R, W>(
-        greeted: Greeted<R, W>,
+        established: Established<R, W>,
         options: &Options,
         counters: Arc<Counters>,
-        up: impl FnOnce(Arc<Link>),
+        on_ready: impl FnOnce(Arc<Link>),
     ) -> Arc<str>
     where
         R: AsyncRead + Unpin,
         W: AsyncWrite + Unpin,
     {
-        let (outbox, queued) = outbox(options.urgent_max, options.raft_requests_max + options.calls_max);
+        let (send_queue, queued) =
+            send_queue(options.urgent_max, options.raft_requests_max + options.calls_max);
         let link = Arc::new(Self {
-            node: greeted.node,
+            node: established.node,
             bytes_max: options.frame_bytes_max,
-            outbox,
-            pending: Pending::new(),
-            raft: Budget::new(options.raft_requests_max, options.raft_bytes_max),
-            calls: Budget::new(options.calls_max, options.call_bytes_max),
-            urgent: Budget::new(options.urgent_max, usize::MAX),
+            send_queue,
+            pending: PendingRequests::new(),
+            raft_budget: InflightBudget::new(options.raft_requests_max, options.raft_bytes_max),
+            call_budget: InflightBudget::new(options.calls_max, options.call_bytes_max),
+            urgent_budget: InflightBudget::new(options.urgent_max, usize::MAX),
             silent_intervals: AtomicU32::new(0),
             counters: counters.clone(),
         });
-        up(link.clone());
-        let why: Arc<str> = tokio::select! {
-            why = link.read(greeted.reader) => why,
-            why = link.ping(options.ping_interval, options.silent_intervals_max) => why,
-            written = write_frames(greeted.writer, queued, options.write_timeout, counters) => match written {
+        on_ready(link.clone());
+        let reason: Arc<str> = tokio::select! {
+            reason = link.read(established.reader) => reason,
+            reason = link.ping(options.ping_interval, options.silent_intervals_max) => reason,
+            written = write_frames(established.writer, queued, options.write_timeout, counters) => match written {
                 Ok(()) => "the send queue closed".into(),
                 Err(error) => format!("write failed: {error}").into(),
             },
         };
-        link.pending.close(why.clone());
-        why
+        link.pending.close(reason.clone());
+        reason
     }
 
     /// Fails all pending requests. Used when the connection is no longer being run.
-    pub(super) fn close(&self, why: &str) {
-        self.pending.close(why.into());
+    pub(super) fn close(&self, reason: &str) {
+        self.pending.close(reason.into());
     }
 
     /// Returns whether the link accepts requests.
     pub(super) fn is_open(&self) -> bool {
-        self.pending.closed().is_none()
+        self.pending.close_reason().is_none()
     }
 
     async fn read<R: AsyncRead + Unpin>(&self, mut reader: FrameReader<R>) -> Arc<str> {
@@ -104,15 +105,15 @@ impl Link {
             match reader.next().await {
                 Ok(Some(frame)) => {
                     self.silent_intervals.store(0, Ordering::Relaxed);
-                    if let Err(why) = self.receive(frame) {
-                        count(&self.counters.malformed);
-                        return why;
+                    if let Err(reason) = self.receive(frame) {
+                        increment(&self.counters.malformed);
+                        return reason;
                     }
                 }
                 Ok(None) => return "the peer closed the connection".into(),
                 Err(error) => {
                     if error.is_malformed() {
-                        count(&self.counters.malformed);
+                        increment(&self.counters.malformed);
                     }
                     return error.to_string().into();
                 }
@@ -121,33 +122,34 @@ impl Link {
     }
 
     fn receive(&self, frame: Frame) -> Result<(), Arc<str>> {
-        let answer = match frame.header.kind {
-            Kind::Pong => return Ok(()),
-            Kind::Answer => Ok(frame.body),
-            Kind::Refusal => {
-                count(&self.counters.refused);
+        let response = match frame.header.kind {
+            FrameKind::Pong => return Ok(()),
+            FrameKind::Response => Ok(frame.body),
+            FrameKind::Refusal => {
+                increment(&self.counters.refused);
                 Err(codec::decode::<Refusal>(&frame.body).map_err(|error| error.to_string())?)
             }
             kind => return Err(format!("expected a response, got a {kind:?} frame").into()),
         };
-        if !self.pending.settle(frame.header.request, answer) {
-            count(&self.counters.late);
+        if !self.pending.complete(frame.header.request_id, response) {
+            increment(&self.counters.late_responses);
         }
         Ok(())
     }
 
     /// Sends pings until the peer times out. Counts intervals instead of elapsed time, so that a pause of
     /// this process is not blamed on the peer.
-    async fn ping(&self, every: Duration, silent_intervals_max: u32) -> Arc<str> {
-        let mut ticks = interval(every);
+    async fn ping(&self, period: Duration, silent_intervals_max: u32) -> Arc<str> {
+        let mut ticks = interval(period);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
             let silent = self.silent_intervals.fetch_add(1, Ordering::Relaxed);
             if silent >= silent_intervals_max {
-                return format!("no data received for {:?}", every * silent).into();
+                return format!("no data received for {:?}", period * silent).into();
             }
-            self.outbox.offer(Class::Urgent, Outgoing::new(Header::bare(Kind::Ping, 0), Body::new()));
+            self.send_queue
+                .offer(Priority::Urgent, OutgoingFrame::new(Header::bare(FrameKind::Ping, 0), Body::new()));
         }
     }
 
@@ -155,94 +157,105 @@ impl Link {
     ///
     /// # Errors
     /// Every error means that nothing was sent.
-    pub(super) async fn send(self: &Arc<Self>, request: Request) -> Result<Sent, Error> {
+    pub(super) async fn send(self: &Arc<Self>, request: Request) -> Result<SentRequest, Error> {
         let Request { kind, shard, body, deadline } = request;
         let sent_at = Instant::now();
-        let permit = self.permit(kind, &body, deadline).await?;
-        let (number, answer) = self.pending.add(Some(permit)).map_err(|why| self.unreachable(why))?;
-        let sent = Sent { link: self.clone(), request: number, answer, sent_at };
-        let header = Header::new(kind, shard, number, deadline.saturating_duration_since(sent_at));
-        let Err(frame) = self.outbox.send_now(class(kind), Outgoing::new(header, body)) else {
+        let permit = self.acquire_permit(kind, &body, deadline).await?;
+        let (request_id, response) =
+            self.pending.add(Some(permit)).map_err(|reason| self.unreachable(reason))?;
+        let sent = SentRequest { link: self.clone(), request_id, response, sent_at };
+        let header = Header::new(kind, shard, request_id, deadline.saturating_duration_since(sent_at));
+        let Err(frame) = self.send_queue.try_send(priority_of(kind), OutgoingFrame::new(header, body)) else {
             return Ok(sent);
         };
         // Box the rare slow path to keep the future of every request small.
-        match Box::pin(timeout_at(deadline, self.outbox.send(class(kind), frame))).await {
+        match Box::pin(timeout_at(deadline, self.send_queue.send(priority_of(kind), frame))).await {
             Ok(Ok(())) => Ok(sent),
             Ok(Err(closed)) => Err(self.unreachable(closed.to_string().into())),
             Err(_) => Err(Error::Overloaded { node: self.node }),
         }
     }
 
-    async fn permit(&self, kind: Kind, body: &[Bytes], deadline: Instant) -> Result<Permit, Error> {
+    async fn acquire_permit(
+        &self,
+        kind: FrameKind,
+        body: &[Bytes],
+        deadline: Instant,
+    ) -> Result<BudgetPermit, Error> {
         let bytes = body_bytes(body);
         let bytes_max = body_bytes_max(self.bytes_max);
         if bytes > bytes_max {
             return Err(Error::TooLarge { node: self.node, bytes, bytes_max });
         }
         let budget = match kind {
-            Kind::Call => &self.calls,
-            _ if class(kind) == Class::Urgent => &self.urgent,
-            _ => &self.raft,
+            FrameKind::Call => &self.call_budget,
+            _ if priority_of(kind) == Priority::Urgent => &self.urgent_budget,
+            _ => &self.raft_budget,
         };
-        budget.take(bytes, deadline).await.ok_or(Error::Overloaded { node: self.node })
+        budget.acquire(bytes, deadline).await.ok_or(Error::Overloaded { node: self.node })
     }
 
     /// Sends a one-way frame, or drops it if the send queue is full.
-    pub(super) fn tell(&self, kind: Kind, shard: u16, request: u64) {
-        let header = Header { shard, ..Header::bare(kind, request) };
-        self.outbox.offer(Class::Bulk, Outgoing::new(header, Body::new()));
+    pub(super) fn send_oneway(&self, kind: FrameKind, shard: u16, request_id: u64) {
+        let header = Header { shard, ..Header::bare(kind, request_id) };
+        self.send_queue.offer(Priority::Bulk, OutgoingFrame::new(header, Body::new()));
     }
 
-    fn unreachable(&self, why: Arc<str>) -> Error {
-        Error::Unreachable { node: self.node, why }
+    fn unreachable(&self, reason: Arc<str>) -> Error {
+        Error::Unreachable { node: self.node, reason }
     }
 }
 
-fn class(kind: Kind) -> Class {
+fn priority_of(kind: FrameKind) -> Priority {
     match kind {
-        Kind::Vote | Kind::PreVote | Kind::Heartbeat | Kind::TransferLeader | Kind::ShowVote => Class::Urgent,
-        _ => Class::Bulk,
+        FrameKind::Vote
+        | FrameKind::PreVote
+        | FrameKind::Heartbeat
+        | FrameKind::TransferLeader
+        | FrameKind::GetVote => Priority::Urgent,
+        _ => Priority::Bulk,
     }
 }
 
-impl Sent {
+impl SentRequest {
     /// Returns the request's id on its connection.
-    pub(super) fn number(&self) -> u64 {
-        self.request
+    pub(super) fn request_id(&self) -> u64 {
+        self.request_id
     }
 
     /// Waits for the response until `deadline`. Cancel safe.
     ///
     /// # Errors
     /// Returns [`Error::Refused`], [`Error::Timeout`] or [`Error::ConnectionLost`].
-    pub(super) async fn answer(&mut self, deadline: Instant) -> Result<Bytes, Error> {
+    pub(super) async fn response(&mut self, deadline: Instant) -> Result<Bytes, Error> {
         let node = self.link.node;
-        match timeout_at(deadline, &mut self.answer).await {
+        match timeout_at(deadline, &mut self.response).await {
             Ok(Ok(Ok(body))) => Ok(body),
             Ok(Ok(Err(refusal))) => Err(Error::Refused { node, refusal }),
             Ok(Err(_)) => {
-                let why = self.link.pending.closed().unwrap_or_else(|| "the connection is closing".into());
-                Err(Error::Lost { node, why })
+                let reason =
+                    self.link.pending.close_reason().unwrap_or_else(|| "the connection is closing".into());
+                Err(Error::ConnectionLost { node, reason })
             }
             Err(_) => {
-                count(&self.link.counters.timed_out);
+                increment(&self.link.counters.timed_out);
                 Err(Error::Timeout { node, after: self.sent_at.elapsed() })
             }
         }
     }
 }
 
-impl Drop for Sent {
+impl Drop for SentRequest {
     fn drop(&mut self) {
         // A completed request has already been removed from the table.
-        if !self.answer.is_terminated() {
-            self.link.pending.forget(self.request);
+        if !self.response.is_terminated() {
+            self.link.pending.cancel(self.request_id);
         }
     }
 }
 
 /// Prefixes a call's body with its kind, without allocating.
 pub(super) fn call_body(kind: CallKind, body: Bytes) -> Body {
-    static MARKS: LazyLock<Vec<u8>> = LazyLock::new(|| (0..=u8::MAX).collect());
-    smallvec![Bytes::from_static(slice::from_ref(&MARKS[usize::from(kind.0)])), body]
+    static KIND_BYTES: LazyLock<Vec<u8>> = LazyLock::new(|| (0..=u8::MAX).collect());
+    smallvec![Bytes::from_static(slice::from_ref(&KIND_BYTES[usize::from(kind.0)])), body]
 }

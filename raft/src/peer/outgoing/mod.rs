@@ -1,20 +1,20 @@
 //! Outgoing peer connections and the openraft network built on them.
 
-mod absent;
-pub(crate) mod acknowledged;
-mod answer;
 mod append;
+mod append_coalescing;
 mod append_stream;
 mod dial;
-mod kept_back;
 mod link;
+pub(crate) mod match_index;
 mod network;
 mod outage;
 mod peer;
 mod peers;
 mod pending;
+mod refused_dials;
+mod response;
 mod send_snapshot;
 
-pub(crate) use absent::Absentees;
-pub use network::{Network, Networks};
+pub use network::{Network, NetworkFactory};
 pub use peers::Peers;
+pub(crate) use refused_dials::RefusedDialTimes;

@@ -17,37 +17,37 @@ use openraft::raft::{
 use openraft::{BasicNode, OptionalSend, RPCTypes};
 use tokio::time::Instant;
 
-use super::answer::{read_answer, rpc_error};
-use super::append::{Append, Follower};
+use super::append::{Follower, SentAppend};
 use super::append_stream;
 use super::link::Request;
+use super::response::{decode_response, rpc_error};
 use super::send_snapshot::{Snapshot, send_snapshot};
-use crate::members::Roster;
+use crate::members::SharedMembership;
 use crate::peer::stream::Body;
-use crate::peer::{Error, Kind, Peers, SnapshotSource, wire};
+use crate::peer::{Error, FrameKind, Peers, SnapshotSource, wire};
 use crate::types::{NodeId, Types, Vote};
 
-type Rpc<T> = Result<T, RPCError<Types>>;
+type RpcResult<T> = Result<T, RPCError<Types>>;
 
 /// Creates openraft's network clients for one shard. `S` is the state machine's snapshot data type.
 #[derive(Debug)]
-pub struct Networks<S> {
+pub struct NetworkFactory<S> {
     peers: Peers,
     shard: u16,
-    roster: Roster,
+    membership: SharedMembership,
     snapshots: PhantomData<fn(S)>,
 }
 
-impl<S: SnapshotSource> Networks<S> {
+impl<S: SnapshotSource> NetworkFactory<S> {
     /// Creates a factory for `shard` that uses the connections of `peers`.
-    pub fn new(peers: Peers, shard: u16, roster: Roster) -> Self {
-        Self { peers, shard, roster, snapshots: PhantomData }
+    pub fn new(peers: Peers, shard: u16, membership: SharedMembership) -> Self {
+        Self { peers, shard, membership, snapshots: PhantomData }
     }
 
     fn client(&self, target: NodeId, node: &BasicNode, purpose: Purpose) -> Network<S> {
-        self.peers.suggest_address(target, &node.addr);
-        let (peers, roster) = (self.peers.clone(), self.roster.clone());
-        Network { peers, shard: self.shard, roster, target, purpose, snapshots: PhantomData }
+        self.peers.set_address_if_unknown(target, &node.addr);
+        let (peers, membership) = (self.peers.clone(), self.membership.clone());
+        Network { peers, shard: self.shard, membership, target, purpose, snapshots: PhantomData }
     }
 }
 
@@ -56,7 +56,7 @@ impl<S: SnapshotSource> Networks<S> {
 pub struct Network<S> {
     peers: Peers,
     shard: u16,
-    roster: Roster,
+    membership: SharedMembership,
     target: NodeId,
     purpose: Purpose,
     snapshots: PhantomData<fn(S)>,
@@ -70,7 +70,7 @@ enum Purpose {
     Heartbeat,
 }
 
-impl<S: SnapshotSource> RaftNetworkFactory<Types> for Networks<S> {
+impl<S: SnapshotSource> RaftNetworkFactory<Types> for NetworkFactory<S> {
     type Network = Network<S>;
 
     async fn new_client(&mut self, target: NodeId, node: &BasicNode) -> Network<S> {
@@ -88,42 +88,42 @@ impl<S: SnapshotSource> Network<S> {
     }
 
     fn follower(&self) -> Follower {
-        let acknowledged = self.peers.acknowledged(self.target, self.shard);
-        Follower { node: self.target, shard: self.shard, roster: self.roster.clone(), acknowledged }
+        let match_index = self.peers.match_index(self.target, self.shard);
+        Follower { node: self.target, shard: self.shard, membership: self.membership.clone(), match_index }
     }
 
-    async fn request(&self, kind: Kind, body: Body, time: Duration) -> Result<Bytes, Error> {
-        let deadline = Instant::now() + time;
+    async fn request(&self, kind: FrameKind, body: Body, timeout: Duration) -> Result<Bytes, Error> {
+        let deadline = Instant::now() + timeout;
         let request = Request { kind, shard: self.shard, body, deadline };
-        self.peers.send(self.target, request).await?.answer(deadline).await
+        self.peers.send(self.target, request).await?.response(deadline).await
     }
 
     /// Sends an encoded request and decodes its response.
-    async fn ask<M: Encode, A: Decode<()>>(
+    async fn rpc<M: Encode, A: Decode<()>>(
         &self,
-        kind: Kind,
+        kind: FrameKind,
         action: RPCTypes,
         message: M,
         option: &RPCOption,
-    ) -> Rpc<A> {
-        let answered = self.request(kind, wire::encode(&message), option.soft_ttl()).await;
-        let answer = answered.and_then(|body| read_answer(self.target, &body));
-        answer.map_err(|error| self.rpc_error(action, &error))
+    ) -> RpcResult<A> {
+        let result = self.request(kind, wire::encode(&message), option.soft_ttl()).await;
+        let response = result.and_then(|body| decode_response(self.target, &body));
+        response.map_err(|error| self.rpc_error(action, &error))
     }
 
     /// Sends one append outside a replication stream.
-    async fn append_alone(
+    async fn append_once(
         &self,
         mut append: AppendEntriesRequest<Types>,
-        time: Duration,
+        timeout: Duration,
     ) -> Result<AppendEntriesResponse<Types>, Error> {
         let options = self.peers.options();
-        let (expected, is_whole) = Append::trim(&mut append, &self.follower(), options)?;
-        let kind = if append.entries.is_empty() { Kind::Heartbeat } else { Kind::Append };
-        let stream = self.peers.streams().fetch_add(1, Ordering::Relaxed);
-        let body = self.request(kind, wire::encode_append(stream, append), time).await?;
-        Ok(match expected.check(&body)? {
-            Ok(_) if is_whole => AppendEntriesResponse::Success,
+        let (expected, is_complete) = SentAppend::trim(&mut append, &self.follower(), options)?;
+        let kind = if append.entries.is_empty() { FrameKind::Heartbeat } else { FrameKind::Append };
+        let stream = self.peers.next_stream_id().fetch_add(1, Ordering::Relaxed);
+        let body = self.request(kind, wire::encode_append(stream, append), timeout).await?;
+        Ok(match expected.check_response(&body)? {
+            Ok(_) if is_complete => AppendEntriesResponse::Success,
             Ok(matching) => AppendEntriesResponse::PartialSuccess(matching),
             Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
             Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
@@ -138,16 +138,16 @@ impl<S: SnapshotSource> RaftNetworkV2<Types> for Network<S> {
         &mut self,
         append: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<Types>> {
-        let answer = self.append_alone(append, option.soft_ttl()).await;
-        answer.map_err(|error| self.rpc_error(RPCTypes::AppendEntries, &error))
+    ) -> RpcResult<AppendEntriesResponse<Types>> {
+        let response = self.append_once(append, option.soft_ttl()).await;
+        response.map_err(|error| self.rpc_error(RPCTypes::AppendEntries, &error))
     }
 
     fn stream_append<'s, I>(
         &'s mut self,
         input: I,
         option: RPCOption,
-    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<StreamAppendResult<Types>>>>>
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<Types>>>>>
     where
         I: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
@@ -159,20 +159,30 @@ impl<S: SnapshotSource> RaftNetworkV2<Types> for Network<S> {
             let error =
                 move |error: &Error| rpc_error(peers.options().node, target, RPCTypes::AppendEntries, error);
             let stream = append_stream::open(peers, self.follower(), input, error).await;
-            stream.map_err(|opening| error(&opening))
+            stream.map_err(|open_error| error(&open_error))
         })
     }
 
-    async fn vote(&mut self, request: VoteRequest<Types>, option: RPCOption) -> Rpc<VoteResponse<Types>> {
+    async fn vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> RpcResult<VoteResponse<Types>> {
         let request = wire::VoteRequest::from(request);
-        let answer: wire::VoteAnswer = self.ask(Kind::Vote, RPCTypes::Vote, request, &option).await?;
-        Ok(answer.into())
+        let response: wire::VoteResponse =
+            self.rpc(FrameKind::Vote, RPCTypes::Vote, request, &option).await?;
+        Ok(response.into())
     }
 
-    async fn pre_vote(&mut self, request: VoteRequest<Types>, option: RPCOption) -> Rpc<VoteResponse<Types>> {
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> RpcResult<VoteResponse<Types>> {
         let request = wire::VoteRequest::from(request);
-        let answer: wire::VoteAnswer = self.ask(Kind::PreVote, RPCTypes::Vote, request, &option).await?;
-        Ok(answer.into())
+        let response: wire::VoteResponse =
+            self.rpc(FrameKind::PreVote, RPCTypes::Vote, request, &option).await?;
+        Ok(response.into())
     }
 
     async fn full_snapshot(
@@ -192,11 +202,11 @@ impl<S: SnapshotSource> RaftNetworkV2<Types> for Network<S> {
         &mut self,
         request: TransferLeaderRequest<Types>,
         option: RPCOption,
-    ) -> Rpc<TransferLeaderResponse<Types>> {
+    ) -> RpcResult<TransferLeaderResponse<Types>> {
         let request = wire::TransferLeader::from(request);
-        let answer: wire::TransferAnswer =
-            self.ask(Kind::TransferLeader, RPCTypes::TransferLeader, request, &option).await?;
-        Ok(answer.into())
+        let response: wire::TransferResponse =
+            self.rpc(FrameKind::TransferLeader, RPCTypes::TransferLeader, request, &option).await?;
+        Ok(response.into())
     }
 
     /// Caps the backoff at `backoff_max`, the longest interval between reconnection attempts.

@@ -4,52 +4,52 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::peer::log_limit::LogLimit;
+use crate::peer::log_limiter::LogLimiter;
 use crate::types::NodeId;
 
 /// Minimum interval between messages about a changed reason, so that alternating ones cannot flood the log.
-const REASONS_EVERY: Duration = Duration::from_secs(60);
+const REASON_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The last logged reachability of a peer.
 #[derive(Debug)]
-pub(super) struct Outage {
+pub(super) struct OutageLog {
     node: NodeId,
-    now: Option<Away>,
-    reasons: LogLimit,
+    current: Option<PeerOutage>,
+    limiter: LogLimiter,
 }
 
 /// An ongoing outage.
 #[derive(Debug)]
-struct Away {
+struct PeerOutage {
     since: Instant,
-    why: String,
+    reason: String,
 }
 
-impl Outage {
+impl OutageLog {
     pub(super) fn new(node: NodeId) -> Self {
-        Self { node, now: None, reasons: LogLimit::new(REASONS_EVERY) }
+        Self { node, current: None, limiter: LogLimiter::new(REASON_LOG_INTERVAL) }
     }
 
     /// Records a lost connection or failed dial. Returns whether a message was logged.
-    pub(super) fn goes_on(&mut self, why: &str) -> bool {
+    pub(super) fn on_failure(&mut self, reason: &str) -> bool {
         let node = self.node;
-        match &mut self.now {
+        match &mut self.current {
             None => {
-                self.reasons.reset();
-                self.reasons.pass();
-                tracing::warn!(node, "peer is unreachable, retrying until it responds: {why}");
-                self.now = Some(Away { since: Instant::now(), why: why.to_owned() });
+                self.limiter.reset();
+                self.limiter.allow();
+                tracing::warn!(node, "peer is unreachable, retrying until it responds: {reason}");
+                self.current = Some(PeerOutage { since: Instant::now(), reason: reason.to_owned() });
             }
-            Some(away) if away.why != why => {
-                let Some(held_back) = self.reasons.pass() else { return false };
-                let seconds = away.since.elapsed().as_secs();
+            Some(outage) if outage.reason != reason => {
+                let Some(held_back) = self.limiter.allow() else { return false };
+                let seconds = outage.since.elapsed().as_secs();
                 tracing::warn!(
                     node,
                     seconds,
                     held_back,
-                    "peer is still unreachable, for a different reason: {why}"
+                    "peer is still unreachable, for a different reason: {reason}"
                 );
-                why.clone_into(&mut away.why);
+                reason.clone_into(&mut outage.reason);
             }
             Some(_) => return false,
         }
@@ -57,15 +57,15 @@ impl Outage {
     }
 
     /// Records a successful connection.
-    pub(super) fn ends(&mut self, address: &str) {
+    pub(super) fn on_connect(&mut self, address: &str) {
         let node = self.node;
-        match self.now.take() {
-            Some(away) => {
+        match self.current.take() {
+            Some(outage) => {
                 tracing::info!(
                     node,
                     address,
                     "reconnected after {:.1} s",
-                    away.since.elapsed().as_secs_f64()
+                    outage.since.elapsed().as_secs_f64()
                 );
             }
             None => tracing::info!(node, address, "connected"),
@@ -78,18 +78,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_outage_is_told_once_however_often_it_is_met() {
-        let mut outage = Outage::new(2);
-        assert!(outage.goes_on("it closed the connection"));
-        assert!(!outage.goes_on("it closed the connection"));
-        outage.ends("127.0.0.1:9081");
-        assert!(outage.goes_on("it closed the connection"));
+    fn outage_is_logged_once() {
+        let mut outage = OutageLog::new(2);
+        assert!(outage.on_failure("it closed the connection"));
+        assert!(!outage.on_failure("it closed the connection"));
+        outage.on_connect("127.0.0.1:9081");
+        assert!(outage.on_failure("it closed the connection"));
     }
 
     #[test]
-    fn reasons_that_take_turns_are_not_told_each_time() {
-        let mut outage = Outage::new(2);
-        let told = ["refused", "slow", "refused", "slow"].map(|why| outage.goes_on(why));
-        assert_eq!(told, [true, false, false, false]);
+    fn alternating_reasons_are_rate_limited() {
+        let mut outage = OutageLog::new(2);
+        let logged = ["refused", "slow", "refused", "slow"].map(|reason| outage.on_failure(reason));
+        assert_eq!(logged, [true, false, false, false]);
     }
 }

@@ -8,11 +8,11 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::absent::Absent;
 use super::dial::dial;
 use super::link::Link;
-use super::outage::Outage;
-use crate::peer::counters::count;
+use super::outage::OutageLog;
+use super::refused_dials::RefusedDials;
+use crate::peer::counters::increment;
 use crate::peer::{Counters, Error, Options};
 use crate::types::NodeId;
 
@@ -40,7 +40,7 @@ pub(super) struct Peer {
     address: watch::Sender<Arc<str>>,
     status: watch::Sender<Status>,
     started: AtomicBool,
-    forgotten: CancellationToken,
+    removed: CancellationToken,
 }
 
 impl Peer {
@@ -50,7 +50,7 @@ impl Peer {
             address: watch::Sender::new(address.into()),
             status: watch::Sender::new(Status::Connecting),
             started: AtomicBool::new(false),
-            forgotten: CancellationToken::new(),
+            removed: CancellationToken::new(),
         }
     }
 
@@ -70,16 +70,16 @@ impl Peer {
     }
 
     /// Closes the connection and stops reconnecting.
-    pub(super) fn forget(&self) {
-        self.forgotten.cancel();
+    pub(super) fn remove(&self) {
+        self.removed.cancel();
     }
 
-    pub(super) async fn is_forgotten(&self) {
-        self.forgotten.cancelled().await;
+    pub(super) async fn wait_until_removed(&self) {
+        self.removed.cancelled().await;
     }
 
     /// Returns `true` to the first caller only, which must run [`Peer::keep_connected`].
-    pub(super) fn start(&self) -> bool {
+    pub(super) fn try_start(&self) -> bool {
         !self.started.load(Ordering::Acquire) && !self.started.swap(true, Ordering::AcqRel)
     }
 
@@ -96,27 +96,27 @@ impl Peer {
             return Ok(link.clone());
         }
         // Box the rare slow path to keep the future of every request small.
-        Box::pin(self.link_once_known(deadline)).await
+        Box::pin(self.link_slow(deadline)).await
     }
 
-    async fn link_once_known(&self, deadline: Instant) -> Result<Arc<Link>, Error> {
+    async fn link_slow(&self, deadline: Instant) -> Result<Arc<Link>, Error> {
         let mut status = self.status.subscribe();
-        let known = status.wait_for(|status| !matches!(status, Status::Connecting));
-        let why = match timeout_at(deadline, known).await {
-            Ok(Ok(known)) => match &*known {
+        let settled = status.wait_for(|status| !matches!(status, Status::Connecting));
+        let reason = match timeout_at(deadline, settled).await {
+            Ok(Ok(settled)) => match &*settled {
                 Status::Up(link) => return Ok(link.clone()),
-                Status::Down(why) => why.clone(),
+                Status::Down(reason) => reason.clone(),
                 Status::Connecting => "connecting".into(),
             },
             Ok(Err(_)) => "shutting down".into(),
             Err(_) => "the request deadline expired while connecting".into(),
         };
-        Err(Error::Unreachable { node: self.node, why })
+        Err(Error::Unreachable { node: self.node, reason })
     }
 
     /// Like [`Peer::link`], but waits until `deadline` for a peer that is down. For callers that would
     /// otherwise retry immediately.
-    pub(super) async fn link_patiently(&self, deadline: Instant) -> Result<Arc<Link>, Error> {
+    pub(super) async fn wait_for_link(&self, deadline: Instant) -> Result<Arc<Link>, Error> {
         let mut status = self.status.subscribe();
         let up = status.wait_for(|status| matches!(status, Status::Up(link) if link.is_open()));
         if let Ok(Ok(up)) = timeout_at(deadline, up).await
@@ -128,28 +128,33 @@ impl Peer {
     }
 
     /// Reconnects indefinitely and records refused connections in `refused_dials`. Drop the future to stop.
-    pub(super) async fn keep_connected(&self, options: &Options, counters: &Arc<Counters>, absent: &Absent) {
+    pub(super) async fn keep_connected(
+        &self,
+        options: &Options,
+        counters: &Arc<Counters>,
+        refused_dials: &RefusedDials,
+    ) {
         let mut addresses = self.address.subscribe();
         let mut backoff = BACKOFF_MIN;
-        let mut outage = Outage::new(self.node);
+        let mut outage = OutageLog::new(self.node);
         loop {
             let address = addresses.borrow_and_update().clone();
-            let began = Instant::now();
-            let why = tokio::select! {
-                why = self.connect_and_serve(options, &address, counters, absent, &mut outage) => why,
+            let started_at = Instant::now();
+            let reason = tokio::select! {
+                reason = self.connect_and_serve(options, &address, counters, refused_dials, &mut outage) => reason,
                 _ = addresses.changed() => "the peer's address changed".into(),
             };
-            if let Status::Up(link) = self.status.send_replace(Status::Down(why)) {
-                count(&counters.disconnected);
+            if let Status::Up(link) = self.status.send_replace(Status::Down(reason)) {
+                increment(&counters.disconnected);
                 link.close("the connection was closed by this node");
-                if began.elapsed() >= STABLE_AFTER {
+                if started_at.elapsed() >= STABLE_AFTER {
                     backoff = BACKOFF_MIN;
                     self.status.send_replace(Status::Connecting);
                     continue;
                 }
             }
             tokio::select! {
-                () = sleep_until(began + backoff) => backoff = (backoff * 2).min(options.backoff_max),
+                () = sleep_until(started_at + backoff) => backoff = (backoff * 2).min(options.backoff_max),
                 _ = addresses.changed() => backoff = BACKOFF_MIN,
             }
         }
@@ -161,36 +166,36 @@ impl Peer {
         options: &Options,
         address: &Arc<str>,
         counters: &Arc<Counters>,
-        absent: &Absent,
-        outage: &mut Outage,
+        refused_dials: &RefusedDials,
+        outage: &mut OutageLog,
     ) -> Arc<str> {
         let node = self.node;
-        let greeted = match dial(options, node, address, counters.clone()).await {
-            Ok(greeted) => greeted,
+        let established = match dial(options, node, address, counters.clone()).await {
+            Ok(established) => established,
             Err(error) => {
-                count(&counters.turned_away);
-                if error.is_refusal() {
-                    absent.miss(node);
+                increment(&counters.connect_failures);
+                if error.is_connection_refused() {
+                    refused_dials.record(node);
                 }
-                let why = error.to_string();
-                outage.goes_on(&why);
-                return why.into();
+                let reason = error.to_string();
+                outage.on_failure(&reason);
+                return reason.into();
             }
         };
-        count(&counters.connected);
-        outage.ends(address);
-        let up = |link| {
+        increment(&counters.connected);
+        outage.on_connect(address);
+        let on_ready = |link| {
             self.status.send_replace(Status::Up(link));
         };
-        let why = Link::run(greeted, options, counters.clone(), up).await;
-        outage.goes_on(&why);
-        why
+        let reason = Link::run(established, options, counters.clone(), on_ready).await;
+        outage.on_failure(&reason);
+        reason
     }
 
     /// Marks the peer as permanently down and fails its pending requests.
-    pub(super) fn stop(&self, why: &str) {
-        if let Status::Up(link) = self.status.send_replace(Status::Down(why.into())) {
-            link.close(why);
+    pub(super) fn stop(&self, reason: &str) {
+        if let Status::Up(link) = self.status.send_replace(Status::Down(reason.into())) {
+            link.close(reason);
         }
     }
 }

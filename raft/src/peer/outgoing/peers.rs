@@ -11,15 +11,15 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::absent::{Absent, Absentees};
-use super::acknowledged::Acknowledged;
-use super::answer::read_answer;
 use super::dial::dial;
-use super::link::{Request, Sent, call_body};
+use super::link::{Request, SentRequest, call_body};
+use super::match_index::MatchIndex;
 use super::peer::Peer;
+use super::refused_dials::{RefusedDialTimes, RefusedDials};
+use super::response::decode_response;
 use crate::peer::stream::Body;
-use crate::peer::{CallKind, Counters, Error, Kind, Options, wire};
-use crate::process::vital;
+use crate::peer::{CallKind, Counters, Error, FrameKind, Options, wire};
+use crate::process::abort_on_panic;
 use crate::types::{NodeId, Vote};
 
 /// Shared pool with one connection per peer, opened on first use and maintained from then on.
@@ -33,10 +33,10 @@ struct Inner {
     options: Options,
     peers: Mutex<BTreeMap<NodeId, Arc<Peer>>>,
     /// Keyed by node and shard.
-    acknowledged: Mutex<BTreeMap<(NodeId, u16), Arc<Acknowledged>>>,
-    absent: Absent,
+    match_indexes: Mutex<BTreeMap<(NodeId, u16), Arc<MatchIndex>>>,
+    refused_dials: RefusedDials,
     counters: Arc<Counters>,
-    streams: AtomicU64,
+    next_stream_id: AtomicU64,
     stop: CancellationToken,
     tasks: TaskTracker,
     /// Runtime for all connection tasks. The first request may come from another thread that is busy serving
@@ -54,10 +54,10 @@ impl Peers {
         let inner = Inner {
             peers: Mutex::new(peers.collect()),
             options,
-            acknowledged: Mutex::default(),
-            absent: Absent::default(),
+            match_indexes: Mutex::default(),
+            refused_dials: RefusedDials::default(),
             counters: Arc::default(),
-            streams: AtomicU64::new(1),
+            next_stream_id: AtomicU64::new(1),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
             runtime: Handle::current(),
@@ -74,16 +74,16 @@ impl Peers {
     }
 
     /// Returns the match index tracker of `node` for `shard`.
-    pub(crate) fn acknowledged(&self, node: NodeId, shard: u16) -> Arc<Acknowledged> {
-        Arc::clone(self.acknowledgements().entry((node, shard)).or_default())
+    pub(crate) fn match_index(&self, node: NodeId, shard: u16) -> Arc<MatchIndex> {
+        Arc::clone(self.match_indexes().entry((node, shard)).or_default())
     }
 
-    fn acknowledgements(&self) -> MutexGuard<'_, BTreeMap<(NodeId, u16), Arc<Acknowledged>>> {
-        self.inner.acknowledged.lock().unwrap_or_else(PoisonError::into_inner)
+    fn match_indexes(&self) -> MutexGuard<'_, BTreeMap<(NodeId, u16), Arc<MatchIndex>>> {
+        self.inner.match_indexes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn streams(&self) -> &AtomicU64 {
-        &self.inner.streams
+    pub(super) fn next_stream_id(&self) -> &AtomicU64 {
+        &self.inner.next_stream_id
     }
 
     /// Returns the counters of the outgoing connections.
@@ -93,12 +93,12 @@ impl Peers {
 
     /// Sets a node's address. A connection to a different address is closed and its pending requests fail.
     pub fn set_address(&self, node: NodeId, address: &str) {
-        let known = self.table().entry(node).or_insert_with(|| Arc::new(Peer::new(node, address))).clone();
-        known.set_address(address);
+        let peer = self.table().entry(node).or_insert_with(|| Arc::new(Peer::new(node, address))).clone();
+        peer.set_address(address);
     }
 
     /// Sets a node's address unless one is already known.
-    pub(crate) fn suggest_address(&self, node: NodeId, address: &str) {
+    pub(crate) fn set_address_if_unknown(&self, node: NodeId, address: &str) {
         self.table().entry(node).or_insert_with(|| Arc::new(Peer::new(node, address)));
     }
 
@@ -107,11 +107,11 @@ impl Peers {
     }
 
     /// Closes the connection to `node` and stops reconnecting.
-    pub(crate) fn forget(&self, node: NodeId) {
+    pub(crate) fn remove(&self, node: NodeId) {
         if let Some(peer) = self.table().remove(&node) {
-            peer.forget();
+            peer.remove();
         }
-        self.acknowledgements().retain(|(of, _), _| *of != node);
+        self.match_indexes().retain(|(id, _), _| *id != node);
     }
 
     /// Checks that `node` is at `address` by connecting and disconnecting. The only lasting effect is that
@@ -120,9 +120,9 @@ impl Peers {
     /// # Errors
     /// Fails if the address is unreachable or the handshake fails, for example because a different node is
     /// there.
-    pub(crate) async fn try_address(&self, node: NodeId, address: &str) -> Result<(), Error> {
+    pub(crate) async fn probe(&self, node: NodeId, address: &str) -> Result<(), Error> {
         let dialled = dial(&self.inner.options, node, &address.into(), self.inner.counters.clone()).await;
-        dialled.map(drop).map_err(|error| Error::Unreachable { node, why: error.to_string().into() })
+        dialled.map(drop).map_err(|error| Error::Unreachable { node, reason: error.to_string().into() })
     }
 
     /// Returns the currently connected nodes. A node is not connected until it is first dialled.
@@ -131,8 +131,8 @@ impl Peers {
     }
 
     /// Subscribes to refused connections, which indicate that a peer's process is gone.
-    pub(crate) fn absent(&self) -> watch::Receiver<Absentees> {
-        self.inner.absent.watch()
+    pub(crate) fn refused_dials(&self) -> watch::Receiver<RefusedDialTimes> {
+        self.inner.refused_dials.subscribe()
     }
 
     /// Starts connecting to every known node and maintains the connections.
@@ -161,27 +161,27 @@ impl Peers {
         deadline: Instant,
     ) -> Result<Bytes, Error> {
         self.inner.counters.count_call(kind);
-        let request = Request { kind: Kind::Call, shard, body: call_body(kind, body), deadline };
+        let request = Request { kind: FrameKind::Call, shard, body: call_body(kind, body), deadline };
         let mut sent = self.send(node, request).await?;
-        sent.answer(deadline).await
+        sent.response(deadline).await
     }
 
     /// Returns the current vote of `node` in `shard`, or `None` if it has never voted.
     ///
     /// # Errors
     /// See [`Peers::call`].
-    pub(crate) async fn vote(
+    pub(crate) async fn fetch_vote(
         &self,
         node: NodeId,
         shard: u16,
         deadline: Instant,
     ) -> Result<Option<Vote>, Error> {
-        let request = Request { kind: Kind::ShowVote, shard, body: Body::new(), deadline };
-        let answer = self.send(node, request).await?.answer(deadline).await?;
-        read_answer::<wire::VoteShown>(node, &answer).map(|shown| shown.0.map(Vote::from))
+        let request = Request { kind: FrameKind::GetVote, shard, body: Body::new(), deadline };
+        let body = self.send(node, request).await?.response(deadline).await?;
+        decode_response::<wire::CurrentVote>(node, &body).map(|response| response.0.map(Vote::from))
     }
 
-    pub(super) async fn send(&self, node: NodeId, request: Request) -> Result<Sent, Error> {
+    pub(super) async fn send(&self, node: NodeId, request: Request) -> Result<SentRequest, Error> {
         let link = self.peer(node)?.link(request.deadline).await?;
         link.send(request).await
     }
@@ -190,20 +190,20 @@ impl Peers {
     pub(super) fn peer(&self, node: NodeId) -> Result<Arc<Peer>, Error> {
         let peer = self.table().get(&node).cloned().ok_or(Error::NoAddress { node })?;
         if self.inner.stop.is_cancelled() {
-            return Err(Error::Unreachable { node, why: "this node is shutting down".into() });
+            return Err(Error::Unreachable { node, reason: "this node is shutting down".into() });
         }
-        if peer.start() {
+        if peer.try_start() {
             let (peer, options) = (peer.clone(), self.inner.options.clone());
-            let (counters, absent) = (self.inner.counters.clone(), self.inner.absent.clone());
+            let (counters, refused_dials) = (self.inner.counters.clone(), self.inner.refused_dials.clone());
             let stopped = self.inner.stop.clone().cancelled_owned();
-            let connected = async move {
+            let task = async move {
                 tokio::select! {
-                    () = peer.keep_connected(&options, &counters, &absent) => {}
-                    () = peer.is_forgotten() => peer.stop("the peer is no longer a member"),
+                    () = peer.keep_connected(&options, &counters, &refused_dials) => {}
+                    () = peer.wait_until_removed() => peer.stop("the peer is no longer a member"),
                     () = stopped => peer.stop("this node is shutting down"),
                 }
             };
-            self.inner.tasks.spawn_on(vital(connected), &self.inner.runtime);
+            self.inner.tasks.spawn_on(abort_on_panic(task), &self.inner.runtime);
         }
         Ok(peer)
     }

@@ -8,14 +8,14 @@ use foldhash::fast::FixedState;
 use tokio::sync::oneshot;
 
 use crate::peer::Refusal;
-use crate::peer::stream::Permit;
+use crate::peer::stream::BudgetPermit;
 
 /// A response body or a refusal.
-pub(super) type Answer = Result<Bytes, Refusal>;
+pub(super) type ResponseResult = Result<Bytes, Refusal>;
 
 /// The pending requests of one connection, or the reason it closed.
 #[derive(Debug)]
-pub(super) struct Pending {
+pub(super) struct PendingRequests {
     state: Mutex<State>,
 }
 
@@ -23,22 +23,22 @@ pub(super) struct Pending {
 enum State {
     /// Uses a fixed hasher: on close, waiters wake in table order, which simulations must reproduce.
     Open {
-        next: u64,
-        waiting: HashMap<u64, Waiting, FixedState>,
+        next_id: u64,
+        waiters: HashMap<u64, ResponseWaiter, FixedState>,
     },
     Closed(Arc<str>),
 }
 
 #[derive(Debug)]
-struct Waiting {
-    answer: oneshot::Sender<Answer>,
+struct ResponseWaiter {
+    response: oneshot::Sender<ResponseResult>,
     /// Released when the response arrives or the request is cancelled, not when the caller reads it.
-    _permit: Option<Permit>,
+    _permit: Option<BudgetPermit>,
 }
 
-impl Pending {
+impl PendingRequests {
     pub(super) fn new() -> Self {
-        Self { state: Mutex::new(State::Open { next: 1, waiting: HashMap::default() }) }
+        Self { state: Mutex::new(State::Open { next_id: 1, waiters: HashMap::default() }) }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -49,49 +49,52 @@ impl Pending {
     ///
     /// # Errors
     /// Returns the close reason if the connection is closed.
-    pub(super) fn add(&self, permit: Option<Permit>) -> Result<(u64, oneshot::Receiver<Answer>), Arc<str>> {
+    pub(super) fn add(
+        &self,
+        permit: Option<BudgetPermit>,
+    ) -> Result<(u64, oneshot::Receiver<ResponseResult>), Arc<str>> {
         match &mut *self.state() {
-            State::Closed(why) => Err(why.clone()),
-            State::Open { next, waiting } => {
-                let request = *next;
-                *next += 1;
-                let (answer, receiver) = oneshot::channel();
-                waiting.insert(request, Waiting { answer, _permit: permit });
-                Ok((request, receiver))
+            State::Closed(reason) => Err(reason.clone()),
+            State::Open { next_id, waiters } => {
+                let request_id = *next_id;
+                *next_id += 1;
+                let (response, receiver) = oneshot::channel();
+                waiters.insert(request_id, ResponseWaiter { response, _permit: permit });
+                Ok((request_id, receiver))
             }
         }
     }
 
     /// Delivers a response. Returns `false` if the request has no waiter.
-    pub(super) fn settle(&self, request: u64, answer: Answer) -> bool {
-        self.remove(request).is_some_and(|waiting| waiting.answer.send(answer).is_ok())
+    pub(super) fn complete(&self, request_id: u64, response: ResponseResult) -> bool {
+        self.remove(request_id).is_some_and(|waiter| waiter.response.send(response).is_ok())
     }
 
     /// Removes a request whose caller stopped waiting.
-    pub(super) fn forget(&self, request: u64) {
-        self.remove(request);
+    pub(super) fn cancel(&self, request_id: u64) {
+        self.remove(request_id);
     }
 
-    fn remove(&self, request: u64) -> Option<Waiting> {
+    fn remove(&self, request_id: u64) -> Option<ResponseWaiter> {
         match &mut *self.state() {
-            State::Open { waiting, .. } => waiting.remove(&request),
+            State::Open { waiters, .. } => waiters.remove(&request_id),
             State::Closed(_) => None,
         }
     }
 
     /// Fails all pending and future requests. Only the first reason is kept.
-    pub(super) fn close(&self, why: Arc<str>) {
+    pub(super) fn close(&self, reason: Arc<str>) {
         let mut state = self.state();
         if matches!(*state, State::Open { .. }) {
-            *state = State::Closed(why);
+            *state = State::Closed(reason);
         }
     }
 
     /// Returns the close reason, or `None` if the connection is open.
-    pub(super) fn closed(&self) -> Option<Arc<str>> {
+    pub(super) fn close_reason(&self) -> Option<Arc<str>> {
         match &*self.state() {
             State::Open { .. } => None,
-            State::Closed(why) => Some(why.clone()),
+            State::Closed(reason) => Some(reason.clone()),
         }
     }
 }

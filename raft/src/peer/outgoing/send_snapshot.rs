@@ -9,10 +9,10 @@ use openraft::raft::SnapshotResponse;
 use openraft::{ErrorSubject, ErrorVerb, RPCTypes, StorageError};
 use tokio::time::Instant;
 
-use super::answer::{read_answer, rpc_error};
 use super::link::{Link, Request};
+use super::response::{decode_response, rpc_error};
 use crate::peer::stream::Body;
-use crate::peer::{Error, Kind, Peers, SnapshotSource, wire};
+use crate::peer::{Error, FrameKind, Peers, SnapshotSource, wire};
 use crate::types::{NodeId, Types, Vote};
 
 /// A snapshot for openraft to send.
@@ -25,14 +25,15 @@ pub(super) async fn send_snapshot<S: SnapshotSource>(
     shard: u16,
     vote: Vote,
     snapshot: Snapshot<S>,
-    time_min: Duration,
+    timeout_min: Duration,
 ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
     let options = peers.options();
-    let failed = |error: Error| streaming_error(options.node, node, &error);
-    let chunk_time = options.snapshot_chunk_timeout.max(time_min);
+    let map_error = |error: Error| streaming_error(options.node, node, &error);
+    let chunk_timeout = options.snapshot_chunk_timeout.max(timeout_min);
     let chunk_bytes = options.snapshot_chunk_bytes.min(options.frame_bytes_max / 2);
     let begin = wire::SnapshotBegin::new(vote, &snapshot.meta);
-    let mut transfer = Transfer::begin(peers, node, shard, begin, chunk_time).await.map_err(failed)?;
+    let mut transfer =
+        OutgoingSnapshot::start(peers, node, shard, begin, chunk_timeout).await.map_err(map_error)?;
     let mut offset = 0;
     loop {
         let bytes = snapshot.snapshot.read_at(offset, chunk_bytes).await.map_err(storage_error)?;
@@ -40,62 +41,63 @@ pub(super) async fn send_snapshot<S: SnapshotSource>(
             break;
         }
         let next = offset + bytes.len() as u64;
-        transfer.chunk(offset, bytes, chunk_time).await.map_err(failed)?;
+        transfer.send_chunk(offset, bytes, chunk_timeout).await.map_err(map_error)?;
         offset = next;
     }
-    let vote = transfer.end(options.snapshot_install_timeout.max(time_min)).await.map_err(failed)?;
+    let vote = transfer.finish(options.snapshot_install_timeout.max(timeout_min)).await.map_err(map_error)?;
     Ok(SnapshotResponse { vote })
 }
 
 /// A transfer in progress. Dropping it before completion cancels it on the receiver.
-struct Transfer {
+struct OutgoingSnapshot {
     link: Arc<Link>,
     node: NodeId,
     shard: u16,
-    number: u64,
-    ended: bool,
+    transfer_id: u64,
+    finished: bool,
 }
 
-impl Transfer {
-    async fn begin(
+impl OutgoingSnapshot {
+    async fn start(
         peers: &Peers,
         node: NodeId,
         shard: u16,
         begin: wire::SnapshotBegin,
-        time: Duration,
+        timeout: Duration,
     ) -> Result<Self, Error> {
-        let deadline = Instant::now() + time;
+        let deadline = Instant::now() + timeout;
         let link = peers.peer(node)?.link(deadline).await?;
         let body = wire::encode(&begin);
-        let mut sent = link.send(Request { kind: Kind::SnapshotBegin, shard, body, deadline }).await?;
-        let transfer = Self { link: link.clone(), node, shard, number: sent.number(), ended: false };
-        sent.answer(deadline).await?;
+        let mut sent = link.send(Request { kind: FrameKind::SnapshotBegin, shard, body, deadline }).await?;
+        let transfer =
+            Self { link: link.clone(), node, shard, transfer_id: sent.request_id(), finished: false };
+        sent.response(deadline).await?;
         Ok(transfer)
     }
 
-    async fn chunk(&mut self, offset: u64, bytes: Bytes, time: Duration) -> Result<(), Error> {
-        let chunk = wire::SnapshotChunk { transfer: self.number, offset, bytes };
-        self.ask(Kind::SnapshotChunk, wire::encode_chunk(chunk), time).await?;
+    async fn send_chunk(&mut self, offset: u64, bytes: Bytes, timeout: Duration) -> Result<(), Error> {
+        let chunk = wire::SnapshotChunk { transfer_id: self.transfer_id, offset, bytes };
+        self.request(FrameKind::SnapshotChunk, wire::encode_chunk(chunk), timeout).await?;
         Ok(())
     }
 
-    async fn end(mut self, time: Duration) -> Result<Vote, Error> {
-        let body = self.ask(Kind::SnapshotEnd, wire::encode(&self.number), time).await?;
-        self.ended = true;
-        let installed: wire::SnapshotInstalled = read_answer(self.node, &body)?;
+    async fn finish(mut self, timeout: Duration) -> Result<Vote, Error> {
+        let body = self.request(FrameKind::SnapshotEnd, wire::encode(&self.transfer_id), timeout).await?;
+        self.finished = true;
+        let installed: wire::SnapshotInstalled = decode_response(self.node, &body)?;
         Ok(installed.vote.into())
     }
 
-    async fn ask(&self, kind: Kind, body: Body, time: Duration) -> Result<Bytes, Error> {
-        let deadline = Instant::now() + time;
-        self.link.send(Request { kind, shard: self.shard, body, deadline }).await?.answer(deadline).await
+    async fn request(&self, kind: FrameKind, body: Body, timeout: Duration) -> Result<Bytes, Error> {
+        let deadline = Instant::now() + timeout;
+        self.link.send(Request { kind, shard: self.shard, body, deadline }).await?.response(deadline).await
     }
 }
 
-impl Drop for Transfer {
+impl Drop for OutgoingSnapshot {
     fn drop(&mut self) {
-        if !self.ended {
-            self.link.tell(Kind::SnapshotCancel, self.shard, self.number);
+        if !self.finished {
+            self.link.send_oneway(FrameKind::SnapshotCancel, self.shard, self.transfer_id);
         }
     }
 }

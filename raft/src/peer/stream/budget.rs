@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout_at};
 /// Limit on in-flight requests and bytes. The sender waits for budget; the receiver refuses requests that
 /// exceed it.
 #[derive(Debug, Clone)]
-pub(crate) struct Budget {
+pub(crate) struct InflightBudget {
     requests: Arc<Semaphore>,
     bytes: Arc<Semaphore>,
     bytes_max: u32,
@@ -16,12 +16,12 @@ pub(crate) struct Budget {
 
 /// Budget held by one request. Released on drop.
 #[derive(Debug)]
-pub(crate) struct Permit {
+pub(crate) struct BudgetPermit {
     _request: OwnedSemaphorePermit,
     _bytes: OwnedSemaphorePermit,
 }
 
-impl Budget {
+impl InflightBudget {
     pub(crate) fn new(requests_max: usize, bytes_max: usize) -> Self {
         let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX);
         Self {
@@ -32,29 +32,29 @@ impl Budget {
     }
 
     /// Waits in FIFO order for budget for a request of `bytes`. Returns `None` at `deadline`.
-    pub(crate) async fn take(&self, bytes: usize, deadline: Instant) -> Option<Permit> {
+    pub(crate) async fn acquire(&self, bytes: usize, deadline: Instant) -> Option<BudgetPermit> {
         // The fast path is fair: released permits go to waiters before they become available.
-        if let Some(permit) = self.take_now(bytes) {
+        if let Some(permit) = self.try_acquire(bytes) {
             return Some(permit);
         }
-        let taken = async {
+        let acquired = async {
             let request = self.requests.clone().acquire_owned().await.ok()?;
-            let bytes = self.bytes.clone().acquire_many_owned(self.share(bytes)).await.ok()?;
-            Some(Permit { _request: request, _bytes: bytes })
+            let bytes = self.bytes.clone().acquire_many_owned(self.cost(bytes)).await.ok()?;
+            Some(BudgetPermit { _request: request, _bytes: bytes })
         };
         // Box the rare slow path to keep the future of every request small.
-        Box::pin(timeout_at(deadline, taken)).await.ok().flatten()
+        Box::pin(timeout_at(deadline, acquired)).await.ok().flatten()
     }
 
     /// Acquires budget for a request of `bytes` without waiting.
-    pub(crate) fn take_now(&self, bytes: usize) -> Option<Permit> {
+    pub(crate) fn try_acquire(&self, bytes: usize) -> Option<BudgetPermit> {
         let request = self.requests.clone().try_acquire_owned().ok()?;
-        let bytes = self.bytes.clone().try_acquire_many_owned(self.share(bytes)).ok()?;
-        Some(Permit { _request: request, _bytes: bytes })
+        let bytes = self.bytes.clone().try_acquire_many_owned(self.cost(bytes)).ok()?;
+        Some(BudgetPermit { _request: request, _bytes: bytes })
     }
 
     /// Caps the cost at the whole budget, so that an oversized request does not wait forever.
-    fn share(&self, bytes: usize) -> u32 {
+    fn cost(&self, bytes: usize) -> u32 {
         u32::try_from(bytes).unwrap_or(u32::MAX).min(self.bytes_max)
     }
 }

@@ -16,31 +16,31 @@ use std::time::Duration;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use super::Kind;
+use super::FrameKind;
 
 /// Size of the length field.
-pub(crate) const LENGTH: usize = 4;
+pub(crate) const LENGTH_BYTES: usize = 4;
 /// Size of the header between the length field and the body.
-pub(crate) const HEADER: usize = 15;
+pub(crate) const HEADER_BYTES: usize = 15;
 
 /// Frame header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Header {
-    pub(crate) kind: Kind,
+    pub(crate) kind: FrameKind,
     pub(crate) shard: u16,
-    pub(crate) request: u64,
+    pub(crate) request_id: u64,
     pub(crate) time_left_ms: u32,
 }
 
 impl Header {
-    pub(crate) fn new(kind: Kind, shard: u16, request: u64, time_left: Duration) -> Self {
+    pub(crate) fn new(kind: FrameKind, shard: u16, request_id: u64, time_left: Duration) -> Self {
         let time_left_ms = u32::try_from(time_left.as_millis()).unwrap_or(u32::MAX);
-        Self { kind, shard, request, time_left_ms }
+        Self { kind, shard, request_id, time_left_ms }
     }
 
     /// Creates a header without a shard or deadline, for frames that are not requests.
-    pub(crate) fn bare(kind: Kind, request: u64) -> Self {
-        Self { kind, shard: 0, request, time_left_ms: 0 }
+    pub(crate) fn bare(kind: FrameKind, request_id: u64) -> Self {
+        Self { kind, shard: 0, request_id, time_left_ms: 0 }
     }
 
     pub(crate) fn time_left(self) -> Duration {
@@ -48,25 +48,25 @@ impl Header {
     }
 
     /// Returns `None` if the frame kind is unknown.
-    pub(super) fn decode(bytes: &[u8; HEADER]) -> Option<Self> {
+    pub(super) fn decode(bytes: &[u8; HEADER_BYTES]) -> Option<Self> {
         let (kind, rest) = bytes.split_first()?;
         let (shard, rest) = rest.split_first_chunk()?;
-        let (request, rest) = rest.split_first_chunk()?;
+        let (request_id, rest) = rest.split_first_chunk()?;
         let (time_left_ms, _) = rest.split_first_chunk()?;
         Some(Self {
-            kind: Kind::from_byte(*kind)?,
+            kind: FrameKind::from_byte(*kind)?,
             shard: u16::from_le_bytes(*shard),
-            request: u64::from_le_bytes(*request),
+            request_id: u64::from_le_bytes(*request_id),
             time_left_ms: u32::from_le_bytes(*time_left_ms),
         })
     }
 
-    fn encode(self, length: u32) -> [u8; LENGTH + HEADER] {
-        let mut bytes = [0; LENGTH + HEADER];
+    fn encode(self, length: u32) -> [u8; LENGTH_BYTES + HEADER_BYTES] {
+        let mut bytes = [0; LENGTH_BYTES + HEADER_BYTES];
         bytes[..4].copy_from_slice(&length.to_le_bytes());
         bytes[4] = self.kind as u8;
         bytes[5..7].copy_from_slice(&self.shard.to_le_bytes());
-        bytes[7..15].copy_from_slice(&self.request.to_le_bytes());
+        bytes[7..15].copy_from_slice(&self.request_id.to_le_bytes());
         bytes[15..].copy_from_slice(&self.time_left_ms.to_le_bytes());
         bytes
     }
@@ -84,17 +84,17 @@ pub(crate) type Body = SmallVec<[Bytes; 2]>;
 
 /// A frame waiting to be written.
 #[derive(Debug)]
-pub(crate) struct Outgoing {
+pub(crate) struct OutgoingFrame {
     header: Header,
     body: Body,
 }
 
-impl Outgoing {
+impl OutgoingFrame {
     pub(crate) fn new(header: Header, body: Body) -> Self {
         Self { header, body }
     }
 
-    pub(crate) fn kind(&self) -> Kind {
+    pub(crate) fn kind(&self) -> FrameKind {
         self.header.kind
     }
 
@@ -102,8 +102,8 @@ impl Outgoing {
     ///
     /// # Panics
     /// Panics if the body is 4 GiB or larger. Callers enforce the much lower frame limit.
-    pub(crate) fn into_parts(self) -> ([u8; LENGTH + HEADER], Body) {
-        let length = HEADER + body_bytes(&self.body);
+    pub(crate) fn into_parts(self) -> ([u8; LENGTH_BYTES + HEADER_BYTES], Body) {
+        let length = HEADER_BYTES + body_bytes(&self.body);
         let length =
             u32::try_from(length).expect("bodies are kept below the frame limit, which is far below 4 GiB");
         (self.header.encode(length), self.body)
@@ -117,5 +117,5 @@ pub(crate) fn body_bytes(body: &[Bytes]) -> usize {
 
 /// Returns the maximum body size for a frame of `frame_bytes_max`.
 pub(crate) fn body_bytes_max(frame_bytes_max: usize) -> usize {
-    frame_bytes_max - HEADER
+    frame_bytes_max - HEADER_BYTES
 }

@@ -3,13 +3,13 @@
 /// Type of a frame. The numbers are part of the wire format and must never be reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
-pub enum Kind {
+pub enum FrameKind {
     /// The dialler's first frame.
     Hello = 1,
     /// Accepts a hello.
     Welcome = 2,
     /// Rejects a hello before the connection is closed.
-    TurnedAway = 3,
+    Reject = 3,
     /// Keepalive request.
     Ping = 4,
     /// Keepalive response.
@@ -33,22 +33,22 @@ pub enum Kind {
     /// Cancels a snapshot transfer. Has no response.
     SnapshotCancel = 24,
     /// Requests the node's current vote. Served immediately from memory.
-    ShowVote = 25,
+    GetVote = 25,
     /// An application-level call.
     Call = 32,
     /// A successful response.
-    Answer = 64,
+    Response = 64,
     /// Response to a request that was not executed, or not completed.
     Refusal = 65,
 }
 
-impl Kind {
+impl FrameKind {
     /// Returns `None` for an unknown number.
     pub(crate) fn from_byte(byte: u8) -> Option<Self> {
         Some(match byte {
             1 => Self::Hello,
             2 => Self::Welcome,
-            3 => Self::TurnedAway,
+            3 => Self::Reject,
             4 => Self::Ping,
             5 => Self::Pong,
             16 => Self::Append,
@@ -60,9 +60,9 @@ impl Kind {
             22 => Self::SnapshotChunk,
             23 => Self::SnapshotEnd,
             24 => Self::SnapshotCancel,
-            25 => Self::ShowVote,
+            25 => Self::GetVote,
             32 => Self::Call,
-            64 => Self::Answer,
+            64 => Self::Response,
             65 => Self::Refusal,
             _ => return None,
         })
@@ -75,8 +75,8 @@ mod tests {
 
     #[test]
     fn numbers_and_kinds_agree() {
-        let kinds: Vec<Kind> = (0..=u8::MAX).filter_map(Kind::from_byte).collect();
+        let kinds: Vec<FrameKind> = (0..=u8::MAX).filter_map(FrameKind::from_byte).collect();
         assert_eq!(kinds.len(), 18);
-        assert!((0..=u8::MAX).all(|byte| Kind::from_byte(byte).is_none_or(|kind| kind as u8 == byte)));
+        assert!((0..=u8::MAX).all(|byte| FrameKind::from_byte(byte).is_none_or(|kind| kind as u8 == byte)));
     }
 }

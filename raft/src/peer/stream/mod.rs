@@ -4,19 +4,19 @@ mod budget;
 mod frame;
 mod hello;
 mod kind;
-mod outbox;
 mod read;
+mod send_queue;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "tests may panic")]
 mod tests;
 mod write;
 
-pub(crate) use budget::{Budget, Permit};
-pub(crate) use frame::{Body, Frame, Header, Outgoing, body_bytes, body_bytes_max};
+pub(crate) use budget::{BudgetPermit, InflightBudget};
+pub(crate) use frame::{Body, Frame, Header, OutgoingFrame, body_bytes, body_bytes_max};
+pub(crate) use hello::{Established, HelloError, accept_hello, send_hello};
 #[cfg(any(test, feature = "fuzzing"))]
-pub(crate) use hello::{Dismissal, Hello};
-pub(crate) use hello::{Greeted, HelloError, admit, greet};
-pub use kind::Kind;
-pub(crate) use outbox::{Class, Outbox, outbox};
+pub(crate) use hello::{Hello, HelloRejection};
+pub use kind::FrameKind;
 pub(crate) use read::{FrameReader, ReadError};
+pub(crate) use send_queue::{Priority, SendQueue, send_queue};
 pub(crate) use write::write_frames;

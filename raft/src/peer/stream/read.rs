@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-use super::frame::{Frame, HEADER, Header, LENGTH};
+use super::frame::{Frame, HEADER_BYTES, Header, LENGTH_BYTES};
 use crate::peer::counters::{Counters, Direction};
 
 /// Minimum growth of the read buffer, in bytes.
@@ -51,7 +51,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 
     /// Sets the maximum size of subsequent frames.
-    pub(crate) fn limit(&mut self, bytes: usize) {
+    pub(crate) fn set_limit(&mut self, bytes: usize) {
         self.bytes_max = bytes;
     }
 
@@ -65,7 +65,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 0 => return Ok(Some(self.take()?)),
                 missing => missing,
             };
-            self.make_room(missing);
+            self.reserve(missing);
             match self.io.read_buf(&mut self.buffer).await? {
                 0 if self.buffer.is_empty() => return Ok(None),
                 0 => return Err(ReadError::Truncated),
@@ -78,14 +78,14 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     ///
     /// # Errors
     /// See [`FrameReader::next`].
-    pub(crate) fn next_now(&mut self) -> Result<Option<Frame>, ReadError> {
+    pub(crate) fn try_next(&mut self) -> Result<Option<Frame>, ReadError> {
         (self.missing()? == 0).then(|| self.take()).transpose()
     }
 
     /// Returns the number of bytes still missing from the first buffered frame.
     fn missing(&self) -> Result<usize, ReadError> {
-        let Some(length) = self.buffer.first_chunk::<LENGTH>() else {
-            return Ok(LENGTH + HEADER - self.buffer.len());
+        let Some(length) = self.buffer.first_chunk::<LENGTH_BYTES>() else {
+            return Ok(LENGTH_BYTES + HEADER_BYTES - self.buffer.len());
         };
         let bytes = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
         if length == b"HTTP" {
@@ -94,27 +94,28 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         if bytes > self.bytes_max {
             return Err(ReadError::TooLarge { bytes, bytes_max: self.bytes_max });
         }
-        if bytes < HEADER {
+        if bytes < HEADER_BYTES {
             return Err(ReadError::TooShort { bytes });
         }
-        Ok((LENGTH + bytes).saturating_sub(self.buffer.len()))
+        Ok((LENGTH_BYTES + bytes).saturating_sub(self.buffer.len()))
     }
 
     /// Removes the first frame, which must be fully buffered.
     fn take(&mut self) -> Result<Frame, ReadError> {
         let bytes = usize::try_from(self.buffer.get_u32_le()).unwrap_or(usize::MAX);
         let mut body = self.buffer.split_to(bytes);
-        let head = body.first_chunk::<HEADER>().expect("frames shorter than a header are rejected earlier");
+        let head =
+            body.first_chunk::<HEADER_BYTES>().expect("frames shorter than a header are rejected earlier");
         let Some(header) = Header::decode(head) else {
             return Err(ReadError::UnknownKind { kind: head[0] });
         };
-        body.advance(HEADER);
+        body.advance(HEADER_BYTES);
         self.counters.count_frame(Direction::In, header.kind);
         Ok(Frame { header, body: body.freeze() })
     }
 
     /// Doubles the buffer, which reaches a large frame in few steps without trusting its declared length.
-    fn make_room(&mut self, missing: usize) {
+    fn reserve(&mut self, missing: usize) {
         let spare = self.buffer.capacity() - self.buffer.len();
         if spare < missing.min(READ_BYTES / 16) || spare == 0 {
             self.buffer.reserve(missing.clamp(READ_BYTES, READ_BYTES.max(self.buffer.len())));
@@ -123,7 +124,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     /// Returns the capacity of the read buffer.
     #[cfg(test)]
-    pub(super) fn memory(&self) -> usize {
+    pub(super) fn capacity(&self) -> usize {
         self.buffer.capacity()
     }
 }

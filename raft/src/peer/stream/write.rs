@@ -9,8 +9,8 @@ use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-use super::Outgoing;
-use super::outbox::Queued;
+use super::OutgoingFrame;
+use super::send_queue::SendQueueReceiver;
 use crate::peer::counters::{Counters, Direction};
 
 /// Size at which a batch stops growing. An urgent frame waits for at most one batch.
@@ -24,21 +24,21 @@ const COPY_BELOW: usize = 4 << 10;
 /// Fails if a write fails or a batch takes longer than `write_timeout`.
 pub(crate) async fn write_frames<W: AsyncWrite + Unpin>(
     mut io: W,
-    mut queued: Queued,
+    mut queued: SendQueueReceiver,
     write_timeout: Duration,
     counters: Arc<Counters>,
 ) -> io::Result<()> {
-    let mut batch = Batch::default();
+    let mut batch = WriteBatch::default();
     while let Some(frame) = queued.next().await {
         counters.count_frame(Direction::Out, frame.kind());
         batch.push(frame);
         while batch.bytes < BATCH_BYTES
-            && let Some(frame) = queued.next_now()
+            && let Some(frame) = queued.try_next()
         {
             counters.count_frame(Direction::Out, frame.kind());
             batch.push(frame);
         }
-        batch.close();
+        batch.seal_tail();
         counters.count_bytes(Direction::Out, batch.bytes);
         let written = timeout(write_timeout, async {
             io.write_all_buf(&mut batch).await?;
@@ -51,15 +51,15 @@ pub(crate) async fn write_frames<W: AsyncWrite + Unpin>(
 
 /// Frames for one vectored write.
 #[derive(Debug, Default)]
-struct Batch {
+struct WriteBatch {
     parts: VecDeque<Bytes>,
     /// Small parts since the last large one.
     tail: BytesMut,
     bytes: usize,
 }
 
-impl Batch {
-    fn push(&mut self, frame: Outgoing) {
+impl WriteBatch {
+    fn push(&mut self, frame: OutgoingFrame) {
         let (head, body) = frame.into_parts();
         self.bytes += head.len();
         self.tail.extend_from_slice(&head);
@@ -68,20 +68,20 @@ impl Batch {
             if part.len() < COPY_BELOW {
                 self.tail.extend_from_slice(&part);
             } else {
-                self.close();
+                self.seal_tail();
                 self.parts.push_back(part);
             }
         }
     }
 
-    fn close(&mut self) {
+    fn seal_tail(&mut self) {
         if !self.tail.is_empty() {
             self.parts.push_back(self.tail.split().freeze());
         }
     }
 }
 
-impl Buf for Batch {
+impl Buf for WriteBatch {
     fn remaining(&self) -> usize {
         self.bytes
     }

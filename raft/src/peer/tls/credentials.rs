@@ -9,36 +9,36 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::CertifiedKey;
 
-use super::name::{name, names};
+use super::name::{names_node, node_uri};
 use crate::types::NodeId;
 
 /// A node's certificate and key, and the CAs that it trusts for peers.
 #[derive(Clone, Debug)]
 pub struct Credentials {
-    pub(super) own: Arc<CertifiedKey>,
+    pub(super) certified_key: Arc<CertifiedKey>,
     pub(super) authorities: Arc<RootCertStore>,
     /// Verifier for client certificates. Built once, because unauthenticated hosts can trigger handshakes.
-    pub(super) callers: Arc<dyn ClientCertVerifier>,
+    pub(super) client_verifier: Arc<dyn ClientCertVerifier>,
 }
 
 /// Error building [`Credentials`].
 #[derive(Debug, thiserror::Error)]
-pub enum Unfit {
+pub enum CredentialsError {
     /// The certificate is invalid or does not match the key.
     #[error("invalid certificate or key: {0}")]
-    Key(rustls::Error),
+    InvalidKey(rustls::Error),
     /// The certificate does not name this node.
-    #[error("the certificate does not name this node: its subject alternative names must include {wanted}")]
-    Unnamed {
+    #[error("the certificate does not name this node: its subject alternative names must include {expected}")]
+    WrongName {
         /// The required subject alternative name.
-        wanted: String,
+        expected: String,
     },
     /// A CA certificate is invalid.
     #[error("invalid CA certificate: {0}")]
-    Authority(rustls::Error),
+    InvalidCa(rustls::Error),
     /// No CA certificate was provided.
     #[error("no CA certificate found")]
-    NoAuthority,
+    NoCa,
 }
 
 impl Credentials {
@@ -53,18 +53,22 @@ impl Credentials {
         chain: Vec<CertificateDer<'static>>,
         key: PrivateKeyDer<'static>,
         authorities: impl IntoIterator<Item = CertificateDer<'static>>,
-    ) -> Result<Credentials, Unfit> {
+    ) -> Result<Credentials, CredentialsError> {
         let provider = provider();
-        let own = CertifiedKey::from_der(chain, key, &provider).map_err(Unfit::Key)?;
-        if !own.cert.first().is_some_and(|certificate| names(certificate, cluster, node)) {
-            return Err(Unfit::Unnamed { wanted: name(cluster, node) });
+        let certified_key =
+            CertifiedKey::from_der(chain, key, &provider).map_err(CredentialsError::InvalidKey)?;
+        if !certified_key.cert.first().is_some_and(|certificate| names_node(certificate, cluster, node)) {
+            return Err(CredentialsError::WrongName { expected: node_uri(cluster, node) });
         }
         let mut roots = RootCertStore::empty();
-        authorities.into_iter().try_for_each(|authority| roots.add(authority)).map_err(Unfit::Authority)?;
+        authorities
+            .into_iter()
+            .try_for_each(|authority| roots.add(authority))
+            .map_err(CredentialsError::InvalidCa)?;
         let authorities = Arc::new(roots);
-        let callers = WebPkiClientVerifier::builder_with_provider(Arc::clone(&authorities), provider);
-        let callers = callers.build().map_err(|_| Unfit::NoAuthority)?;
-        Ok(Credentials { own: Arc::new(own), authorities, callers })
+        let client_verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&authorities), provider);
+        let client_verifier = client_verifier.build().map_err(|_| CredentialsError::NoCa)?;
+        Ok(Credentials { certified_key: Arc::new(certified_key), authorities, client_verifier })
     }
 }
 

@@ -16,17 +16,17 @@ use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::credentials::provider;
-use super::expected::Expected;
-use super::{Credentials, Unproven};
+use super::verifier::NodeCertVerifier;
+use super::{Credentials, HandshakeError};
 use crate::peer::Stream;
 use crate::types::NodeId;
 
 /// ALPN protocol id. A node may use the same certificate for HTTP clients, so this prevents redirecting a
 /// connection between the two listeners.
-const PROTOCOL: &[u8] = b"flashsale-peer";
+const ALPN_PROTOCOL: &[u8] = b"flashsale-peer";
 /// Time and byte limits for draining a connection after a failed handshake.
-const LEAVE_WITHIN: Duration = Duration::from_millis(100);
-const LAST_WORDS: u64 = 4_096;
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
+const DRAIN_BYTES_MAX: u64 = 4_096;
 
 /// Mutual TLS for peer connections.
 ///
@@ -46,58 +46,67 @@ impl Tls {
 
     /// Performs the client handshake and verifies that the peer is `node` of `cluster`. An unverified peer
     /// receives only the start of the handshake. The caller must apply a timeout.
-    pub(crate) async fn call(&self, stream: Stream, cluster: &str, node: NodeId) -> Result<Stream, Unproven> {
-        let config = TlsConnector::from(Arc::new(self.calling(cluster, node)));
+    pub(crate) async fn connect(
+        &self,
+        stream: Stream,
+        cluster: &str,
+        node: NodeId,
+    ) -> Result<Stream, HandshakeError> {
+        let config = TlsConnector::from(Arc::new(self.client_config(cluster, node)));
         // rustls requires a server name. It is not sent, and `NodeCertVerifier` ignores it.
         let name = ServerName::try_from("node").expect("valid DNS name");
         let Stream { reader, writer } = stream;
-        Ok(halves(config.connect(name, join(reader, writer)).await?))
+        Ok(split_stream(config.connect(name, join(reader, writer)).await?))
     }
 
     /// Performs the server handshake and returns the stream with the peer's CA-verified certificate. An
     /// unverified peer receives only handshake messages. The caller must apply a timeout.
-    pub(crate) async fn answer(&self, stream: Stream) -> Result<(Stream, CertificateDer<'static>), Unproven> {
-        let config = TlsAcceptor::from(Arc::new(self.answering()));
+    pub(crate) async fn accept(
+        &self,
+        stream: Stream,
+    ) -> Result<(Stream, CertificateDer<'static>), HandshakeError> {
+        let config = TlsAcceptor::from(Arc::new(self.server_config()));
         let Stream { reader, writer } = stream;
         let encrypted = match config.accept(join(reader, writer)).into_fallible().await {
             Ok(encrypted) => encrypted,
             Err((error, stream)) => {
-                take_leave(stream).await;
+                drain_and_close(stream).await;
                 return Err(error.into());
             }
         };
         let (_, connection) = encrypted.get_ref();
-        let certificate = connection.peer_certificates().and_then(<[_]>::first).ok_or(Unproven::Nothing)?;
+        let certificate =
+            connection.peer_certificates().and_then(<[_]>::first).ok_or(HandshakeError::NoCertificate)?;
         let certificate = certificate.clone();
-        Ok((halves(encrypted), certificate))
+        Ok((split_stream(encrypted), certificate))
     }
 
-    fn calling(&self, cluster: &str, node: NodeId) -> ClientConfig {
+    fn client_config(&self, cluster: &str, node: NodeId) -> ClientConfig {
         let credentials = Arc::clone(&self.credentials.borrow());
-        let Credentials { own, authorities, .. } = &*credentials;
+        let Credentials { certified_key, authorities, .. } = &*credentials;
         let (cluster, authorities, provider) = (cluster.to_owned(), Arc::clone(authorities), provider());
-        let expected = Expected { cluster, node, authorities, provider: Arc::clone(&provider) };
+        let verifier = NodeCertVerifier { cluster, node, authorities, provider: Arc::clone(&provider) };
         let mut config = ClientConfig::builder_with_details(provider, Arc::new(WallClock))
             .with_protocol_versions(&[&TLS13])
             .expect("ring supports TLS 1.3")
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(expected))
-            .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(own))));
-        config.alpn_protocols = vec![PROTOCOL.to_vec()];
+            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(certified_key))));
+        config.alpn_protocols = vec![ALPN_PROTOCOL.to_vec()];
         config.enable_sni = false;
         config.resumption = Resumption::disabled();
         config
     }
 
-    fn answering(&self) -> ServerConfig {
+    fn server_config(&self) -> ServerConfig {
         let credentials = Arc::clone(&self.credentials.borrow());
-        let Credentials { own, callers, .. } = &*credentials;
+        let Credentials { certified_key, client_verifier, .. } = &*credentials;
         let mut config = ServerConfig::builder_with_details(provider(), Arc::new(WallClock))
             .with_protocol_versions(&[&TLS13])
             .expect("ring supports TLS 1.3")
-            .with_client_cert_verifier(Arc::clone(callers))
-            .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(own))));
-        config.alpn_protocols = vec![PROTOCOL.to_vec()];
+            .with_client_cert_verifier(Arc::clone(client_verifier))
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(certified_key))));
+        config.alpn_protocols = vec![ALPN_PROTOCOL.to_vec()];
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         config
@@ -106,16 +115,16 @@ impl Tls {
 
 /// Briefly drains the stream before closing it. Closing with unread data resets the connection, which could
 /// discard the alert that explains the rejection to the peer.
-async fn take_leave(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
-    let last_words = async {
+async fn drain_and_close(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
+    let drain = async {
         stream.shutdown().await?;
-        copy(&mut stream.take(LAST_WORDS), &mut sink()).await
+        copy(&mut stream.take(DRAIN_BYTES_MAX), &mut sink()).await
     };
     // Best effort: the peer may never close its side.
-    drop(timeout(LEAVE_WITHIN, last_words).await);
+    drop(timeout(DRAIN_TIMEOUT, drain).await);
 }
 
-fn halves(encrypted: impl AsyncRead + AsyncWrite + Send + 'static) -> Stream {
+fn split_stream(encrypted: impl AsyncRead + AsyncWrite + Send + 'static) -> Stream {
     let (reader, writer) = split(encrypted);
     Stream { reader: Box::new(reader), writer: Box::new(writer) }
 }

@@ -7,12 +7,12 @@
 //! - `error.rs`: handshake errors, with messages that are stable across attempts.
 
 mod credentials;
-mod expected;
+mod error;
 mod handshake;
 mod name;
-mod unproven;
+mod verifier;
 
-pub use credentials::{Credentials, Unfit};
+pub use credentials::{Credentials, CredentialsError};
+pub(crate) use error::HandshakeError;
 pub use handshake::Tls;
-pub use name::{name, names};
-pub(crate) use unproven::Unproven;
+pub use name::{names_node, node_uri};

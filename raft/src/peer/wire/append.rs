@@ -10,34 +10,34 @@ use engine::codec;
 use openraft::EntryPayload;
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
 
-use super::{Malformed, check_sender};
-use crate::mirror::{LogId, Membership, Vote};
+use super::{DecodeError, check_sender};
 use crate::peer::stream::Body;
 use crate::types::{self, Payload, Types};
+use crate::wire_types::{LogId, Membership, Vote};
 
 /// Maximum header size in bytes. Bounds how much a peer can make the decoder allocate.
-const HEAD_BYTES_MAX: usize = 128 << 10;
+const HEADER_BYTES_MAX: usize = 128 << 10;
 /// Maximum encoded size of one entry's header in bytes, excluding a membership.
-const ENTRY_HEAD_BYTES: usize = 33;
+const ENTRY_HEADER_BYTES: usize = 33;
 /// Maximum encoded size of the header without its entries, in bytes.
-const HEAD_BYTES: usize = 128;
+const FIXED_HEADER_BYTES: usize = 128;
 /// Received payloads smaller than this are copied. A slice would keep the whole read buffer, 64 KiB or more,
 /// alive for as long as the log caches the entry.
 const COPY_BELOW: usize = 1 << 10;
 
 /// All fields of an append except the payloads.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct AppendHead {
+pub(crate) struct AppendHeader {
     /// Replication stream id, assigned by the leader. After a failure, the rest of the stream is refused.
     pub(crate) stream: u64,
     pub(crate) vote: Vote,
     pub(crate) prev: Option<LogId>,
     pub(crate) committed: Option<LogId>,
-    entries: Vec<EntryHead>,
+    entries: Vec<EntryHeader>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-struct EntryHead {
+struct EntryHeader {
     id: LogId,
     content: Content,
 }
@@ -52,7 +52,7 @@ enum Content {
 
 /// Response to an append.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum AppendAnswer {
+pub(crate) enum AppendResponse {
     /// The follower's log durably matches up to this log id.
     Matches(Option<LogId>),
     /// The follower's log does not contain the previous log id.
@@ -63,16 +63,16 @@ pub(crate) enum AppendAnswer {
 
 /// Returns how many of `entries` fit in a body of `bytes_max` bytes, which may be zero.
 pub(crate) fn entries_that_fit(entries: &[types::Entry], bytes_max: usize) -> usize {
-    let mut head = HEAD_BYTES;
+    let mut header = FIXED_HEADER_BYTES;
     let mut payloads = 0;
     let fits = |entry: &types::Entry| {
-        head += ENTRY_HEAD_BYTES;
+        header += ENTRY_HEADER_BYTES;
         match &entry.payload {
             EntryPayload::Blank => {}
             EntryPayload::Normal(payload) => payloads += payload.bytes.len(),
-            EntryPayload::Membership(membership) => head += Membership::bytes_max(membership),
+            EntryPayload::Membership(membership) => header += Membership::bytes_max(membership),
         }
-        head <= HEAD_BYTES_MAX && head + payloads <= bytes_max
+        header <= HEADER_BYTES_MAX && header + payloads <= bytes_max
     };
     entries.iter().map(fits).take_while(|&fits| fits).count()
 }
@@ -93,24 +93,24 @@ pub(crate) fn encode_append(stream: u64, append: AppendEntriesRequest<Types>) ->
                 Content::Batch(length)
             }
         };
-        entries.push(EntryHead { id: entry.log_id.into(), content });
+        entries.push(EntryHeader { id: entry.log_id.into(), content });
     }
-    let head = AppendHead {
+    let header = AppendHeader {
         stream,
         vote: append.vote.into(),
         prev: append.prev_log_id.map(Into::into),
         committed: append.leader_commit.map(Into::into),
         entries,
     };
-    body[0] = prefixed(&codec::encode(&head));
+    body[0] = length_prefixed(&codec::encode(&header));
     body
 }
 
-fn prefixed(head: &[u8]) -> Bytes {
-    let length = u32::try_from(head.len()).expect("the header has only a few bytes per entry");
-    let mut bytes = Vec::with_capacity(4 + head.len());
+fn length_prefixed(header: &[u8]) -> Bytes {
+    let length = u32::try_from(header.len()).expect("the header has only a few bytes per entry");
+    let mut bytes = Vec::with_capacity(4 + header.len());
     bytes.extend_from_slice(&length.to_le_bytes());
-    bytes.extend_from_slice(head);
+    bytes.extend_from_slice(header);
     bytes.into()
 }
 
@@ -118,43 +118,43 @@ fn prefixed(head: &[u8]) -> Bytes {
 pub(crate) fn decode_append(
     mut body: Bytes,
     from: types::NodeId,
-) -> Result<(u64, AppendEntriesRequest<Types>), Malformed> {
+) -> Result<(u64, AppendEntriesRequest<Types>), DecodeError> {
     let bytes = body.len();
-    let length = body.try_get_u32_le().map_err(|_| Malformed::Short { bytes })?;
+    let length = body.try_get_u32_le().map_err(|_| DecodeError::Truncated { bytes })?;
     let length = usize::try_from(length).unwrap_or(usize::MAX);
-    if length > body.len() || length > HEAD_BYTES_MAX {
-        return Err(Malformed::Short { bytes });
+    if length > body.len() || length > HEADER_BYTES_MAX {
+        return Err(DecodeError::Truncated { bytes });
     }
-    let head: AppendHead = codec::decode(&body.split_to(length))?;
-    check(&head, from)?;
-    let mut entries = Vec::with_capacity(head.entries.len());
-    for entry in head.entries {
-        let payload = payload(entry.content, &mut body)?;
+    let header: AppendHeader = codec::decode(&body.split_to(length))?;
+    validate(&header, from)?;
+    let mut entries = Vec::with_capacity(header.entries.len());
+    for entry in header.entries {
+        let payload = decode_payload(entry.content, &mut body)?;
         entries.push(types::Entry { log_id: entry.id.into(), payload });
     }
     if !body.is_empty() {
-        return Err(Malformed::Trailing { left: body.len() });
+        return Err(DecodeError::Trailing { left: body.len() });
     }
     let append = AppendEntriesRequest {
-        vote: head.vote.into(),
-        prev_log_id: head.prev.map(Into::into),
+        vote: header.vote.into(),
+        prev_log_id: header.prev.map(Into::into),
         entries,
-        leader_commit: head.committed.map(Into::into),
+        leader_commit: header.committed.map(Into::into),
     };
-    Ok((head.stream, append))
+    Ok((header.stream, append))
 }
 
-fn payload(
+fn decode_payload(
     content: Content,
     payloads: &mut Bytes,
-) -> Result<EntryPayload<Payload, types::NodeId, openraft::BasicNode>, Malformed> {
+) -> Result<EntryPayload<Payload, types::NodeId, openraft::BasicNode>, DecodeError> {
     Ok(match content {
         Content::Blank => EntryPayload::Blank,
         Content::Membership(membership) => EntryPayload::Membership((*membership).try_into()?),
         Content::Batch(length) => {
             let length = usize::try_from(length).unwrap_or(usize::MAX);
             if length > payloads.len() {
-                return Err(Malformed::Short { bytes: payloads.len() });
+                return Err(DecodeError::Truncated { bytes: payloads.len() });
             }
             let slice = payloads.split_to(length);
             EntryPayload::Normal(Payload::from(if length < COPY_BELOW {
@@ -167,24 +167,24 @@ fn payload(
 }
 
 /// Checks the invariants that openraft assumes.
-fn check(head: &AppendHead, from: types::NodeId) -> Result<(), Malformed> {
-    check_sender(&head.vote, from)?;
-    if !head.vote.committed {
-        return Err(Malformed::Uncommitted);
+fn validate(header: &AppendHeader, from: types::NodeId) -> Result<(), DecodeError> {
+    check_sender(&header.vote, from)?;
+    if !header.vote.committed {
+        return Err(DecodeError::Uncommitted);
     }
-    let mut next = head.prev.map_or(Some(0), |prev| prev.index.checked_add(1));
-    let mut leader = head.prev.map_or((0, 0), LogId::leader);
-    for EntryHead { id, .. } in &head.entries {
+    let mut next = header.prev.map_or(Some(0), |prev| prev.index.checked_add(1));
+    let mut leader = header.prev.map_or((0, 0), LogId::leader);
+    for EntryHeader { id, .. } in &header.entries {
         if next != Some(id.index) || id.leader() < leader {
-            return Err(Malformed::Gap { index: id.index });
+            return Err(DecodeError::Gap { index: id.index });
         }
         next = id.index.checked_add(1);
         leader = id.leader();
     }
-    if leader > head.vote.leader() { Err(Malformed::AheadOfVote) } else { Ok(()) }
+    if leader > header.vote.leader() { Err(DecodeError::AheadOfVote) } else { Ok(()) }
 }
 
-impl From<StreamAppendResult<Types>> for AppendAnswer {
+impl From<StreamAppendResult<Types>> for AppendResponse {
     fn from(result: StreamAppendResult<Types>) -> Self {
         match result {
             Ok(id) => Self::Matches(id.map(Into::into)),
@@ -194,12 +194,12 @@ impl From<StreamAppendResult<Types>> for AppendAnswer {
     }
 }
 
-impl From<AppendAnswer> for StreamAppendResult<Types> {
-    fn from(answer: AppendAnswer) -> Self {
-        match answer {
-            AppendAnswer::Matches(id) => Ok(id.map(Into::into)),
-            AppendAnswer::Conflict(id) => Err(StreamAppendError::Conflict(id.into())),
-            AppendAnswer::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote.into())),
+impl From<AppendResponse> for StreamAppendResult<Types> {
+    fn from(response: AppendResponse) -> Self {
+        match response {
+            AppendResponse::Matches(id) => Ok(id.map(Into::into)),
+            AppendResponse::Conflict(id) => Err(StreamAppendError::Conflict(id.into())),
+            AppendResponse::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote.into())),
         }
     }
 }

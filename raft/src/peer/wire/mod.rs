@@ -1,6 +1,6 @@
 //! Wire encoding of openraft's messages.
 //!
-//! Messages use stable copies of openraft's types ([`crate::mirror`]), so that the wire format does not
+//! Messages use stable copies of openraft's types ([`crate::decoded`]), so that the wire format does not
 //! change with openraft. Bodies are encoded by [`engine::codec`], including its format byte. Decoding checks
 //! the invariants that openraft assumes and would otherwise panic on: entries are contiguous, and no entry is
 //! newer than the accompanying vote.
@@ -18,25 +18,25 @@ use bytes::Bytes;
 use engine::codec;
 use smallvec::smallvec;
 
-use crate::mirror::{Contradictory, Vote};
 use crate::peer::stream::Body;
+use crate::wire_types::{InvalidMembership, Vote};
 
-pub(crate) use append::{AppendAnswer, decode_append, encode_append, entries_that_fit};
+pub(crate) use append::{AppendResponse, decode_append, encode_append, entries_that_fit};
 pub(crate) use snapshot::{SnapshotBegin, SnapshotChunk, SnapshotInstalled, decode_chunk, encode_chunk};
-pub(crate) use transfer::{TransferAnswer, TransferLeader};
-pub(crate) use vote::{VoteAnswer, VoteRequest, VoteShown};
+pub(crate) use transfer::{TransferLeader, TransferResponse};
+pub(crate) use vote::{CurrentVote, VoteRequest, VoteResponse};
 
 /// Error decoding or validating a frame body.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Malformed {
+pub(crate) enum DecodeError {
     #[error(transparent)]
     Codec(#[from] codec::Error),
     #[error("a body of {bytes} bytes is shorter than its declared length")]
-    Short { bytes: usize },
+    Truncated { bytes: usize },
     #[error("{left} trailing bytes after the message")]
     Trailing { left: usize },
     #[error(transparent)]
-    Membership(#[from] Contradictory),
+    Membership(#[from] InvalidMembership),
     #[error("append entries are not contiguous at index {index}")]
     Gap { index: u64 },
     #[error("a log id is newer than the accompanying vote")]
@@ -44,9 +44,9 @@ pub(crate) enum Malformed {
     #[error("append or snapshot with an uncommitted vote")]
     Uncommitted,
     #[error("node {from} sent a message on behalf of node {claimed}")]
-    NotTheSender { claimed: u64, from: u64 },
+    WrongSender { claimed: u64, from: u64 },
     #[error("a heartbeat contains entries")]
-    LoadedHeartbeat,
+    HeartbeatWithEntries,
 }
 
 /// Encodes a message as a frame body.
@@ -55,14 +55,14 @@ pub(crate) fn encode<T: Encode>(message: &T) -> Body {
 }
 
 /// Decodes a frame body.
-pub(crate) fn decode<T: Decode<()>>(body: &[u8]) -> Result<T, Malformed> {
+pub(crate) fn decode<T: Decode<()>>(body: &[u8]) -> Result<T, DecodeError> {
     Ok(codec::decode(body)?)
 }
 
 /// Checks that `vote` belongs to the sending node.
-pub(crate) fn check_sender(vote: &Vote, from: u64) -> Result<(), Malformed> {
+pub(crate) fn check_sender(vote: &Vote, from: u64) -> Result<(), DecodeError> {
     match vote.node {
         claimed if claimed == from => Ok(()),
-        claimed => Err(Malformed::NotTheSender { claimed, from }),
+        claimed => Err(DecodeError::WrongSender { claimed, from }),
     }
 }

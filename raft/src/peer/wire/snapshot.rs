@@ -4,16 +4,16 @@ use bincode::{Decode, Encode};
 use bytes::{Buf, BufMut, Bytes};
 use smallvec::smallvec;
 
-use super::{Malformed, check_sender};
-use crate::mirror::{self, Vote};
+use super::{DecodeError, check_sender};
 use crate::peer::stream::Body;
 use crate::types::{NodeId, SnapshotMeta};
+use crate::wire_types::{self, Vote};
 
 /// First message of a snapshot transfer. Its request id identifies the transfer.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct SnapshotBegin {
     pub(crate) vote: Vote,
-    meta: mirror::SnapshotMeta,
+    meta: wire_types::SnapshotMeta,
 }
 
 impl SnapshotBegin {
@@ -22,13 +22,13 @@ impl SnapshotBegin {
     }
 
     /// Validates a message from node `from`, and returns the leader's vote and the snapshot metadata.
-    pub(crate) fn check(self, from: NodeId) -> Result<(crate::types::Vote, SnapshotMeta), Malformed> {
+    pub(crate) fn validate(self, from: NodeId) -> Result<(crate::types::Vote, SnapshotMeta), DecodeError> {
         check_sender(&self.vote, from)?;
         if !self.vote.committed {
-            return Err(Malformed::Uncommitted);
+            return Err(DecodeError::Uncommitted);
         }
-        if self.meta.newest().is_some_and(|id| id.leader() > self.vote.leader()) {
-            return Err(Malformed::AheadOfVote);
+        if self.meta.max_log_id().is_some_and(|id| id.leader() > self.vote.leader()) {
+            return Err(DecodeError::AheadOfVote);
         }
         Ok((self.vote.into(), self.meta.try_into()?))
     }
@@ -37,23 +37,23 @@ impl SnapshotBegin {
 /// A chunk, encoded as a `u64` transfer id and a `u64` offset, both little endian, followed by the data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SnapshotChunk {
-    pub(crate) transfer: u64,
+    pub(crate) transfer_id: u64,
     pub(crate) offset: u64,
     pub(crate) bytes: Bytes,
 }
 
 pub(crate) fn encode_chunk(chunk: SnapshotChunk) -> Body {
-    let mut head = Vec::with_capacity(16);
-    head.put_u64_le(chunk.transfer);
-    head.put_u64_le(chunk.offset);
-    smallvec![head.into(), chunk.bytes]
+    let mut header = Vec::with_capacity(16);
+    header.put_u64_le(chunk.transfer_id);
+    header.put_u64_le(chunk.offset);
+    smallvec![header.into(), chunk.bytes]
 }
 
-pub(crate) fn decode_chunk(mut body: Bytes) -> Result<SnapshotChunk, Malformed> {
+pub(crate) fn decode_chunk(mut body: Bytes) -> Result<SnapshotChunk, DecodeError> {
     let bytes = body.len();
-    let transfer = body.try_get_u64_le().map_err(|_| Malformed::Short { bytes })?;
-    let offset = body.try_get_u64_le().map_err(|_| Malformed::Short { bytes })?;
-    Ok(SnapshotChunk { transfer, offset, bytes: body })
+    let transfer_id = body.try_get_u64_le().map_err(|_| DecodeError::Truncated { bytes })?;
+    let offset = body.try_get_u64_le().map_err(|_| DecodeError::Truncated { bytes })?;
+    Ok(SnapshotChunk { transfer_id, offset, bytes: body })
 }
 
 /// Response to the end of a transfer. The snapshot was installed unless this vote exceeds the sender's.

@@ -13,7 +13,7 @@ fn id(term: u64, node: u64, index: u64) -> types::LogId {
     types::LogId { leader_id: LeaderId { term, node_id: node }, index }
 }
 
-fn granted(term: u64, node: u64) -> types::Vote {
+fn committed_vote(term: u64, node: u64) -> types::Vote {
     types::Vote::new_committed(term, node)
 }
 
@@ -34,7 +34,7 @@ fn append() -> AppendEntriesRequest<Types> {
     ];
     let entries = (8..).zip(payloads).map(|(index, payload)| Entry { log_id: id(4, 1, index), payload });
     AppendEntriesRequest {
-        vote: granted(5, 1),
+        vote: committed_vote(5, 1),
         prev_log_id: Some(id(3, 2, 7)),
         entries: entries.collect(),
         leader_commit: Some(id(3, 2, 6)),
@@ -47,12 +47,12 @@ fn joined(body: Body) -> Bytes {
     bytes.freeze()
 }
 
-fn again<T: bincode::Encode + bincode::Decode<()>>(message: &T) -> T {
+fn round_trip<T: bincode::Encode + bincode::Decode<()>>(message: &T) -> T {
     decode(&joined(encode(message))).unwrap()
 }
 
 #[test]
-fn appends_make_the_round_trip() {
+fn appends_round_trip() {
     for append in [append(), AppendEntriesRequest { entries: Vec::new(), prev_log_id: None, ..append() }] {
         let (stream, decoded) = decode_append(joined(encode_append(77, append.clone())), 1).unwrap();
         assert_eq!((stream, decoded.vote, decoded.prev_log_id), (77, append.vote, append.prev_log_id));
@@ -61,7 +61,7 @@ fn appends_make_the_round_trip() {
 }
 
 #[test]
-fn large_payloads_are_copied_neither_on_the_way_out_nor_on_the_way_in() {
+fn large_payloads_are_not_copied() {
     let append = append();
     let EntryPayload::Normal(Payload { bytes: payload, .. }) = append.entries[3].payload.clone() else {
         panic!("the sample entry has a payload")
@@ -82,22 +82,22 @@ fn large_payloads_are_copied_neither_on_the_way_out_nor_on_the_way_in() {
 }
 
 #[test]
-fn the_size_that_is_foretold_is_never_exceeded() {
+fn size_estimate_is_upper_bound() {
     let append = append();
     let bytes = body_len(&append);
-    let fitting = (0..20_000).find(|&most| entries_that_fit(&append.entries, most) == 5).unwrap();
+    let fitting = (0..20_000).find(|&bytes_max| entries_that_fit(&append.entries, bytes_max) == 5).unwrap();
     assert!(bytes <= fitting && fitting < bytes + 1_000, "{bytes} bytes, estimated {fitting}");
-    for most in 0..fitting {
+    for bytes_max in 0..fitting {
         let mut part = append.clone();
-        part.entries.truncate(entries_that_fit(&append.entries, most));
-        assert!(part.entries.is_empty() || body_len(&part) <= most);
+        part.entries.truncate(entries_that_fit(&append.entries, bytes_max));
+        assert!(part.entries.is_empty() || body_len(&part) <= bytes_max);
     }
     let blanks: Vec<Entry> = (0..100_000)
         .map(|index| Entry { log_id: id(u64::MAX, u64::MAX, index), payload: EntryPayload::Blank })
         .collect();
     let fitting = entries_that_fit(&blanks, 8 << 20);
     let many = AppendEntriesRequest {
-        vote: granted(u64::MAX, u64::MAX),
+        vote: committed_vote(u64::MAX, u64::MAX),
         prev_log_id: None,
         entries: blanks[..fitting].to_vec(),
         leader_commit: None,
@@ -114,36 +114,36 @@ fn body_len(append: &AppendEntriesRequest<Types>) -> usize {
 }
 
 #[test]
-fn what_openraft_takes_for_granted_is_checked() {
+fn invalid_appends_are_rejected() {
     let decoded =
         |append: AppendEntriesRequest<Types>| decode_append(joined(encode_append(1, append)), 1).map(|_| ());
     assert!(matches!(
-        decoded(AppendEntriesRequest { vote: granted(5, 3), ..append() }),
-        Err(Malformed::NotTheSender { claimed: 3, from: 1 })
+        decoded(AppendEntriesRequest { vote: committed_vote(5, 3), ..append() }),
+        Err(DecodeError::WrongSender { claimed: 3, from: 1 })
     ));
     let uncommitted = types::Vote::new(5, 1);
     assert!(matches!(
         decoded(AppendEntriesRequest { vote: uncommitted, ..append() }),
-        Err(Malformed::Uncommitted)
+        Err(DecodeError::Uncommitted)
     ));
     assert!(matches!(
-        decoded(AppendEntriesRequest { vote: granted(3, 1), ..append() }),
-        Err(Malformed::AheadOfVote)
+        decoded(AppendEntriesRequest { vote: committed_vote(3, 1), ..append() }),
+        Err(DecodeError::AheadOfVote)
     ));
     let first = AppendEntriesRequest { prev_log_id: None, ..append() };
-    assert!(matches!(decoded(first), Err(Malformed::Gap { index: 8 })));
+    assert!(matches!(decoded(first), Err(DecodeError::Gap { index: 8 })));
     let mut gap = append();
     gap.entries.remove(2);
-    assert!(matches!(decoded(gap), Err(Malformed::Gap { index: 11 })));
+    assert!(matches!(decoded(gap), Err(DecodeError::Gap { index: 11 })));
     let mut backwards = append();
     backwards.entries[4].log_id = id(3, 9, 12);
-    assert!(matches!(decoded(backwards), Err(Malformed::Gap { index: 12 })));
+    assert!(matches!(decoded(backwards), Err(DecodeError::Gap { index: 12 })));
     let at_the_end = AppendEntriesRequest { prev_log_id: Some(id(3, 2, u64::MAX)), ..append() };
-    assert!(matches!(decoded(at_the_end), Err(Malformed::Gap { index: 8 })));
+    assert!(matches!(decoded(at_the_end), Err(DecodeError::Gap { index: 8 })));
 }
 
 #[test]
-fn answers_to_appends_make_the_round_trip() {
+fn append_responses_round_trip() {
     let results: [StreamAppendResult<Types>; 4] = [
         Ok(None),
         Ok(Some(id(1, 2, 3))),
@@ -151,31 +151,41 @@ fn answers_to_appends_make_the_round_trip() {
         Err(StreamAppendError::HigherVote(types::Vote::new(7, 8))),
     ];
     for result in results {
-        assert_eq!(StreamAppendResult::<Types>::from(again(&AppendAnswer::from(result.clone()))), result);
+        assert_eq!(
+            StreamAppendResult::<Types>::from(round_trip(&AppendResponse::from(result.clone()))),
+            result
+        );
     }
 }
 
 #[test]
-fn votes_and_transfers_make_the_round_trip() {
+fn votes_and_transfers_round_trip() {
     let mut request = openraft::raft::VoteRequest::<Types>::new(types::Vote::new(7, 8), Some(id(1, 2, 3)));
     request.leadership_transfer = true;
-    assert_eq!(openraft::raft::VoteRequest::from(again(&VoteRequest::from(request.clone()))), request);
-    let answer = openraft::raft::VoteResponse::<Types>::new(granted(9, 1), None, true);
-    assert_eq!(openraft::raft::VoteResponse::from(again(&VoteAnswer::from(answer.clone()))), answer);
-    let transfer = openraft::raft::TransferLeaderRequest::<Types>::new(granted(9, 1), 2, Some(id(1, 2, 3)));
+    assert_eq!(openraft::raft::VoteRequest::from(round_trip(&VoteRequest::from(request.clone()))), request);
+    let response = openraft::raft::VoteResponse::<Types>::new(committed_vote(9, 1), None, true);
     assert_eq!(
-        openraft::raft::TransferLeaderRequest::from(again(&TransferLeader::from(transfer.clone()))),
+        openraft::raft::VoteResponse::from(round_trip(&VoteResponse::from(response.clone()))),
+        response
+    );
+    let transfer =
+        openraft::raft::TransferLeaderRequest::<Types>::new(committed_vote(9, 1), 2, Some(id(1, 2, 3)));
+    assert_eq!(
+        openraft::raft::TransferLeaderRequest::from(round_trip(&TransferLeader::from(transfer.clone()))),
         transfer
     );
-    let answers: [openraft::raft::TransferLeaderResponse<Types>; 3] = [
+    let responses: [openraft::raft::TransferLeaderResponse<Types>; 3] = [
         Ok(()),
-        Err(TransferLeaderError::VoteChanged { expected: granted(1, 2), actual: types::Vote::new(3, 4) }),
+        Err(TransferLeaderError::VoteChanged {
+            expected: committed_vote(1, 2),
+            actual: types::Vote::new(3, 4),
+        }),
         Err(TransferLeaderError::LogNotFlushed { expected: Some(id(1, 2, 3)), actual: None }),
     ];
-    for answer in answers {
+    for response in responses {
         let decoded: openraft::raft::TransferLeaderResponse<Types> =
-            again(&TransferAnswer::from(answer.clone())).into();
-        assert_eq!(decoded, answer);
+            round_trip(&TransferResponse::from(response.clone())).into();
+        assert_eq!(decoded, response);
     }
 }
 
@@ -187,46 +197,46 @@ fn meta() -> SnapshotMeta {
 }
 
 #[test]
-fn snapshots_make_the_round_trip() {
-    let begin = again(&SnapshotBegin::new(granted(5, 1), &meta()));
-    assert_eq!(begin.check(1).unwrap(), (granted(5, 1), meta()));
-    let empty = again(&SnapshotBegin::new(granted(5, 1), &SnapshotMeta::default()));
-    assert_eq!(empty.check(1).unwrap(), (granted(5, 1), SnapshotMeta::default()));
-    let chunk = SnapshotChunk { transfer: 7, offset: 8, bytes: Bytes::from_static(b"piece") };
+fn snapshots_round_trip() {
+    let begin = round_trip(&SnapshotBegin::new(committed_vote(5, 1), &meta()));
+    assert_eq!(begin.validate(1).unwrap(), (committed_vote(5, 1), meta()));
+    let empty = round_trip(&SnapshotBegin::new(committed_vote(5, 1), &SnapshotMeta::default()));
+    assert_eq!(empty.validate(1).unwrap(), (committed_vote(5, 1), SnapshotMeta::default()));
+    let chunk = SnapshotChunk { transfer_id: 7, offset: 8, bytes: Bytes::from_static(b"piece") };
     assert_eq!(decode_chunk(joined(encode_chunk(chunk.clone()))).unwrap(), chunk);
-    let installed = SnapshotInstalled { vote: granted(5, 1).into() };
-    assert_eq!(again(&installed), installed);
+    let installed = SnapshotInstalled { vote: committed_vote(5, 1).into() };
+    assert_eq!(round_trip(&installed), installed);
 }
 
 #[test]
-fn snapshots_are_checked_too() {
-    let check = |vote, from| SnapshotBegin::new(vote, &meta()).check(from).map(|_| ());
-    assert!(matches!(check(granted(5, 3), 1), Err(Malformed::NotTheSender { .. })));
-    assert!(matches!(check(types::Vote::new(5, 1), 1), Err(Malformed::Uncommitted)));
-    assert!(matches!(check(granted(3, 1), 1), Err(Malformed::AheadOfVote)));
+fn invalid_snapshots_are_rejected() {
+    let check = |vote, from| SnapshotBegin::new(vote, &meta()).validate(from).map(|_| ());
+    assert!(matches!(check(committed_vote(5, 3), 1), Err(DecodeError::WrongSender { .. })));
+    assert!(matches!(check(types::Vote::new(5, 1), 1), Err(DecodeError::Uncommitted)));
+    assert!(matches!(check(committed_vote(3, 1), 1), Err(DecodeError::AheadOfVote)));
 }
 
 /// Runs every decoder on `bytes` and ignores the results.
 fn decode_all(bytes: &Bytes) {
     drop(decode_append(bytes.clone(), 1));
     drop(decode_chunk(bytes.clone()));
-    drop(decode::<AppendAnswer>(bytes));
+    drop(decode::<AppendResponse>(bytes));
     drop(decode::<VoteRequest>(bytes));
-    drop(decode::<VoteAnswer>(bytes));
+    drop(decode::<VoteResponse>(bytes));
     drop(decode::<TransferLeader>(bytes));
-    drop(decode::<TransferAnswer>(bytes));
-    drop(decode::<SnapshotBegin>(bytes).map(|begin| begin.check(1)));
+    drop(decode::<TransferResponse>(bytes));
+    drop(decode::<SnapshotBegin>(bytes).map(|begin| begin.validate(1)));
     drop(decode::<SnapshotInstalled>(bytes));
     drop(decode::<crate::peer::Refusal>(bytes));
 }
 
 #[test]
-fn no_bytes_make_a_decoder_panic() {
+fn decoders_never_panic() {
     let valid = [
         joined(encode_append(7, append())),
-        joined(encode(&AppendAnswer::Conflict(id(1, 2, 3).into()))),
-        joined(encode(&VoteRequest::from(openraft::raft::VoteRequest::new(granted(7, 1), None)))),
-        joined(encode(&SnapshotBegin::new(granted(5, 1), &meta()))),
+        joined(encode(&AppendResponse::Conflict(id(1, 2, 3).into()))),
+        joined(encode(&VoteRequest::from(openraft::raft::VoteRequest::new(committed_vote(7, 1), None)))),
+        joined(encode(&SnapshotBegin::new(committed_vote(5, 1), &meta()))),
         joined(encode(&crate::peer::Refusal::failed("why"))),
     ];
     let mut state = 20_u64;

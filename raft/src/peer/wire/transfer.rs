@@ -3,8 +3,8 @@
 use bincode::{Decode, Encode};
 use openraft::raft::{TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse};
 
-use crate::mirror::{LogId, Vote};
 use crate::types::{NodeId, Types};
+use crate::wire_types::{LogId, Vote};
 
 /// Announces a leadership transfer to `to`, which needs the log up to `last`.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -32,15 +32,15 @@ impl From<TransferLeader> for TransferLeaderRequest<Types> {
 
 /// Response to a leadership transfer.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum TransferAnswer {
+pub(crate) enum TransferResponse {
     Accepted,
     VoteChanged { expected: Vote, actual: Vote },
     LogNotFlushed { expected: Option<LogId>, actual: Option<LogId> },
 }
 
-impl From<TransferLeaderResponse<Types>> for TransferAnswer {
-    fn from(answer: TransferLeaderResponse<Types>) -> Self {
-        match answer {
+impl From<TransferLeaderResponse<Types>> for TransferResponse {
+    fn from(response: TransferLeaderResponse<Types>) -> Self {
+        match response {
             Ok(()) => Self::Accepted,
             Err(TransferLeaderError::VoteChanged { expected, actual }) => {
                 Self::VoteChanged { expected: expected.into(), actual: actual.into() }
@@ -52,14 +52,14 @@ impl From<TransferLeaderResponse<Types>> for TransferAnswer {
     }
 }
 
-impl From<TransferAnswer> for TransferLeaderResponse<Types> {
-    fn from(answer: TransferAnswer) -> Self {
-        match answer {
-            TransferAnswer::Accepted => Ok(()),
-            TransferAnswer::VoteChanged { expected, actual } => {
+impl From<TransferResponse> for TransferLeaderResponse<Types> {
+    fn from(response: TransferResponse) -> Self {
+        match response {
+            TransferResponse::Accepted => Ok(()),
+            TransferResponse::VoteChanged { expected, actual } => {
                 Err(TransferLeaderError::VoteChanged { expected: expected.into(), actual: actual.into() })
             }
-            TransferAnswer::LogNotFlushed { expected, actual } => Err(TransferLeaderError::LogNotFlushed {
+            TransferResponse::LogNotFlushed { expected, actual } => Err(TransferLeaderError::LogNotFlushed {
                 expected: expected.map(Into::into),
                 actual: actual.map(Into::into),
             }),

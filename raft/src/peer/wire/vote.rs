@@ -2,8 +2,8 @@
 
 use bincode::{Decode, Encode};
 
-use crate::mirror::{LogId, Vote};
 use crate::types::Types;
+use crate::wire_types::{LogId, Vote};
 
 /// A vote or pre-vote request.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -35,32 +35,32 @@ impl From<VoteRequest> for openraft::raft::VoteRequest<Types> {
 
 /// A node's current vote, or `None` if it has never voted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct VoteShown(pub(crate) Option<Vote>);
+pub(crate) struct CurrentVote(pub(crate) Option<Vote>);
 
 /// Response to a vote or pre-vote request.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct VoteAnswer {
+pub(crate) struct VoteResponse {
     vote: Vote,
     granted: bool,
     last: Option<LogId>,
 }
 
-impl From<openraft::raft::VoteResponse<Types>> for VoteAnswer {
-    fn from(answer: openraft::raft::VoteResponse<Types>) -> Self {
+impl From<openraft::raft::VoteResponse<Types>> for VoteResponse {
+    fn from(response: openraft::raft::VoteResponse<Types>) -> Self {
         Self {
-            vote: answer.vote.into(),
-            granted: answer.vote_granted,
-            last: answer.last_log_id.map(Into::into),
+            vote: response.vote.into(),
+            granted: response.vote_granted,
+            last: response.last_log_id.map(Into::into),
         }
     }
 }
 
-impl From<VoteAnswer> for openraft::raft::VoteResponse<Types> {
-    fn from(answer: VoteAnswer) -> Self {
+impl From<VoteResponse> for openraft::raft::VoteResponse<Types> {
+    fn from(response: VoteResponse) -> Self {
         Self {
-            vote: answer.vote.into(),
-            vote_granted: answer.granted,
-            last_log_id: answer.last.map(Into::into),
+            vote: response.vote.into(),
+            vote_granted: response.granted,
+            last_log_id: response.last.map(Into::into),
         }
     }
 }

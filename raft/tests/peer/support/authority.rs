@@ -11,15 +11,15 @@ use tokio::sync::watch;
 use super::options;
 
 /// A certificate and its private key.
-pub(crate) type Shown = (CertificateDer<'static>, PrivateKeyDer<'static>);
+pub(crate) type CertAndKey = (CertificateDer<'static>, PrivateKeyDer<'static>);
 
 /// A self-signed CA.
-pub(crate) struct Authority {
+pub(crate) struct TestCa {
     issuer: Issuer<'static, KeyPair>,
     pub(crate) certificate: CertificateDer<'static>,
 }
 
-impl Authority {
+impl TestCa {
     pub(crate) fn new(name: &str) -> Self {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
@@ -30,7 +30,7 @@ impl Authority {
     }
 
     /// Issues a certificate for the URI `name` that is valid through `last_year`.
-    pub(crate) fn certify(&self, name: &str, last_year: i32) -> Shown {
+    pub(crate) fn issue(&self, name: &str, last_year: i32) -> CertAndKey {
         let mut params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
         params.subject_alt_names.push(SanType::URI(name.try_into().unwrap()));
         params.not_after = date_time_ymd(last_year + 1, 1, 1);
@@ -40,15 +40,15 @@ impl Authority {
     }
 
     /// Issues a valid certificate for a node of the test cluster.
-    pub(crate) fn of_node(&self, node: NodeId) -> Shown {
-        self.certify(&tls::name("test", node), 4000)
+    pub(crate) fn issue_for_node(&self, node: NodeId) -> CertAndKey {
+        self.issue(&tls::node_uri("test", node), 4000)
     }
 
     /// Returns credentials for `node` that are issued by this CA and trust both this CA and `others`.
-    pub(crate) fn credentials(&self, node: NodeId, others: &[&Authority]) -> Arc<Credentials> {
-        let (certificate, key) = self.of_node(node);
-        let believed = others.iter().copied().chain([self]).map(|authority| authority.certificate.clone());
-        Arc::new(Credentials::new("test", node, vec![certificate], key, believed).unwrap())
+    pub(crate) fn credentials(&self, node: NodeId, others: &[&TestCa]) -> Arc<Credentials> {
+        let (certificate, key) = self.issue_for_node(node);
+        let trusted = others.iter().copied().chain([self]).map(|ca| ca.certificate.clone());
+        Arc::new(Credentials::new("test", node, vec![certificate], key, trusted).unwrap())
     }
 
     /// Returns transport options for `node` with TLS enabled.

@@ -22,7 +22,7 @@ struct Disk {
     purged: Option<LogId>,
     entries: BTreeMap<u64, Entry>,
     /// Flush callbacks that are withheld while flushes are paused.
-    held: Option<Vec<IOFlushed<Types>>>,
+    pending_flushes: Option<Vec<IOFlushed<Types>>>,
 }
 
 impl MemoryLog {
@@ -36,14 +36,14 @@ impl MemoryLog {
     }
 
     /// Stops reporting appends as durable.
-    pub(crate) fn hold(&self) {
-        self.disk().held.get_or_insert_default();
+    pub(crate) fn pause_flushes(&self) {
+        self.disk().pending_flushes.get_or_insert_default();
     }
 
     /// Reports all pending appends as durable, and stops withholding later ones.
-    pub(crate) fn release(&self) {
-        let held = self.disk().held.take();
-        held.into_iter().flatten().for_each(|callback| callback.io_completed(Ok(())));
+    pub(crate) fn resume_flushes(&self) {
+        let pending_flushes = self.disk().pending_flushes.take();
+        pending_flushes.into_iter().flatten().for_each(|callback| callback.io_completed(Ok(())));
     }
 
     pub(crate) fn entries(&self) -> Vec<Entry> {
@@ -98,8 +98,8 @@ impl RaftLogStorage<Types> for MemoryLog {
     {
         let mut disk = self.disk();
         disk.entries.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
-        match &mut disk.held {
-            Some(held) => held.push(callback),
+        match &mut disk.pending_flushes {
+            Some(pending_flushes) => pending_flushes.push(callback),
             None => callback.io_completed(Ok(())),
         }
         Ok(())

@@ -3,12 +3,12 @@
 pub(crate) mod authority;
 pub(crate) mod handler;
 pub(crate) mod log_store;
-pub(crate) mod machine;
 pub(crate) mod node;
 pub(crate) mod pair;
 pub(crate) mod random;
 pub(crate) mod raw;
-pub(crate) mod stranger;
+pub(crate) mod state_machine;
+pub(crate) mod tls_probe;
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use raft::types::NodeId;
 use tokio::time::{Instant, sleep, timeout};
 
 /// Time after which a waiting test fails.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Returns options with short timeouts.
 pub(crate) fn options(node: NodeId) -> Options {
@@ -25,22 +25,22 @@ pub(crate) fn options(node: NodeId) -> Options {
         connect_timeout: Duration::from_millis(500),
         ping_interval: Duration::from_millis(100),
         // Longer than the test timeout, so that a chunk timeout cannot mask a missing cancellation.
-        snapshot_chunk_timeout: 2 * PATIENCE,
+        snapshot_chunk_timeout: 2 * TEST_TIMEOUT,
         ..Options::new("test", node)
     }
 }
 
 /// Returns the deadline `milliseconds` from now.
-pub(crate) fn within_ms(milliseconds: u64) -> Instant {
+pub(crate) fn deadline_in_ms(milliseconds: u64) -> Instant {
     Instant::now() + Duration::from_millis(milliseconds)
 }
 
 /// Waits until `condition` holds.
-pub(crate) async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    let waited = timeout(PATIENCE, async {
+pub(crate) async fn wait_until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
+    let wait = timeout(TEST_TIMEOUT, async {
         while !condition().await {
             sleep(Duration::from_millis(5)).await;
         }
     });
-    assert!(waited.await.is_ok(), "timed out waiting until {what}");
+    assert!(wait.await.is_ok(), "timed out waiting until {description}");
 }

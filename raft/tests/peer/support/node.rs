@@ -6,24 +6,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{BasicNode, Config, Raft, SnapshotPolicy};
-use raft::members::Roster;
-use raft::peer::{Networks, Options, Peers, Server, ServerHandle};
+use raft::members::SharedMembership;
+use raft::peer::{NetworkFactory, Options, Peers, Server, ServerHandle};
 use raft::types::{NodeId, Types};
 use tokio::net::{TcpListener, TcpSocket};
 
 use super::handler::{SHARD, TestHandler};
 use super::log_store::MemoryLog;
-use super::machine::{Machine, MemorySnapshot};
-use super::{options, until};
+use super::state_machine::{MemorySnapshot, MemoryStateMachine};
+use super::{options, wait_until};
 
 /// Loopback address with an ephemeral port.
-pub(crate) const ANYWHERE: &str = "127.0.0.1:0";
+pub(crate) const ANY_PORT: &str = "127.0.0.1:0";
 
 /// Binds `address`, retrying while a previous listener still holds it.
 pub(crate) async fn listen(address: &str) -> TcpListener {
     let mut listener = None;
     let address: SocketAddr = address.parse().unwrap();
-    until("the address is free", async || {
+    wait_until("the address is free", async || {
         let socket = TcpSocket::new_v4().unwrap();
         socket.set_reuseaddr(true).unwrap();
         listener = socket.bind(address).and_then(|()| socket.listen(64)).ok();
@@ -34,14 +34,14 @@ pub(crate) async fn listen(address: &str) -> TcpListener {
 }
 
 /// Starts a server without a Raft group and returns it with its handler.
-pub(crate) async fn server(options: Options, address: &str) -> (ServerHandle, Arc<TestHandler>) {
+pub(crate) async fn start_server(options: Options, address: &str) -> (ServerHandle, Arc<TestHandler>) {
     let handler = Arc::new(TestHandler::default());
     let server = Server::start(Box::new(listen(address).await), handler.clone(), options).unwrap();
     (server, handler)
 }
 
 /// Returns a client that knows only `node`.
-pub(crate) fn peers(options: Options, node: NodeId, address: SocketAddr) -> Peers {
+pub(crate) fn peers_for(options: Options, node: NodeId, address: SocketAddr) -> Peers {
     Peers::new(options, [(node, address.to_string())])
 }
 
@@ -49,12 +49,12 @@ pub(crate) fn peers(options: Options, node: NodeId, address: SocketAddr) -> Peer
 #[derive(Clone, Default)]
 pub(crate) struct Disk {
     pub(crate) log: MemoryLog,
-    pub(crate) machine: Machine,
+    pub(crate) state_machine: MemoryStateMachine,
 }
 
 pub(crate) struct Node {
     pub(crate) id: NodeId,
-    pub(crate) raft: Raft<Types, Machine>,
+    pub(crate) raft: Raft<Types, MemoryStateMachine>,
     pub(crate) peers: Peers,
     pub(crate) server: ServerHandle,
     pub(crate) handler: Arc<TestHandler>,
@@ -69,9 +69,11 @@ impl Node {
         addresses: &BTreeMap<NodeId, String>,
     ) -> Self {
         let peers = Peers::new(options(id), addresses.clone());
-        let (server, handler) = server(options(id), address).await;
-        let network = Networks::<MemorySnapshot>::new(peers.clone(), SHARD, Roster::default());
-        let raft = Raft::new(id, config(), network, disk.log.clone(), disk.machine.clone()).await.unwrap();
+        let (server, handler) = start_server(options(id), address).await;
+        let network =
+            NetworkFactory::<MemorySnapshot>::new(peers.clone(), SHARD, SharedMembership::default());
+        let raft =
+            Raft::new(id, config(), network, disk.log.clone(), disk.state_machine.clone()).await.unwrap();
         handler.set_raft(raft.clone());
         Self { id, raft, peers, server, handler, disk }
     }
@@ -111,7 +113,7 @@ impl Cluster {
     pub(crate) async fn start(size: u64) -> Self {
         let mut listeners = Vec::new();
         for id in 1..=size {
-            listeners.push((id, TcpListener::bind(ANYWHERE).await.unwrap()));
+            listeners.push((id, TcpListener::bind(ANY_PORT).await.unwrap()));
         }
         let addresses: BTreeMap<NodeId, String> = listeners
             .iter()
@@ -140,7 +142,7 @@ impl Cluster {
     /// Waits until a quorum agrees on a leader and returns its id.
     pub(crate) async fn leader(&self) -> NodeId {
         let mut leader = None;
-        until("a leader is elected", async || {
+        wait_until("a leader is elected", async || {
             leader = self.nodes.values().find(|node| node.raft.is_leader()).map(|node| node.id);
             let Some(leader) = leader else { return false };
             let mut agreeing = 0;
@@ -161,4 +163,4 @@ impl Cluster {
 }
 
 /// Time to wait before asserting that something did not happen.
-pub(crate) const A_MOMENT: Duration = Duration::from_millis(300);
+pub(crate) const QUIET_PERIOD: Duration = Duration::from_millis(300);

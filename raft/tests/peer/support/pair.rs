@@ -3,16 +3,16 @@
 use std::future::pending;
 
 use super::handler::SHARD;
-use super::machine::MemorySnapshot;
-use super::node::{ANYWHERE, Disk, Node};
-use super::{PATIENCE, options};
+use super::node::{ANY_PORT, Disk, Node};
+use super::state_machine::MemorySnapshot;
+use super::{TEST_TIMEOUT, options};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
 use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::AppendEntriesRequest;
 use openraft::{BasicNode, EntryPayload};
-use raft::members::Roster;
-use raft::peer::{Direction, Kind, Network, Networks, Peers, SnapshotSource};
+use raft::members::SharedMembership;
+use raft::peer::{Direction, FrameKind, Network, NetworkFactory, Peers, SnapshotSource};
 use raft::types::{Entry, LeaderId, LogId, NodeId, Payload, Types, Vote};
 
 pub(crate) const LEADER: NodeId = 1;
@@ -27,22 +27,22 @@ pub(crate) struct Pair {
 
 impl Pair {
     pub(crate) async fn start() -> Self {
-        let node = Node::start(FOLLOWER, ANYWHERE, Disk::default(), &[].into()).await;
+        let node = Node::start(FOLLOWER, ANY_PORT, Disk::default(), &[].into()).await;
         let peers = Peers::new(options(LEADER), [(FOLLOWER, node.server.address().to_string())]);
         Self { node, peers }
     }
 
-    pub(crate) async fn network_of<S: SnapshotSource>(&self, shard: u16) -> Network<S> {
-        Networks::new(self.peers.clone(), shard, Roster::default())
+    pub(crate) async fn network_for<S: SnapshotSource>(&self, shard: u16) -> Network<S> {
+        NetworkFactory::new(self.peers.clone(), shard, SharedMembership::default())
             .new_client(FOLLOWER, &BasicNode::default())
             .await
     }
 
     pub(crate) async fn network(&self) -> Network<MemorySnapshot> {
-        self.network_of(SHARD).await
+        self.network_for(SHARD).await
     }
 
-    pub(crate) fn received(&self, kind: Kind) -> u64 {
+    pub(crate) fn received(&self, kind: FrameKind) -> u64 {
         self.node.server.counters().frames(Direction::In, kind)
     }
 
@@ -52,8 +52,8 @@ impl Pair {
     }
 }
 
-pub(crate) fn option() -> RPCOption {
-    RPCOption::new(PATIENCE)
+pub(crate) fn rpc_option() -> RPCOption {
+    RPCOption::new(TEST_TIMEOUT)
 }
 
 pub(crate) fn log_id(index: u64) -> LogId {

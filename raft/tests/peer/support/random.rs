@@ -1,9 +1,9 @@
 //! Seeded pseudo-random numbers (SplitMix64).
 
 /// Generator state, initially the seed.
-pub(crate) struct Random(pub u64);
+pub(crate) struct SeededRng(pub u64);
 
-impl Random {
+impl SeededRng {
     pub(crate) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -18,7 +18,7 @@ impl Random {
     }
 
     /// Returns random bytes with a random length of at most `len_max`.
-    pub(crate) fn bytes(&mut self, most: usize) -> Vec<u8> {
-        (0..self.below(most + 1)).map(|_| self.next().to_le_bytes()[0]).collect()
+    pub(crate) fn bytes(&mut self, len_max: usize) -> Vec<u8> {
+        (0..self.below(len_max + 1)).map(|_| self.next().to_le_bytes()[0]).collect()
     }
 }

@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, timeout};
 
-use super::{PATIENCE, options};
+use super::{TEST_TIMEOUT, options};
 use raft::types::NodeId;
 
 /// Captures the hello that node `from` sends to node `to`, using a plain TCP listener.
@@ -17,7 +17,7 @@ pub(crate) async fn recorded_hello(from: NodeId, to: NodeId) -> Vec<u8> {
     let peers = Peers::new(options(from), [(to, address)]);
     let calling =
         peers.call(to, 0, CallKind(0), bytes::Bytes::new(), Instant::now() + Duration::from_millis(400));
-    let hearing = async {
+    let capturing = async {
         let (mut stream, _) = listener.accept().await.unwrap();
         let length = stream.read_u32_le().await.unwrap();
         let mut hello = length.to_le_bytes().to_vec();
@@ -25,7 +25,7 @@ pub(crate) async fn recorded_hello(from: NodeId, to: NodeId) -> Vec<u8> {
         stream.read_exact(&mut hello[4..]).await.unwrap();
         hello
     };
-    let (_, hello) = tokio::join!(calling, hearing);
+    let (_, hello) = tokio::join!(calling, capturing);
     peers.shutdown().await;
     hello
 }
@@ -49,15 +49,15 @@ pub(crate) async fn read_frame(stream: &mut TcpStream) -> (u8, u64, Vec<u8>) {
         stream.read_exact(&mut frame).await.unwrap();
         (frame[0], u64::from_le_bytes(frame[3..11].try_into().unwrap()), frame[15..].to_vec())
     };
-    timeout(PATIENCE, reading).await.expect("a frame arrives before the timeout")
+    timeout(TEST_TIMEOUT, reading).await.expect("a frame arrives before the timeout")
 }
 
 /// Writes `bytes`, waits until the peer closes the connection and returns everything that it sent.
 pub(crate) async fn write_until_closed(stream: &mut TcpStream, bytes: &[u8]) -> Vec<u8> {
     // The write may fail partway, because the peer closes as soon as it detects an error.
     let written = stream.write_all(bytes).await;
-    let mut said = Vec::new();
-    let closed = timeout(PATIENCE, stream.read_to_end(&mut said)).await;
+    let mut received = Vec::new();
+    let closed = timeout(TEST_TIMEOUT, stream.read_to_end(&mut received)).await;
     assert!(closed.is_ok(), "the peer left the connection open after {} bytes ({written:?})", bytes.len());
-    said
+    received
 }

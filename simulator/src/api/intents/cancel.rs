@@ -2,14 +2,14 @@
 
 use serde_json::Value;
 
-use super::state::{found, is_open, unexpected};
-use crate::api::operation::{Operation, Subject};
-use crate::book::Step;
+use super::status::{find_intent, is_confirmable, unexpected_state_error};
+use crate::api::operation::{Operation, TargetIntent};
 use crate::form::Fields;
 use crate::object::error::ApiError;
-use crate::object::event::Snapshot;
+use crate::object::event::EventObject;
 use crate::object::intent::IntentStatus;
-use crate::render::{Expand, Shape};
+use crate::render::{Expand, ObjectKind};
+use crate::store::Transaction;
 
 const REASONS: &[&str] = &["duplicate", "fraudulent", "requested_by_customer", "abandoned"];
 
@@ -23,37 +23,37 @@ pub(in crate::api) fn cancel(id: &str, mut fields: Fields) -> Result<Box<dyn Ope
     let cancel = Cancel {
         id: id.to_owned(),
         reason: fields.one_of("cancellation_reason", REASONS)?,
-        expand: Expand::read(&mut fields, Shape::Intent)?,
+        expand: Expand::read(&mut fields, ObjectKind::Intent)?,
     };
     fields.finish()?;
     Ok(Box::new(cancel))
 }
 
 impl Operation for Cancel {
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError> {
-        let mut intent = found(step, &self.id)?;
-        if !is_open(intent.status) && intent.status != IntentStatus::RequiresCapture {
-            return Err(unexpected(
-                step,
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+        let mut intent = find_intent(txn, &self.id)?;
+        if !is_confirmable(intent.status) && intent.status != IntentStatus::RequiresCapture {
+            return Err(unexpected_state_error(
+                txn,
                 &intent,
                 format!(
                     "You cannot cancel this PaymentIntent because it has a status of {}. Only a PaymentIntent with one of \
                  the following statuses may be canceled: requires_payment_method, requires_capture, \
                  requires_reauthorization, requires_confirmation, requires_action, processing.",
-                    intent.status.word()
+                    intent.status.as_str()
                 ),
             ));
         }
         intent.status = IntentStatus::Canceled;
-        intent.canceled_at = Some(step.seconds());
+        intent.canceled_at = Some(txn.now_secs());
         intent.cancellation_reason = self.reason;
         intent.action = None;
-        step.put_intent(intent.clone());
-        step.emit("payment_intent.canceled", Snapshot::Intent(Box::new(intent.clone())));
-        Ok(step.view().intent(&intent, &self.expand))
+        txn.put_intent(intent.clone());
+        txn.emit("payment_intent.canceled", EventObject::Intent(Box::new(intent.clone())));
+        Ok(txn.renderer().intent(&intent, &self.expand))
     }
 
-    fn subject(&self) -> Subject {
-        Subject::Intent(self.id.clone())
+    fn target_intent(&self) -> TargetIntent {
+        TargetIntent::Intent(self.id.clone())
     }
 }

@@ -2,21 +2,21 @@
 
 use serde_json::Value;
 
-use super::state::{found, unexpected, with_intent};
-use super::terms::Terms;
-use crate::api::operation::{Operation, Subject};
-use crate::book::Step;
-use crate::currency::written;
+use super::params::IntentDetails;
+use super::status::{find_intent, unexpected_state_error, with_intent};
+use crate::api::operation::{Operation, TargetIntent};
+use crate::currency::format_amount;
 use crate::form::Fields;
 use crate::object::error::ApiError;
-use crate::object::event::Snapshot;
+use crate::object::event::EventObject;
 use crate::object::intent::{Intent, IntentStatus};
-use crate::render::{Expand, Shape};
+use crate::render::{Expand, ObjectKind};
+use crate::store::Transaction;
 
 struct Capture {
     id: String,
     amount: Option<i64>,
-    terms: Terms,
+    details: IntentDetails,
     expand: Expand,
 }
 
@@ -24,8 +24,8 @@ pub(in crate::api) fn capture(id: &str, mut fields: Fields) -> Result<Box<dyn Op
     let capture = Capture {
         id: id.to_owned(),
         amount: fields.integer_min("amount_to_capture", 1)?,
-        terms: Terms::for_capture(&mut fields)?,
-        expand: Expand::read(&mut fields, Shape::Intent)?,
+        details: IntentDetails::for_capture(&mut fields)?,
+        expand: Expand::read(&mut fields, ObjectKind::Intent)?,
     };
     if fields.boolean("final_capture")? == Some(false) {
         return Err(ApiError::invalid(
@@ -38,25 +38,25 @@ pub(in crate::api) fn capture(id: &str, mut fields: Fields) -> Result<Box<dyn Op
 }
 
 impl Capture {
-    fn check(&self, step: &Step<'_>, intent: &Intent) -> Result<i64, ApiError> {
+    fn check(&self, txn: &Transaction<'_>, intent: &Intent) -> Result<i64, ApiError> {
         if intent.cancellation_reason.as_deref() == Some("expired") {
             let error =
                 ApiError::invalid("The authorization of this payment has expired: it cannot be captured.")
                     .code("charge_expired_for_capture");
-            return Err(with_intent(step, intent, error));
+            return Err(with_intent(txn, intent, error));
         }
         if intent.status == IntentStatus::Succeeded {
             let message = "This PaymentIntent could not be captured because it has already been captured.";
-            return Err(unexpected(step, intent, message));
+            return Err(unexpected_state_error(txn, intent, message));
         }
         if intent.status != IntentStatus::RequiresCapture {
-            return Err(unexpected(
-                step,
+            return Err(unexpected_state_error(
+                txn,
                 intent,
                 format!(
                     "This PaymentIntent could not be captured because it has a status of {}. Only a PaymentIntent with one \
                  of the following statuses may be captured: requires_capture.",
-                    intent.status.word()
+                    intent.status.as_str()
                 ),
             ));
         }
@@ -64,34 +64,34 @@ impl Capture {
         if amount > intent.amount {
             let error = ApiError::invalid(format!(
                 "The amount to capture ({}) is greater than the amount that is capturable ({}).",
-                written(amount, &intent.currency),
-                written(intent.amount, &intent.currency)
+                format_amount(amount, &intent.currency),
+                format_amount(intent.amount, &intent.currency)
             ));
-            return Err(with_intent(step, intent, error.code("amount_too_large").param("amount_to_capture")));
+            return Err(with_intent(txn, intent, error.code("amount_too_large").param("amount_to_capture")));
         }
         Ok(amount)
     }
 }
 
 impl Operation for Capture {
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError> {
-        let mut intent = found(step, &self.id)?;
-        let amount = self.check(step, &intent)?;
-        self.terms.apply(&mut intent)?;
-        let charge = intent.latest_charge.as_deref().and_then(|id| step.book.charges.get(id)).cloned();
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+        let mut intent = find_intent(txn, &self.id)?;
+        let amount = self.check(txn, &intent)?;
+        self.details.apply(&mut intent)?;
+        let charge = intent.latest_charge.as_deref().and_then(|id| txn.store.charges.get(id)).cloned();
         let mut charge = charge.expect("authorized intent has a charge");
         charge.captured = true;
         charge.amount_captured = amount;
         intent.amount_received = amount;
         intent.status = IntentStatus::Succeeded;
-        step.put_intent(intent.clone());
-        step.put_charge(charge.clone());
-        step.emit("charge.captured", Snapshot::Charge(Box::new(charge)));
-        step.emit("payment_intent.succeeded", Snapshot::Intent(Box::new(intent.clone())));
-        Ok(step.view().intent(&intent, &self.expand))
+        txn.put_intent(intent.clone());
+        txn.put_charge(charge.clone());
+        txn.emit("charge.captured", EventObject::Charge(Box::new(charge)));
+        txn.emit("payment_intent.succeeded", EventObject::Intent(Box::new(intent.clone())));
+        Ok(txn.renderer().intent(&intent, &self.expand))
     }
 
-    fn subject(&self) -> Subject {
-        Subject::Intent(self.id.clone())
+    fn target_intent(&self) -> TargetIntent {
+        TargetIntent::Intent(self.id.clone())
     }
 }

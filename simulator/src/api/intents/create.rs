@@ -2,69 +2,71 @@
 
 use serde_json::Value;
 
-use super::accepts::accepts;
-use super::ask::ask;
-use super::confirm::Confirmation;
-use super::terms::{Terms, capture_method, card, check_amount, currency, three_d_secure};
-use crate::api::operation::{Operation, Subject};
-use crate::book::Step;
+use super::accepted_methods::read_accepted_methods;
+use super::authorize::authorize;
+use super::confirm::ConfirmParams;
+use super::params::{
+    IntentDetails, check_amount, find_card, read_capture_method, read_currency, read_three_d_secure,
+};
+use crate::api::operation::{Operation, TargetIntent};
 use crate::form::Fields;
 use crate::id;
 use crate::object::error::ApiError;
-use crate::object::event::Snapshot;
-use crate::object::intent::{Accepts, CaptureMethod, Intent, IntentStatus, Metadata};
-use crate::render::{Expand, Shape};
+use crate::object::event::EventObject;
+use crate::object::intent::{AcceptedMethods, CaptureMethod, Intent, IntentStatus, Metadata};
+use crate::render::{Expand, ObjectKind};
+use crate::store::Transaction;
 
 struct Create {
     amount: i64,
     currency: String,
     capture_method: CaptureMethod,
-    accepts: Accepts,
+    accepts: AcceptedMethods,
     payment_method: Option<String>,
     three_d_secure: Option<String>,
-    terms: Terms,
-    confirmation: Option<Confirmation>,
+    details: IntentDetails,
+    confirmation: Option<ConfirmParams>,
     expand: Expand,
 }
 
 pub(in crate::api) fn create(_: &str, mut fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
-    let amount = fields.integer_min("amount", 1)?.ok_or_else(|| fields.absent("amount"))?;
-    let currency = currency(&mut fields)?.ok_or_else(|| fields.absent("currency"))?;
+    let amount = fields.integer_min("amount", 1)?.ok_or_else(|| fields.missing_error("amount"))?;
+    let currency = read_currency(&mut fields)?.ok_or_else(|| fields.missing_error("currency"))?;
     check_amount(amount, &currency)?;
     // `manual` requires a second confirmation after an action, which the simulator does not need to support.
     fields.one_of("confirmation_method", &["automatic"])?;
     let confirm = fields.boolean("confirm")?.unwrap_or(false);
-    let (confirmation, said) = Confirmation::read(&mut fields)?;
-    if let (false, Some(name)) = (confirm, said) {
+    let (confirmation, first_present) = ConfirmParams::read(&mut fields)?;
+    if let (false, Some(name)) = (confirm, first_present) {
         return Err(ApiError::invalid(format!("The parameter {name} can only be used with confirm=true."))
             .param(name));
     }
     let create = Create {
         amount,
         currency,
-        capture_method: capture_method(&mut fields)?.unwrap_or(CaptureMethod::AutomaticAsync),
-        accepts: accepts(&mut fields)?.unwrap_or(Accepts::Automatic),
+        capture_method: read_capture_method(&mut fields)?.unwrap_or(CaptureMethod::AutomaticAsync),
+        accepts: read_accepted_methods(&mut fields)?.unwrap_or(AcceptedMethods::Automatic),
         payment_method: fields.text("payment_method")?,
-        three_d_secure: three_d_secure(&mut fields)?,
-        terms: Terms::read(&mut fields)?,
+        three_d_secure: read_three_d_secure(&mut fields)?,
+        details: IntentDetails::read(&mut fields)?,
         confirmation: confirm.then_some(confirmation),
-        expand: Expand::read(&mut fields, Shape::Intent)?,
+        expand: Expand::read(&mut fields, ObjectKind::Intent)?,
     };
     fields.finish()?;
     Ok(Box::new(create))
 }
 
 impl Operation for Create {
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError> {
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
         if let Some(method) = &self.payment_method {
-            card(step, method)?;
+            find_card(txn, method)?;
         }
         let mut intent = Intent {
             id: String::new(),
             serial: 0,
             order: 0,
             secret: id::secret(),
-            created: step.seconds(),
+            created: txn.now_secs(),
             amount: self.amount,
             currency: self.currency,
             status: match self.payment_method {
@@ -89,25 +91,25 @@ impl Operation for Create {
             cancellation_reason: None,
             hold_seconds: None,
         };
-        self.terms.apply(&mut intent)?;
+        self.details.apply(&mut intent)?;
         // Check before storing anything, so that an invalid confirmation creates no intent.
         let card = match &self.confirmation {
             Some(confirmation) => {
-                Some(confirmation.check(step, &intent).map_err(|error| ApiError { about: None, ..error })?)
+                Some(confirmation.check(txn, &intent).map_err(|error| ApiError { details: None, ..error })?)
             }
             None => None,
         };
-        (intent.id, intent.serial) = step.mint("pi");
-        intent.order = step.order();
-        step.put_intent(intent.clone());
-        step.emit("payment_intent.created", Snapshot::Intent(Box::new(intent.clone())));
+        (intent.id, intent.serial) = txn.next_id("pi");
+        intent.order = txn.assign_order();
+        txn.put_intent(intent.clone());
+        txn.emit("payment_intent.created", EventObject::Intent(Box::new(intent.clone())));
         if let (Some(card), Some(confirmation)) = (card, self.confirmation) {
-            intent = ask(step, intent, card, confirmation)?;
+            intent = authorize(txn, intent, card, confirmation)?;
         }
-        Ok(step.view().intent(&intent, &self.expand))
+        Ok(txn.renderer().intent(&intent, &self.expand))
     }
 
-    fn subject(&self) -> Subject {
-        Subject::NewIntent { confirms: self.confirmation.is_some() }
+    fn target_intent(&self) -> TargetIntent {
+        TargetIntent::New { confirms: self.confirmation.is_some() }
     }
 }

@@ -1,21 +1,21 @@
 //! Payment intent endpoints: one module per call, plus shared authorization and parameter parsing.
 
-mod accepts;
-mod ask;
+mod accepted_methods;
 mod authenticate;
+mod authorize;
 mod cancel;
 mod capture;
 mod confirm;
 mod create;
+mod params;
 mod read;
-mod state;
-mod terms;
+mod status;
 mod update;
 
-pub(crate) use authenticate::authenticate;
+pub(crate) use authenticate::complete_authentication;
 pub(super) use cancel::cancel;
 pub(super) use capture::capture;
 pub(super) use confirm::confirm;
 pub(super) use create::create;
-pub(super) use read::{list, retrieve, retrieve_as_buyer};
+pub(super) use read::{list, retrieve, retrieve_publishable};
 pub(super) use update::update;

@@ -2,25 +2,27 @@
 
 use serde_json::Value;
 
-use super::accepts::accepts;
-use super::state::{found, is_open, unexpected};
-use super::terms::{Terms, capture_method, card, check_amount, currency, three_d_secure};
-use crate::api::operation::{Operation, Subject};
-use crate::book::Step;
+use super::accepted_methods::read_accepted_methods;
+use super::params::{
+    IntentDetails, check_amount, find_card, read_capture_method, read_currency, read_three_d_secure,
+};
+use super::status::{find_intent, is_confirmable, unexpected_state_error};
+use crate::api::operation::{Operation, TargetIntent};
 use crate::form::Fields;
 use crate::object::error::ApiError;
-use crate::object::intent::{Accepts, CaptureMethod, Intent, IntentStatus};
-use crate::render::{Expand, Shape};
+use crate::object::intent::{AcceptedMethods, CaptureMethod, Intent, IntentStatus};
+use crate::render::{Expand, ObjectKind};
+use crate::store::Transaction;
 
 struct Update {
     id: String,
     amount: Option<i64>,
     currency: Option<String>,
     capture_method: Option<CaptureMethod>,
-    accepts: Option<Accepts>,
+    accepts: Option<AcceptedMethods>,
     payment_method: Option<String>,
     three_d_secure: Option<String>,
-    terms: Terms,
+    details: IntentDetails,
     expand: Expand,
 }
 
@@ -28,13 +30,13 @@ pub(in crate::api) fn update(id: &str, mut fields: Fields) -> Result<Box<dyn Ope
     let update = Update {
         id: id.to_owned(),
         amount: fields.integer_min("amount", 1)?,
-        currency: currency(&mut fields)?,
-        capture_method: capture_method(&mut fields)?,
-        accepts: accepts(&mut fields)?,
+        currency: read_currency(&mut fields)?,
+        capture_method: read_capture_method(&mut fields)?,
+        accepts: read_accepted_methods(&mut fields)?,
         payment_method: fields.text("payment_method")?,
-        three_d_secure: three_d_secure(&mut fields)?,
-        terms: Terms::read(&mut fields)?,
-        expand: Expand::read(&mut fields, Shape::Intent)?,
+        three_d_secure: read_three_d_secure(&mut fields)?,
+        details: IntentDetails::read(&mut fields)?,
+        expand: Expand::read(&mut fields, ObjectKind::Intent)?,
     };
     fields.finish()?;
     Ok(Box::new(update))
@@ -43,7 +45,7 @@ pub(in crate::api) fn update(id: &str, mut fields: Fields) -> Result<Box<dyn Ope
 impl Update {
     /// Returns the first given parameter that affects the payment. Such parameters can change only while the
     /// intent can still be confirmed.
-    fn decisive(&self) -> Option<&'static str> {
+    fn first_payment_param(&self) -> Option<&'static str> {
         let given = [
             (self.amount.is_some(), "amount"),
             (self.currency.is_some(), "currency"),
@@ -55,30 +57,30 @@ impl Update {
         given.into_iter().find(|(given, _)| *given).map(|(_, name)| name)
     }
 
-    fn check(&self, step: &Step<'_>, intent: &Intent) -> Result<(), ApiError> {
-        if let (Some(name), false) = (self.decisive(), is_open(intent.status)) {
-            return Err(unexpected(
-                step,
+    fn check(&self, txn: &Transaction<'_>, intent: &Intent) -> Result<(), ApiError> {
+        if let (Some(name), false) = (self.first_payment_param(), is_confirmable(intent.status)) {
+            return Err(unexpected_state_error(
+                txn,
                 intent,
                 format!(
                     "This PaymentIntent's {name} could not be updated because it has a status of {}. You may only update \
                  the {name} of a PaymentIntent with one of the following statuses: requires_payment_method, \
                  requires_confirmation, requires_action.",
-                    intent.status.word()
+                    intent.status.as_str()
                 ),
             ));
         }
         let currency = self.currency.as_deref().unwrap_or(&intent.currency);
         check_amount(self.amount.unwrap_or(intent.amount), currency)?;
-        self.payment_method.as_deref().map_or(Ok(()), |method| card(step, method).map(|_| ()))
+        self.payment_method.as_deref().map_or(Ok(()), |method| find_card(txn, method).map(|_| ()))
     }
 }
 
 impl Operation for Update {
-    fn execute(self: Box<Self>, step: &mut Step<'_>) -> Result<Value, ApiError> {
-        let mut intent = found(step, &self.id)?;
-        self.check(step, &intent)?;
-        self.terms.apply(&mut intent)?;
+    fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
+        let mut intent = find_intent(txn, &self.id)?;
+        self.check(txn, &intent)?;
+        self.details.apply(&mut intent)?;
         intent.amount = self.amount.unwrap_or(intent.amount);
         intent.currency = self.currency.unwrap_or(intent.currency);
         intent.capture_method = self.capture_method.unwrap_or(intent.capture_method);
@@ -89,11 +91,11 @@ impl Operation for Update {
             intent.status = IntentStatus::RequiresConfirmation;
             intent.action = None;
         }
-        step.put_intent(intent.clone());
-        Ok(step.view().intent(&intent, &self.expand))
+        txn.put_intent(intent.clone());
+        Ok(txn.renderer().intent(&intent, &self.expand))
     }
 
-    fn subject(&self) -> Subject {
-        Subject::Intent(self.id.clone())
+    fn target_intent(&self) -> TargetIntent {
+        TargetIntent::Intent(self.id.clone())
     }
 }

@@ -11,9 +11,9 @@ pub fn violations(ledger: &[Intent]) -> Vec<String> {
     for intent in ledger.iter().filter(|intent| intent.net() > 0) {
         charged.entry(&intent.reservation).or_default().push(intent);
     }
-    let wrong =
+    let invalid =
         charged.into_iter().filter(|(reservation, intents)| reservation.is_empty() || intents.len() > 1);
-    wrong
+    invalid
         .map(|(reservation, intents)| format!("I4: reservation {reservation:?} has charges {intents:?}"))
         .collect()
 }
@@ -23,17 +23,21 @@ mod tests {
     use simulator::IntentStatus::{Canceled, Succeeded};
 
     use super::*;
-    use crate::intent::noted;
+    use crate::intent::test_intent;
 
     #[test]
-    fn two_charges_and_one_of_nobody_are_found() {
-        let paid = || noted("r", Succeeded, 10, 0);
+    fn detects_duplicate_and_orphan_charges() {
+        let paid = || test_intent("r", Succeeded, 10, 0);
         assert!(
-            violations(&[paid(), noted("r", Canceled, 0, 0), noted("other", Succeeded, 10, 0)]).is_empty()
+            violations(&[paid(), test_intent("r", Canceled, 0, 0), test_intent("other", Succeeded, 10, 0)])
+                .is_empty()
         );
-        assert!(violations(&[paid(), noted("r", Succeeded, 10, 10)]).is_empty(), "one charge was refunded");
+        assert!(
+            violations(&[paid(), test_intent("r", Succeeded, 10, 10)]).is_empty(),
+            "one charge was refunded"
+        );
         assert_eq!(violations(&[paid(), paid()]).len(), 1);
-        assert_eq!(violations(&[paid(), noted("r", Succeeded, 10, 9)]).len(), 1, "partial refund");
-        assert_eq!(violations(&[noted("", Succeeded, 10, 0)]).len(), 1);
+        assert_eq!(violations(&[paid(), test_intent("r", Succeeded, 10, 9)]).len(), 1, "partial refund");
+        assert_eq!(violations(&[test_intent("", Succeeded, 10, 0)]).len(), 1);
     }
 }

@@ -4,17 +4,17 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::json;
 
-use super::super::{BadKey, BadKeyFile, KeyFile};
+use super::super::{KeyError, KeyFile, KeyFileError};
 use super::provider::{ED25519_PEM, JWKS, P256_PEM, RSA_PEM, alice, token};
-use super::{ALGORITHMS, Keys, Refusal, buyer, keys};
+use super::{ALGORITHMS, JwtError, KeySet, buyer, keys};
 
 #[test]
-fn pem_files_have_keys_of_each_kind() {
+fn pem_supports_each_key_type() {
     for (pem, algorithm) in [(RSA_PEM, "RS256"), (P256_PEM, "ES256"), (ED25519_PEM, "EdDSA")] {
         for other in ALGORITHMS {
-            let found = buyer(keys(pem), &token(other, &alice()));
-            let expected = if other == algorithm { Ok("alice".to_owned()) } else { Err(Refusal::Algorithm) };
-            assert_eq!(found, expected, "{algorithm} {other}");
+            let result = buyer(keys(pem), &token(other, &alice()));
+            let expected = if other == algorithm { Ok("alice".to_owned()) } else { Err(JwtError::Algorithm) };
+            assert_eq!(result, expected, "{algorithm} {other}");
         }
     }
     let all = [RSA_PEM, P256_PEM, ED25519_PEM].concat();
@@ -22,7 +22,7 @@ fn pem_files_have_keys_of_each_kind() {
 }
 
 #[test]
-fn keys_for_other_things_are_passed_over() {
+fn unsupported_jwks_keys_are_ignored() {
     let set: serde_json::Value = serde_json::from_str(JWKS).expect("JSON");
     let with = |number: usize, member: &str, value: &str| {
         let mut key = set["keys"][number].clone();
@@ -36,7 +36,7 @@ fn keys_for_other_things_are_passed_over() {
         with(1, "crv", "P-384"),
         json!({ "kty": "AKP", "kid": "new", "pub": "x" }),
     ];
-    assert_eq!(Keys::read(json!({ "keys": others }).to_string().as_bytes()).err(), Some(BadKey::None));
+    assert_eq!(KeySet::parse(json!({ "keys": others }).to_string().as_bytes()).err(), Some(KeyError::None));
     let mut all = others.to_vec();
     all.push(with(1, "use", "sig"));
     let all = json!({ "keys": all }).to_string();
@@ -44,7 +44,7 @@ fn keys_for_other_things_are_passed_over() {
 }
 
 #[test]
-fn what_is_wrong_with_keys_is_named_without_them() {
+fn key_errors_omit_key_material() {
     let secret = "c2l4dGVlbi1sZXR0ZXJz";
     let jwk = |key: serde_json::Value| json!({ "keys": [key] }).to_string();
     let private = BASE64.encode(include_bytes!("keys/ed25519.pk8"));
@@ -63,31 +63,31 @@ fn what_is_wrong_with_keys_is_named_without_them() {
         (private, "openssl pkey -pubout"),
         ([RSA_PEM, RSA_PEM, RSA_PEM, RSA_PEM, RSA_PEM].concat(), "more than 4"),
     ];
-    for (text, word) in cases {
-        let error = Keys::read(text.as_bytes()).expect_err(&text).to_string();
-        assert!(error.contains(word) && !error.contains(secret), "{word}: {error}");
+    for (text, expected) in cases {
+        let error = KeySet::parse(text.as_bytes()).expect_err(&text).to_string();
+        assert!(error.contains(expected) && !error.contains(secret), "{expected}: {error}");
     }
 }
 
 #[test]
-fn a_file_has_news_when_it_says_something_else() {
+fn reload_reports_only_changes() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("keys");
-    assert!(matches!(KeyFile::open(&path), Err(BadKeyFile::Unreadable { .. })));
+    assert!(matches!(KeyFile::open(&path), Err(KeyFileError::Unreadable { .. })));
     let write = |text: &str| std::fs::write(&path, text).expect("written");
     write(RSA_PEM);
     let (mut file, keys) = KeyFile::open(&path).expect("keys");
     assert!(buyer(keys, &token("RS256", &alice())).is_ok());
-    assert!(file.news().is_none());
+    assert!(file.reload().is_none());
     write(JWKS);
-    let keys = file.news().expect("file changed").expect("keys");
+    let keys = file.reload().expect("file changed").expect("keys");
     assert!(buyer(keys, &token("ES256", &alice())).is_ok());
     write("broken");
-    assert!(matches!(file.news(), Some(Err(BadKeyFile::Bad { .. }))));
-    assert!(file.news().is_none(), "an error is reported once");
+    assert!(matches!(file.reload(), Some(Err(KeyFileError::Invalid { .. }))));
+    assert!(file.reload().is_none(), "an error is reported once");
     std::fs::remove_file(&path).expect("removed");
-    assert!(matches!(file.news(), Some(Err(BadKeyFile::Unreadable { .. }))));
-    assert!(file.news().is_none());
+    assert!(matches!(file.reload(), Some(Err(KeyFileError::Unreadable { .. }))));
+    assert!(file.reload().is_none());
     write(JWKS);
-    assert!(matches!(file.news(), Some(Ok(_))));
+    assert!(matches!(file.reload(), Some(Ok(_))));
 }

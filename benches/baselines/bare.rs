@@ -1,0 +1,21 @@
+//! Baseline that does the minimum work needed to refuse an attempt over HTTP.
+
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::{Json, Router};
+
+use super::frontend::{self, AttemptBody, HEADER_BYTES};
+
+/// Returns a router that refuses attempts with responses of `response_bytes`, including headers.
+pub(super) fn app(response_bytes: usize) -> Router {
+    let body: &'static str = "x".repeat(response_bytes.saturating_sub(HEADER_BYTES)).leak();
+    frontend::route(async move |headers: HeaderMap, Json(attempt): Json<AttemptBody>| {
+        let header_lens =
+            ["buyer-id", "idempotency-key"].map(|name| headers.get(name).map_or(0, |value| value.len()));
+        let status = if attempt.quantity > 0 && !header_lens.contains(&0) {
+            StatusCode::CONFLICT
+        } else {
+            StatusCode::BAD_REQUEST
+        };
+        (status, [(header::CONTENT_TYPE, "application/problem+json")], body)
+    })
+}

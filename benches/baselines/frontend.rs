@@ -1,0 +1,95 @@
+//! The axum front end shared by all baselines.
+
+use std::io::Write;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{FromRequest, Request};
+use axum::handler::Handler;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::{Json, routing::post};
+use serde::Deserialize;
+use uuid::Uuid;
+
+/// Approximate size of axum's status line and headers.
+pub(super) const HEADER_BYTES: usize = 127;
+/// Retry policy for connecting to a database that has just been started.
+const CONNECT_ATTEMPTS: u32 = 1_000;
+const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(10);
+
+/// The request body of an attempt.
+#[derive(Deserialize)]
+pub(super) struct AttemptBody {
+    pub(super) quantity: u32,
+}
+
+/// A parsed reservation attempt, with the same inputs that flashsale receives.
+pub(super) struct Attempt {
+    pub(super) buyer: String,
+    pub(super) key: String,
+    pub(super) quantity: u32,
+    /// The id that the hold gets if it is granted.
+    pub(super) id: String,
+}
+
+impl<S: Send + Sync> FromRequest<S> for Attempt {
+    type Rejection = StatusCode;
+
+    async fn from_request(request: Request, state: &S) -> Result<Attempt, StatusCode> {
+        let buyer = required_header(request.headers(), "buyer-id")?;
+        let key = required_header(request.headers(), "idempotency-key")?;
+        let Json(AttemptBody { quantity }) =
+            Json::from_request(request, state).await.map_err(|_| StatusCode::BAD_REQUEST)?;
+        Ok(Attempt { buyer, key, quantity, id: Uuid::now_v7().to_string() })
+    }
+}
+
+fn required_header(headers: &HeaderMap, name: &str) -> Result<String, StatusCode> {
+    let value = headers.get(name).and_then(|value| value.to_str().ok());
+    value.map(str::to_owned).ok_or(StatusCode::BAD_REQUEST)
+}
+
+impl Attempt {
+    /// Builds the response from `db_result`, which is a hold id or a refusal reason. A granted response is
+    /// padded to `response_bytes`.
+    pub(super) fn response(&self, db_result: &str, response_bytes: usize) -> Response {
+        if Uuid::try_parse(db_result).is_err() {
+            return (StatusCode::CONFLICT, db_result.to_owned()).into_response();
+        }
+        let Attempt { buyer, quantity, .. } = self;
+        let mut body = format!(
+            r#"{{"id":"{db_result}","product":"sample","buyer":"{buyer}","quantity":{quantity},"status":"held","more":""#
+        );
+        let padding = response_bytes.saturating_sub(HEADER_BYTES + body.len() + 2);
+        body.extend(std::iter::repeat_n('x', padding));
+        body.push_str("\"}");
+        (StatusCode::CREATED, [(header::CONTENT_TYPE, "application/json")], body).into_response()
+    }
+}
+
+/// Returns a router with only the reservation route.
+pub(super) fn route<T: 'static>(handler: impl Handler<T, ()>) -> Router {
+    Router::new().route("/v1/products/{id}/reservations", post(handler))
+}
+
+/// Prints the address and process id, then serves until the process is killed.
+pub(super) async fn serve(app: Router) {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    println!("http://{}  pid {}", listener.local_addr().unwrap(), std::process::id());
+    println!("ready");
+    std::io::stdout().flush().unwrap();
+    let listener = axum::serve::ListenerExt::tap_io(listener, |stream| stream.set_nodelay(true).unwrap());
+    axum::serve(listener, app).await.unwrap();
+}
+
+/// Connects to a database, retrying while it starts up.
+pub(super) async fn connect_with_retry<T, E: std::fmt::Debug>(connect: impl AsyncFn() -> Result<T, E>) -> T {
+    for _ in 1..CONNECT_ATTEMPTS {
+        if let Ok(connected) = connect().await {
+            return connected;
+        }
+        tokio::time::sleep(CONNECT_RETRY_DELAY).await;
+    }
+    connect().await.unwrap()
+}

@@ -1,0 +1,92 @@
+//! PostgreSQL baseline: one function grants a hold in a transaction that locks the product's row.
+
+use std::os::unix::fs::chown;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use axum::Router;
+use tokio_postgres::{Config, NoTls, Statement};
+
+use super::frontend::{self, Attempt};
+use harness::Database;
+
+/// Debian's installation directory, which is not on `PATH`.
+const DEBIAN_DIR: &str = "/usr/lib/postgresql";
+/// More connections do not help, because attempts on one product serialize on its row lock.
+const CONNECTIONS: usize = 16;
+
+/// Starts a private PostgreSQL server. Returns `None` if PostgreSQL is not installed or `initdb` fails.
+pub(super) fn start() -> Option<Database> {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
+    let program = |name: &str| {
+        let mut command = Command::new(find_program(name));
+        command.stdout(Stdio::null()).stderr(Stdio::null()).current_dir(dir.path());
+        if let Some((user, group)) = unprivileged_user() {
+            chown(dir.path(), Some(user), Some(group)).unwrap();
+            command.uid(user).gid(group);
+        }
+        command
+    };
+    let initdb_status =
+        program("initdb").args(["--username", "bench", "--auth", "trust", "--pgdata"]).arg(&data).status();
+    if !initdb_status.ok()?.success() {
+        return None;
+    }
+    let mut server = program("postgres");
+    server.args(["-c", "listen_addresses=", "-k"]).arg(dir.path()).arg("-D").arg(&data);
+    let child = server.spawn().unwrap();
+    Some(Database { child, dir })
+}
+
+/// Returns the program from Debian's newest installed version, falling back to `PATH`.
+fn find_program(name: &str) -> std::path::PathBuf {
+    let versions = std::fs::read_dir(DEBIAN_DIR).into_iter().flatten().flatten();
+    let programs = versions.map(|version| version.path().join("bin").join(name));
+    programs.filter(|program| program.exists()).max().unwrap_or_else(|| name.into())
+}
+
+/// Returns the uid and gid of the `postgres` user when running as root, because PostgreSQL refuses to run as
+/// root.
+fn unprivileged_user() -> Option<(u32, u32)> {
+    if !rustix::process::geteuid().is_root() {
+        return None;
+    }
+    let users = std::fs::read_to_string("/etc/passwd").unwrap();
+    let mut fields = users.lines().find(|line| line.starts_with("postgres:"))?.split(':').skip(2);
+    Some((fields.next()?.parse().ok()?, fields.next()?.parse().ok()?))
+}
+
+struct Connection {
+    client: tokio_postgres::Client,
+    reserve: Statement,
+}
+
+pub(super) async fn app(dir: &Path, response_bytes: usize) -> Router {
+    let mut config = Config::new();
+    config.host_path(dir).user("bench").dbname("postgres");
+    let connect = async || {
+        let (client, driver) = config.connect(NoTls).await?;
+        tokio::spawn(driver);
+        Ok::<_, tokio_postgres::Error>(client)
+    };
+    frontend::connect_with_retry(connect).await.batch_execute(include_str!("postgres.sql")).await.unwrap();
+    let mut connections = Vec::new();
+    for _ in 0..CONNECTIONS {
+        let client = connect().await.unwrap();
+        let reserve = client.prepare("SELECT reserve($1, $2, 'sample', $3, $4)").await.unwrap();
+        connections.push(Connection { client, reserve });
+    }
+    let (connections, next_connection) = (Arc::new(connections), Arc::new(AtomicUsize::new(0)));
+    frontend::route(async move |attempt: Attempt| {
+        let Connection { client, reserve } =
+            &connections[next_connection.fetch_add(1, Ordering::Relaxed) % CONNECTIONS];
+        let Attempt { buyer, key, quantity, id } = &attempt;
+        let quantity = i32::try_from(*quantity).unwrap();
+        let row = client.query_one(reserve, &[id, buyer, &quantity, key]).await.unwrap();
+        attempt.response(row.get(0), response_bytes)
+    })
+}

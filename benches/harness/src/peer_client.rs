@@ -1,0 +1,254 @@
+//! A client that uses the peer protocol to send holds directly to shard leaders, bypassing HTTP.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use engine::command::{Cancel, Reserve};
+use engine::{
+    Command, Fingerprint, IdempotencyScope, LogTime, OrderId, ProductId, ReservationId, ShardId, codec,
+};
+use hdrhistogram::Histogram;
+use raft::call;
+use raft::peer::{self, Peers};
+use raft::route::{ForwardRequest, ForwardResponse};
+use raft::shard::leader_info::LeaderInfoResponse;
+use raft::shard::request::{Reply, Request, ShardOp};
+use tokio::runtime::Runtime;
+use tokio::task::{JoinSet, LocalSet};
+
+use crate::load::digits;
+use crate::server::Server;
+
+/// The client's node id, which no real node uses.
+const NODE_ID: u64 = 1_000;
+/// The cluster name that `flashsale up` uses.
+const CLUSTER: &str = "local";
+/// Fixed timestamp for generated ids, which differ only in their sequence number.
+const ID_TIMESTAMP_MS: u64 = 1_767_225_600_000;
+/// Timeout of a call, including the wait for capacity on the connection.
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A client that reserves units directly at shard leaders.
+pub struct PeerClient {
+    /// One per shard that has products.
+    callers: Vec<Rc<ShardCaller>>,
+    runtime: Runtime,
+}
+
+/// State shared by all tasks that call one shard's leader.
+struct ShardCaller {
+    peers: Peers,
+    shard: ShardId,
+    /// Each product with an idempotency scope whose strings are overwritten for every attempt, to avoid
+    /// allocating.
+    products: Vec<(ProductId, RefCell<IdempotencyScope>)>,
+    /// The leader's latest term and a lower bound on its log time.
+    leader_info: Cell<LeaderInfoResponse>,
+    /// Sequence number of the next hold.
+    next_number: Cell<u64>,
+}
+
+/// The action taken after a chunk of holds is granted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AfterHold {
+    /// Keep the holds.
+    Keep,
+    /// Cancel the holds immediately, so that the number of live holds does not grow.
+    Cancel,
+}
+
+/// The result of a load run.
+pub struct HoldResult {
+    pub held: u64,
+    pub rejected: u64,
+    pub elapsed: Duration,
+    /// Latency per chunk, in microseconds.
+    pub latency: Histogram<u64>,
+}
+
+impl PeerClient {
+    /// Connects to the leaders of the shards that own `products`. `shards` is the cluster's shard count.
+    pub fn connect(cluster: &Server, products: &[&str], shards: u16) -> PeerClient {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let addresses: Vec<SocketAddr> = cluster.peer_addresses();
+        let peers = {
+            let _in_runtime = runtime.enter();
+            let addresses = (1..).zip(addresses.iter().map(SocketAddr::to_string));
+            Peers::new(peer::Options::new(CLUSTER, NODE_ID), addresses)
+        };
+        let mut by_shard = BTreeMap::<ShardId, Vec<_>>::new();
+        for id in products {
+            let product = id.parse().unwrap();
+            by_shard
+                .entry(ShardId::of_product(&product, shards))
+                .or_default()
+                .push((product, scope_template(id).into()));
+        }
+        let callers = by_shard.into_iter().map(|(shard, products)| {
+            let leader_info = Cell::new(runtime.block_on(find_leader(&peers, shard)));
+            Rc::new(ShardCaller {
+                peers: peers.clone(),
+                shard,
+                products,
+                leader_info,
+                next_number: Cell::new(0),
+            })
+        });
+        PeerClient { callers: callers.collect(), runtime }
+    }
+
+    /// Sends chunks of holds for `duration` from `callers` concurrent tasks, distributed over the shards.
+    pub fn run_closed_loop(
+        &self,
+        callers: usize,
+        chunk: usize,
+        duration: Duration,
+        after_hold: AfterHold,
+    ) -> HoldResult {
+        // Refresh the cached log time. After a pause it is stale, and deadlines derived from it would already
+        // have passed.
+        for caller in &self.callers {
+            caller.leader_info.set(self.runtime.block_on(find_leader(&caller.peers, caller.shard)));
+        }
+        let started_at = Instant::now();
+        let result =
+            HoldResult { held: 0, rejected: 0, elapsed: duration, latency: Histogram::new(3).unwrap() };
+        let (result, local) = (Rc::new(RefCell::new(result)), LocalSet::new());
+        let mut tasks = JoinSet::new();
+        for caller in self.callers.iter().cycle().take(callers) {
+            let (caller, result) = (Rc::clone(caller), Rc::clone(&result));
+            tasks
+                .spawn_local_on(async move { caller.run_closed_loop(chunk, started_at + duration, after_hold, &result).await }, &local);
+        }
+        local.block_on(&self.runtime, tasks.join_all());
+        HoldResult { elapsed: started_at.elapsed(), ..Rc::into_inner(result).unwrap().into_inner() }
+    }
+
+    /// Creates at least `count` holds in chunks of `chunk` and keeps them. Replaces holds that are rejected,
+    /// for example by a leader that just lost its shard.
+    pub fn hold_all(&self, count: usize, chunk: usize) {
+        let mut missing = count;
+        self.runtime.block_on(async {
+            for caller in self.callers.iter().cycle().take(2 * count.div_ceil(chunk)) {
+                missing = missing.saturating_sub(caller.hold_chunk(chunk).await.1);
+                if missing == 0 {
+                    return;
+                }
+            }
+            panic!("failed to hold {missing} of {count} units");
+        });
+    }
+}
+
+impl ShardCaller {
+    /// Sends chunks back to back until `deadline` and records the outcomes in `result`.
+    async fn run_closed_loop(
+        &self,
+        chunk: usize,
+        deadline: Instant,
+        after_hold: AfterHold,
+        result: &RefCell<HoldResult>,
+    ) {
+        while let sent_at = Instant::now()
+            && sent_at < deadline
+        {
+            let (first, held) = self.hold_chunk(chunk).await;
+            let latency = u64::try_from(sent_at.elapsed().as_micros()).unwrap();
+            {
+                let mut result = result.borrow_mut();
+                result.held += held as u64;
+                result.rejected += (chunk - held) as u64;
+                result.latency.record(latency).unwrap();
+            }
+            if after_hold == AfterHold::Cancel {
+                self.cancel_chunk(first, chunk).await;
+            }
+        }
+    }
+
+    /// Sends one chunk of holds. Returns the first hold's sequence number and the number granted.
+    async fn hold_chunk(&self, chunk: usize) -> (u64, usize) {
+        let first = self.next_number.replace(self.next_number.get() + chunk as u64);
+        (first, self.forward((first..).take(chunk).map(|number| self.reserve_op(number))).await)
+    }
+
+    async fn cancel_chunk(&self, first: u64, chunk: usize) {
+        let cancel = |number| {
+            let reservation = ReservationId::new(self.shard, ID_TIMESTAMP_MS, number);
+            ShardOp::Command(Command::Cancel(Cancel { reservation, buyer: None }), None)
+        };
+        let done = self.forward((first..).take(chunk).map(cancel)).await;
+        assert_eq!(done, chunk, "some holds were not cancelled");
+    }
+
+    /// Sends `ops` to the leader and returns how many succeeded.
+    async fn forward(&self, ops: impl Iterator<Item = ShardOp<Fingerprint>>) -> usize {
+        let LeaderInfoResponse { leader_term, now, .. } = self.leader_info.get();
+        let not_after = LogTime(now.0 + 10_000);
+        let request = |op| Request { op, leader_term, sent_at: now, not_after };
+        let requests: Vec<Request> = ops.map(request).collect();
+        let body = ForwardRequest { requests, traces: Vec::new(), has_vote: false }.to_bytes();
+        let response = call(&self.peers, leader_term.node, self.shard, call::FORWARD, body).await;
+        let ForwardResponse { leader_info, replies } = codec::decode(&response).unwrap();
+        let leader_info = match leader_info {
+            Some(leader_info) => leader_info,
+            // The node is no longer the leader, which can happen when the machine stalls.
+            None => find_leader(&self.peers, self.shard).await,
+        };
+        self.leader_info
+            .set(LeaderInfoResponse { now: leader_info.now.max(self.leader_info.get().now), ..leader_info });
+        replies.iter().filter(|reply| matches!(reply, Reply::Done { .. })).count()
+    }
+
+    fn reserve_op(&self, number: u64) -> ShardOp<Fingerprint> {
+        let (product, scope) = &self.products[usize::try_from(number).unwrap() % self.products.len()];
+        let (mut scope, digits) = (scope.borrow_mut(), digits(number));
+        let IdempotencyScope { principal, key, .. } = &mut *scope;
+        let digits = str::from_utf8(&digits).unwrap();
+        for text in [principal, key] {
+            text.truncate(1);
+            text.push_str(digits);
+        }
+        let reserve = Reserve {
+            reservation: ReservationId::new(self.shard, ID_TIMESTAMP_MS, number),
+            order: OrderId::new(self.shard, ID_TIMESTAMP_MS, number),
+            product: product.clone(),
+            buyer: scope.principal.parse().unwrap(),
+            quantity: 1,
+            metadata: Default::default(),
+            reference: None,
+            purchase: false,
+        };
+        let command = Command::Reserve(reserve);
+        let key = Fingerprint::new(&self.leader_info.get().secret.0, &scope, &command);
+        ShardOp::Command(command, Some(key))
+    }
+}
+
+/// Returns an idempotency scope for attempts on `product`, with only the one-letter prefixes of the buyer and
+/// key.
+fn scope_template(product: &str) -> IdempotencyScope {
+    let route = format!("POST /v1/products/{product}/reservations");
+    IdempotencyScope { principal: "b".to_owned(), route, key: "k".to_owned() }
+}
+
+/// Polls the nodes until one responds as the leader of `shard`.
+async fn find_leader(peers: &Peers, shard: ShardId) -> LeaderInfoResponse {
+    loop {
+        for node in 1..=3 {
+            let response = call(peers, node, shard, call::LEADER_INFO, Bytes::new()).await;
+            if let Some(leader_info) = codec::decode::<Option<LeaderInfoResponse>>(&response).unwrap() {
+                return leader_info;
+            }
+        }
+    }
+}
+
+async fn call(peers: &Peers, node: u64, shard: ShardId, kind: peer::CallKind, body: Bytes) -> Bytes {
+    let deadline = tokio::time::Instant::now() + CALL_TIMEOUT;
+    peers.call(node, shard.0, kind, body, deadline).await.unwrap()
+}

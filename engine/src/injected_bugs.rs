@@ -1,0 +1,83 @@
+//! Deliberate bugs, injected one at a time to verify that tests detect them. Not in the shipped binary.
+
+use std::sync::atomic::{AtomicU8, Ordering};
+
+/// An injectable bug.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Bug {
+    /// The log reports entries as durable before syncing them.
+    AckBeforeSync = 1,
+    /// A vote is not persisted.
+    VoteForgotten,
+    /// A leader responds before the first entry of its term is applied.
+    AnswerBeforeBlank,
+    /// A leader refuses requests without confirming its leadership with a quorum.
+    NoConfirmation,
+    /// A leader uses its wall clock as log time.
+    WallClock,
+    /// A delayed duplicate of a refused request is accepted.
+    LateTwin,
+    /// A cancelled hold releases its units twice.
+    UnitsTwice,
+    /// Snapshots omit the idempotency records.
+    KeysNotInSnapshot,
+    /// Attempts within a batch are proposed newest first.
+    NewestFirst,
+    /// Every provider call uses a new idempotency key, including retries.
+    FreshKeys,
+    /// Creating an intent charges the card immediately, instead of capturing the recorded intent later, and
+    /// each retry after a timeout uses a new idempotency key.
+    ChargedAtOnce,
+}
+
+impl Bug {
+    /// All bugs.
+    pub const ALL: [Bug; 11] = [
+        Bug::AckBeforeSync,
+        Bug::VoteForgotten,
+        Bug::AnswerBeforeBlank,
+        Bug::NoConfirmation,
+        Bug::WallClock,
+        Bug::LateTwin,
+        Bug::UnitsTwice,
+        Bug::KeysNotInSnapshot,
+        Bug::NewestFirst,
+        Bug::FreshKeys,
+        Bug::ChargedAtOnce,
+    ];
+
+    /// Returns the bug's command-line name.
+    pub fn name(self) -> &'static str {
+        match self {
+            Bug::AckBeforeSync => "ack-before-sync",
+            Bug::VoteForgotten => "vote-forgotten",
+            Bug::AnswerBeforeBlank => "answer-before-blank",
+            Bug::NoConfirmation => "no-confirmation",
+            Bug::WallClock => "wall-clock",
+            Bug::LateTwin => "late-twin",
+            Bug::UnitsTwice => "units-twice",
+            Bug::KeysNotInSnapshot => "keys-not-in-snapshot",
+            Bug::NewestFirst => "newest-first",
+            Bug::FreshKeys => "fresh-keys",
+            Bug::ChargedAtOnce => "charged-at-once",
+        }
+    }
+
+    /// Looks up a bug by its command-line name.
+    pub fn from_name(name: &str) -> Option<Bug> {
+        Bug::ALL.into_iter().find(|bug| bug.name() == name)
+    }
+}
+
+static ACTIVE: AtomicU8 = AtomicU8::new(0);
+
+/// Activates `bug` in this process, replacing any other.
+pub fn inject(bug: Bug) {
+    ACTIVE.store(bug as u8, Ordering::Relaxed);
+}
+
+/// Returns whether `bug` is active in this process.
+pub fn is_active(bug: Bug) -> bool {
+    ACTIVE.load(Ordering::Relaxed) == bug as u8
+}

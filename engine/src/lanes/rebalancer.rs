@@ -1,0 +1,168 @@
+//! Moves units to a lane that has run out, or proves that the product is sold out.
+
+use super::totals::{self, StockCheck};
+use crate::types::command::Command;
+use crate::types::lane::{LaneView, Transfer};
+use crate::types::outcome::Outcome;
+use crate::types::text::ProductId;
+
+/// The next action for the caller of a [`Rebalancer`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RebalanceAction {
+    /// Read this lane linearizably and pass the view to [`Rebalancer::on_read`].
+    Read(u16),
+    /// Propose the command at this lane until its outcome is known, then call [`Rebalancer::on_outcome`].
+    Propose(u16, Command),
+    /// The home lane had enough units when it was last read: retry the attempt.
+    Available,
+    /// Refuse the attempt: at some instant since the rebalancer started, all lanes together had too few
+    /// units. This holds for every attempt of at least this quantity that was waiting at the start.
+    SoldOut {
+        /// An upper bound on the units available at that instant.
+        available: u64,
+        /// Whether any units could become available again.
+        may_return: bool,
+    },
+}
+
+/// Finds units for the attempts waiting at one lane. One rebalancer serves all attempts of at least its
+/// quantity.
+///
+/// Concurrent rebalancers are safe, but two for different lanes could livelock by taking the same units from
+/// each other. Run one at a time per product, for example on the leader of its lane 0.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rebalancer {
+    product: ProductId,
+    home: u16,
+    lanes: u16,
+    quantity: u32,
+    phase: Phase,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Phase {
+    /// Reading all lanes. `previous` holds the preceding round of reads, if any.
+    Collect { previous: Option<Vec<LaneView>>, views: Vec<LaneView> },
+    /// Driving a transfer to completion.
+    Transfer(Transfer, TransferStep),
+    /// The result is known.
+    Finished(StockCheck),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum TransferStep {
+    Send,
+    Receive,
+    Settle,
+}
+
+impl Rebalancer {
+    /// Creates a rebalancer that looks for `quantity` units for lane `home`.
+    ///
+    /// # Panics
+    /// Panics if `home` is not less than `lanes`.
+    pub fn new(product: ProductId, lanes: u16, home: u16, quantity: u32) -> Rebalancer {
+        assert!(home < lanes, "lane {home} is out of range for {lanes} lanes");
+        Rebalancer { product, home, lanes, quantity, phase: Phase::collect(None) }
+    }
+
+    /// Returns the next action without changing any state.
+    pub fn next_action(&self) -> RebalanceAction {
+        match &self.phase {
+            Phase::Collect { views, .. } => {
+                RebalanceAction::Read(u16::try_from(views.len()).unwrap_or(u16::MAX))
+            }
+            Phase::Transfer(transfer, step) => {
+                let transfer = transfer.clone();
+                match step {
+                    TransferStep::Send => {
+                        RebalanceAction::Propose(transfer.from, Command::SendUnits(transfer))
+                    }
+                    TransferStep::Receive => {
+                        RebalanceAction::Propose(transfer.to, Command::ReceiveUnits(transfer))
+                    }
+                    TransferStep::Settle => {
+                        RebalanceAction::Propose(transfer.from, Command::SettleUnits(transfer))
+                    }
+                }
+            }
+            Phase::Finished(StockCheck::SoldOut { available, may_return }) => {
+                RebalanceAction::SoldOut { available: *available, may_return: *may_return }
+            }
+            Phase::Finished(_) => RebalanceAction::Available,
+        }
+    }
+
+    /// Handles the result of a [`RebalanceAction::Read`]. Ignores a view that was not requested.
+    pub fn on_read(&mut self, view: LaneView) {
+        if self.next_action() != RebalanceAction::Read(view.lane) {
+            return;
+        }
+        let Phase::Collect { views, previous } = &mut self.phase else { return };
+        views.push(view);
+        if views.len() == usize::from(self.lanes) {
+            let (previous, views) = (previous.take(), std::mem::take(views));
+            self.phase = self.decide(previous, views);
+        }
+    }
+
+    /// Handles the outcome of a [`RebalanceAction::Propose`]. Does nothing if no proposal is pending.
+    pub fn on_outcome(&mut self, outcome: &Outcome) {
+        let Phase::Transfer(transfer, step) = &self.phase else { return };
+        let is_done = matches!(outcome, Outcome::Done(_) | Outcome::Replayed(_));
+        self.phase = match step {
+            TransferStep::Send if is_done => Phase::Transfer(transfer.clone(), TransferStep::Receive),
+            TransferStep::Receive if is_done => Phase::Transfer(transfer.clone(), TransferStep::Settle),
+            // Settled, or another rebalancer took the units or sent the transfer first. Read again.
+            _ => Phase::collect(None),
+        };
+    }
+
+    fn decide(&self, previous: Option<Vec<LaneView>>, views: Vec<LaneView>) -> Phase {
+        let at_home = views[usize::from(self.home)].stock.available;
+        let needed = u64::from(self.quantity).saturating_sub(at_home);
+        if needed == 0 {
+            return Phase::Finished(StockCheck::Enough);
+        }
+        if totals::available_units(&views) >= u64::from(self.quantity) {
+            return self.plan_transfer(needed, &views);
+        }
+        match previous.map(|previous| totals::check_sold_out(&previous, &views, self.quantity)) {
+            Some(check @ StockCheck::SoldOut { .. }) => Phase::Finished(check),
+            // This round becomes the first of the next pair of reads.
+            _ => Phase::collect(Some(views)),
+        }
+    }
+
+    /// Chooses a transfer when other lanes or transfers have enough units. In-transit transfers complete
+    /// first, whatever their destination. Otherwise the lane with the most units sends what is needed or half
+    /// its stock, whichever is more, so that later attempts also find units.
+    fn plan_transfer(&self, needed: u64, views: &[LaneView]) -> Phase {
+        let pairs = views.iter().flat_map(|from| (0..).zip(&from.neighbours).map(move |peer| (from, peer)));
+        let in_transit = pairs.filter(|(_, (_, neighbour))| neighbour.in_transit > 0);
+        // Prefer transfers to the home lane: each one blocks further transfers from its source.
+        if let Some((from, (to, neighbour))) = in_transit.min_by_key(|(_, (to, _))| *to != self.home) {
+            let (number, units) = (neighbour.sent, neighbour.in_transit);
+            return Phase::Transfer(self.transfer(from.lane, to, number, units), TransferStep::Receive);
+        }
+        let others = views.iter().filter(|lane| lane.lane != self.home);
+        match others.max_by_key(|lane| lane.stock.available).filter(|lane| lane.stock.available > 0) {
+            Some(source) => {
+                let units = needed.max(source.stock.available / 2).min(source.stock.available);
+                let number = source.neighbours[usize::from(self.home)].sent + 1;
+                Phase::Transfer(self.transfer(source.lane, self.home, number, units), TransferStep::Send)
+            }
+            None => Phase::collect(None),
+        }
+    }
+
+    fn transfer(&self, from: u16, to: u16, number: u64, units: u64) -> Transfer {
+        Transfer { product: self.product.clone(), from, to, number, units }
+    }
+}
+
+impl Phase {
+    fn collect(previous: Option<Vec<LaneView>>) -> Phase {
+        Phase::Collect { previous, views: Vec::new() }
+    }
+}

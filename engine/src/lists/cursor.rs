@@ -1,0 +1,52 @@
+//! Pagination cursors.
+
+use std::cmp::Reverse;
+
+use crate::shard::Shard;
+use crate::types::id::{OrderId, ReservationId};
+use crate::types::time::LogTime;
+
+/// A record's position in every list: newest first, with ties broken by the random bits of the id. It never
+/// changes and is the same on every replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ListCursor {
+    created_at: Reverse<LogTime>,
+    random: u64,
+}
+
+impl ListCursor {
+    /// The smallest cursor.
+    pub(super) const FIRST: ListCursor = ListCursor { created_at: Reverse(LogTime(u64::MAX)), random: 0 };
+
+    pub(super) fn new(created_at: LogTime, random: u64) -> ListCursor {
+        ListCursor { created_at: Reverse(created_at), random }
+    }
+}
+
+impl Shard {
+    /// Returns a reservation's cursor in O(1). For a purged reservation it is approximated from the id's
+    /// timestamp, which comes from the gateway's clock and is close to log time.
+    pub fn reservation_cursor(&self, id: ReservationId) -> ListCursor {
+        let created_at = self.reservations.find(id).map(|slot| self.reservations.at(slot).created_at);
+        ListCursor::new(created_at.unwrap_or(LogTime(id.millis())), id.random())
+    }
+
+    /// Returns an order's cursor.
+    pub fn order_cursor(&self, id: OrderId) -> ListCursor {
+        let created_at = self.orders.find(id).map(|slot| self.orders.at(slot).created_at);
+        ListCursor::new(created_at.unwrap_or(LogTime(id.millis())), id.random())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn newest_sorts_first() {
+        let cursor = |at, random| ListCursor::new(LogTime(at), random);
+        assert!(
+            [ListCursor::FIRST, cursor(300, 1), cursor(200, 3), cursor(200, 9), cursor(0, 0)].is_sorted()
+        );
+    }
+}

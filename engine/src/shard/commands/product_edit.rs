@@ -1,0 +1,63 @@
+//! Steps shared by the operator commands on products.
+
+use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
+use crate::state::Slot;
+use crate::types::outcome::Done;
+use crate::types::product::{Description, Details};
+use crate::types::refusal::{ConflictState, Refusal};
+use crate::types::text::ProductId;
+
+pub(super) fn find(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<Slot, Refusal> {
+    let secret = ctx.shard.secret.as_ref().ok_or(Refusal::NotReady)?;
+    ctx.shard.products.find(secret, product).ok_or(Refusal::NotFound)
+}
+
+/// Refuses the command if it requires a different revision of the product.
+pub(super) fn check_revision(
+    ctx: &ApplyContext<'_>,
+    product: Slot,
+    required: Option<u64>,
+) -> Result<(), Refusal> {
+    let revision = ctx.shard.products.at(product).revision;
+    if required.is_some_and(|required| required != revision) {
+        Err(Refusal::RevisionMismatch { revision })
+    } else {
+        Ok(())
+    }
+}
+
+/// Updates a product and emits one event, unless nothing differs. `None` keeps a value. Returns whether it changed.
+pub(super) fn edit(
+    ctx: &mut ApplyContext<'_>,
+    slot: Slot,
+    description: &Description,
+    details: Option<&Details>,
+    paused: Option<bool>,
+) -> bool {
+    let product = ctx.shard.products.at(slot);
+    let details = details.unwrap_or(&product.details).clone();
+    let paused = paused.unwrap_or(product.paused);
+    let is_revised = product.description != *description || *product.details != details;
+    if !is_revised && product.paused == paused {
+        return false;
+    }
+    ctx.shard.products.unschedule(slot);
+    let product = ctx.shard.products.change(slot);
+    product.paused = paused;
+    if is_revised {
+        product.revise(description.clone(), details);
+    }
+    ctx.shard.products.schedule(slot, ctx.now());
+    ctx.emit_product(slot);
+    true
+}
+
+pub(super) fn conflict(ctx: &ApplyContext<'_>, product: Slot) -> HandlerResult {
+    let status = ctx.shard.products.at(product).status(ctx.now());
+    Err(Refusal::Conflict(ConflictState::Product(status)))
+}
+
+pub(super) fn done(ctx: &ApplyContext<'_>, product: Slot, created: bool) -> HandlerResult {
+    let product = Box::new(ctx.shard.products.at(product).view(ctx.now()));
+    Ok((Done::Product { created, product }, CommandTarget::Admin))
+}

@@ -1,0 +1,56 @@
+//! Records a provider webhook event. Each distinct event triggers a poll of the object that it names.
+
+use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
+use crate::state::Slot;
+use crate::state::seen_events;
+use crate::types::command::ProviderEvent;
+use crate::types::outcome::Done;
+use crate::types::refusal::Refusal;
+
+pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> HandlerResult {
+    ctx.check_operator_key_limit()?;
+    let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
+    let event = seen_events::hash_of(&secret, &command.event);
+    if let Some(refund) = command.refund {
+        let slot = ctx.shard.refunds.find(refund).ok_or(Refusal::NotFound)?;
+        let refund = ctx.shard.refunds.at(slot);
+        let matches_reservation = ctx.shard.orders.at(refund.order).reservation == command.reservation;
+        if !matches_reservation || refund.provider.is_none() {
+            return Err(Refusal::NotFound);
+        }
+        ctx.check_key_unused()?;
+        record_for_refund(ctx, slot, event);
+    } else {
+        let slot = ctx.shard.find_reservation(command.reservation, None)?;
+        ctx.shard.sagas.find(command.reservation).ok_or(Refusal::NotFound)?;
+        ctx.check_key_unused()?;
+        record_for_payment(ctx, slot, event, command);
+    }
+    Ok((Done::Internal, CommandTarget::Admin))
+}
+
+/// Attributes the event to the payment attempt with the same intent. An event without an intent, or with one
+/// that is not recorded yet, goes to the last attempt.
+fn record_for_payment(ctx: &mut ApplyContext<'_>, slot: Slot, event: u64, command: &ProviderEvent) {
+    ctx.shard.change_saga(slot, |saga| {
+        let matching = saga
+            .enumerate()
+            .find(|(_, payment)| command.intent.is_some() && payment.intent == command.intent);
+        let attempt = matching.map_or(saga.last_attempt(), |(attempt, _)| attempt);
+        if saga.seen_events.insert(event)
+            && let Some(payment) = saga.get_mut(attempt)
+        {
+            payment.event_counter.increment();
+        }
+    });
+}
+
+fn record_for_refund(ctx: &mut ApplyContext<'_>, slot: Slot, event: u64) {
+    ctx.shard.change_refund(slot, |refund| {
+        if let Some(provider_refund) = &mut refund.provider
+            && provider_refund.seen_events.insert(event)
+        {
+            provider_refund.event_counter.increment();
+        }
+    });
+}

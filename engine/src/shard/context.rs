@@ -1,0 +1,181 @@
+//! The context in which a command or timer is applied.
+
+use super::Shard;
+use crate::state::idempotency::{IdempotencyRecord, ResultKind};
+use crate::state::{InvariantViolation, NO_SLOT, Slot};
+use crate::types::event::{Event, EventPayload};
+use crate::types::idempotency::Fingerprint;
+use crate::types::limits::{OPERATOR_KEYS_PER_SHARD, RETENTION};
+use crate::types::outcome::Done;
+use crate::types::refusal::Refusal;
+use crate::types::time::LogTime;
+
+/// The shard being mutated, the optional event sink, and per-command state.
+pub(crate) struct ApplyContext<'a> {
+    pub(crate) shard: &'a mut Shard,
+    pub(crate) events: Option<&'a mut Vec<Event>>,
+    /// The command's idempotency key.
+    pub(crate) key: Option<Fingerprint>,
+    /// Whether the key was already used for a different request.
+    pub(crate) is_key_reused: bool,
+    /// The keyed hash of the attempt's buyer, if prefetching already computed it.
+    pub(crate) buyer_hash: Option<u64>,
+    /// The number of reservation events emitted so far.
+    pub(crate) reservation_events: u32,
+}
+
+/// The object that a command's idempotency record refers to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CommandTarget {
+    /// A reservation. The record counts against its buyer's key limit.
+    Reservation(Slot),
+    /// A refund. The record counts against the key limit of the order's buyer.
+    Refund(Slot),
+    /// An operator or internal command. The whole result is stored.
+    Admin,
+}
+
+/// A command handler's result and its target, or a refusal.
+pub(crate) type HandlerResult = Result<(Done, CommandTarget), Refusal>;
+
+impl<'a> ApplyContext<'a> {
+    pub(crate) fn new(shard: &'a mut Shard, events: Option<&'a mut Vec<Event>>) -> ApplyContext<'a> {
+        ApplyContext {
+            shard,
+            events,
+            key: None,
+            is_key_reused: false,
+            buyer_hash: None,
+            reservation_events: 0,
+        }
+    }
+
+    pub(crate) fn now(&self) -> LogTime {
+        self.shard.now
+    }
+
+    /// Emits an event. The payload is built only if the caller or an outbox consumer needs it.
+    pub(crate) fn emit(&mut self, payload: impl FnOnce(&Shard) -> EventPayload) {
+        self.shard.sequence += 1;
+        let has_consumers = self.shard.outbox.has_consumers();
+        if self.events.is_none() && !has_consumers {
+            return;
+        }
+        let event = Event { sequence: self.shard.sequence, at: self.shard.now, payload: payload(self.shard) };
+        if has_consumers {
+            self.shard.append_to_outbox(&event);
+        }
+        if let Some(events) = &mut self.events {
+            events.push(event);
+        }
+    }
+
+    /// Refuses a new key if the buyer has reached the key limit. Commands that a buyer can repeat
+    /// indefinitely check this. Commands that end or complete a hold do not.
+    pub(crate) fn check_buyer_key_limit(&self, buyer: Option<Slot>) -> Result<(), Refusal> {
+        self.shard.check_buyer_key_limit(self.key.is_some(), buyer)
+    }
+
+    /// Refuses a new key if the operators have reached their shared key limit.
+    pub(crate) fn check_operator_key_limit(&self) -> Result<(), Refusal> {
+        let is_full = self.shard.idempotency.operator_count() >= OPERATOR_KEYS_PER_SHARD;
+        if self.key.is_some() && is_full { Err(Refusal::TooManyKeys) } else { Ok(()) }
+    }
+
+    /// Refuses a key that was already used for a different request.
+    pub(crate) fn check_key_unused(&self) -> Result<(), Refusal> {
+        if self.is_key_reused { Err(Refusal::KeyReused) } else { Ok(()) }
+    }
+
+    /// Takes a product off sale after an invariant violation.
+    pub(crate) fn freeze(&mut self, product: Slot) {
+        if !self.shard.products.at(product).frozen {
+            self.shard.products.change(product).frozen = true;
+            self.emit_product(product);
+        }
+    }
+
+    /// Refuses the command if the product is frozen.
+    pub(crate) fn check_not_frozen(&self, product: Slot) -> Result<(), Refusal> {
+        if self.shard.products.at(product).frozen { Err(Refusal::SalePaused) } else { Ok(()) }
+    }
+
+    /// Freezes the product and refuses the command if `result` is an invariant violation.
+    pub(crate) fn or_freeze<T>(
+        &mut self,
+        product: Slot,
+        result: Result<T, InvariantViolation>,
+    ) -> Result<T, Refusal> {
+        result.map_err(|InvariantViolation| {
+            self.freeze(product);
+            Refusal::SalePaused
+        })
+    }
+
+    pub(crate) fn emit_product(&mut self, product: Slot) {
+        self.emit(|shard| EventPayload::Product(Box::new(shard.products.at(product).view(shard.now))));
+    }
+
+    pub(crate) fn emit_reservation(&mut self, slot: Slot) {
+        self.reservation_events += 1;
+        self.emit(|shard| EventPayload::Reservation(Box::new(shard.reservation_view(slot))));
+    }
+
+    pub(crate) fn emit_order(&mut self, slot: Slot) {
+        self.emit(|shard| EventPayload::Order(Box::new(shard.order_view(slot))));
+    }
+
+    pub(crate) fn emit_refund(&mut self, slot: Slot) {
+        self.emit(|shard| EventPayload::Refund(Box::new(shard.refund_view(slot))));
+    }
+
+    /// Stores the result under the command's idempotency key. A buyer at the key limit can still end or
+    /// confirm a hold, but the result is not stored. A retry then finds the reservation already in its new
+    /// state.
+    pub(crate) fn record_result(&mut self, done: &Done, target: CommandTarget) {
+        let Some(key) = self.key else { return };
+        let (owner, subject) = match target {
+            CommandTarget::Reservation(slot) => (self.shard.reservations.at(slot).buyer, slot),
+            CommandTarget::Refund(slot) => {
+                let order = self.shard.refunds.at(slot).order;
+                (self.shard.orders.at(order).buyer, slot)
+            }
+            CommandTarget::Admin => (NO_SLOT, self.shard.idempotency.store_result(done.clone())),
+        };
+        if owner != NO_SLOT && self.check_buyer_key_limit(Some(owner)).is_err() {
+            return;
+        }
+        if let CommandTarget::Reservation(slot) = target {
+            self.extend_retention(slot);
+        }
+        let record = IdempotencyRecord { key, at: self.shard.now, subject, owner, kind: result_kind(done) };
+        self.shard.add_idempotency_record(record);
+    }
+
+    /// Retains a final reservation for at least as long as an idempotency record created now.
+    pub(crate) fn extend_retention(&mut self, slot: Slot) {
+        let retained_until = self.shard.now.after(RETENTION);
+        let reservation = self.shard.reservations.at(slot);
+        if reservation.status.is_live() || reservation.retained_until() == retained_until {
+            return;
+        }
+        self.shard.change_reservation(slot, |reservation| reservation.sequence_or_expiry = retained_until.0);
+        self.shard.timers.retain(slot);
+    }
+}
+
+fn result_kind(done: &Done) -> ResultKind {
+    match done {
+        Done::Internal | Done::Product { .. } | Done::Adjusted(_) | Done::Group(_) => ResultKind::Stored,
+        Done::Reserved(_) => ResultKind::Reserved,
+        Done::Ordered(_) => ResultKind::Ordered,
+        Done::Cancelled(_) => ResultKind::Cancelled,
+        Done::CheckedOut { .. } => ResultKind::CheckedOut,
+        Done::Confirmed(_) => ResultKind::Confirmed,
+        Done::Released(_) => ResultKind::Released,
+        Done::ReleasedToExpired(_) => ResultKind::ReleasedToExpired,
+        Done::Refunded(_) => ResultKind::Refunded,
+        Done::PaymentStarted { attempt, .. } => ResultKind::PaymentStarted(*attempt),
+        Done::RefundStarted(_) => ResultKind::RefundStarted,
+    }
+}

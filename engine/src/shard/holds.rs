@@ -1,0 +1,93 @@
+//! Hold state transitions, and the stock movements that go with them.
+
+use super::context::ApplyContext;
+use crate::state::stock::{self, Pool};
+use crate::state::{InvariantViolation, NO_SLOT, Slot};
+use crate::types::limits::RETENTION;
+use crate::types::view::ReservationStatus;
+
+impl ApplyContext<'_> {
+    /// Checks that a live hold has no order and that its timer is armed.
+    pub(crate) fn check_hold(&self, slot: Slot) -> Result<(), InvariantViolation> {
+        let deadline = self.shard.reservation_deadline(slot).ok_or(InvariantViolation)?;
+        if self.shard.reservations.at(slot).order != NO_SLOT {
+            return Err(InvariantViolation);
+        }
+        self.shard.timers.check(deadline, slot)
+    }
+
+    pub(crate) fn free_units(&mut self, slot: Slot) -> Result<(), InvariantViolation> {
+        self.move_units(slot, Pool::Available)
+    }
+
+    pub(crate) fn sell_units(&mut self, slot: Slot) -> Result<(), InvariantViolation> {
+        self.move_units(slot, Pool::Sold)
+    }
+
+    /// Puts an order's units back on sale and removes them from the buyer's usage. The caller must mark the
+    /// order as restocked.
+    pub(crate) fn return_units(&mut self, order: Slot) -> Result<(), InvariantViolation> {
+        let order = self.shard.orders.at(order);
+        let (product, buyer, quantity) = (order.product, order.buyer, order.quantity);
+        let mut stock = self.shard.products.at(product).stock;
+        stock::move_units(&mut stock, Pool::Sold, Pool::Available, quantity)?;
+        self.shard.products.change(product).set_stock(stock);
+        let usage_key = self.shard.usage_key(product);
+        self.shard.buyers.remove_units(buyer, usage_key, quantity);
+        Ok(())
+    }
+
+    /// Expires a live reservation unconditionally. If `hold_check` failed or the stock is inconsistent,
+    /// freezes the product and leaves its stock unchanged for investigation.
+    pub(crate) fn expire(&mut self, slot: Slot, hold_check: Result<(), InvariantViolation>) {
+        if hold_check.and_then(|()| self.free_units(slot)).is_err() {
+            self.freeze(self.shard.reservations.at(slot).product);
+        }
+        self.finish(slot, ReservationStatus::Expired);
+    }
+
+    /// Switches a reservation between `Held` and `Paying`, and re-arms its timer.
+    pub(crate) fn set_live_status(&mut self, slot: Slot, status: ReservationStatus) {
+        let shard = &mut *self.shard;
+        if let Some(at) = shard.reservation_deadline(slot) {
+            shard.timers.disarm(at, slot);
+        }
+        shard.change_reservation(slot, |reservation| reservation.status = status);
+        if let Some(at) = shard.reservation_deadline(slot) {
+            shard.timers.arm(at, slot);
+        }
+        self.emit_reservation(slot);
+    }
+
+    /// Gives a live reservation its final status, after the caller has moved its units. Only paid units keep
+    /// counting against the buyer's limits.
+    pub(crate) fn finish(&mut self, slot: Slot, status: ReservationStatus) {
+        let shard = &mut *self.shard;
+        let reservation = shard.reservations.at(slot);
+        let (product, buyer, quantity) = (reservation.product, reservation.buyer, reservation.quantity);
+        if let Some(at) = shard.reservation_deadline(slot) {
+            shard.timers.disarm(at, slot);
+        }
+        let usage_key = shard.usage_key(product);
+        shard.buyers.unlink_live(buyer, usage_key, slot);
+        if status != ReservationStatus::Paid {
+            shard.buyers.remove_units(buyer, usage_key, quantity);
+        }
+        let retained_until = shard.now.after(RETENTION);
+        shard.change_reservation(slot, |reservation| {
+            reservation.status = status;
+            reservation.sequence_or_expiry = retained_until.0;
+        });
+        shard.timers.retain(slot);
+        self.emit_reservation(slot);
+    }
+
+    fn move_units(&mut self, slot: Slot, to: Pool) -> Result<(), InvariantViolation> {
+        let reservation = self.shard.reservations.at(slot);
+        let (product, quantity) = (reservation.product, reservation.quantity);
+        let mut stock = self.shard.products.at(product).stock;
+        stock::move_units(&mut stock, Pool::Held, to, quantity)?;
+        self.shard.products.change(product).set_stock(stock);
+        Ok(())
+    }
+}

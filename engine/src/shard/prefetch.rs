@@ -1,0 +1,116 @@
+//! Prefetching: loads the cache lines that upcoming commands will read.
+//!
+//! In a large shard nearly every lookup is a cache miss, and the misses of one command are sequential.
+//! Touching the locations for many commands first lets the CPU overlap their misses. Prefetching never
+//! affects state or results.
+
+use smallvec::SmallVec;
+
+use super::Shard;
+pub use crate::state::hash_index::PREFETCH_WINDOW;
+use crate::state::{Slot, hashing};
+use crate::types::command::Command;
+use crate::types::id::ReservationId;
+use crate::types::idempotency::Fingerprint;
+use crate::types::outcome::{Done, Outcome};
+
+/// Minimum number of buyers for prefetching. Smaller states fit in the CPU caches and gain nothing.
+const PREFETCH_BUYERS_MIN: usize = 16_384;
+
+type Slots = SmallVec<[Slot; PREFETCH_WINDOW]>;
+/// The keyed buyer hash of each prefetched attempt, in command order.
+pub(super) type BuyerHashes = [Option<u64>; PREFETCH_WINDOW];
+
+impl Shard {
+    /// Prefetches for up to [`PREFETCH_WINDOW`] commands that are about to be checked: first the index
+    /// buckets, then the records, then the data that the records refer to.
+    pub fn prefetch<'a>(
+        &self,
+        commands: impl Iterator<Item = (&'a Command, Option<&'a Fingerprint>)> + Clone,
+    ) {
+        self.prefetch_commands(commands);
+    }
+
+    /// Like [`Shard::prefetch`], and returns the buyer hashes so that apply can reuse them.
+    pub(super) fn prefetch_commands<'a>(
+        &self,
+        commands: impl Iterator<Item = (&'a Command, Option<&'a Fingerprint>)> + Clone,
+    ) -> BuyerHashes {
+        let mut hashes = [None; PREFETCH_WINDOW];
+        let Some(secret) = self.secret.as_ref().filter(|_| self.buyers.len() >= PREFETCH_BUYERS_MIN) else {
+            return hashes;
+        };
+        let scopes = commands.clone().filter_map(|(_, key)| Some(&key?.scope));
+        let commands = commands.take(PREFETCH_WINDOW).map(|(command, _)| command);
+        for (hash, command) in hashes.iter_mut().zip(commands.clone()) {
+            *hash = command.attempt().map(|attempt| hashing::of_text(secret, &attempt.reserve.buyer));
+        }
+        // Each pass is almost only loads, so the CPU can run ahead and overlap many cache misses.
+        let buyers = hashes.iter().flatten().copied();
+        self.buyers.prefetch(buyers.clone());
+        self.reservations.prefetch(
+            commands
+                .clone()
+                .filter_map(|command| created_reservation(command).or(referenced_reservation(command))),
+        );
+        self.idempotency.prefetch(scopes);
+        let buyers: Slots = buyers.filter_map(|hash| self.buyers.prefetch_record(hash)).collect();
+        let reservations: Slots = commands
+            .filter_map(|command| self.reservations.prefetch_record(referenced_reservation(command)?))
+            .collect();
+        buyers.iter().for_each(|&buyer| self.buyers.prefetch_referenced(buyer));
+        reservations.iter().for_each(|&slot| self.prefetch_referenced(slot));
+        hashes
+    }
+
+    /// Prefetches the responses to up to [`PREFETCH_WINDOW`] outcomes. After a large batch, their records are
+    /// no longer in the CPU caches.
+    pub fn prefetch_responses(&self, outcomes: &[Outcome]) {
+        let ids = || {
+            outcomes.iter().filter_map(|outcome| match outcome {
+                Outcome::Done(Done::Reserved(id) | Done::Ordered(id)) => Some(*id),
+                _ => None,
+            })
+        };
+        self.reservations.prefetch(ids());
+        ids().for_each(|id| _ = self.reservations.prefetch_record(id));
+    }
+
+    /// Prefetches for up to [`PREFETCH_WINDOW`] reservations that are about to time out.
+    pub(super) fn prefetch_timeouts(&self, slots: impl Iterator<Item = Slot> + Clone) {
+        slots.clone().for_each(|slot| self.buyers.prefetch_counters(self.reservations.at(slot).buyer));
+        slots.for_each(|slot| self.prefetch_referenced(slot));
+    }
+
+    /// Prefetches for reservations that are about to be purged, possibly along with their buyers.
+    pub(super) fn prefetch_removals(&self, slots: &[Slot]) {
+        let reservations = slots.iter().map(|&slot| self.reservations.at(slot));
+        let buyers = reservations.clone().map(|reservation| reservation.buyer);
+        self.reservations.prefetch(reservations.map(|reservation| reservation.id));
+        buyers.clone().for_each(|buyer| self.buyers.prefetch_counters(buyer));
+        self.buyers.prefetch(buyers.clone().map(|buyer| self.buyers.hash(buyer)));
+        buyers.for_each(|buyer| self.buyers.prefetch_referenced(buyer));
+    }
+
+    /// Prefetches a reservation's timer and buyer.
+    fn prefetch_referenced(&self, slot: Slot) {
+        self.timers.prefetch(slot);
+        self.buyers.prefetch_referenced(self.reservations.at(slot).buyer);
+    }
+}
+
+fn created_reservation(command: &Command) -> Option<ReservationId> {
+    command.attempt().map(|attempt| attempt.reserve.reservation)
+}
+
+fn referenced_reservation(command: &Command) -> Option<ReservationId> {
+    match command {
+        Command::Cancel(cancel) => Some(cancel.reservation),
+        Command::Checkout(checkout) => Some(checkout.reservation),
+        Command::Confirm(confirm) => Some(confirm.reservation),
+        Command::Release(release) => Some(release.reservation),
+        Command::Pay(pay) => Some(pay.reservation),
+        Command::Report(report) => Some(report.reservation),
+        _ => None,
+    }
+}

@@ -1,0 +1,111 @@
+//! Responses to commands and queries.
+
+use super::Shard;
+use crate::state::Slot;
+use crate::state::saga::Saga;
+use crate::types::id::{RefundId, ReservationId};
+use crate::types::outcome::Done;
+use crate::types::query::{Query, ShardResponse};
+use crate::types::refusal::Refusal;
+use crate::types::text::BuyerId;
+use crate::types::time::LogTime;
+use crate::types::view::{PaymentView, RefundStatus, RefundView, ReservationStatus};
+
+impl Shard {
+    /// Builds the original response to a command, regardless of later changes to the object.
+    pub fn response(&self, done: &Done) -> ShardResponse {
+        let reservation = |id: &ReservationId, status| self.reservation_response(*id, status, |_, _| None);
+        match done {
+            Done::Internal => ShardResponse::Empty,
+            Done::Product { created, product } => ShardResponse::Product(product.clone(), *created),
+            Done::Adjusted(adjustment) => ShardResponse::Adjustment(adjustment.clone()),
+            Done::Group(summary) => ShardResponse::Group(*summary),
+            Done::Reserved(id) | Done::Released(id) => reservation(id, ReservationStatus::Held),
+            Done::Ordered(id) | Done::Confirmed(id) => reservation(id, ReservationStatus::Paid),
+            Done::Cancelled(id) => {
+                self.reservation_response(*id, ReservationStatus::Cancelled, |saga, release_by| {
+                    saga?.view_after_failure(release_by)
+                })
+            }
+            Done::CheckedOut { reservation: id, .. } => reservation(id, ReservationStatus::Paying),
+            Done::ReleasedToExpired(id) => reservation(id, ReservationStatus::Expired),
+            Done::PaymentStarted { reservation: id, attempt } => {
+                self.reservation_response(*id, ReservationStatus::Paying, |_, release_by| {
+                    Some(Saga::initial_view(*attempt, release_by))
+                })
+            }
+            Done::Refunded(id) => self.refund_response(*id, RefundStatus::Succeeded),
+            Done::RefundStarted(id) => self.refund_response(*id, RefundStatus::Pending),
+        }
+    }
+
+    /// Builds a reservation response with its status and payment at the time of the command.
+    fn reservation_response(
+        &self,
+        id: ReservationId,
+        status: ReservationStatus,
+        payment: impl FnOnce(Option<&Saga>, LogTime) -> Option<PaymentView>,
+    ) -> ShardResponse {
+        let Some(slot) = self.reservations.find(id) else { return ShardResponse::Empty };
+        let release_by = self.reservations.at(slot).release_by();
+        let payment = payment(self.sagas.find(id), release_by);
+        ShardResponse::Reservation(Box::new(self.reservation_view_with(slot, status, payment)))
+    }
+
+    fn refund_response(&self, id: RefundId, status: RefundStatus) -> ShardResponse {
+        let Some(slot) = self.refunds.find(id) else { return ShardResponse::Empty };
+        ShardResponse::Refund(Box::new(RefundView { status, error: None, ..self.refund_view(slot) }))
+    }
+
+    /// Returns the current state of the queried object.
+    ///
+    /// # Errors
+    /// Returns [`Refusal::NotReady`] before the shard is initialized, and [`Refusal::NotFound`] if the object
+    /// does not exist or belongs to another buyer.
+    pub fn query(&self, query: &Query) -> Result<ShardResponse, Refusal> {
+        let secret = self.secret.as_ref().ok_or(Refusal::NotReady)?;
+        let response = match query {
+            Query::Product(id) => self
+                .products
+                .find(secret, id)
+                .map(|slot| ShardResponse::Product(Box::new(self.products.at(slot).view(self.now)), false)),
+            Query::Reservation(id, buyer) => self
+                .reservations
+                .find(*id)
+                .filter(|&slot| self.is_visible_to(self.reservations.at(slot).buyer, buyer.as_ref()))
+                .map(|slot| ShardResponse::Reservation(Box::new(self.reservation_view(slot)))),
+            Query::Order(id, buyer) => self
+                .orders
+                .find(*id)
+                .filter(|&slot| self.is_visible_to(self.orders.at(slot).buyer, buyer.as_ref()))
+                .map(|slot| ShardResponse::Order(Box::new(self.order_view(slot)))),
+            Query::Refund(id) => {
+                self.refunds.find(*id).map(|slot| ShardResponse::Refund(Box::new(self.refund_view(slot))))
+            }
+            Query::Refunds { order, after, limit } => {
+                let after = after.map(|id| self.refunds.find(id).ok_or(Refusal::NotFound)).transpose()?;
+                self.orders.find(*order).map(|order| {
+                    let page = self.refunds.of_order(order, after).take(usize::from(*limit));
+                    ShardResponse::Refunds(page.map(|slot| self.refund_view(slot)).collect())
+                })
+            }
+            Query::EventSequence => Some(ShardResponse::EventSequence(self.sequence)),
+        };
+        response.ok_or(Refusal::NotFound)
+    }
+
+    /// Finds a reservation. If `buyer` is given, it must be the owner.
+    pub(crate) fn find_reservation(
+        &self,
+        id: ReservationId,
+        buyer: Option<&BuyerId>,
+    ) -> Result<Slot, Refusal> {
+        let slot = self.reservations.find(id).ok_or(Refusal::NotFound)?;
+        let is_visible = self.is_visible_to(self.reservations.at(slot).buyer, buyer);
+        if is_visible { Ok(slot) } else { Err(Refusal::NotFound) }
+    }
+
+    fn is_visible_to(&self, owner: Slot, buyer: Option<&BuyerId>) -> bool {
+        buyer.is_none_or(|buyer| self.buyers.id(owner) == buyer)
+    }
+}

@@ -1,0 +1,63 @@
+//! Payment timeouts: `pay_by` cancels the payment, and `release_by` releases the units unconditionally.
+
+use crate::shard::context::ApplyContext;
+use crate::state::saga::{PaymentAttempt, Saga, Stage};
+use crate::state::{InvariantViolation, Slot};
+use crate::types::time::LogTime;
+use crate::types::view::{PaymentError, ReservationStatus};
+
+impl ApplyContext<'_> {
+    /// Handles a live reservation's timer, which was due at `at` and is already disarmed. Returns `false` if
+    /// no provider payment is in progress, in which case the caller expires the hold.
+    pub(in crate::shard) fn on_timeout(
+        &mut self,
+        at: LogTime,
+        slot: Slot,
+        hold_check: Result<(), InvariantViolation>,
+    ) -> bool {
+        let reservation = self.shard.reservations.at(slot);
+        let release_by = reservation.release_by();
+        let saga = self.shard.sagas.find(reservation.id);
+        let Some(attempt) =
+            saga.map(Saga::last_attempt).filter(|_| reservation.status == ReservationStatus::Paying)
+        else {
+            return false;
+        };
+        if at >= release_by {
+            self.change_and_rearm(slot, attempt, |payment| time_out(payment, Stage::Unsettled));
+            self.expire(slot, hold_check);
+            return true;
+        }
+        self.change_and_rearm(slot, attempt, |payment| time_out(payment, Stage::Cancelling));
+        if let Err(InvariantViolation) = hold_check {
+            self.freeze(self.shard.reservations.at(slot).product);
+        }
+        let is_dead = self.payment_attempt(slot, attempt).is_ok_and(|payment| payment.stage == Stage::Dead);
+        if is_dead {
+            self.leave_payment(slot, attempt)
+        } else {
+            self.emit_reservation(slot)
+        }
+        true
+    }
+
+    fn change_and_rearm(&mut self, slot: Slot, attempt: u8, change: impl FnOnce(&mut PaymentAttempt)) {
+        self.change_payment_attempt(slot, attempt, change);
+        // The timer was disarmed, and the change re-arms it only if the deadline moved.
+        if let Some(deadline) = self.shard.reservation_deadline(slot) {
+            self.shard.timers.disarm(deadline, slot);
+            self.shard.timers.arm(deadline, slot);
+        }
+    }
+}
+
+/// Moves an active attempt to `undo`, or to `Dead` if it has no intent. A cancelling attempt also moves to
+/// `undo`. A compensation continues unchanged.
+fn time_out(payment: &mut PaymentAttempt, undo: Stage) {
+    if payment.is_active() {
+        let stage = if payment.intent.is_some() { undo } else { Stage::Dead };
+        payment.fail(stage, PaymentError::TimedOut);
+    } else if payment.stage == Stage::Cancelling {
+        payment.set_stage(undo);
+    }
+}

@@ -1,0 +1,146 @@
+//! Applies a report to a payment attempt. Each handler implements a column of the table in the parent module.
+
+use super::{InvalidTransition, TransitionResult};
+use crate::shard::context::ApplyContext;
+use crate::state::Slot;
+use crate::state::saga::{PaymentAttempt, Saga, Stage};
+use crate::types::saga::{ProviderResult, TaskReport};
+use crate::types::text::IntentId;
+use crate::types::view::{PaymentError, ReservationStatus};
+
+impl ApplyContext<'_> {
+    /// Applies a report to an existing attempt, and emits a reservation event if its view changed.
+    pub(in crate::shard) fn apply_report(&mut self, slot: Slot, report: &TaskReport) -> TransitionResult {
+        let attempt = report.attempt;
+        let (before, events_before) = (self.shard.reservation_view(slot), self.reservation_events);
+        self.transition(slot, attempt, &report.result)?;
+        if self.payment_attempt(slot, attempt)?.event_counter.pending().is_some() {
+            self.change_payment_attempt(slot, attempt, |payment| {
+                payment.event_counter.mark_polled(report.last_seen_event)
+            });
+        }
+        if self.reservation_events == events_before && self.shard.reservation_view(slot) != before {
+            self.emit_reservation(slot);
+        }
+        Ok(())
+    }
+
+    fn transition(&mut self, slot: Slot, attempt: u8, result: &ProviderResult) -> TransitionResult {
+        match result {
+            ProviderResult::Started => self.on_started(slot, attempt),
+            ProviderResult::Created(intent) => self.on_created(slot, attempt, intent),
+            ProviderResult::Rejected(code) => self.on_declined(slot, attempt, code, true),
+            ProviderResult::Declined(code) => self.on_declined(slot, attempt, code, false),
+            ProviderResult::ActionRequired(action) => {
+                self.on_waiting(slot, attempt, Stage::RequiresAction(action.clone()))
+            }
+            ProviderResult::Processing => self.on_waiting(slot, attempt, Stage::Processing),
+            ProviderResult::Authorized { capture_before } => {
+                self.on_authorized(slot, attempt, *capture_before)
+            }
+            ProviderResult::Cancelled => self.on_cancelled(slot, attempt),
+            ProviderResult::Captured => self.on_captured(slot, attempt),
+            ProviderResult::CaptureFailed(code) => self.on_capture_failed(slot, attempt, code),
+            ProviderResult::CompensationMade(refund) => self.on_compensation_made(slot, attempt, refund),
+            ProviderResult::Compensated => self.on_compensated(slot, attempt),
+            ProviderResult::CompensationFailed(_) => self.on_compensation_failed(slot, attempt),
+            ProviderResult::Unchanged => Ok(()),
+            ProviderResult::RefundMade(..)
+            | ProviderResult::RefundSucceeded(_)
+            | ProviderResult::RefundFailed(..)
+            | ProviderResult::RefundUnchanged(_) => Err(InvalidTransition),
+        }
+    }
+
+    fn on_started(&mut self, slot: Slot, attempt: u8) -> TransitionResult {
+        if self.stage(slot, attempt)? != Stage::Queued {
+            return Err(InvalidTransition);
+        }
+        let now = self.now();
+        self.change_payment_attempt(slot, attempt, |payment| {
+            (payment.started_at, payment.since) = (Some(now), now);
+            payment.set_stage(Stage::Started);
+        });
+        Ok(())
+    }
+
+    fn on_created(&mut self, slot: Slot, attempt: u8, intent: &IntentId) -> TransitionResult {
+        let payment = self.payment_attempt(slot, attempt)?;
+        match (&payment.intent, &payment.stage) {
+            (Some(recorded), _) if recorded == intent => Ok(()),
+            (None, Stage::Started) => {
+                self.change_payment_attempt(slot, attempt, |payment| {
+                    payment.intent = Some(intent.clone());
+                    payment.set_stage(Stage::Created);
+                });
+                Ok(())
+            }
+            _ => Err(InvalidTransition),
+        }
+    }
+
+    fn on_waiting(&mut self, slot: Slot, attempt: u8, stage: Stage) -> TransitionResult {
+        match self.stage(slot, attempt)? {
+            Stage::Created | Stage::Processing | Stage::RequiresAction(_) => {
+                self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(stage));
+                Ok(())
+            }
+            _ => Err(InvalidTransition),
+        }
+    }
+
+    fn on_cancelled(&mut self, slot: Slot, attempt: u8) -> TransitionResult {
+        match self.stage(slot, attempt)? {
+            Stage::Created | Stage::Processing | Stage::RequiresAction(_) | Stage::Cancelling => {
+                self.change_payment_attempt(slot, attempt, |payment| {
+                    payment.fail(Stage::Dead, PaymentError::Cancelled)
+                });
+                self.leave_payment(slot, attempt);
+                Ok(())
+            }
+            Stage::Declined | Stage::Unsettled => {
+                self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(Stage::Dead));
+                Ok(())
+            }
+            Stage::Authorized => {
+                self.fail_capture(slot, attempt, &super::capture::cancelled_code(), Stage::Dead);
+                Ok(())
+            }
+            Stage::Dead if self.payment_attempt(slot, attempt)?.intent.is_some() => Ok(()),
+            _ => Err(InvalidTransition),
+        }
+    }
+
+    pub(super) fn payment_attempt(
+        &self,
+        slot: Slot,
+        attempt: u8,
+    ) -> Result<&PaymentAttempt, InvalidTransition> {
+        let saga = self.shard.sagas.find(self.shard.reservations.at(slot).id);
+        saga.and_then(|saga| saga.get(attempt)).ok_or(InvalidTransition)
+    }
+
+    pub(super) fn stage(&self, slot: Slot, attempt: u8) -> Result<Stage, InvalidTransition> {
+        self.payment_attempt(slot, attempt).map(|payment| payment.stage.clone())
+    }
+
+    pub(super) fn change_payment_attempt(
+        &mut self,
+        slot: Slot,
+        attempt: u8,
+        change: impl FnOnce(&mut PaymentAttempt),
+    ) {
+        self.shard.change_saga(slot, |saga| {
+            if let Some(payment) = saga.get_mut(attempt) {
+                change(payment);
+            }
+        });
+    }
+
+    /// Returns whether the reservation is `Paying` and `attempt` is its last attempt.
+    pub(super) fn is_waiting_for(&self, slot: Slot, attempt: u8) -> bool {
+        let reservation = self.shard.reservations.at(slot);
+        let last = self.shard.sagas.find(reservation.id).map(Saga::last_attempt);
+        reservation.status == ReservationStatus::Paying && last == Some(attempt)
+    }
+}

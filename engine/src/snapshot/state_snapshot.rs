@@ -1,0 +1,134 @@
+//! Copy-on-write snapshots of a shard.
+
+use std::sync::Arc;
+
+use crate::shard::{Shard, scalars_digest};
+use crate::state::digest::{self, Digest};
+use crate::state::idempotency::{IdempotencyRecord, Subject, digest_of_result};
+use crate::state::order::Order;
+use crate::state::outbox::{Outbox, digest_of_consumer};
+use crate::state::pages::PagesSnapshot;
+use crate::state::product::{Product, digest_of_description};
+use crate::state::refund::Refund;
+use crate::state::reservation::Reservation;
+use crate::state::saga::Saga;
+use crate::state::{NO_SLOT, Slot, hashing};
+use crate::types::id::ShardId;
+use crate::types::outcome::Done;
+use crate::types::text::BuyerId;
+use crate::types::time::LogTime;
+
+/// A point-in-time copy of a shard's state that can be sent to another thread. While it exists, the shard
+/// copies each page once when it first changes it. Cloning costs the same as taking a snapshot.
+#[derive(Clone)]
+pub struct StateSnapshot {
+    pub(super) id: ShardId,
+    pub(super) now: LogTime,
+    pub(super) rules: u16,
+    pub(super) secret: Option<[u8; 16]>,
+    pub(super) sequence: u64,
+    pub(super) hash: u64,
+    pub(crate) products: PagesSnapshot<Product>,
+    pub(crate) buyers: PagesSnapshot<BuyerId>,
+    pub(crate) reservations: PagesSnapshot<Reservation>,
+    pub(crate) sagas: PagesSnapshot<Saga>,
+    pub(crate) orders: PagesSnapshot<Order>,
+    pub(super) refunds: PagesSnapshot<Refund>,
+    pub(super) idempotency_records: PagesSnapshot<IdempotencyRecord>,
+    pub(super) stored_results: PagesSnapshot<Arc<Done>>,
+    pub(super) outbox: Outbox,
+}
+
+impl Shard {
+    /// Takes a snapshot. Cost: one pointer per 2,048 records and per 32 KiB of outbox.
+    pub fn snapshot(&self) -> StateSnapshot {
+        let (idempotency_records, stored_results) = self.idempotency.snapshot();
+        StateSnapshot {
+            id: self.id,
+            now: self.now,
+            rules: self.rules,
+            secret: self.secret,
+            sequence: self.sequence,
+            hash: self.hash(),
+            products: self.products.snapshot(),
+            buyers: self.buyers.snapshot(),
+            reservations: self.reservations.snapshot(),
+            sagas: self.sagas.snapshot(),
+            orders: self.orders.snapshot(),
+            refunds: self.refunds.snapshot(),
+            idempotency_records,
+            stored_results,
+            outbox: self.outbox.clone(),
+        }
+    }
+}
+
+impl StateSnapshot {
+    /// Returns the state hash at the time of the snapshot.
+    pub fn hash(&self) -> u64 {
+        self.hash
+    }
+
+    /// Returns the log time of the snapshot.
+    pub fn now(&self) -> LogTime {
+        self.now
+    }
+
+    /// Drops the data that lists do not need, so that the shard does not have to copy those pages on write.
+    pub(crate) fn for_lists(self) -> StateSnapshot {
+        let (refunds, idempotency_records, stored_results) =
+            (PagesSnapshot::default(), PagesSnapshot::default(), PagesSnapshot::default());
+        StateSnapshot { refunds, idempotency_records, stored_results, outbox: Outbox::default(), ..self }
+    }
+
+    /// Recomputes the state hash from every object. Cost: O(state size).
+    pub fn recomputed_hash(&self) -> u64 {
+        let mut digest = Digest::default();
+        self.products.iter().for_each(|product| digest.add(self.product_digest(product)));
+        for reservation in self.reservations.iter() {
+            digest.add(
+                reservation
+                    .digest(self.product_hash(reservation.product), self.buyer_hash(reservation.buyer)),
+            );
+        }
+        self.sagas.iter().for_each(|saga| digest.add(saga.digest()));
+        for order in self.orders.iter() {
+            digest.add(order.digest(self.product_hash(order.product), self.buyer_hash(order.buyer)));
+        }
+        self.refunds.iter().for_each(|refund| digest.add(refund.digest(self.orders.at(refund.order).id)));
+        self.idempotency_records.iter().for_each(|record| digest.add(self.record_digest(record)));
+        self.outbox.pages().for_each(|page| digest.add(page.digest()));
+        for (consumer, &sequence) in self.outbox.consumers() {
+            digest.add(digest_of_consumer(consumer, sequence));
+        }
+        scalars_digest(self.now, self.rules, self.secret, self.sequence).wrapping_add(digest.sum())
+    }
+
+    fn product_digest(&self, product: &Product) -> u64 {
+        let description_digest = digest_of_description(&product.id, &product.description, &product.details);
+        Product { description_digest, ..product.clone() }.digest()
+    }
+
+    fn record_digest(&self, record: &IdempotencyRecord) -> u64 {
+        let subject = match record.kind.subject() {
+            Subject::Stored => digest_of_result(self.stored_results.at(record.subject)),
+            Subject::Refund => digest::of_id(self.refunds.at(record.subject).id.0),
+            Subject::Reservation => digest::of_id(self.reservations.at(record.subject).id.0),
+        };
+        let owner = if record.owner == NO_SLOT { 0 } else { self.buyer_hash(record.owner) };
+        record.digest(subject, owner)
+    }
+
+    fn product_hash(&self, slot: Slot) -> u64 {
+        hashing::of_text(&self.hash_key(), &self.products.at(slot).id)
+    }
+
+    pub(crate) fn buyer_hash(&self, slot: Slot) -> u64 {
+        hashing::of_text(&self.hash_key(), self.buyers.at(slot))
+    }
+
+    /// Returns the shard's secret. An uninitialized shard has nothing to hash, so the default is never used.
+    pub(crate) fn hash_key(&self) -> [u8; 16] {
+        self.secret.unwrap_or_default()
+    }
+}

@@ -1,0 +1,48 @@
+//! Tracks which provider events for an object have been followed by a poll.
+//!
+//! A poll that started before an event may return stale state. Events are therefore numbered, and each report
+//! names the last one known when its request started. Later events stay pending.
+
+use bincode::{Decode, Encode};
+
+/// The numbers of received and polled events for one provider object.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct ProviderEventCounter {
+    received: u64,
+    polled: u64,
+}
+
+impl ProviderEventCounter {
+    pub(crate) fn increment(&mut self) {
+        self.received = self.received.saturating_add(1);
+    }
+
+    /// Marks the events up to `last_seen` as polled. Events that were not received yet are unaffected.
+    pub(crate) fn mark_polled(&mut self, last_seen: u64) {
+        self.polled = self.polled.max(last_seen.min(self.received));
+    }
+
+    /// Returns the number of the latest event if no poll has followed it.
+    pub(crate) fn pending(self) -> Option<u64> {
+        (self.received > self.polled).then_some(self.received)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn poll_clears_only_earlier_events() {
+        let mut counter = ProviderEventCounter::default();
+        counter.mark_polled(3);
+        counter.increment();
+        assert_eq!(counter.pending(), Some(1), "a poll cannot cover an event received after it");
+        counter.increment();
+        counter.mark_polled(1);
+        assert_eq!(counter.pending(), Some(2));
+        counter.mark_polled(2);
+        counter.mark_polled(1);
+        assert_eq!(counter.pending(), None);
+    }
+}

@@ -1,0 +1,305 @@
+//! A hash index from keys to slots. A lookup usually reads one cache line, and the index grows incrementally.
+//!
+//! It is split into many small partitions, each an array of buckets about three quarters full. A bucket fills
+//! one cache line and stores a 16-bit tag of each hash next to the slot. The tag rules out most mismatches
+//! without reading the record. It also determines the bucket, so a partition can grow without reading any
+//! records.
+
+use std::hint::black_box;
+
+use super::Slot;
+
+/// Number of lookups, and therefore commands, prefetched together. Their data should fit in the L1 cache.
+pub const PREFETCH_WINDOW: usize = 32;
+/// Number of partitions. At ten million entries, growing one moves about five thousand.
+const PARTITIONS: usize = 1 << 11;
+/// Entries per bucket: as many as fit in a 64-byte cache line.
+const BUCKET_WIDTH: usize = 10;
+/// A partition grows when its buckets would average more than this many entries.
+const BUCKET_LOAD_MAX: usize = 8;
+
+/// Maps hashes to slots. The caller supplies the hash and compares the records.
+pub(crate) struct HashIndex {
+    partitions: Box<[Partition]>,
+}
+
+impl Default for HashIndex {
+    fn default() -> HashIndex {
+        HashIndex { partitions: (0..PARTITIONS).map(|_| Partition::default()).collect() }
+    }
+}
+
+impl HashIndex {
+    /// Returns the slot with this hash for which `is_match` is true.
+    pub(crate) fn find(&self, hash: u64, is_match: impl FnMut(Slot) -> bool) -> Option<Slot> {
+        self.partitions[partition(hash)].find(tag(hash), is_match)
+    }
+
+    /// Loads the cache lines for the first [`PREFETCH_WINDOW`] hashes ahead of a lookup or insert: each home
+    /// bucket, then the buckets that it overflows into.
+    pub(crate) fn prefetch(&self, hashes: impl Iterator<Item = u64>) {
+        let (mut runs, mut count): ([&[Bucket]; PREFETCH_WINDOW], _) = ([&[]; PREFETCH_WINDOW], 0);
+        for (run, hash) in runs.iter_mut().zip(hashes) {
+            let partition = &self.partitions[partition(hash)];
+            *run = &partition.buckets[partition.home(tag(hash))..];
+            count += 1;
+        }
+        while count > 0 {
+            // Only loads here: the CPU overlaps the cache misses within its next 200 or so instructions.
+            black_box(
+                runs[..count].iter().filter_map(|run| run.first()).fold(0, |all, bucket| all | bucket.len),
+            );
+            for index in 0..std::mem::take(&mut count) {
+                let [bucket, rest @ ..] = runs[index] else { continue };
+                runs[count] = rest;
+                count += usize::from(bucket.spills());
+            }
+        }
+    }
+
+    /// Returns the first slot whose tag matches, without comparing the record. It is usually right.
+    pub(crate) fn find_unverified(&self, hash: u64) -> Option<Slot> {
+        self.find(hash, |_| true)
+    }
+
+    /// Inserts a slot that is not present yet. Cost: O(1), plus an occasional rehash of one partition.
+    pub(crate) fn insert(&mut self, hash: u64, slot: Slot) {
+        self.partitions[partition(hash)].insert(tag(hash), slot);
+    }
+
+    /// Removes a slot. Does nothing if it is absent.
+    pub(crate) fn remove(&mut self, hash: u64, slot: Slot) {
+        self.partitions[partition(hash)].remove(tag(hash), slot);
+    }
+}
+
+/// Selects the partition from the high bits of the hash. The tag uses the low bits.
+fn partition(hash: u64) -> usize {
+    usize::try_from(hash >> 53).map_or(0, |partition| partition % PARTITIONS)
+}
+
+fn tag(hash: u64) -> u16 {
+    u16::try_from(hash & 0xffff).unwrap_or(0)
+}
+
+/// Buckets in tag order, with linear probing when an entry's home bucket is full.
+#[derive(Default)]
+struct Partition {
+    buckets: Box<[Bucket]>,
+    len: usize,
+}
+
+impl Partition {
+    fn find(&self, tag: u16, mut is_match: impl FnMut(Slot) -> bool) -> Option<Slot> {
+        let mut number = self.home(tag);
+        for _ in 0..self.buckets.len() {
+            let bucket = &self.buckets[number];
+            let found =
+                bucket.with_tag(tag).map(|position| bucket.slots[position]).find(|&slot| is_match(slot));
+            if found.is_some() || bucket.overflowed == 0 {
+                return found;
+            }
+            number = self.next_bucket(number);
+        }
+        None
+    }
+
+    fn insert(&mut self, tag: u16, slot: Slot) {
+        if self.len >= self.buckets.len() * BUCKET_LOAD_MAX {
+            self.grow();
+        }
+        self.len += 1;
+        self.put(tag, slot);
+    }
+
+    fn remove(&mut self, tag: u16, slot: Slot) {
+        let position_in =
+            |bucket: &Bucket| bucket.with_tag(tag).find(|&position| bucket.slots[position] == slot);
+        let found = self
+            .starting_at(tag)
+            .map(position_in)
+            .enumerate()
+            .find_map(|(distance, position)| Some((distance, position?)));
+        let Some((distance, position)) = found else { return };
+        let (home, count) = (self.home(tag), self.buckets.len());
+        for offset in 0..distance {
+            self.buckets[(home + offset) % count].decrement_overflow();
+        }
+        self.buckets[(home + distance) % count].take(position);
+        self.len -= 1;
+    }
+
+    /// Grows by a quarter. Entries keep their order, so reads and writes are sequential.
+    fn grow(&mut self) {
+        let count = self.buckets.len() + self.buckets.len() / 4 + 1;
+        let old = std::mem::replace(&mut self.buckets, vec![Bucket::default(); count].into());
+        for bucket in old {
+            (0..usize::from(bucket.len))
+                .for_each(|position| self.put(bucket.tags[position], bucket.slots[position]));
+        }
+    }
+
+    /// Always finds space, because the partition grows before it is full.
+    fn put(&mut self, tag: u16, slot: Slot) {
+        let mut number = self.home(tag);
+        while !self.buckets[number].put(tag, slot) {
+            number = self.next_bucket(number);
+        }
+    }
+
+    /// Returns the next bucket, wrapping around.
+    fn next_bucket(&self, number: usize) -> usize {
+        if number + 1 == self.buckets.len() { 0 } else { number + 1 }
+    }
+
+    /// Iterates over all buckets, starting at the tag's home bucket and wrapping around.
+    fn starting_at(&self, tag: u16) -> impl Iterator<Item = &Bucket> {
+        let (before, from) = self.buckets.split_at(self.home(tag));
+        from.iter().chain(before)
+    }
+
+    /// Maps a tag to its home bucket, for any bucket count.
+    fn home(&self, tag: u16) -> usize {
+        (usize::from(tag) * self.buckets.len()) >> 16
+    }
+}
+
+/// One cache line of entries.
+#[derive(Clone, Default)]
+#[repr(align(64))]
+struct Bucket {
+    tags: [u16; BUCKET_WIDTH],
+    slots: [Slot; BUCKET_WIDTH],
+    len: u16,
+    /// The number of entries that overflowed past this bucket. Once saturated, it never decreases.
+    overflowed: u16,
+}
+
+impl Bucket {
+    /// Iterates over the positions of the entries with this tag.
+    fn with_tag(&self, tag: u16) -> impl Iterator<Item = usize> + use<> {
+        let equal = || {
+            (0..BUCKET_WIDTH)
+                .fold(0_u32, |equal, position| equal | u32::from(self.tags[position] == tag) << position)
+        };
+        // Fast path: new buyers, keys and ids have no match, which a few SIMD instructions detect.
+        let has_match = self.tags.iter().fold(false, |has_match, &other| has_match | (other == tag));
+        let mut remaining = if has_match { equal() & ((1 << self.len) - 1) } else { 0 };
+        std::iter::from_fn(move || {
+            let position = remaining.trailing_zeros() as usize;
+            remaining &= remaining.wrapping_sub(1);
+            (position < BUCKET_WIDTH).then_some(position)
+        })
+    }
+
+    /// Returns whether an unsuccessful lookup or an insert continues to the next bucket.
+    fn spills(&self) -> bool {
+        (self.overflowed > 0) | (usize::from(self.len) == BUCKET_WIDTH)
+    }
+
+    /// Adds an entry. If the bucket is full, counts an overflow and returns `false`.
+    fn put(&mut self, tag: u16, slot: Slot) -> bool {
+        let position = usize::from(self.len);
+        if position == BUCKET_WIDTH {
+            self.overflowed = self.overflowed.saturating_add(1);
+            return false;
+        }
+        (self.tags[position], self.slots[position]) = (tag, slot);
+        self.len += 1;
+        true
+    }
+
+    fn take(&mut self, position: usize) {
+        self.len -= 1;
+        let last = usize::from(self.len);
+        (self.tags[position], self.slots[position]) = (self.tags[last], self.slots[last]);
+    }
+
+    fn decrement_overflow(&mut self) {
+        if self.overflowed < u16::MAX {
+            self.overflowed -= 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::hashing;
+
+    fn hash(slot: Slot) -> u64 {
+        hashing::of_random(u64::from(slot))
+    }
+
+    fn contains(index: &HashIndex, slot: Slot) -> bool {
+        index.find(hash(slot), |other| other == slot).is_some()
+    }
+
+    #[test]
+    fn bucket_is_one_cache_line() {
+        assert_eq!(size_of::<Bucket>(), 64);
+    }
+
+    #[test]
+    fn finds_entries_until_removed() {
+        let mut index = HashIndex::default();
+        (0..50_000).for_each(|slot| index.insert(hash(slot), slot));
+        (0..50_000).step_by(2).for_each(|slot| index.remove(hash(slot), slot));
+        assert!((0..50_000).all(|slot| contains(&index, slot) == (slot % 2 == 1)));
+        (0..50_000).for_each(|slot| index.remove(hash(slot), slot));
+        assert!(index.partitions.iter().all(|partition| partition.len == 0));
+        assert!(
+            index
+                .partitions
+                .iter()
+                .flat_map(|partition| &partition.buckets)
+                .all(|bucket| bucket.len + bucket.overflowed == 0)
+        );
+    }
+
+    #[test]
+    fn finds_entries_under_churn() {
+        let mut index = HashIndex::default();
+        for round in 0..20 {
+            let (first, last) = (round * 7_000, round * 7_000 + 20_000);
+            (first..last).filter(|&slot| round == 0 || slot >= first + 13_000).for_each(|slot| {
+                index.insert(hash(slot), slot);
+            });
+            assert!((first..last).all(|slot| contains(&index, slot)));
+            (first..first + 7_000).for_each(|slot| index.remove(hash(slot), slot));
+            assert!((first..first + 7_000).all(|slot| !contains(&index, slot)));
+        }
+    }
+
+    #[test]
+    fn distinguishes_colliding_entries() {
+        let mut partition = Partition::default();
+        (0..70_000).for_each(|slot| partition.insert(7, slot));
+        for slot in [0, 9, 10, 35_000, 69_999] {
+            assert_eq!(partition.find(7, |other| other == slot), Some(slot));
+            partition.remove(7, slot);
+            partition.remove(7, slot);
+            assert_eq!(partition.find(7, |other| other == slot), None);
+        }
+        assert_eq!(partition.find(7, |_| false), None);
+        assert_eq!(partition.len, 69_995);
+    }
+
+    #[test]
+    fn entry_takes_eight_to_ten_bytes() {
+        let mut index = HashIndex::default();
+        let bytes = (0..4_000_000).filter_map(|slot| {
+            index.insert(hash(slot), slot);
+            let sampled = slot > 1_000_000 && slot % 100_000 == 0;
+            let buckets = || index.partitions.iter().map(|partition| partition.buckets.len()).sum::<usize>();
+            sampled.then(|| buckets() as f64 * 64.0 / f64::from(slot))
+        });
+        assert!(bytes.into_iter().all(|bytes| (8.0..=10.1).contains(&bytes)));
+    }
+
+    #[test]
+    fn every_hash_maps_to_a_partition() {
+        assert_eq!((partition(0), tag(0)), (0, 0));
+        assert_eq!((partition(u64::MAX), tag(u64::MAX)), (PARTITIONS - 1, u16::MAX));
+    }
+}

@@ -1,0 +1,195 @@
+//! Idempotency records, retained for one day of log time.
+
+use std::sync::Arc;
+
+use bincode::{Decode, Encode};
+
+use super::digest::{Kind, Mixer};
+use super::hash_index::HashIndex;
+use super::pages::{Pages, PagesSnapshot};
+use super::queue::PagedQueue;
+use super::{NO_SLOT, Slot, hashing};
+use crate::codec;
+use crate::types::idempotency::Fingerprint;
+use crate::types::limits::RETENTION;
+use crate::types::outcome::Done;
+use crate::types::time::LogTime;
+
+/// The kind of a recorded result. Together with the record's subject, it is enough to rebuild the response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum ResultKind {
+    Reserved,
+    Ordered,
+    Cancelled,
+    CheckedOut,
+    Confirmed,
+    Released,
+    ReleasedToExpired,
+    Refunded,
+    /// The whole result is stored. Used for operator commands, which are rare.
+    Stored,
+    /// A payment attempt, with its number.
+    PaymentStarted(u8),
+    RefundStarted,
+}
+
+impl ResultKind {
+    /// Returns this kind's value in the state hash.
+    fn hash_code(self) -> u64 {
+        match self {
+            ResultKind::Reserved => 0,
+            ResultKind::Ordered => 1,
+            ResultKind::Cancelled => 2,
+            ResultKind::CheckedOut => 3,
+            ResultKind::Confirmed => 4,
+            ResultKind::Released => 5,
+            ResultKind::ReleasedToExpired => 6,
+            ResultKind::Refunded => 7,
+            ResultKind::Stored => 8,
+            ResultKind::RefundStarted => 9,
+            ResultKind::PaymentStarted(attempt) => 10 | u64::from(attempt) << 8,
+        }
+    }
+
+    pub(crate) fn subject(self) -> Subject {
+        match self {
+            ResultKind::Stored => Subject::Stored,
+            ResultKind::Refunded | ResultKind::RefundStarted => Subject::Refund,
+            _ => Subject::Reservation,
+        }
+    }
+}
+
+/// The kind of object that a record's `subject` slot refers to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Subject {
+    Reservation,
+    Refund,
+    /// A stored result.
+    Stored,
+}
+
+/// A recorded result. Its slots stay valid because their objects are retained at least as long.
+#[derive(Clone)]
+pub(crate) struct IdempotencyRecord {
+    pub(crate) key: Fingerprint,
+    pub(crate) at: LogTime,
+    /// A reservation, a refund or a stored result.
+    pub(crate) subject: Slot,
+    /// The buyer whose key limit the record counts against, or [`NO_SLOT`] for operators.
+    pub(crate) owner: Slot,
+    pub(crate) kind: ResultKind,
+}
+
+impl IdempotencyRecord {
+    pub(crate) fn expires_at(&self) -> LogTime {
+        self.at.after(RETENTION)
+    }
+
+    /// `subject` is the subject's digest, and `owner` is the keyed hash of the buyer's id.
+    pub(crate) fn digest(&self, subject: u64, owner: u64) -> u64 {
+        Mixer::new(Kind::Idempotency)
+            .id(self.key.scope)
+            .id(self.key.request)
+            .word(self.at.0)
+            .word(self.kind.hash_code())
+            .word(subject)
+            .word(owner)
+            .finish()
+    }
+}
+
+pub(crate) fn digest_of_result(done: &Done) -> u64 {
+    let mut bytes = Vec::with_capacity(256);
+    codec::encode_into(done, &mut bytes);
+    Mixer::new(Kind::Text).bytes(&bytes).finish()
+}
+
+/// All idempotency records, oldest first.
+#[derive(Default)]
+pub(crate) struct IdempotencyStore {
+    records: PagedQueue<IdempotencyRecord>,
+    index: HashIndex,
+    stored_results: Pages<Arc<Done>>,
+    operator_count: u32,
+}
+
+impl IdempotencyStore {
+    pub(crate) fn find(&self, scope: &[u8; 16]) -> Option<&IdempotencyRecord> {
+        let is_match = |slot| self.records.get(slot).is_some_and(|record| record.key.scope == *scope);
+        self.records.get(self.index.find(hashing::of_scope(scope), is_match)?)
+    }
+
+    pub(crate) fn prefetch<'a>(&self, scopes: impl Iterator<Item = &'a [u8; 16]>) {
+        self.index.prefetch(scopes.map(hashing::of_scope));
+    }
+
+    /// Adds a record. Its scope must be new, and it must not be older than any stored record.
+    pub(crate) fn add(&mut self, record: IdempotencyRecord) {
+        let hash = hashing::of_scope(&record.key.scope);
+        self.operator_count += u32::from(record.owner == NO_SLOT);
+        let slot = self.records.push(record);
+        self.index.insert(hash, slot);
+    }
+
+    /// Removes the oldest record if it has expired by `now`.
+    pub(crate) fn pop_expired(&mut self, now: LogTime) -> Option<IdempotencyRecord> {
+        if self.records.nth(0)?.expires_at() > now {
+            return None;
+        }
+        let (slot, record) = self.records.pop()?;
+        self.index.remove(hashing::of_scope(&record.key.scope), slot);
+        self.operator_count -= u32::from(record.owner == NO_SLOT);
+        Some(record)
+    }
+
+    /// Returns the expiry time of the `n`th oldest record, counting from 0.
+    pub(crate) fn nth_expiry(&self, n: usize) -> Option<LogTime> {
+        let record = self.records.nth(u32::try_from(n).ok()?)?;
+        Some(record.expires_at())
+    }
+
+    /// Returns the creation time of the newest record.
+    pub(crate) fn newest_time(&self) -> Option<LogTime> {
+        Some(self.records.nth(self.records.len().checked_sub(1)?)?.at)
+    }
+
+    /// Returns the number of records that belong to operators.
+    pub(crate) fn operator_count(&self) -> u32 {
+        self.operator_count
+    }
+
+    pub(crate) fn store_result(&mut self, done: Done) -> Slot {
+        self.stored_results.insert(Arc::new(done))
+    }
+
+    pub(crate) fn stored_result(&self, slot: Slot) -> Option<&Done> {
+        self.stored_results.get(slot).map(|done| &**done)
+    }
+
+    pub(crate) fn remove_result(&mut self, slot: Slot) -> Option<Arc<Done>> {
+        self.stored_results.remove(slot)
+    }
+
+    pub(crate) fn len(&self) -> u32 {
+        self.records.len()
+    }
+
+    pub(crate) fn stored_results_len(&self) -> usize {
+        self.stored_results.len()
+    }
+
+    pub(crate) fn snapshot(&self) -> (PagesSnapshot<IdempotencyRecord>, PagesSnapshot<Arc<Done>>) {
+        (self.records.snapshot(), self.stored_results.snapshot())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn record_is_56_bytes() {
+        assert_eq!(size_of::<Option<IdempotencyRecord>>(), 56);
+    }
+}

@@ -1,0 +1,132 @@
+//! Index of the sagas and refunds with pending tasks. Derived from the records, and not in snapshots.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use super::Slot;
+use crate::types::id::ReservationId;
+use crate::types::time::LogTime;
+
+/// The open sagas and refunds, by reservation.
+#[derive(Default)]
+pub(crate) struct PendingTaskIndex {
+    /// Reservations with at least one open payment attempt.
+    sagas: BTreeSet<ReservationId>,
+    /// Open provider refunds. They can outlive their reservation.
+    refunds: BTreeMap<ReservationId, BTreeSet<Slot>>,
+    /// The times at which rechecks expire. Entries may be stale, so callers must consult the record.
+    expiries: BTreeSet<(LogTime, ReservationId)>,
+    /// Reservations that changed since the last [`PendingTaskIndex::take_changed`].
+    changed: BTreeSet<ReservationId>,
+}
+
+impl PendingTaskIndex {
+    pub(crate) fn update_saga(&mut self, reservation: ReservationId, is_open: bool) {
+        if is_open {
+            self.sagas.insert(reservation);
+        } else {
+            self.sagas.remove(&reservation);
+        }
+        self.changed.insert(reservation);
+    }
+
+    pub(crate) fn update_refund(&mut self, reservation: ReservationId, refund: Slot, is_open: bool) {
+        let refunds = self.refunds.entry(reservation).or_default();
+        if is_open {
+            refunds.insert(refund);
+        } else {
+            refunds.remove(&refund);
+        }
+        if refunds.is_empty() {
+            self.refunds.remove(&reservation);
+        }
+        self.changed.insert(reservation);
+    }
+
+    /// Records that a recheck for `reservation` expires at `at`.
+    pub(crate) fn add_expiry(&mut self, reservation: ReservationId, at: LogTime) {
+        self.expiries.insert((at, reservation));
+    }
+
+    /// Iterates over the expiry times in order.
+    pub(crate) fn expiries(&self) -> impl Iterator<Item = LogTime> {
+        self.expiries.iter().map(|&(at, _)| at)
+    }
+
+    /// Removes the earliest expiry due by `now`, marks its reservation as changed, and returns it.
+    pub(crate) fn pop_expired(&mut self, now: LogTime) -> Option<ReservationId> {
+        self.expiries.first().filter(|(at, _)| *at <= now)?;
+        let (_, reservation) = self.expiries.pop_first()?;
+        self.changed.insert(reservation);
+        Some(reservation)
+    }
+
+    /// Iterates over the open refunds of a reservation's order.
+    pub(crate) fn refunds(&self, reservation: ReservationId) -> impl Iterator<Item = Slot> {
+        self.refunds.get(&reservation).into_iter().flatten().copied()
+    }
+
+    /// Iterates over the reservations after `after` that have an open saga or refund, in id order.
+    pub(crate) fn open(&self, after: Option<ReservationId>) -> impl Iterator<Item = ReservationId> {
+        let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        let mut sagas = self.sagas.range(range).copied().peekable();
+        let mut refunds = self.refunds.range(range).map(|(&id, _)| id).peekable();
+        std::iter::from_fn(move || {
+            let next = sagas.peek().copied().into_iter().chain(refunds.peek().copied()).min()?;
+            sagas.next_if_eq(&next);
+            refunds.next_if_eq(&next);
+            Some(next)
+        })
+    }
+
+    /// Returns the reservations that changed since the last call.
+    pub(crate) fn take_changed(&mut self) -> BTreeSet<ReservationId> {
+        std::mem::take(&mut self.changed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::id::ShardId;
+
+    fn id(number: u64) -> ReservationId {
+        ReservationId::new(ShardId(0), 0, number)
+    }
+
+    #[test]
+    fn open_reservations_are_sorted_and_unique() {
+        let mut index = PendingTaskIndex::default();
+        [3, 1, 2].into_iter().for_each(|number| index.update_saga(id(number), true));
+        [2, 4].into_iter().for_each(|number| index.update_refund(id(number), 7, true));
+        assert_eq!(index.open(None).collect::<Vec<_>>(), [1, 2, 3, 4].map(id));
+        assert_eq!(index.open(Some(id(2))).collect::<Vec<_>>(), [3, 4].map(id));
+        index.update_saga(id(1), false);
+        index.update_saga(id(2), false);
+        index.update_refund(id(4), 7, false);
+        assert_eq!(index.open(None).collect::<Vec<_>>(), [2, 3].map(id));
+        assert!(index.refunds(id(2)).eq([7]) && index.refunds(id(4)).next().is_none());
+    }
+
+    #[test]
+    fn expiries_pop_when_due() {
+        let mut index = PendingTaskIndex::default();
+        [(1, 20), (2, 10), (1, 20)]
+            .into_iter()
+            .for_each(|(number, at)| index.add_expiry(id(number), LogTime(at)));
+        assert_eq!(index.pop_expired(LogTime(9)), None);
+        assert_eq!(index.pop_expired(LogTime(20)), Some(id(2)));
+        assert_eq!(index.pop_expired(LogTime(20)), Some(id(1)));
+        assert_eq!(index.pop_expired(LogTime(20)), None);
+        assert_eq!(index.take_changed().into_iter().collect::<Vec<_>>(), [1, 2].map(id));
+    }
+
+    #[test]
+    fn change_is_reported_once_even_if_closed() {
+        let mut index = PendingTaskIndex::default();
+        index.update_saga(id(1), true);
+        index.update_saga(id(1), false);
+        assert_eq!(index.take_changed().into_iter().collect::<Vec<_>>(), [id(1)]);
+        assert!(index.take_changed().is_empty());
+    }
+}

@@ -1,0 +1,108 @@
+//! Doubly linked lists of slots that share one array of links. A slot is in at most one list.
+
+use super::chunked_vec::ChunkedVec;
+use super::{NO_SLOT, Slot};
+
+/// A slot's neighbours. Lists are circular.
+#[derive(Clone, Copy)]
+struct Link {
+    previous: Slot,
+    next: Slot,
+}
+
+impl Default for Link {
+    fn default() -> Link {
+        Link { previous: NO_SLOT, next: NO_SLOT }
+    }
+}
+
+/// Lists with O(1) updates. A list's owner stores its first slot, or [`NO_SLOT`] if it is empty.
+#[derive(Default)]
+pub(crate) struct SlotLists {
+    links: ChunkedVec<Link>,
+}
+
+impl SlotLists {
+    pub(crate) fn push(&mut self, first: &mut Slot, slot: Slot) {
+        if *first == NO_SLOT {
+            *self.links.at_mut(slot) = Link { previous: slot, next: slot };
+            *first = slot;
+            return;
+        }
+        let last = self.link(*first).previous;
+        *self.links.at_mut(slot) = Link { previous: last, next: *first };
+        self.links.at_mut(last).next = slot;
+        self.links.at_mut(*first).previous = slot;
+    }
+
+    /// Removes `slot` from the list. Does nothing if the slot is in no list.
+    pub(crate) fn remove(&mut self, first: &mut Slot, slot: Slot) {
+        let Link { previous, next } = self.link(slot);
+        if next == NO_SLOT {
+            return;
+        }
+        *self.links.at_mut(slot) = Link::default();
+        if next == slot {
+            *first = NO_SLOT;
+            return;
+        }
+        self.links.at_mut(previous).next = next;
+        self.links.at_mut(next).previous = previous;
+        if *first == slot {
+            *first = next;
+        }
+    }
+
+    pub(crate) fn prefetch(&self, slot: Slot) {
+        std::hint::black_box(self.link(slot).next);
+    }
+
+    /// Returns whether `slot` is in any list.
+    pub(crate) fn contains(&self, slot: Slot) -> bool {
+        self.link(slot).next != NO_SLOT
+    }
+
+    pub(crate) fn iter(&self, first: Slot) -> impl Iterator<Item = Slot> {
+        std::iter::successors((first != NO_SLOT).then_some(first), move |&slot| {
+            let next = self.link(slot).next;
+            (next != first && next != NO_SLOT).then_some(next)
+        })
+    }
+
+    pub(crate) fn iter_back(&self, first: Slot) -> impl Iterator<Item = Slot> {
+        let last = if first == NO_SLOT { None } else { Some(self.link(first).previous) };
+        std::iter::successors(last, move |&slot| (slot != first).then(|| self.link(slot).previous))
+    }
+
+    fn link(&self, slot: Slot) -> Link {
+        self.links.get(slot).copied().unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keeps_order_and_removes_anywhere() {
+        let (mut lists, mut first) = (SlotLists::default(), NO_SLOT);
+        [3, 1, 2_000, 7].into_iter().for_each(|slot| lists.push(&mut first, slot));
+        assert_eq!(lists.iter(first).collect::<Vec<_>>(), [3, 1, 2_000, 7]);
+        lists.remove(&mut first, 2_000);
+        lists.remove(&mut first, 3);
+        assert_eq!(lists.iter(first).collect::<Vec<_>>(), [1, 7]);
+        assert_eq!(lists.iter_back(first).collect::<Vec<_>>(), [7, 1]);
+        assert!(!lists.contains(3) && lists.contains(7));
+        lists.remove(&mut first, 7);
+        lists.remove(&mut first, 1);
+        assert_eq!((first, lists.iter(first).count(), lists.iter_back(first).count()), (NO_SLOT, 0, 0));
+    }
+
+    #[test]
+    fn removing_unlisted_slot_is_noop() {
+        let (mut lists, mut first) = (SlotLists::default(), NO_SLOT);
+        lists.push(&mut first, 1);
+        lists.remove(&mut first, 5);
+        assert_eq!(lists.iter(first).collect::<Vec<_>>(), [1]);
+    }
+}

@@ -1,0 +1,89 @@
+//! Sales statistics per product, updated as reservations and orders change. They are derived from the records
+//! and are not part of snapshots or the state hash.
+
+use super::Slot;
+use super::order::Order;
+use super::pages::Pages;
+use crate::types::stats::SalesStats;
+use crate::types::view::{OrderStatus, ReservationStatus};
+
+/// The statistics of each product, indexed by product slot.
+#[derive(Default)]
+pub(crate) struct StatsByProduct {
+    pages: Pages<TrackedStats>,
+    changed: Vec<Slot>,
+}
+
+#[derive(Clone, Default)]
+struct TrackedStats {
+    stats: SalesStats,
+    /// Whether the statistics changed since the last [`StatsByProduct::take_changed`].
+    changed: bool,
+}
+
+impl StatsByProduct {
+    /// Counts a status change. `from` is `None` for a new reservation, and `to` for a purged one.
+    pub(crate) fn move_reservation(
+        &mut self,
+        product: Slot,
+        from: Option<ReservationStatus>,
+        to: Option<ReservationStatus>,
+    ) {
+        if from == to {
+            return;
+        }
+        let stats = self.change(product);
+        from.into_iter().for_each(|status| subtract(stats.reservations_mut(status), 1));
+        to.into_iter().for_each(|status| *stats.reservations_mut(status) += 1);
+    }
+
+    /// Adds an order's current values.
+    pub(crate) fn add_order(&mut self, order: &Order) {
+        let stats = self.change(order.product);
+        *stats.orders_mut(order.status) += 1;
+        if order.status != OrderStatus::Cancelled {
+            let revenue = stats.revenue_mut(order.currency);
+            revenue.ordered = revenue.ordered.saturating_add(order.amount);
+            revenue.refunded = revenue.refunded.saturating_add(order.refunded);
+        }
+    }
+
+    /// Reverts [`StatsByProduct::add_order`].
+    pub(crate) fn remove_order(&mut self, order: &Order) {
+        let stats = self.change(order.product);
+        subtract(stats.orders_mut(order.status), 1);
+        if order.status != OrderStatus::Cancelled {
+            let revenue = stats.revenue_mut(order.currency);
+            subtract(&mut revenue.ordered, order.amount);
+            subtract(&mut revenue.refunded, order.refunded);
+        }
+    }
+
+    /// Returns the statistics that changed since the last call.
+    pub(crate) fn take_changed(&mut self) -> Vec<(Slot, SalesStats)> {
+        let changed = std::mem::take(&mut self.changed);
+        let take_stats = |slot| {
+            let entry = self.pages.at_mut(slot);
+            entry.changed = false;
+            (slot, entry.stats.clone())
+        };
+        changed.into_iter().map(take_stats).collect()
+    }
+
+    fn change(&mut self, product: Slot) -> &mut SalesStats {
+        // Products are never removed, so their slots have no gaps.
+        while self.pages.len() <= product as usize {
+            self.pages.insert(TrackedStats::default());
+        }
+        let entry = self.pages.at_mut(product);
+        if !std::mem::replace(&mut entry.changed, true) {
+            self.changed.push(product);
+        }
+        &mut entry.stats
+    }
+}
+
+/// Saturates, because statistics are informational and must never stop the shard.
+fn subtract(count: &mut u64, amount: u64) {
+    *count = count.saturating_sub(amount);
+}

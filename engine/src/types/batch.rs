@@ -1,0 +1,80 @@
+//! Batches: the commands of one log entry, with their log time and rules version.
+
+use bincode::de::Decoder;
+use bincode::de::read::Reader;
+use bincode::error::DecodeError;
+use bincode::{Decode, Encode};
+
+use super::command::Command;
+use super::idempotency::Fingerprint;
+use super::time::LogTime;
+
+/// The newest rules version that this build supports. Each batch is applied under the version in
+/// [`Batch::rules`], so the behaviour of a released version must never change.
+pub const RULES: u16 = 2;
+
+/// The rules version of a new shard, until [`Command::ActivateRules`] raises it.
+pub const INITIAL_RULES: u16 = 1;
+
+/// The content of one log entry. An empty batch is a tick: it only advances log time.
+#[derive(Clone, Debug, PartialEq, Eq, Encode)]
+pub struct Batch {
+    /// Log time. If it is earlier than the previous batch's, the previous time is used.
+    pub now: LogTime,
+    /// The rules version that was active on the leader when it proposed the batch.
+    pub rules: u16,
+    /// The proposals, in the order in which the leader received them.
+    pub proposals: Vec<Proposal>,
+}
+
+/// The smallest encoded proposal: the command's tag, one byte of content, no key, and a deadline.
+const PROPOSAL_BYTES_MIN: usize = 4;
+
+/// Not derived: many tiny commands need more memory per input byte than the codec lets a `Vec` claim. The count is checked
+/// against the remaining input instead.
+impl<C> Decode<C> for Batch {
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Batch, DecodeError> {
+        let (now, rules, count) = <(LogTime, u16, usize)>::decode(decoder)?;
+        decoder
+            .reader()
+            .peek_read(count.saturating_mul(PROPOSAL_BYTES_MIN))
+            .ok_or(DecodeError::LimitExceeded)?;
+        let mut proposals = Vec::with_capacity(count);
+        for _ in 0..count {
+            proposals.push(Proposal::decode(decoder)?);
+        }
+        Ok(Batch { now, rules, proposals })
+    }
+}
+
+impl Batch {
+    /// Returns the highest rules version that this batch activates, if any. A replica that does not support
+    /// that version must not apply the batch: see [`Shard::apply`].
+    ///
+    /// [`Shard::apply`]: crate::Shard::apply
+    pub fn activated_rules(&self) -> Option<u16> {
+        let versions = self.proposals.iter().filter_map(|proposal| match &proposal.command {
+            Command::ActivateRules(rules) => Some(rules.version),
+            _ => None,
+        });
+        versions.max()
+    }
+}
+
+/// A command with its idempotency key and deadline.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Proposal {
+    /// The command.
+    pub command: Command,
+    /// The fingerprint of the request's idempotency key, if any.
+    pub key: Option<Fingerprint>,
+    /// The client's deadline. The command is refused if it is applied later.
+    pub not_after: LogTime,
+}
+
+impl Proposal {
+    /// Creates a proposal without a key or deadline, for internal commands.
+    pub fn new(command: Command) -> Proposal {
+        Proposal { command, key: None, not_after: LogTime::NEVER }
+    }
+}

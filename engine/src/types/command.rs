@@ -1,0 +1,411 @@
+//! Commands that can be proposed to a shard. The caller supplies all new ids.
+
+use bincode::{Decode, Encode};
+
+use super::id::{AdjustmentId, OrderId, RefundId, ReservationId};
+use super::lane::Transfer;
+use super::metadata::Metadata;
+use super::money::Money;
+use super::product::{Description, Details};
+use super::saga::{PaymentParams, TaskReport};
+use super::text::{
+    BuyerId, ConsumerName, GroupId, IntentId, PaymentReference, ProductId, ProviderEventId, Reason,
+    Reference, rules_for_id,
+};
+use super::time::LogTime;
+use crate::codec::Extension;
+
+/// A command proposed to a shard. Variant order is part of the persistent format: add new variants at the
+/// end.
+///
+/// A new command, a new value or an [`Extension`] field needs a new rules version ([`RULES`](crate::RULES)),
+/// declared in [`Command::rules`]. Otherwise an older replica would fail to decode it during a rolling
+/// upgrade.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Command {
+    /// Initializes an empty shard.
+    InitShard(InitShard),
+    /// Raises the rules version for later batches.
+    ActivateRules(ActivateRules),
+    /// Creates or updates a product.
+    PutProduct(Box<PutProduct>),
+    /// Refuses reservation attempts until the product is resumed.
+    PauseProduct(ProductId),
+    /// Accepts reservation attempts again.
+    ResumeProduct(ProductId),
+    /// Takes a product off sale permanently.
+    ArchiveProduct(ProductId),
+    /// Adds or removes units.
+    AdjustStock(AdjustStock),
+    /// Holds units for a buyer.
+    Reserve(Reserve),
+    /// Cancels a hold.
+    Cancel(Cancel),
+    /// Starts an external payment, which the shop collects itself.
+    Checkout(Checkout),
+    /// Confirms an external payment and creates the order.
+    Confirm(Confirm),
+    /// Reports that an external payment failed or was abandoned.
+    Release(Release),
+    /// Records an external refund, or starts a refund at the provider.
+    Refund(Refund),
+    /// Starts a provider payment.
+    Pay(Box<Pay>),
+    /// Holds units for a buyer and starts a provider payment.
+    Purchase(Box<Purchase>),
+    /// Records the result of a payment task.
+    Report(TaskReport),
+    /// Records a webhook event from the provider.
+    ProviderEvent(ProviderEvent),
+    /// Creates or updates one lane of a multi-lane product.
+    PutLane(Box<PutLane>),
+    /// Removes the units of a transfer from the source lane.
+    SendUnits(Transfer),
+    /// Adds the units to the destination lane. Propose it only after `SendUnits` succeeded.
+    ReceiveUnits(Transfer),
+    /// Completes the transfer at the source lane. Propose it only after `ReceiveUnits` succeeded.
+    SettleUnits(Transfer),
+    /// Registers an outbox consumer, which receives all later events.
+    Subscribe(ConsumerName),
+    /// Advances a consumer's cursor.
+    Acknowledge(Acknowledge),
+    /// Removes an outbox consumer.
+    Unsubscribe(ConsumerName),
+    /// Creates or replaces a product, including its catalog details.
+    SaveProduct(Box<SaveProduct>),
+    /// Pauses, resumes or archives a product if it is at a given revision.
+    ChangeStatus(ChangeStatus),
+    /// Pauses, resumes or schedules all products of a group.
+    ChangeGroup(ChangeGroup),
+    /// Sets or adjusts the stock, subject to preconditions.
+    ChangeStock(Box<ChangeStock>),
+}
+
+impl Command {
+    /// Returns the rules version that this command requires. It must not be proposed or sent to another node
+    /// until that version is active.
+    pub fn rules(&self) -> u16 {
+        match self {
+            Command::Reserve(reserve) => reserve.rules(),
+            Command::Purchase(purchase) => purchase.reserve.rules(),
+            Command::Cancel(Cancel { buyer, .. })
+            | Command::Checkout(Checkout { buyer, .. })
+            | Command::Confirm(Confirm { buyer, .. })
+            | Command::Release(Release { buyer, .. }) => rules_for_id(buyer.as_deref()),
+            Command::Pay(pay) => rules_for_id(pay.buyer.as_deref()),
+            Command::SaveProduct(_)
+            | Command::ChangeStatus(_)
+            | Command::ChangeGroup(_)
+            | Command::ChangeStock(_) => 2,
+            Command::InitShard(_)
+            | Command::ActivateRules(_)
+            | Command::PutProduct(_)
+            | Command::PauseProduct(_)
+            | Command::ResumeProduct(_)
+            | Command::ArchiveProduct(_)
+            | Command::AdjustStock(_)
+            | Command::Refund(_)
+            | Command::Report(_)
+            | Command::ProviderEvent(_)
+            | Command::PutLane(_)
+            | Command::SendUnits(_)
+            | Command::ReceiveUnits(_)
+            | Command::SettleUnits(_)
+            | Command::Subscribe(_)
+            | Command::Acknowledge(_)
+            | Command::Unsubscribe(_) => 1,
+        }
+    }
+
+    /// Returns the command's reservation attempt, if any, for the leader to check before proposing.
+    pub fn attempt(&self) -> Option<Attempt<'_>> {
+        match self {
+            Command::Reserve(reserve) => Some(Attempt::from(reserve)),
+            Command::Purchase(purchase) => {
+                Some(Attempt { reserve: &purchase.reserve, has_payment_params: true })
+            }
+            _ => None,
+        }
+    }
+}
+
+/// A reservation attempt, standalone or as the first half of a purchase.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Attempt<'a> {
+    /// The requested reservation.
+    pub reserve: &'a Reserve,
+    /// Whether the request includes a payment method.
+    pub has_payment_params: bool,
+}
+
+impl<'a> From<&'a Reserve> for Attempt<'a> {
+    fn from(reserve: &'a Reserve) -> Attempt<'a> {
+        Attempt { reserve, has_payment_params: false }
+    }
+}
+
+/// Initializes an empty shard.
+#[derive(Clone, PartialEq, Eq, Encode, Decode)]
+pub struct InitShard {
+    /// The key for hashes of client input. Generated at random by the first leader, and replicated.
+    pub secret: [u8; 16],
+}
+
+impl std::fmt::Debug for InitShard {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("InitShard { secret: _ }")
+    }
+}
+
+/// Raises the rules version for later batches. Propose it only when every replica supports the version.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ActivateRules {
+    /// The new version, which must not be lower than the current one.
+    pub version: u16,
+}
+
+/// Creates or updates a product.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PutProduct {
+    /// The product.
+    pub product: ProductId,
+    /// The new sale terms.
+    pub description: Description,
+    /// The required revision. 0 requires that the product does not exist yet.
+    pub if_revision: Option<u64>,
+}
+
+/// Creates or replaces a product, including its catalog details. A plain [`PutProduct`] keeps the details.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SaveProduct {
+    /// The product and its sale terms.
+    pub put: PutProduct,
+    /// The new details.
+    pub details: Details,
+    /// Pauses or resumes the product in the same step.
+    pub paused: Option<bool>,
+}
+
+/// Pauses, resumes or archives a product if it is at a given revision.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ChangeStatus {
+    /// The product.
+    pub product: ProductId,
+    /// The change.
+    pub change: StatusChange,
+    /// The required revision.
+    pub if_revision: u64,
+}
+
+/// A status change requested by an operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum StatusChange {
+    /// See [`Command::PauseProduct`].
+    Pause,
+    /// See [`Command::ResumeProduct`].
+    Resume,
+    /// See [`Command::ArchiveProduct`].
+    Archive,
+}
+
+/// Changes all products of a group atomically. Archived and frozen products are skipped.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ChangeGroup {
+    /// The group.
+    pub group: GroupId,
+    /// The change.
+    pub change: GroupChange,
+}
+
+/// The values to set on each product of a group. `None` keeps the product's value.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct GroupChange {
+    /// Whether the sale is paused.
+    pub paused: Option<bool>,
+    /// When the sale opens.
+    pub opens_at: Option<LogTime>,
+    /// When the sale closes. `Some(None)` means never.
+    pub closes_at: Option<Option<LogTime>>,
+}
+
+/// Sets or adjusts the stock, subject to preconditions.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ChangeStock {
+    /// The adjustment's id.
+    pub id: AdjustmentId,
+    /// The product.
+    pub product: ProductId,
+    /// The change.
+    pub change: StockChange,
+    /// The operator's reason.
+    pub reason: Reason,
+    /// The required number of sold units.
+    pub expected_sold: Option<u64>,
+    /// The required revision of the product.
+    pub if_revision: Option<u64>,
+}
+
+/// A relative or absolute stock quantity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum StockChange {
+    /// Units to add or remove.
+    Delta(i64),
+    /// The new value of available + held + sold.
+    Total(u64),
+    /// The new value of available + held.
+    OnHand(u64),
+}
+
+/// Creates or updates one lane of a multi-lane product. The stock is split evenly, and the first lanes each
+/// get one unit of the remainder.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PutLane {
+    /// The whole product, identical for every lane.
+    pub put: PutProduct,
+    /// The zero-based index of the lane on this shard.
+    pub lane: u16,
+}
+
+/// Adds or removes units.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AdjustStock {
+    /// The adjustment's id.
+    pub id: AdjustmentId,
+    /// The product.
+    pub product: ProductId,
+    /// The units to add, or to remove if negative.
+    pub delta: i64,
+    /// The operator's reason.
+    pub reason: Reason,
+}
+
+/// Holds units for a buyer.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Reserve {
+    /// The id of the new reservation.
+    pub reservation: ReservationId,
+    /// The id of the order, if the hold becomes one immediately.
+    pub order: OrderId,
+    /// The product.
+    pub product: ProductId,
+    /// The buyer.
+    pub buyer: BuyerId,
+    /// The number of units.
+    pub quantity: u32,
+    /// Contact and shipping data supplied with the reservation.
+    pub metadata: Extension<Metadata>,
+    /// The shop's own id for the reservation.
+    pub reference: Option<Reference>,
+    /// Whether the buyer requests an immediate order without a payment method. Only products with payment
+    /// mode `None` allow this.
+    pub purchase: bool,
+}
+
+impl Reserve {
+    fn rules(&self) -> u16 {
+        if !self.metadata.is_empty() {
+            return 2;
+        }
+        rules_for_id(Some(&self.buyer)).max(rules_for_id(self.reference.as_deref()))
+    }
+}
+
+/// Cancels a hold.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Cancel {
+    /// The reservation.
+    pub reservation: ReservationId,
+    /// The required owner, if any.
+    pub buyer: Option<BuyerId>,
+}
+
+/// Starts an external payment.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Checkout {
+    /// The reservation.
+    pub reservation: ReservationId,
+    /// The required owner, if any.
+    pub buyer: Option<BuyerId>,
+}
+
+/// Confirms an external payment and creates the order.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Confirm {
+    /// The reservation.
+    pub reservation: ReservationId,
+    /// The required owner, if any.
+    pub buyer: Option<BuyerId>,
+    /// The id of the new order.
+    pub order: OrderId,
+    /// The payment's id in the external system.
+    pub payment: PaymentReference,
+    /// The amount paid, which must equal the reservation's price.
+    pub paid: Money,
+}
+
+/// Reports that an external payment failed or was abandoned.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Release {
+    /// The reservation.
+    pub reservation: ReservationId,
+    /// The required owner, if any.
+    pub buyer: Option<BuyerId>,
+}
+
+/// Refunds an order. For an external payment it records a refund that the shop already made. For a provider
+/// payment it starts a refund at the provider.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Refund {
+    /// The refund's id.
+    pub id: RefundId,
+    /// The order.
+    pub order: OrderId,
+    /// The amount in minor units of the order's currency. `None` refunds the remainder.
+    pub amount: Option<u64>,
+    /// Whether the order's units go back on sale. Allowed only if this refund completes the order's amount.
+    pub restock: bool,
+}
+
+/// Starts a provider payment.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Pay {
+    /// The reservation.
+    pub reservation: ReservationId,
+    /// The required owner, if any.
+    pub buyer: Option<BuyerId>,
+    /// The id of the order to create.
+    pub order: OrderId,
+    /// The buyer's payment parameters.
+    pub params: PaymentParams,
+}
+
+/// Holds units and starts a provider payment, or orders immediately if no payment is needed.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Purchase {
+    /// The reservation. Its `purchase` flag is ignored.
+    pub reserve: Reserve,
+    /// The buyer's payment parameters.
+    pub params: PaymentParams,
+}
+
+/// Advances a consumer's cursor after it has processed events or resynchronized from the state.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Acknowledge {
+    /// The consumer.
+    pub consumer: ConsumerName,
+    /// The sequence of the last processed event.
+    pub sequence: u64,
+}
+
+/// A webhook event from the provider. It triggers a poll of the object that it names.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ProviderEvent {
+    /// The provider's event id, used to detect duplicate deliveries.
+    pub event: ProviderEventId,
+    /// The reservation that the event concerns.
+    pub reservation: ReservationId,
+    /// The payment intent, if the event names one.
+    pub intent: Option<IntentId>,
+    /// The refund, if the event concerns one that this server requested.
+    pub refund: Option<RefundId>,
+}

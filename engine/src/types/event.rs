@@ -1,0 +1,41 @@
+//! Domain events, emitted during apply for streams and external consumers.
+
+use bincode::{Decode, Encode};
+
+use super::id::{EventId, ShardId};
+use super::time::LogTime;
+use super::view::{Adjustment, OrderView, ProductView, RefundView, ReservationView};
+
+/// A domain event in a shard's history.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Event {
+    /// The position among the shard's events, starting at 1 and without gaps.
+    pub sequence: u64,
+    /// The log time of the change.
+    pub at: LogTime,
+    /// The changed object.
+    pub payload: EventPayload,
+}
+
+impl Event {
+    /// Returns the event's unique id, which is the same on every node. The id includes the time because a
+    /// shard restored from a backup reuses sequence numbers.
+    pub fn id(&self, shard: ShardId) -> EventId {
+        EventId::new(shard, self.at.0, self.sequence)
+    }
+}
+
+/// The state of an object after a change.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum EventPayload {
+    /// A product was created, changed, paused, resumed, archived or frozen.
+    Product(Box<ProductView>),
+    /// A product's stock was adjusted.
+    Adjustment(Box<Adjustment>),
+    /// A reservation was created or changed.
+    Reservation(Box<ReservationView>),
+    /// An order was created or changed.
+    Order(Box<OrderView>),
+    /// A refund was created or changed.
+    Refund(Box<RefundView>),
+}

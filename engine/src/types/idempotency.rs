@@ -1,0 +1,157 @@
+//! Idempotency keys, stored as keyed hashes of the scope and of the request.
+
+use std::hash::Hasher;
+
+use bincode::{Decode, Encode};
+use siphasher::sip128::{Hasher128, SipHasher24};
+
+use super::command::Command;
+use super::id::{AdjustmentId, OrderId, RefundId, ReservationId};
+use super::text::AccountName;
+
+/// An idempotency key with its namespace. Equal keys of different principals or routes are unrelated.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct IdempotencyScope {
+    /// The sender: the buyer, or an operator's role.
+    pub principal: String,
+    /// Method and path, like `POST /v1/products/x/reservations`.
+    pub route: String,
+    /// The key itself, 1 to 255 characters.
+    pub key: String,
+}
+
+/// The hashes of a scope and its request. They use 128-bit SipHash-2-4 keyed by the shard's secret, so
+/// clients cannot cause collisions or flood a hash bucket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode)]
+pub struct Fingerprint {
+    /// Hash of the scope.
+    pub scope: [u8; 16],
+    /// Hash of the parsed request, which ignores whitespace and generated ids.
+    pub request: [u8; 16],
+}
+
+impl Fingerprint {
+    /// Computes the fingerprint with two hashes and one encoding, in well under a microsecond.
+    pub fn new(secret: &[u8; 16], scope: &IdempotencyScope, command: &Command) -> Fingerprint {
+        // Concatenate first: the hasher is slow on short writes.
+        let mut bytes = Vec::with_capacity(256);
+        for part in [&scope.principal, &scope.route, &scope.key] {
+            bytes.extend_from_slice(&(part.len() as u64).to_le_bytes());
+            bytes.extend_from_slice(part.as_bytes());
+        }
+        let scope = hash(secret, &bytes);
+        bytes.clear();
+        crate::codec::encode_into(&normalize(command), &mut bytes);
+        Fingerprint { scope, request: hash(secret, &bytes) }
+    }
+}
+
+fn hash(secret: &[u8; 16], bytes: &[u8]) -> [u8; 16] {
+    let mut hasher = SipHasher24::new_with_key(secret);
+    hasher.write(bytes);
+    hasher.finish128().as_bytes()
+}
+
+/// Clears the gateway-supplied fields that may differ between retries of one request: generated ids, and the
+/// payment account, which can change when an account is added to the configuration.
+fn normalize(command: &Command) -> Command {
+    let mut command = command.clone();
+    match &mut command {
+        Command::Reserve(reserve) => {
+            reserve.reservation = ReservationId::default();
+            reserve.order = OrderId::default();
+        }
+        Command::Confirm(confirm) => confirm.order = OrderId::default(),
+        Command::AdjustStock(adjust) => adjust.id = AdjustmentId::default(),
+        Command::ChangeStock(change) => change.id = AdjustmentId::default(),
+        Command::Refund(refund) => refund.id = RefundId::default(),
+        Command::Pay(pay) => {
+            pay.order = OrderId::default();
+            pay.params.account = placeholder_account();
+        }
+        Command::Purchase(purchase) => {
+            purchase.params.account = placeholder_account();
+            purchase.reserve.reservation = ReservationId::default();
+            purchase.reserve.order = OrderId::default();
+        }
+        _ => {}
+    }
+    command
+}
+
+/// Returns the account name used in every fingerprint. The value is arbitrary but must never change.
+fn placeholder_account() -> AccountName {
+    AccountName::new("main").expect("valid account name")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::command::{Pay, Reserve};
+    use crate::types::id::ShardId;
+    use crate::types::saga::PaymentParams;
+
+    fn scope(key: &str) -> IdempotencyScope {
+        IdempotencyScope {
+            principal: "b-1".into(),
+            route: "POST /v1/products/x/reservations".into(),
+            key: key.into(),
+        }
+    }
+
+    fn reserve(random: u64, quantity: u32) -> Command {
+        Command::Reserve(Reserve {
+            reservation: ReservationId::new(ShardId(0), 1, random),
+            order: OrderId::new(ShardId(0), 1, random),
+            product: "x".parse().expect("valid id"),
+            buyer: "b-1".parse().expect("valid id"),
+            quantity,
+            metadata: Default::default(),
+            reference: None,
+            purchase: false,
+        })
+    }
+
+    #[test]
+    fn fingerprint_ignores_only_generated_ids() {
+        let secret = [7; 16];
+        let first = Fingerprint::new(&secret, &scope("k"), &reserve(1, 1));
+        assert_eq!(first, Fingerprint::new(&secret, &scope("k"), &reserve(2, 1)));
+        assert_ne!(first.request, Fingerprint::new(&secret, &scope("k"), &reserve(1, 2)).request);
+        assert_ne!(first.scope, Fingerprint::new(&secret, &scope("l"), &reserve(1, 1)).scope);
+        assert_ne!(first, Fingerprint::new(&[8; 16], &scope("k"), &reserve(1, 1)));
+    }
+
+    #[test]
+    fn fingerprint_ignores_account_but_not_payment_method() {
+        let pay = |random, account: &str, method: &str| {
+            let (account, method) =
+                (account.parse().expect("valid account"), method.parse().expect("valid method"));
+            let params = PaymentParams { account, method, return_url: None };
+            let reservation = ReservationId::new(ShardId(0), 1, 1);
+            let order = OrderId::new(ShardId(0), 1, random);
+            let pay = Command::Pay(Box::new(Pay { reservation, buyer: None, order, params }));
+            Fingerprint::new(&[7; 16], &scope("k"), &pay)
+        };
+        assert_eq!(pay(1, "eu", "pm_1"), pay(2, "us", "pm_1"));
+        assert_ne!(pay(1, "eu", "pm_1"), pay(1, "eu", "pm_2"));
+    }
+
+    /// Keys are retained for a day, which may span an upgrade.
+    #[test]
+    fn fingerprint_is_stable_across_versions() {
+        let Fingerprint { scope, request } = Fingerprint::new(&[7; 16], &scope("k"), &reserve(1, 1));
+        let hashes = [scope, request].map(|hash| format!("{:032x}", u128::from_be_bytes(hash)));
+        assert_eq!(hashes, ["cb1b690b4aeefbeb2d6e4f598b45ebed", "f236cf14b40950d5e49e011579b105a9"]);
+    }
+
+    #[test]
+    fn scope_parts_are_delimited() {
+        let scope_hash = |principal: &str, route: &str| {
+            let scope =
+                IdempotencyScope { principal: principal.into(), route: route.into(), key: "k".into() };
+            Fingerprint::new(&[0; 16], &scope, &reserve(1, 1)).scope
+        };
+        assert_ne!(scope_hash("ab", "c"), scope_hash("a", "bc"));
+    }
+}

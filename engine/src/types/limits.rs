@@ -1,0 +1,56 @@
+//! Limits on command inputs and shard state. Out-of-range values are refused before they are used.
+
+use super::time::LogDuration;
+
+/// Maximum stock of one product.
+pub const STOCK_MAX: u64 = 1_000_000_000;
+/// Maximum units in one attempt.
+pub const QUANTITY_MAX: u32 = 1_000_000;
+/// Maximum unit price, in minor units. With [`QUANTITY_MAX`], a total stays exact as a JSON number (2^53).
+pub const AMOUNT_MAX: u64 = 5_000_000_000;
+/// Maximum hold duration.
+pub const HOLD_MAX: LogDuration = LogDuration::from_secs(86_400);
+/// Time after a hold expires during which an external payment in progress can still be confirmed.
+pub const EXTERNAL_GRACE: LogDuration = LogDuration::from_secs(15 * 60);
+/// The grace period for provider payments. When it ends, the units are released unconditionally.
+pub const PROVIDER_GRACE: LogDuration = EXTERNAL_GRACE;
+/// Time allowed for a provider payment, measured from its first request.
+pub const PAYMENT_WINDOW: LogDuration = LogDuration::from_secs(120);
+/// Maximum payment attempts per reservation.
+pub const PAYMENT_ATTEMPTS_MAX: u8 = 3;
+/// Number of provider event ids kept per saga or refund to detect duplicates. A duplicate of an evicted event
+/// only costs one extra poll.
+pub const SEEN_EVENTS_MAX: usize = 16;
+/// Period during which a succeeded refund is rechecked and a compensated payment is retained. A bank may
+/// return a refund weeks after it succeeded.
+pub const REFUND_RECHECK_PERIOD: LogDuration = LogDuration::from_secs(30 * 24 * 3600);
+/// Retention period of idempotency records and final reservations.
+pub const RETENTION: LogDuration = LogDuration::from_secs(24 * 3600);
+/// Maximum idempotency records per buyer. None is evicted early, so further keys get `rate_limited`.
+pub const KEYS_PER_BUYER: u32 = 1_000;
+/// Maximum idempotency records per shard for all operators together.
+pub const OPERATOR_KEYS_PER_SHARD: u32 = 100_000;
+/// Maximum number of a buyer's live reservations listed in a refusal.
+pub const LIVE_LISTED_MAX: usize = 20;
+/// Maximum products per shard.
+pub const PRODUCTS_PER_SHARD: usize = 100_000;
+/// Maximum number of keys in a metadata map. This limit and the next two are Stripe's.
+pub const METADATA_KEYS_MAX: usize = 50;
+/// Maximum length of a metadata key, in characters.
+pub const METADATA_KEY_CHARS_MAX: usize = 40;
+/// Maximum length of a metadata value, in characters.
+pub const METADATA_VALUE_CHARS_MAX: usize = 500;
+/// Maximum UTF-8 size of all keys and values of a metadata map.
+pub const METADATA_BYTES_MAX: usize = 32 << 10;
+/// Maximum consumers of a shard's outbox.
+pub const CONSUMERS_MAX: usize = 16;
+/// Maximum size of the unacknowledged events in a shard's outbox: a few hundred thousand events. A consumer
+/// that lags further must resynchronize from the state.
+pub const OUTBOX_BYTES_MAX: usize = 32 << 20;
+/// Maximum lanes per product.
+pub const LANES_MAX: u16 = 64;
+/// Maximum commands per batch.
+pub const COMMANDS_PER_BATCH: usize = 8_192;
+
+/// Maximum timers of one kind that fire in one batch, which keeps apply within a few milliseconds.
+pub const DUE_TIMERS_MAX: usize = 5_000;

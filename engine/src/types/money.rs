@@ -1,0 +1,73 @@
+//! Money: an integer amount in minor units, and a currency. Currencies are never converted.
+
+use std::fmt;
+use std::str::FromStr;
+
+use bincode::de::Decoder;
+use bincode::error::DecodeError;
+use bincode::{Decode, Encode};
+
+/// A lower-case ISO 4217 code, like `usd`. Parsing accepts either case.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode)]
+pub struct Currency([u8; 3]);
+
+/// The error returned when a string is not a currency code.
+#[derive(Debug, thiserror::Error, PartialEq, Eq)]
+#[error("a currency must be a three-letter ISO 4217 code, like USD")]
+pub struct ParseCurrencyError;
+
+impl Currency {
+    fn new(code: [u8; 3]) -> Result<Currency, ParseCurrencyError> {
+        if code.iter().all(u8::is_ascii_lowercase) { Ok(Currency(code)) } else { Err(ParseCurrencyError) }
+    }
+
+    /// Returns the code's bytes.
+    pub fn as_bytes(&self) -> &[u8; 3] {
+        &self.0
+    }
+}
+
+impl FromStr for Currency {
+    type Err = ParseCurrencyError;
+
+    fn from_str(text: &str) -> Result<Currency, ParseCurrencyError> {
+        let code: [u8; 3] = text.as_bytes().try_into().map_err(|_| ParseCurrencyError)?;
+        Currency::new(code.map(|letter| letter.to_ascii_lowercase()))
+    }
+}
+
+impl fmt::Display for Currency {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|&letter| write!(f, "{}", char::from(letter)))
+    }
+}
+
+impl fmt::Debug for Currency {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl<C> Decode<C> for Currency {
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Currency, DecodeError> {
+        Currency::new(<[u8; 3]>::decode(decoder)?)
+            .map_err(|error| DecodeError::OtherString(error.to_string()))
+    }
+}
+
+bincode::impl_borrow_decode!(Currency);
+
+/// A gross amount in a currency's minor units, such as cents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode)]
+pub struct Money {
+    /// Minor units.
+    pub amount: u64,
+    /// The currency.
+    pub currency: Currency,
+}
+
+impl fmt::Display for Money {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.amount, self.currency)
+    }
+}

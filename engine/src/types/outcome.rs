@@ -1,0 +1,67 @@
+//! Outcomes of applied commands.
+
+use bincode::{Decode, Encode};
+
+use super::id::{RefundId, ReservationId};
+use super::refusal::Refusal;
+use super::time::LogTime;
+use super::view::{Adjustment, GroupSummary, ProductView};
+
+/// The outcome of applying a command.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Outcome {
+    /// The command was executed.
+    Done(Done),
+    /// The idempotency key was already used for this request. Holds the original result.
+    Replayed(Done),
+    /// The command was refused and changed nothing.
+    Refused(Refusal),
+}
+
+/// The result of a successful command, with enough data to rebuild the original response for a retry.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Done {
+    /// An internal command, which has no response.
+    Internal,
+    /// A product was created, changed, paused, resumed or archived.
+    Product {
+        /// Whether the product is new.
+        created: bool,
+        /// The product after the change.
+        product: Box<ProductView>,
+    },
+    /// The stock was adjusted.
+    Adjusted(Box<Adjustment>),
+    /// Units are held.
+    Reserved(ReservationId),
+    /// Units were reserved and immediately became an order.
+    Ordered(ReservationId),
+    /// The hold was cancelled, by this command or an earlier one.
+    Cancelled(ReservationId),
+    /// An external payment started.
+    CheckedOut {
+        /// The reservation.
+        reservation: ReservationId,
+        /// The deadline for confirming the payment.
+        pay_by: LogTime,
+    },
+    /// The reservation was paid and became an order.
+    Confirmed(ReservationId),
+    /// The payment was abandoned, and the reservation is held again.
+    Released(ReservationId),
+    /// The payment was abandoned after the hold ran out, so the reservation expired.
+    ReleasedToExpired(ReservationId),
+    /// An external refund was recorded.
+    Refunded(RefundId),
+    /// A provider payment started.
+    PaymentStarted {
+        /// The reservation.
+        reservation: ReservationId,
+        /// The payment attempt number, starting at 1.
+        attempt: u8,
+    },
+    /// A provider refund started.
+    RefundStarted(RefundId),
+    /// A group was paused, resumed or scheduled.
+    Group(GroupSummary),
+}

@@ -1,0 +1,108 @@
+//! Product sale terms, catalog details, status and stock.
+
+use bincode::{Decode, Encode};
+
+use super::metadata::Metadata;
+use super::money::Money;
+use super::text::{GroupId, ImageUrl, LongText, Name, ProductId, Sku};
+use super::time::{LogDuration, LogTime};
+
+/// The way a hold becomes an order. Variant order is persisted: add new variants at the end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum PaymentMode {
+    /// The shop collects the payment itself, then confirms or releases the hold.
+    External,
+    /// No payment: the hold becomes an order immediately.
+    None,
+    /// The provider collects the payment: authorize, create the order, capture.
+    Provider,
+}
+
+/// A product's name and sale terms, set by the merchant.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Description {
+    /// The display name.
+    pub name: Name,
+    /// The unit price. Existing holds keep their original price.
+    pub price: Money,
+    /// The initial stock. Later changes are adjustments.
+    pub stock: u64,
+    /// The maximum units that one buyer may hold or have bought.
+    pub max_per_buyer: u32,
+    /// An optional per-buyer limit across all products of the group.
+    pub max_per_buyer_in_group: Option<u32>,
+    /// The hold duration.
+    pub hold: LogDuration,
+    /// The start of the sale.
+    pub opens_at: LogTime,
+    /// The end of the sale. Existing holds stay valid.
+    pub closes_at: Option<LogTime>,
+    /// The payment mode.
+    pub payment: PaymentMode,
+    /// The number of lanes that the stock is split into, each on its own shard.
+    pub lanes: u16,
+}
+
+/// A product's optional catalog data. It has no effect on the sale.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Details {
+    /// The merchant's stock keeping unit, copied to each order.
+    pub sku: Option<Sku>,
+    /// The text shown to buyers.
+    pub description: Option<LongText>,
+    /// The image shown to buyers.
+    pub image_url: Option<ImageUrl>,
+    /// The merchant's own data.
+    pub metadata: Metadata,
+}
+
+/// Selects products for a list. `None` matches every product.
+#[derive(Clone, Debug, Default)]
+pub struct ProductFilter {
+    /// The exact SKU.
+    pub sku: Option<Sku>,
+    /// The group.
+    pub group: Option<GroupId>,
+}
+
+impl ProductFilter {
+    /// Returns whether the list includes this product.
+    pub fn matches(&self, id: &ProductId, details: &Details) -> bool {
+        (self.sku.is_none() || self.sku == details.sku)
+            && self.group.as_deref().is_none_or(|group| group == id.group())
+    }
+}
+
+/// A product's sale status. Precedence: archived, frozen, paused, closed, scheduled, sold out, open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ProductStatus {
+    /// Before `opens_at`.
+    Scheduled,
+    /// Accepting attempts.
+    Open,
+    /// No units are currently available.
+    SoldOut,
+    /// Paused by an operator.
+    Paused,
+    /// An invariant was violated. Sales are stopped so that an operator can investigate.
+    Frozen,
+    /// After `closes_at`.
+    Closed,
+    /// Permanently off sale.
+    Archived,
+}
+
+/// A product's stock counters. Invariant: `available + held + sold = total`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Stock {
+    /// All units.
+    pub total: u64,
+    /// Units that can be reserved.
+    pub available: u64,
+    /// Units in holds, including holds with a payment in progress.
+    pub held: u64,
+    /// Units in orders.
+    pub sold: u64,
+    /// A counter that increases with every change to the product.
+    pub version: u64,
+}

@@ -1,0 +1,140 @@
+//! Refusals: the reasons why a command is not executed. They are ordinary results, not errors.
+
+use bincode::{Decode, Encode};
+
+use super::id::ReservationId;
+use super::product::{PaymentMode, ProductStatus};
+use super::time::LogTime;
+use super::view::{OrderStatus, ReservationStatus};
+
+/// The reason why a command was refused without effect. Variants are declared in order of precedence: if
+/// several apply, the first is returned.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Refusal {
+    /// The shard is not initialized, or its rules version is too old for the command.
+    NotReady,
+    /// The command's deadline passed before it was applied.
+    TooLate,
+    /// The buyer, or the operators together, reached the limit on idempotency keys.
+    TooManyKeys,
+    /// A field has an invalid value.
+    Invalid(Field),
+    /// The object does not exist or belongs to another buyer.
+    NotFound,
+    /// The idempotency key was already used for a different request.
+    KeyReused,
+    /// The product is not at the required revision.
+    RevisionMismatch {
+        /// The actual revision, or 0 if the product does not exist.
+        revision: u64,
+    },
+    /// Before `opens_at`.
+    SaleNotStarted {
+        /// The start of the sale.
+        opens_at: LogTime,
+    },
+    /// Paused by an operator, or frozen.
+    SalePaused,
+    /// After `closes_at`, or archived.
+    SaleEnded,
+    /// The attempt would exceed the per-buyer limit.
+    LimitReached {
+        /// The limit.
+        limit: u32,
+        /// Whether it is the group limit.
+        in_group: bool,
+        /// The buyer's live reservations that count against it, at most
+        /// [`LIVE_LISTED_MAX`](super::limits::LIVE_LISTED_MAX).
+        live: Vec<ReservationId>,
+    },
+    /// Fewer units are available than requested.
+    SoldOut {
+        /// The available units.
+        available: u64,
+        /// Whether any units are held and could become available again.
+        may_return: bool,
+    },
+    /// The object's state does not allow the command.
+    Conflict(ConflictState),
+    /// The adjustment would reduce the total below the held and sold units.
+    StockCommitted {
+        /// Units in holds.
+        held: u64,
+        /// Units in orders.
+        sold: u64,
+    },
+    /// The hold expired before this command.
+    ReservationExpired,
+    /// The number of sold units is not the expected one. Ranks directly after [`Refusal::RevisionMismatch`]; it is declared
+    /// last to keep the encoding of the other variants.
+    SoldMismatch {
+        /// The actual number.
+        sold: u64,
+    },
+}
+
+/// The state that caused a [`Refusal::Conflict`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ConflictState {
+    /// The product's status.
+    Product(ProductStatus),
+    /// The reservation's status.
+    Reservation(ReservationStatus),
+    /// The order's status.
+    Order(OrderStatus),
+    /// The held reservation has used all [`PAYMENT_ATTEMPTS_MAX`](super::limits::PAYMENT_ATTEMPTS_MAX)
+    /// payment attempts. The buyer needs a new reservation.
+    PaymentAttemptsExhausted,
+    /// The product's payment mode does not support the command.
+    PaymentModeMismatch(ProductStatus, PaymentMode),
+    /// A different transfer between the two lanes is in flight, or the transfer number is out of sequence.
+    TransferMismatch {
+        /// The number of the last transfer known to this lane.
+        newest: u64,
+    },
+}
+
+/// The invalid field in a [`Refusal::Invalid`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Field {
+    /// The requested units: 1 to 1,000,000.
+    Quantity,
+    /// The initial stock: 0 to 1,000,000,000.
+    Stock,
+    /// The price: 0 to 5,000,000,000 minor units.
+    Price,
+    /// The limit per buyer: at least 1.
+    MaxPerBuyer,
+    /// The limit per buyer and group: at least 1.
+    MaxPerBuyerInGroup,
+    /// The hold: 1 to 86,400 seconds.
+    HoldSeconds,
+    /// The end of the sale: must be after its start.
+    ClosesAt,
+    /// The lane count: 1, or 2 to 64 for a product created lane by lane. Lane indexes must be in range, and a
+    /// transfer needs two different lanes.
+    Lanes,
+    /// An adjustment or the units of a transfer: non-zero and within the stock limit.
+    Delta,
+    /// The amount paid or refunded.
+    Amount {
+        /// The required amount of a payment, or the maximum amount of a refund.
+        expected: u64,
+    },
+    /// The payment's currency.
+    Currency,
+    /// The restock flag: allowed only if the refund completes the order's amount.
+    Restock,
+    /// The rules version: supported, and not lower than the current one.
+    Rules,
+    /// The limit on products per shard.
+    Products,
+    /// The payment method: required to purchase a product that is paid through the provider.
+    PaymentMethod,
+    /// The limit on outbox consumers per shard.
+    Consumers,
+    /// The acknowledged sequence: not beyond the newest event.
+    Sequence,
+    /// An absolute stock quantity: the resulting total is at most 1,000,000,000.
+    Total,
+}

@@ -1,0 +1,187 @@
+//! The public interface of the payment saga: tasks to run at the provider, and their results.
+//!
+//! The saga's state is replicated with the reservation. Pending [`Task`]s are derived from that state, so a
+//! new leader needs no handover. Each result is proposed as a [`TaskReport`] and validated against the state
+//! when it is applied, so it is safe for two leaders to run the same task.
+
+use bincode::{Decode, Encode};
+
+use super::id::{OrderId, RefundId, ReservationId};
+use super::money::Money;
+use super::text::{
+    AccountName, BuyerId, DeclineCode, IntentId, NextAction, PaymentMethod, ProductId, ProviderRefundId,
+    ReturnUrl,
+};
+use super::time::LogTime;
+
+/// A buyer's parameters for a provider payment.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PaymentParams {
+    /// The provider account that the card was tokenized for, chosen by a hash of the buyer.
+    pub account: AccountName,
+    /// The provider's payment method id.
+    pub method: PaymentMethod,
+    /// The URL that the provider redirects the buyer to after a required action.
+    pub return_url: Option<ReturnUrl>,
+}
+
+/// An operation to run at the provider. It holds every input of the provider request, so retries on any node
+/// send identical requests.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Task {
+    /// The reservation.
+    pub reservation: ReservationId,
+    /// The payment attempt number, starting at 1.
+    pub attempt: u8,
+    /// The provider account.
+    pub account: AccountName,
+    /// The product.
+    pub product: ProductId,
+    /// The buyer.
+    pub buyer: BuyerId,
+    /// The total price.
+    pub price: Money,
+    /// The earliest time at which the provider may have seen this attempt or refund. The provider expires
+    /// idempotency keys, so a key is not reused more than 23 hours after this time.
+    pub since: LogTime,
+    /// The deadline. The earliest runs first, and [`LogTime::NEVER`] means retry indefinitely.
+    pub due: LogTime,
+    /// The number of the latest provider event that no poll has followed yet. If set, poll the object
+    /// immediately and return the number in [`TaskReport::last_seen_event`].
+    pub pending_event: Option<u64>,
+    /// The operation.
+    pub step: TaskStep,
+}
+
+/// The provider operation that a [`Task`] requires.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum TaskStep {
+    /// Report [`ProviderResult::Started`] before the first request, because `pay_by` counts from it.
+    Start,
+    /// Create the intent, with manual capture.
+    Create {
+        /// The provider's payment method id.
+        method: PaymentMethod,
+    },
+    /// Confirm the intent, which authorizes the amount on the card.
+    Confirm {
+        /// The intent.
+        intent: IntentId,
+        /// The provider's payment method id.
+        method: PaymentMethod,
+        /// The URL that the provider redirects the buyer to.
+        return_url: Option<ReturnUrl>,
+    },
+    /// Poll the intent while it waits for the buyer or the provider.
+    Poll {
+        /// The intent.
+        intent: IntentId,
+    },
+    /// Capture the authorized amount for the order.
+    Capture {
+        /// The intent.
+        intent: IntentId,
+        /// The order.
+        order: OrderId,
+    },
+    /// Drive the intent to `canceled`.
+    Cancel {
+        /// The intent.
+        intent: IntentId,
+    },
+    /// Refund an intent that was captured although it should have been cancelled. Before creating a refund,
+    /// check whether the provider already has one that did not fail. After a failed refund, the next task has
+    /// a later `since`.
+    Compensate {
+        /// The intent.
+        intent: IntentId,
+        /// The provider's refund, once it exists. If set, poll it instead of creating another.
+        provider_refund: Option<ProviderRefundId>,
+    },
+    /// Run a refund that an operator requested.
+    Refund {
+        /// The refund.
+        refund: RefundId,
+        /// The intent whose charge is refunded.
+        intent: IntentId,
+        /// The amount in minor units.
+        amount: u64,
+        /// The provider's refund, once it exists.
+        provider_refund: Option<ProviderRefundId>,
+    },
+    /// Poll a succeeded refund until the task's deadline, in case the bank returns it and the webhook event
+    /// is lost. No report is needed while it is unchanged.
+    Recheck {
+        /// The provider's refund.
+        provider_refund: ProviderRefundId,
+        /// The operator's refund, or `None` for a compensation.
+        refund: Option<RefundId>,
+    },
+}
+
+/// The pending tasks of one reservation and its order.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SagaTasks {
+    /// The reservation.
+    pub reservation: ReservationId,
+    /// The complete set of pending tasks, one per payment attempt or refund. It replaces any earlier set.
+    pub tasks: Vec<Task>,
+}
+
+/// The result of a task, proposed to the log.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct TaskReport {
+    /// The reservation.
+    pub reservation: ReservationId,
+    /// The payment attempt number.
+    pub attempt: u8,
+    /// The last provider event known when the request was sent, or 0. Events up to it are handled.
+    pub last_seen_event: u64,
+    /// The observed result.
+    pub result: ProviderResult,
+}
+
+/// The observed state of an intent or refund at the provider. Every variant is definite: if the outcome of a
+/// call is unknown, the task is retried instead of reported.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ProviderResult {
+    /// The first request of this attempt is about to be sent.
+    Started,
+    /// The intent was created with this id.
+    Created(IntentId),
+    /// The provider rejected the attempt. It has no intent, or only an unconfirmed one.
+    Rejected(DeclineCode),
+    /// The buyer must complete an action first.
+    ActionRequired(NextAction),
+    /// The provider is processing the payment.
+    Processing,
+    /// The amount is authorized on the card.
+    Authorized {
+        /// The deadline for the capture.
+        capture_before: Option<LogTime>,
+    },
+    /// The card was declined. The intent now waits for another card and must be cancelled.
+    Declined(DeclineCode),
+    /// The intent is cancelled, with nothing authorized or captured.
+    Cancelled,
+    /// The amount was captured.
+    Captured,
+    /// The amount can no longer be captured.
+    CaptureFailed(DeclineCode),
+    /// The compensating refund was created with this id.
+    CompensationMade(ProviderRefundId),
+    /// The compensating refund succeeded.
+    Compensated,
+    /// The compensating refund failed, so another one is needed.
+    CompensationFailed(DeclineCode),
+    /// A refund was created with this provider id.
+    RefundMade(RefundId, ProviderRefundId),
+    /// A refund succeeded.
+    RefundSucceeded(RefundId),
+    /// A refund failed permanently.
+    RefundFailed(RefundId, DeclineCode),
+    /// The intent was polled and has not changed.
+    Unchanged,
+    /// A refund was polled and has not changed.
+    RefundUnchanged(RefundId),
+}

@@ -1,0 +1,70 @@
+//! Per-product sales statistics: reservation counts, order counts and revenue.
+
+use super::money::Currency;
+use super::view::{OrderStatus, ReservationStatus};
+
+/// A product's sales statistics. Derived from the records, so equal across replicas and restarts.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SalesStats {
+    reservations: [u64; 5],
+    orders: [u64; 4],
+    revenues: Vec<Revenue>,
+}
+
+/// Order revenue in one currency, in minor units.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Revenue {
+    /// The currency.
+    pub currency: Currency,
+    /// The total price of all orders that were not cancelled.
+    pub ordered: u64,
+    /// The refunded part of `ordered`.
+    pub refunded: u64,
+}
+
+impl SalesStats {
+    /// Returns the number of reservations in `status`. Final ones count while retained, for a day.
+    pub fn reservations(&self, status: ReservationStatus) -> u64 {
+        self.reservations[status as usize]
+    }
+
+    /// Returns the number of orders in `status`. Orders are never removed.
+    pub fn orders(&self, status: OrderStatus) -> u64 {
+        self.orders[status as usize]
+    }
+
+    /// Returns the revenue for each currency that has orders.
+    pub fn revenues(&self) -> &[Revenue] {
+        &self.revenues
+    }
+
+    /// Adds another product's statistics.
+    pub fn add(&mut self, other: &SalesStats) {
+        let counts = self.reservations.iter_mut().chain(&mut self.orders);
+        let others = other.reservations.iter().chain(&other.orders);
+        counts.zip(others).for_each(|(count, other)| *count = count.saturating_add(*other));
+        for &Revenue { currency, ordered, refunded } in &other.revenues {
+            let revenue = self.revenue_mut(currency);
+            revenue.ordered = revenue.ordered.saturating_add(ordered);
+            revenue.refunded = revenue.refunded.saturating_add(refunded);
+        }
+    }
+
+    pub(crate) fn reservations_mut(&mut self, status: ReservationStatus) -> &mut u64 {
+        &mut self.reservations[status as usize]
+    }
+
+    pub(crate) fn orders_mut(&mut self, status: OrderStatus) -> &mut u64 {
+        &mut self.orders[status as usize]
+    }
+
+    /// Returns or creates the entry for `currency`. A product has several only if its currency changed.
+    pub(crate) fn revenue_mut(&mut self, currency: Currency) -> &mut Revenue {
+        let index = self.revenues.iter().position(|revenue| revenue.currency == currency);
+        let index = index.unwrap_or_else(|| {
+            self.revenues.push(Revenue { currency, ordered: 0, refunded: 0 });
+            self.revenues.len() - 1
+        });
+        &mut self.revenues[index]
+    }
+}

@@ -1,0 +1,369 @@
+//! Validated string types with a bounded length and a restricted character set.
+
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::{Bound, Deref, RangeInclusive};
+use std::str::FromStr;
+
+use bincode::de::read::Reader;
+use bincode::de::{Decode, Decoder};
+use bincode::enc::{Encode, Encoder};
+use bincode::error::{DecodeError, EncodeError};
+use smol_str::SmolStr;
+
+/// The error returned when a string is not valid for its type.
+#[derive(Debug, thiserror::Error, PartialEq, Eq)]
+#[error("{expected}")]
+pub struct Error {
+    /// A description of the expected format.
+    pub expected: &'static str,
+}
+
+/// Declares a validated string type from its length range, allowed characters and their description.
+macro_rules! text {
+    ($(#[$doc:meta])* $name:ident, $length:expr, $allowed:expr, $expected:literal) => {
+        hidden_text!($(#[$doc])* $name, $length, $allowed, $expected);
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.pad(&self.0)
+            }
+        }
+
+        impl fmt::Debug for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                fmt::Debug::fmt(&self.0, f)
+            }
+        }
+    };
+}
+
+/// Like `text!`, for sensitive strings: implements neither `Display` nor `Debug`.
+macro_rules! hidden_text {
+    ($(#[$doc:meta])* $name:ident, $length:expr, $allowed:expr, $expected:literal) => {
+        $(#[$doc])*
+        #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub struct $name(SmolStr);
+
+        impl $name {
+            /// A human-readable description of the valid values.
+            pub const EXPECTED: &'static str = $expected;
+
+            /// Validates `text`.
+            ///
+            /// # Errors
+            /// Returns [`Error`] if the length or a character is not allowed.
+            pub fn new(text: &str) -> Result<$name, Error> {
+                if is_valid(text, &$length, $allowed) {
+                    Ok($name(SmolStr::new(text)))
+                } else {
+                    Err(Error { expected: $expected })
+                }
+            }
+        }
+
+        impl Deref for $name {
+            type Target = str;
+
+            fn deref(&self) -> &str {
+                &self.0
+            }
+        }
+
+        impl Borrow<str> for $name {
+            fn borrow(&self) -> &str {
+                &self.0
+            }
+        }
+
+        impl FromStr for $name {
+            type Err = Error;
+
+            fn from_str(text: &str) -> Result<$name, Error> {
+                $name::new(text)
+            }
+        }
+
+        impl Encode for $name {
+            fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+                self.0.as_str().encode(encoder)
+            }
+        }
+
+        impl<C> Decode<C> for $name {
+            fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<$name, DecodeError> {
+                decode(decoder, $name::new)
+            }
+        }
+
+        bincode::impl_borrow_decode!($name);
+    };
+}
+
+fn is_valid(text: &str, length: &RangeInclusive<usize>, allowed: impl Fn(char) -> bool) -> bool {
+    // Fast path: ASCII needs no UTF-8 decoding.
+    if text.is_ascii() {
+        length.contains(&text.len()) && text.bytes().all(|byte| allowed(char::from(byte)))
+    } else {
+        length.contains(&text.chars().count()) && text.chars().all(allowed)
+    }
+}
+
+/// Decodes a string without allocating a `String`: validates the bytes in place and copies them once.
+fn decode<T, D: Decoder>(decoder: &mut D, new: impl Fn(&str) -> Result<T, Error>) -> Result<T, DecodeError> {
+    let length = u64::decode(decoder)?;
+    let length = usize::try_from(length).map_err(|_| DecodeError::OutsideUsizeRange(length))?;
+    decoder.claim_container_read::<u8>(length)?;
+    let Some(bytes) = decoder.reader().peek_read(length) else {
+        return Err(DecodeError::UnexpectedEnd { additional: length });
+    };
+    let text = str::from_utf8(bytes).map_err(|inner| DecodeError::Utf8 { inner })?;
+    let text = new(text).map_err(|error| DecodeError::OtherString(error.to_string()))?;
+    decoder.reader().consume(length);
+    Ok(text)
+}
+
+text!(
+    /// A product's id, chosen by the merchant. The part before the first dot is the product's group.
+    ProductId,
+    1..=64,
+    |c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-'),
+    "1 to 64 characters of A-Z a-z 0-9 _ . -"
+);
+
+text!(
+    /// A product group: the part of a [`ProductId`] before the first dot.
+    GroupId,
+    1..=64,
+    |c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'),
+    "1 to 64 characters of A-Z a-z 0-9 _ - (the part of a product id before the first dot)"
+);
+
+text!(
+    /// The merchant's stock keeping unit. Several products may share one.
+    Sku,
+    1..=255,
+    |c| !c.is_control(),
+    "1 to 255 characters of text without control characters"
+);
+
+text!(
+    /// Plain text that may span several lines.
+    LongText,
+    1..=20_000,
+    |c| !c.is_control() || matches!(c, '\n' | '\r' | '\t'),
+    "1 to 20000 characters of text without control characters other than line breaks and tabs"
+);
+
+text!(
+    /// The URL of a product image. The gateway checks the scheme and the host.
+    ImageUrl,
+    1..=2048,
+    |c| !c.is_control(),
+    "an http or https URL of at most 2048 characters"
+);
+
+text!(
+    /// An opaque buyer id.
+    BuyerId,
+    1..=255,
+    |c| c.is_ascii_graphic(),
+    "1 to 255 visible ASCII characters"
+);
+
+text!(
+    /// The shop's own id for a reservation, such as a cart id or an order number.
+    Reference,
+    1..=255,
+    |c| !c.is_control(),
+    "1 to 255 characters of text without control characters"
+);
+
+text!(
+    /// A product's display name.
+    Name,
+    1..=200,
+    |c| !c.is_control(),
+    "1 to 200 characters of text without control characters"
+);
+
+text!(
+    /// An operator's reason for a manual change.
+    Reason,
+    1..=200,
+    |c| !c.is_control(),
+    "1 to 200 characters of text without control characters"
+);
+
+text!(
+    /// A payment's id in the system that collected it. It can hold any [`IntentId`].
+    PaymentReference,
+    1..=255,
+    |c| c.is_ascii_graphic(),
+    "1 to 255 visible ASCII characters"
+);
+
+text!(
+    /// The configured name of one of the shop's provider accounts.
+    AccountName,
+    1..=64,
+    |c| c.is_ascii_graphic(),
+    "1 to 64 visible ASCII characters"
+);
+
+text!(
+    /// The name of an outbox consumer.
+    ConsumerName,
+    1..=64,
+    |c| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '_' | '-'),
+    "1 to 64 characters of a-z 0-9 _ -"
+);
+
+text!(
+    /// The provider's id for a card or other payment method.
+    PaymentMethod,
+    1..=255,
+    |c| c.is_ascii_graphic(),
+    "1 to 255 visible ASCII characters"
+);
+
+text!(
+    /// The URL that the provider redirects a buyer to.
+    ReturnUrl,
+    1..=2048,
+    |c| c.is_ascii_graphic(),
+    "a URL of 1 to 2048 visible ASCII characters"
+);
+
+text!(
+    /// The provider's id for a payment intent.
+    IntentId,
+    1..=255,
+    |c| c.is_ascii_graphic(),
+    "1 to 255 visible ASCII characters"
+);
+
+text!(
+    /// The provider's id for a refund.
+    ProviderRefundId,
+    1..=255,
+    |c| c.is_ascii_graphic(),
+    "1 to 255 visible ASCII characters"
+);
+
+text!(
+    /// The provider's id for a webhook event.
+    ProviderEventId,
+    1..=255,
+    |c| c.is_ascii_graphic(),
+    "1 to 255 visible ASCII characters"
+);
+
+text!(
+    /// The provider's or the bank's reason for a decline.
+    DeclineCode,
+    1..=64,
+    |c| c.is_ascii_graphic(),
+    "1 to 64 visible ASCII characters"
+);
+
+hidden_text!(
+    /// The action that the buyer must complete: a JSON object passed to the client unchanged. It lets its
+    /// holder continue the payment as the buyer, so `Debug` redacts it.
+    NextAction,
+    1..=8192,
+    |c| !c.is_control(),
+    "1 to 8192 bytes of JSON without control characters"
+);
+
+impl fmt::Debug for NextAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(redacted)")
+    }
+}
+
+impl ProductId {
+    /// Returns the part before the first dot. A group shares a shard and an optional per-buyer limit.
+    pub fn group(&self) -> &str {
+        self.split('.').next().unwrap_or(self)
+    }
+}
+
+impl GroupId {
+    /// Iterates over this group's entries in `products`, in id order, starting after `after`.
+    pub fn members<'a, T>(
+        &'a self,
+        products: &'a BTreeMap<ProductId, T>,
+        after: Option<&ProductId>,
+    ) -> impl Iterator<Item = &'a T> + use<'a, T> {
+        // The ids are not contiguous: `shoe-red` sorts between `shoe` and `shoe.42`.
+        let after = after.map_or("", |id| id);
+        let bare = products.get(&**self).filter(|_| &**self > after);
+        let prefix = format!("{self}.");
+        let start =
+            if after < prefix.as_str() { Bound::Included(prefix.as_str()) } else { Bound::Excluded(after) };
+        let rest = products.range::<str, _>((start, Bound::Unbounded));
+        bare.into_iter().chain(rest.take_while(|(id, _)| id.group() == &**self).map(|(_, member)| member))
+    }
+}
+
+/// The id of the product that is named like its group.
+impl From<&GroupId> for ProductId {
+    fn from(group: &GroupId) -> ProductId {
+        ProductId(group.0.clone())
+    }
+}
+
+/// Returns the rules version needed to decode a [`BuyerId`] or a [`Reference`]. Version 1 limits both to 64
+/// characters.
+pub(super) fn rules_for_id(id: Option<&str>) -> u16 {
+    if id.is_some_and(|id| id.len() > 64 && id.chars().count() > 64) { 2 } else { 1 }
+}
+
+/// Needs no validation because both types have the same limits.
+impl From<&IntentId> for PaymentReference {
+    fn from(intent: &IntentId) -> PaymentReference {
+        PaymentReference(intent.0.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn product_id_is_validated() {
+        assert!(ProductId::new("sneaker.42-blue_x").is_ok());
+        assert!(ProductId::new(&"a".repeat(64)).is_ok());
+        for invalid in ["", "a b", "ä", "a/b", &"a".repeat(65)] {
+            assert!(ProductId::new(invalid).is_err(), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn length_counts_characters_not_bytes() {
+        assert!(Reference::new(&"é".repeat(255)).is_ok());
+        assert!(Reference::new(&"é".repeat(256)).is_err());
+    }
+
+    #[test]
+    fn group_ends_at_first_dot() {
+        let group = |id: &str| ProductId::new(id).expect("valid id").group().to_owned();
+        assert_eq!(group("sneaker.42.blue"), "sneaker");
+        assert_eq!(group("iphone-17"), "iphone-17");
+        assert_eq!(group(".x"), "");
+    }
+
+    #[test]
+    fn next_action_debug_is_redacted() {
+        let action = NextAction::new(r#"{"client_secret":"pi_1_secret_2"}"#).expect("valid action");
+        assert!(!format!("{action:?}").contains("secret"));
+    }
+
+    #[test]
+    fn decoding_validates_text() {
+        let bytes = crate::codec::encode(&"no spaces".to_owned());
+        assert!(crate::codec::decode::<BuyerId>(&bytes).is_err());
+    }
+}

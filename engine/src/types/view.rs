@@ -1,0 +1,272 @@
+//! Views: public point-in-time copies of the shard's objects.
+
+use bincode::{Decode, Encode};
+
+use super::id::{AdjustmentId, OrderId, RefundId, ReservationId};
+use super::metadata::Metadata;
+use super::money::Money;
+use super::product::{Description, Details, ProductStatus, Stock};
+use super::text::{BuyerId, DeclineCode, NextAction, PaymentReference, ProductId, Reason, Reference, Sku};
+use super::time::LogTime;
+use crate::codec::Extension;
+
+/// A product.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ProductView {
+    /// The product's id.
+    pub id: ProductId,
+    /// The name and sale terms.
+    pub description: Description,
+    /// The catalog data.
+    pub details: Extension<Details>,
+    /// The revision of the description and details, starting at 1.
+    pub revision: u64,
+    /// The sale status.
+    pub status: ProductStatus,
+    /// The stock counters.
+    pub stock: Stock,
+    /// The creation time.
+    pub created_at: LogTime,
+}
+
+/// The result of a group change.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct GroupSummary {
+    /// Products in the group.
+    pub products: u32,
+    /// Products that changed.
+    pub changed: u32,
+    /// Products skipped because they are archived or frozen.
+    pub skipped: u32,
+}
+
+/// A reservation's lifecycle status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum ReservationStatus {
+    /// Units are held, with no payment in progress.
+    Held,
+    /// A payment is in progress.
+    Paying,
+    /// Final: the reservation became an order.
+    Paid,
+    /// Final: the hold timed out.
+    Expired,
+    /// Final: the buyer cancelled the hold.
+    Cancelled,
+}
+
+impl ReservationStatus {
+    /// Returns whether the reservation still holds its units.
+    pub fn is_live(self) -> bool {
+        matches!(self, ReservationStatus::Held | ReservationStatus::Paying)
+    }
+}
+
+/// A reservation.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ReservationView {
+    /// The reservation's id.
+    pub id: ReservationId,
+    /// The product.
+    pub product: ProductId,
+    /// The buyer.
+    pub buyer: BuyerId,
+    /// The number of units.
+    pub quantity: u32,
+    /// The total price, fixed when the units were reserved.
+    pub price: Money,
+    /// Contact and shipping data supplied with the reservation.
+    pub metadata: Extension<Metadata>,
+    /// The shop's own id for the reservation.
+    pub reference: Option<Reference>,
+    /// The lifecycle status.
+    pub status: ReservationStatus,
+    /// The creation time.
+    pub created_at: LogTime,
+    /// The time at which an unpaid hold expires.
+    pub expires_at: LogTime,
+    /// The resulting order.
+    pub order: Option<OrderId>,
+    /// The deadline for confirming or authorizing the payment in progress.
+    pub pay_by: Option<LogTime>,
+    /// The latest provider payment attempt. Boxed because most reservations have none.
+    pub payment: Option<Box<PaymentView>>,
+}
+
+/// A provider payment attempt.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PaymentView {
+    /// The attempt's status.
+    pub status: PaymentStatus,
+    /// The attempt number, starting at 1.
+    pub attempt: u8,
+    /// The authorization deadline.
+    pub pay_by: LogTime,
+    /// The action that the buyer must complete.
+    pub next_action: Option<NextAction>,
+    /// The reason for the failure.
+    pub error: Option<PaymentError>,
+}
+
+/// The status of a payment attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum PaymentStatus {
+    /// No request has been sent to the provider yet.
+    Queued,
+    /// The provider is processing the payment.
+    Processing,
+    /// The buyer must complete an action first.
+    RequiresAction,
+    /// The amount is authorized and the order exists.
+    Authorized,
+    /// The attempt failed; see its error. The buyer may try again while the hold lasts.
+    Declined,
+    /// The attempt is being irrevocably undone. The units are still held.
+    Cancelling,
+    /// The units were released, but the payment's outcome is unknown or its refund is still pending.
+    Unsettled,
+}
+
+/// The reason why a payment attempt failed.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum PaymentError {
+    /// The provider or the bank declined the payment.
+    Declined(DeclineCode),
+    /// The payment was not authorized in time.
+    TimedOut,
+    /// The payment was cancelled at the provider, or because the order could not be created.
+    Cancelled,
+    /// The amount was authorized but could not be captured.
+    CaptureFailed(DeclineCode),
+}
+
+/// An order's status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum OrderStatus {
+    /// The order is confirmed, with nothing refunded.
+    Confirmed,
+    /// Part of the amount was refunded.
+    PartiallyRefunded,
+    /// The full amount was refunded.
+    Refunded,
+    /// The capture failed, and the units went back on sale.
+    Cancelled,
+}
+
+/// The capture status of an order's payment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum CaptureStatus {
+    /// The payment does not go through the provider.
+    External,
+    /// Authorized by the provider and awaiting capture.
+    Pending,
+    /// Captured by the provider.
+    Captured,
+    /// The provider could not capture the amount.
+    Failed,
+}
+
+/// An order.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct OrderView {
+    /// The order's id.
+    pub id: OrderId,
+    /// The originating reservation.
+    pub reservation: ReservationId,
+    /// The product's SKU when the order was created or, if it had none then, its current SKU.
+    pub sku: Extension<Option<Sku>>,
+    /// The product.
+    pub product: ProductId,
+    /// The buyer.
+    pub buyer: BuyerId,
+    /// The number of units.
+    pub quantity: u32,
+    /// The total price.
+    pub price: Money,
+    /// Contact and shipping data supplied with the reservation.
+    pub metadata: Extension<Metadata>,
+    /// The shop's own id for the reservation.
+    pub reference: Option<Reference>,
+    /// The payment's id in the system that collected it.
+    pub payment: Option<PaymentReference>,
+    /// The order's status.
+    pub status: OrderStatus,
+    /// The capture status.
+    pub capture: CaptureStatus,
+    /// The refunded amount, in minor units.
+    pub refunded: u64,
+    /// The creation time.
+    pub created_at: LogTime,
+}
+
+/// A refund.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RefundView {
+    /// The refund's id.
+    pub id: RefundId,
+    /// The order.
+    pub order: OrderId,
+    /// The refund amount.
+    pub price: Money,
+    /// Whether the units go back on sale once the order is fully refunded.
+    pub restock: bool,
+    /// The refund's status.
+    pub status: RefundStatus,
+    /// The reason for the failure.
+    pub error: Option<DeclineCode>,
+    /// The creation time.
+    pub created_at: LogTime,
+}
+
+/// A refund's status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum RefundStatus {
+    /// The amount was refunded.
+    Succeeded,
+    /// The refund is queued or in progress.
+    Pending,
+    /// The refund failed, so the amount can be refunded again.
+    Failed,
+}
+
+/// Counts of unresolved payment problems that need an operator's attention.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Alarms {
+    /// Payments whose units were released but whose intent is not confirmed as cancelled.
+    pub unsettled: u64,
+    /// Payments that were captured although they should have been cancelled, and are not yet refunded.
+    pub compensating: u64,
+    /// Orders whose capture failed. Each is counted for a day.
+    pub capture_failed: u64,
+    /// Restocked orders whose refund the bank later returned, with no replacement refund pending.
+    pub refund_returned: u64,
+}
+
+impl Alarms {
+    /// Returns the field-wise saturating sum.
+    pub fn saturating_add(self, other: Alarms) -> Alarms {
+        Alarms {
+            unsettled: self.unsettled.saturating_add(other.unsettled),
+            compensating: self.compensating.saturating_add(other.compensating),
+            capture_failed: self.capture_failed.saturating_add(other.capture_failed),
+            refund_returned: self.refund_returned.saturating_add(other.refund_returned),
+        }
+    }
+}
+
+/// An adjustment of a product's stock.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Adjustment {
+    /// The adjustment's id.
+    pub id: AdjustmentId,
+    /// The product.
+    pub product: ProductId,
+    /// The units added, or removed if negative.
+    pub delta: i64,
+    /// The operator's reason.
+    pub reason: Reason,
+    /// The stock after the adjustment.
+    pub stock: Stock,
+    /// The creation time.
+    pub created_at: LogTime,
+}

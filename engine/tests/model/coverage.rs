@@ -1,0 +1,104 @@
+//! Counts the situations that a run reaches, to verify that the random sequences cover the state space.
+
+use std::collections::BTreeMap;
+use std::iter::Sum;
+
+use engine::{Command, ConflictState, Done, Outcome, Refusal};
+
+use super::reference::{Request, Shop};
+
+/// Hit counts by label.
+#[derive(Default)]
+pub(crate) struct Coverage {
+    /// The number of random commands, excluding each case's setup.
+    pub(crate) commands: u64,
+    pub(crate) counts: BTreeMap<String, u64>,
+    /// The transition table cell (stage and result) of the report being applied.
+    cell: Option<String>,
+}
+
+impl Coverage {
+    /// Records the state before a request is applied, including the stage of the payment that a report refers
+    /// to.
+    pub(crate) fn record_before(&mut self, shop: &Shop, request: &Request) {
+        if shop.next_timeout().is_some_and(|(at, _)| at.0 == shop.now.0 + 1) {
+            self.count("one millisecond before a timeout".into());
+        }
+        self.cell = match &request.command {
+            Command::Report(report) if !variant_name(&report.result).starts_with("Refund") => {
+                let payment = shop.payment_attempt(report.reservation, report.attempt);
+                payment
+                    .map(|(_, payment)| format!("{:?} and {}", payment.stage, variant_name(&report.result)))
+            }
+            _ => None,
+        };
+    }
+
+    pub(crate) fn record_outcome(&mut self, command: &Command, outcome: &Outcome) {
+        let command = variant_name(command);
+        if matches!(outcome, Outcome::Done(_) | Outcome::Refused(Refusal::Conflict(_)))
+            && let Some(cell) = self.cell.take()
+        {
+            self.count(cell);
+        }
+        self.count(match outcome {
+            Outcome::Done(done) => format!("{command} done {}", done_label(done)),
+            Outcome::Replayed(done) => format!("{command} replayed {}", done_label(done)),
+            Outcome::Refused(refusal) => format!("{command} refused {}", refusal_label(refusal)),
+        });
+    }
+
+    pub(crate) fn record_edge_cases(&mut self, labels: Vec<String>) {
+        labels.into_iter().for_each(|label| self.count(label));
+    }
+
+    fn count(&mut self, label: String) {
+        *self.counts.entry(label).or_default() += 1;
+    }
+}
+
+impl Sum for Coverage {
+    fn sum<I: Iterator<Item = Coverage>>(parts: I) -> Coverage {
+        parts.fold(Coverage::default(), |mut sum, coverage| {
+            sum.commands += coverage.commands;
+            coverage
+                .counts
+                .into_iter()
+                .for_each(|(label, hits)| *sum.counts.entry(label).or_default() += hits);
+            sum
+        })
+    }
+}
+
+fn done_label(done: &Done) -> String {
+    match done {
+        Done::Product { created: true, .. } => "Created".into(),
+        Done::PaymentStarted { attempt, .. } => format!("PaymentStarted {attempt}"),
+        _ => variant_name(done),
+    }
+}
+
+fn refusal_label(refusal: &Refusal) -> String {
+    match refusal {
+        Refusal::Invalid(field) => format!("Invalid {}", variant_name(field)),
+        Refusal::LimitReached { in_group: true, .. } => "LimitReached in group".into(),
+        Refusal::SoldOut { may_return: false, .. } => "SoldOut permanently".into(),
+        Refusal::Conflict(ConflictState::Product(status)) => format!("Conflict {status:?}"),
+        Refusal::Conflict(ConflictState::Reservation(status)) => format!("Conflict {status:?}"),
+        Refusal::Conflict(ConflictState::Order(status)) => format!("Conflict order {status:?}"),
+        Refusal::Conflict(ConflictState::PaymentAttemptsExhausted) => {
+            "Conflict PaymentAttemptsExhausted".into()
+        }
+        Refusal::Conflict(ConflictState::PaymentModeMismatch(_, mode)) => {
+            format!("Conflict PaymentModeMismatch {mode:?}")
+        }
+        _ => variant_name(refusal),
+    }
+}
+
+/// Returns the variant name from a value's `Debug` output.
+fn variant_name(value: &impl std::fmt::Debug) -> String {
+    let debug = format!("{value:?}");
+    let end = debug.find(|c: char| !c.is_ascii_alphanumeric()).unwrap_or(debug.len());
+    debug[..end].to_owned()
+}

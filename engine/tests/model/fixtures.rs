@@ -1,0 +1,82 @@
+//! The products, buyers and ids that the sequences use, addressed by number.
+
+use engine::{
+    AdjustmentId, BuyerId, Details, LogTime, Metadata, Money, OrderId, ProductId, RefundId, ReservationId,
+    ShardId,
+};
+
+pub(crate) const SHARD: ShardId = ShardId(0);
+/// The start time of every sequence.
+pub(crate) const START: LogTime = LogTime(1_795_737_600_000);
+
+/// Three products of one group (one with provider payment), a free product, a provider-paid product, and one
+/// that exists only if a random move creates it.
+const PRODUCTS: [&str; 6] = ["shoe.42", "shoe.43", "shoe.44", "slot", "card", "shoe.45"];
+const BUYERS: [&str; 4] = ["alice", "bob", "carol", "dora"];
+
+/// The first id number used by random moves. The setup uses lower ones.
+pub(crate) const FIRST_MOVE_ID: u64 = 100;
+
+/// The products created by the setup.
+pub(crate) const ON_SALE: [u8; 5] = [0, 1, 2, 3, 4];
+/// Extra products for `Setup::LargeGroup`, enough to make a buyer's usage counters switch representation.
+pub(crate) const LARGE_GROUP: std::ops::Range<u8> = 6..18;
+
+pub(crate) fn product(number: u8) -> ProductId {
+    match PRODUCTS.get(usize::from(number)) {
+        Some(name) => text(name),
+        None => text(&format!("shoe.{}", 40 + number)),
+    }
+}
+
+pub(crate) fn buyer(number: u8) -> BuyerId {
+    text(BUYERS[usize::from(number) % BUYERS.len()])
+}
+
+pub(crate) fn other_buyer(buyer: &BuyerId) -> BuyerId {
+    let others = BUYERS.map(text::<BuyerId>).into_iter().filter(|other| other != buyer);
+    others.last().expect("there are several buyers")
+}
+
+pub(crate) fn metadata(keys: u8) -> Metadata {
+    Metadata::new((0..keys).map(|key| (format!("key-{key}"), "value".to_owned())).collect())
+        .expect("valid metadata")
+}
+
+pub(crate) fn details(number: u8) -> Details {
+    Details {
+        sku: (number > 0).then(|| text(&format!("SKU {number}"))),
+        metadata: metadata(number),
+        ..Details::default()
+    }
+}
+
+pub(crate) fn usd(amount: u64) -> Money {
+    Money { amount, currency: text("usd") }
+}
+
+pub(crate) fn reservation(number: u64) -> ReservationId {
+    ReservationId::new(SHARD, 0, number)
+}
+
+pub(crate) fn order(number: u64) -> OrderId {
+    OrderId::new(SHARD, 0, number)
+}
+
+pub(crate) fn refund(number: u64) -> RefundId {
+    RefundId::new(SHARD, 0, number)
+}
+
+pub(crate) fn adjustment(number: u64) -> AdjustmentId {
+    AdjustmentId::new(SHARD, 0, number)
+}
+
+/// Extracts the number from an id's random bits.
+pub(crate) fn number(random: u64) -> u64 {
+    random & 0x3fff_ffff_ffff_ffff
+}
+
+/// Parses text that is known to be valid.
+pub(crate) fn text<T: std::str::FromStr>(text: &str) -> T {
+    text.parse().ok().expect("fixture text should be valid")
+}

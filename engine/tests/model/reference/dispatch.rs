@@ -1,0 +1,193 @@
+//! Validates and executes a command in the model.
+
+use engine::command::{AdjustStock, ChangeStock, StatusChange, StockChange};
+use engine::saga::ProviderResult;
+use engine::view::{PaymentStatus, PaymentView, ReservationView};
+use engine::{Command, Done, IdempotencyScope, LogTime, Outcome, RefundId, Refusal, ShardResponse};
+
+use super::idempotency::{canonical_request, reservation_of};
+use super::payment_attempt::PaymentAttempt;
+use super::refusals::Refusals;
+use super::shop::Shop;
+
+/// A command with its batch time, rules version, idempotency key and deadline.
+#[derive(Clone, Debug)]
+pub(crate) struct Request {
+    /// The batch time. Log time does not go back if this is in the past.
+    pub(crate) now: LogTime,
+    pub(crate) rules: u16,
+    pub(crate) command: Command,
+    pub(crate) key: Option<IdempotencyScope>,
+    pub(crate) not_after: LogTime,
+}
+
+impl Shop {
+    /// Applies a request. Returns its outcome and, unless it is refused, the client's response.
+    pub(crate) fn send(&mut self, request: &Request) -> (Outcome, Option<ShardResponse>) {
+        self.advance_time(request.now);
+        let is_init = matches!(request.command, Command::InitShard(_));
+        if !(rules_needed(&request.command)..=self.rules()).contains(&request.rules)
+            || !(self.is_initialized || is_init)
+        {
+            return (Outcome::Refused(Refusal::NotReady), None);
+        }
+        let mut refusals = Refusals::default();
+        if let Some(record) = request.key.as_ref().and_then(|scope| self.lookup_key(scope)) {
+            if record.request == canonical_request(&request.command) {
+                let (done, response) = (record.done.clone(), record.response.clone());
+                if record.expires_at().0 == self.now.0 + 1 {
+                    self.edge_cases.push("response replayed in its last millisecond".into());
+                }
+                return (Outcome::Replayed(done), Some(response));
+            }
+            refusals.add(Refusal::KeyReused);
+        }
+        refusals.add_if(request.not_after < self.now, Refusal::TooLate);
+        self.refusals(&request.command, request.key.is_some(), &mut refusals);
+        if let Some(refusal) = refusals.first() {
+            return (Outcome::Refused(refusal), None);
+        }
+        let done = self.execute(&request.command);
+        let response = self.response(&done);
+        if let Some(scope) = &request.key {
+            self.record_result(scope, &request.command, &done, &response);
+        }
+        (Outcome::Done(done), Some(response))
+    }
+
+    fn refusals(&self, command: &Command, has_key: bool, refusals: &mut Refusals) {
+        match command {
+            Command::InitShard(_) => {}
+            Command::ActivateRules(rules) => {
+                refusals.add_if(
+                    !(self.rules()..=2).contains(&rules.version),
+                    Refusal::Invalid(engine::Field::Rules),
+                );
+            }
+            Command::PutProduct(put) => self.check_put(put, refusals),
+            Command::PauseProduct(id) | Command::ResumeProduct(id) => {
+                self.check_status_change(id, false, refusals)
+            }
+            Command::ArchiveProduct(id) => self.check_status_change(id, true, refusals),
+            Command::AdjustStock(adjust) => self.check_adjustment(&unconditional(adjust), refusals),
+            Command::ChangeStock(change) => self.check_adjustment(change, refusals),
+            Command::SaveProduct(save) => self.check_put(&save.put, refusals),
+            Command::ChangeStatus(status) => {
+                self.check_revision(&status.product, Some(status.if_revision), refusals);
+                self.check_status_change(&status.product, status.change == StatusChange::Archive, refusals);
+            }
+            Command::ChangeGroup(group) => self.check_group(group, refusals),
+            Command::Reserve(reserve) => self.check_attempt(reserve, false, has_key, refusals),
+            Command::Purchase(purchase) => self.check_attempt(&purchase.reserve, true, has_key, refusals),
+            Command::Cancel(cancel) => self.check_cancel(cancel, refusals),
+            Command::Checkout(checkout) => self.check_checkout(checkout, has_key, refusals),
+            Command::Confirm(confirm) => self.check_confirm(confirm, refusals),
+            Command::Release(release) => self.check_release(release, refusals),
+            Command::Refund(refund) => self.check_refund(refund, has_key, refusals),
+            Command::Pay(pay) => self.check_pay(pay, has_key, refusals),
+            Command::Report(report) => match refund_of(&report.result) {
+                Some(refund) => self.check_refund_report(report, refund, refusals),
+                None => self.check_report(report, refusals),
+            },
+            Command::ProviderEvent(event) => self.check_provider_event(event, refusals),
+            _ => unreachable!("lanes and the outbox have separate tests"),
+        }
+    }
+
+    fn execute(&mut self, command: &Command) -> Done {
+        match command {
+            Command::InitShard(_) => self.is_initialized = true,
+            Command::ActivateRules(rules) => self.is_upgraded = rules.version == 2,
+            Command::PutProduct(put) => return self.put(put, None, None),
+            Command::PauseProduct(id) => return self.change_status(id, |product| product.paused = true),
+            Command::ResumeProduct(id) => return self.change_status(id, |product| product.paused = false),
+            Command::ArchiveProduct(id) => return self.change_status(id, |product| product.archived = true),
+            Command::AdjustStock(adjust) => return self.adjust(&unconditional(adjust)),
+            Command::ChangeStock(change) => return self.adjust(change),
+            Command::SaveProduct(save) => return self.put(&save.put, Some(&save.details), save.paused),
+            Command::ChangeStatus(status) => {
+                return self.change_status(&status.product, |product| match status.change {
+                    StatusChange::Pause => product.paused = true,
+                    StatusChange::Resume => product.paused = false,
+                    StatusChange::Archive => product.archived = true,
+                });
+            }
+            Command::ChangeGroup(group) => return self.change_group(group),
+            Command::Reserve(reserve) => return self.attempt(reserve, false),
+            Command::Purchase(purchase) => return self.attempt(&purchase.reserve, true),
+            Command::Cancel(cancel) => return self.cancel(cancel.reservation),
+            Command::Checkout(checkout) => return self.checkout(checkout.reservation),
+            Command::Confirm(confirm) => return self.confirm(confirm),
+            Command::Release(release) => return self.release(release.reservation),
+            Command::Refund(refund) => return self.refund(refund),
+            Command::Pay(pay) => return self.start_payment(pay.reservation, PaymentAttempt::new(pay.order)),
+            Command::Report(report) => match refund_of(&report.result) {
+                Some(refund) => self.apply_refund_report(&report.result, refund),
+                None => self.report(report),
+            },
+            Command::ProviderEvent(event) => self.provider_event(event),
+            _ => unreachable!("lanes and the outbox have separate tests"),
+        }
+        Done::Internal
+    }
+
+    /// Returns the response to an executed command: the object's current view. The exception is a
+    /// cancellation, whose response always shows an earlier payment as declined, regardless of later provider
+    /// results.
+    fn response(&self, done: &Done) -> ShardResponse {
+        match done {
+            Done::Internal => ShardResponse::Empty,
+            Done::Product { created, product } => ShardResponse::Product(product.clone(), *created),
+            Done::Adjusted(adjustment) => ShardResponse::Adjustment(adjustment.clone()),
+            Done::Group(summary) => ShardResponse::Group(*summary),
+            Done::Refunded(id) | Done::RefundStarted(id) => {
+                ShardResponse::Refund(Box::new(self.refund_view(*id)))
+            }
+            _ => {
+                let id = reservation_of(done).expect("the remaining results refer to a reservation");
+                let view = self.reservation_view(id);
+                let payment = view.payment.map(|payment| match done {
+                    Done::Cancelled(_) => {
+                        Box::new(PaymentView { status: PaymentStatus::Declined, ..*payment })
+                    }
+                    _ => payment,
+                });
+                ShardResponse::Reservation(Box::new(ReservationView { payment, ..view }))
+            }
+        }
+    }
+}
+
+fn rules_needed(command: &Command) -> u16 {
+    match command {
+        Command::SaveProduct(_)
+        | Command::ChangeStatus(_)
+        | Command::ChangeGroup(_)
+        | Command::ChangeStock(_) => 2,
+        _ if command.attempt().is_some_and(|attempt| !attempt.reserve.metadata.is_empty()) => 2,
+        _ => 1,
+    }
+}
+
+fn unconditional(adjust: &AdjustStock) -> ChangeStock {
+    let AdjustStock { id, product, delta, reason } = adjust.clone();
+    ChangeStock {
+        id,
+        product,
+        change: StockChange::Delta(delta),
+        reason,
+        expected_sold: None,
+        if_revision: None,
+    }
+}
+
+/// Returns the refund that a provider result refers to, if any.
+pub(crate) fn refund_of(result: &ProviderResult) -> Option<RefundId> {
+    match result {
+        ProviderResult::RefundMade(refund, _)
+        | ProviderResult::RefundSucceeded(refund)
+        | ProviderResult::RefundFailed(refund, _)
+        | ProviderResult::RefundUnchanged(refund) => Some(*refund),
+        _ => None,
+    }
+}

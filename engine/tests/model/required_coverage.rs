@@ -1,0 +1,179 @@
+//! The situations that a full run must reach for its result to be meaningful.
+
+use super::coverage::Coverage;
+
+/// The minimum number of times that each situation must occur.
+const HITS_MIN: u64 = 3;
+
+/// The outcomes of each command, except a few that random runs rarely reach.
+const OUTCOMES: &[(&str, &str)] = &[
+    ("InitShard done", "Internal"),
+    ("InitShard refused", "NotReady, KeyReused"),
+    ("ActivateRules done", "Internal"),
+    ("ActivateRules refused", "TooLate, Invalid Rules"),
+    ("PutProduct done", "Created, Product"),
+    ("PutProduct replayed", "Created, Product"),
+    (
+        "PutProduct refused",
+        "NotReady, TooLate, Invalid ClosesAt, Invalid HoldSeconds, Invalid Lanes, Invalid MaxPerBuyer, \
+        Invalid MaxPerBuyerInGroup, Invalid Price, Invalid Stock, KeyReused, RevisionMismatch, \
+        Conflict Archived, Conflict Open",
+    ),
+    ("PauseProduct done", "Product"),
+    ("PauseProduct replayed", "Product"),
+    ("PauseProduct refused", "NotReady, TooLate, NotFound, KeyReused, Conflict Archived"),
+    ("ResumeProduct done", "Product"),
+    ("ResumeProduct replayed", "Product"),
+    ("ResumeProduct refused", "NotReady, TooLate, NotFound, KeyReused, Conflict Archived"),
+    ("ArchiveProduct done", "Product"),
+    ("ArchiveProduct replayed", "Product"),
+    ("ArchiveProduct refused", "NotFound, KeyReused"),
+    ("AdjustStock done", "Adjusted"),
+    ("AdjustStock replayed", "Adjusted"),
+    (
+        "AdjustStock refused",
+        "NotReady, TooLate, Invalid Delta, NotFound, KeyReused, Conflict Archived, StockCommitted",
+    ),
+    ("SaveProduct done", "Created, Product"),
+    ("SaveProduct replayed", "Product"),
+    ("SaveProduct refused", "NotReady, KeyReused, RevisionMismatch, Conflict Archived"),
+    ("ChangeStatus done", "Product"),
+    ("ChangeStatus refused", "NotReady, NotFound, RevisionMismatch"),
+    ("ChangeGroup done", "Group"),
+    ("ChangeGroup replayed", "Group"),
+    ("ChangeGroup refused", "NotReady, Invalid ClosesAt, KeyReused"),
+    ("ChangeStock done", "Adjusted"),
+    ("ChangeStock replayed", "Adjusted"),
+    ("ChangeStock refused", "NotReady, Invalid Total, RevisionMismatch, SoldMismatch, StockCommitted"),
+    ("Reserve done", "Ordered, Reserved"),
+    ("Reserve replayed", "Ordered, Reserved"),
+    (
+        "Reserve refused",
+        "NotReady, TooLate, TooManyKeys, Invalid PaymentMethod, Invalid Quantity, NotFound, KeyReused, \
+         SaleNotStarted, SalePaused, SaleEnded, LimitReached, LimitReached in group, SoldOut, SoldOut \
+         permanently, Conflict Cancelled, Conflict Expired, Conflict Held, Conflict Paid, Conflict \
+         PaymentModeMismatch External, Conflict Paying, Conflict order Confirmed",
+    ),
+    ("Purchase done", "Ordered, PaymentStarted 1"),
+    ("Purchase replayed", "Ordered, PaymentStarted 1"),
+    (
+        "Purchase refused",
+        "NotReady, TooLate, TooManyKeys, Invalid Quantity, NotFound, KeyReused, SaleNotStarted, SalePaused, \
+         SaleEnded, LimitReached, LimitReached in group, SoldOut, SoldOut permanently, Conflict Cancelled, \
+         Conflict Expired, Conflict Held, Conflict Paid, Conflict PaymentModeMismatch External, Conflict \
+         Paying, Conflict order Confirmed",
+    ),
+    ("Cancel done", "Cancelled"),
+    ("Cancel replayed", "Cancelled"),
+    (
+        "Cancel refused",
+        "NotReady, TooLate, NotFound, KeyReused, Conflict Paid, Conflict Paying, ReservationExpired",
+    ),
+    ("Checkout done", "CheckedOut"),
+    ("Checkout replayed", "CheckedOut"),
+    (
+        "Checkout refused",
+        "NotReady, TooLate, TooManyKeys, NotFound, KeyReused, Conflict Cancelled, Conflict Held, Conflict \
+         Paid, Conflict PaymentModeMismatch Provider, Conflict Paying, ReservationExpired",
+    ),
+    ("Confirm done", "Confirmed"),
+    ("Confirm replayed", "Confirmed"),
+    (
+        "Confirm refused",
+        "NotReady, TooLate, Invalid Amount, Invalid Currency, NotFound, KeyReused, Conflict Cancelled, \
+         Conflict Held, Conflict Paid, Conflict PaymentModeMismatch Provider, Conflict Paying, Conflict \
+         order Confirmed, ReservationExpired",
+    ),
+    ("Release done", "Released, ReleasedToExpired"),
+    ("Release replayed", "Released"),
+    (
+        "Release refused",
+        "NotReady, TooLate, NotFound, KeyReused, Conflict Cancelled, Conflict Held, Conflict Paid, \
+        Conflict Paying, ReservationExpired",
+    ),
+    ("Pay done", "PaymentStarted 1, PaymentStarted 2, PaymentStarted 3"),
+    ("Pay replayed", "PaymentStarted 1, PaymentStarted 2"),
+    (
+        "Pay refused",
+        "NotReady, TooLate, TooManyKeys, NotFound, KeyReused, Conflict Cancelled, Conflict Paid, Conflict \
+         PaymentModeMismatch External, Conflict PaymentModeMismatch None, Conflict Paying, Conflict \
+         PaymentAttemptsExhausted, Conflict order Confirmed, ReservationExpired",
+    ),
+    ("Refund done", "RefundStarted, Refunded"),
+    ("Refund replayed", "RefundStarted, Refunded"),
+    (
+        "Refund refused",
+        "NotReady, TooLate, TooManyKeys, Invalid Amount, Invalid Restock, NotFound, KeyReused, \
+        Conflict order Cancelled, Conflict order Confirmed, Conflict order PartiallyRefunded, \
+        Conflict order Refunded",
+    ),
+    ("Report done", "Internal"),
+    ("Report replayed", "Internal"),
+    (
+        "Report refused",
+        "NotReady, TooLate, NotFound, KeyReused, Conflict Cancelled, Conflict Expired, Conflict Held, \
+        Conflict Paid, Conflict Paying, Conflict order Cancelled, Conflict order Confirmed, \
+        Conflict order PartiallyRefunded, Conflict order Refunded",
+    ),
+    ("ProviderEvent done", "Internal"),
+    ("ProviderEvent replayed", "Internal"),
+    ("ProviderEvent refused", "NotReady, TooLate, NotFound, KeyReused"),
+];
+
+/// The transition table in `engine/src/shard/saga/mod.rs`: every provider result in every stage.
+const STAGES: &str = "Queued, Begun, Created, Processing, RequiresAction, Authorized, Captured, Cancelling, Declined, \
+    Unsettled, Compensating, Dead";
+const PROVIDER_RESULTS: &str = "Started, Created, Rejected, ActionRequired, Processing, Authorized, Declined, Cancelled, Captured, \
+     CaptureFailed, CompensationMade, Compensated, CompensationFailed, Unchanged";
+
+/// Timer-driven transitions and rare edge cases.
+const EDGE_CASES: &[&str] = &[
+    "buyer has more than eight products",
+    "one millisecond before a timeout",
+    "reservation is purged",
+    "reservation is purged exactly on time",
+    "reservation is retained",
+    "reservation is retained exactly on time",
+    "idempotency record expires exactly on time",
+    "response replayed in its last millisecond",
+    "duplicate provider event",
+    "cannot create an order for a payment that is Authorized",
+    "cannot create an order for a payment that is Captured",
+    "result not recorded at the key limit",
+    "timeout fires exactly on time",
+    "timeout: Held, Compensating, final",
+    "timeout: Held, Dead, final",
+    "timeout: Held, Declined, final",
+    "timeout: Held, Unsettled, final",
+    "timeout: Held, no attempt, final",
+    "timeout: Paying, Begun",
+    "timeout: Paying, Begun, final",
+    "timeout: Paying, Cancelling, final",
+    "timeout: Paying, Compensating, final",
+    "timeout: Paying, Created",
+    "timeout: Paying, Created, final",
+    "timeout: Paying, Processing",
+    "timeout: Paying, Queued, final",
+    "timeout: Paying, RequiresAction",
+    "timeout: Paying, no attempt, final",
+];
+
+impl Coverage {
+    /// Returns the required situations that occurred too rarely.
+    pub(crate) fn missed(&self) -> Vec<String> {
+        let outcomes = OUTCOMES.iter().flat_map(|(command, outcomes)| {
+            split_list(outcomes).map(move |outcome| format!("{command} {outcome}"))
+        });
+        let cells = split_list(STAGES).flat_map(|stage| {
+            split_list(PROVIDER_RESULTS).map(move |result| format!("{stage} and {result}"))
+        });
+        let edge_cases = EDGE_CASES.iter().map(|&label| label.to_owned());
+        let all = outcomes.chain(cells).chain(edge_cases);
+        let is_missed = |label: &String| self.counts.get(label).is_none_or(|&count| count < HITS_MIN);
+        all.filter(is_missed).collect()
+    }
+}
+
+fn split_list(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim)
+}

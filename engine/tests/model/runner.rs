@@ -1,0 +1,246 @@
+//! Runs one sequence on the model and the engine in lockstep.
+
+use std::cell::RefCell;
+
+use engine::command::{ActivateRules, InitShard, PutProduct, Reserve};
+use engine::{Command, Done, IdempotencyScope, LogDuration, LogTime, Outcome, command::Cancel};
+
+use super::compare::{self, PreviousViews};
+use super::coverage::Coverage;
+use super::fixtures::{self, START};
+use super::moves::{Action, Due, Move, Wait};
+use super::reference::{Request, Shop};
+use super::replicas::{Applied, CheckResult, Replicas, check_eq};
+use super::resolve::{Resolver, SECRET, initial_description};
+use super::scopes::scope;
+use super::trace;
+
+/// A setup and the sequence of moves that follows it.
+#[derive(Clone, Debug)]
+pub(crate) struct Case {
+    pub(crate) setup: Setup,
+    pub(crate) moves: Vec<Move>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Setup {
+    /// The shard is not initialized.
+    Uninitialized,
+    /// Some products are on sale.
+    Sale,
+    /// Like `Sale`, and one buyer is close to the idempotency key limit.
+    NearKeyLimit,
+    /// Like `Sale`, and one buyer holds a unit of most products in a large group.
+    LargeGroup,
+    /// Like `Sale`, with rules version 2 active.
+    Upgraded,
+}
+
+/// The number of keys that `Setup::NearKeyLimit` uses: two below the per-buyer limit.
+const SETUP_KEYS: u64 = 998;
+
+pub(crate) struct Runner<'a> {
+    shop: Shop,
+    replicas: Replicas,
+    resolver: Resolver,
+    previous_views: PreviousViews,
+    /// The engine's first result for each idempotency key.
+    first_results: Vec<(IdempotencyScope, Done)>,
+    coverage: &'a RefCell<Coverage>,
+    /// A readable log of the steps, recorded only if set.
+    pub(crate) trace: Option<Vec<String>>,
+}
+
+impl<'a> Runner<'a> {
+    pub(crate) fn new(coverage: &'a RefCell<Coverage>) -> Runner<'a> {
+        Runner {
+            shop: Shop::default(),
+            replicas: Replicas::new(),
+            resolver: Resolver::default(),
+            previous_views: PreviousViews::default(),
+            first_results: Vec::new(),
+            coverage,
+            trace: None,
+        }
+    }
+
+    /// Runs a case to its end or to the first mismatch.
+    pub(crate) fn run(&mut self, case: &Case) -> CheckResult {
+        self.set_up(case.setup)?;
+        for step in &case.moves {
+            self.run_move(step)?;
+        }
+        self.replicas.catch_up()?;
+        self.replicas.reload(true)
+    }
+
+    fn set_up(&mut self, setup: Setup) -> CheckResult {
+        if matches!(setup, Setup::Uninitialized) {
+            return self.send(setup_request(Command::InitShard(InitShard { secret: SECRET }), 0), false);
+        }
+        self.send(setup_request(Command::InitShard(InitShard { secret: SECRET }), 1), false)?;
+        let has_large_group = matches!(setup, Setup::LargeGroup);
+        let extra = fixtures::LARGE_GROUP.filter(|_| has_large_group);
+        for number in fixtures::ON_SALE.into_iter().chain(extra) {
+            let product = fixtures::product(number);
+            let mut description = initial_description(&product);
+            if has_large_group {
+                (description.max_per_buyer_in_group, description.hold) = (Some(14), LogDuration(600_000));
+            }
+            let put = PutProduct { product, description, if_revision: None };
+            self.send(setup_request(Command::PutProduct(Box::new(put)), 1), false)?;
+        }
+        match setup {
+            Setup::NearKeyLimit => self.use_up_keys(),
+            Setup::LargeGroup => self.hold_large_group(),
+            Setup::Upgraded => {
+                self.send(setup_request(Command::ActivateRules(ActivateRules { version: 2 }), 1), false)
+            }
+            Setup::Uninitialized | Setup::Sale => Ok(()),
+        }
+    }
+
+    /// Reserves most products of the large group for one buyer.
+    fn hold_large_group(&mut self) -> CheckResult {
+        for number in fixtures::LARGE_GROUP.skip(1) {
+            let reserve = reserve(u64::from(number), number);
+            self.send(setup_request(Command::Reserve(reserve), 1), false)?;
+        }
+        Ok(())
+    }
+
+    /// Uses up one buyer's keys by cancelling the same hold repeatedly, each time with a new key.
+    fn use_up_keys(&mut self) -> CheckResult {
+        let reserve = reserve(1, 0);
+        let reservation = reserve.reservation;
+        self.send(setup_request(Command::Reserve(reserve), 1), false)?;
+        let cancels = (0..SETUP_KEYS).map(|key| {
+            let cancel = setup_request(Command::Cancel(Cancel { reservation, buyer: None }), 1);
+            let (principal, route) = ("alice".to_owned(), "DELETE /v1/reservations".to_owned());
+            Request { key: Some(IdempotencyScope { principal, route, key: key.to_string() }), ..cancel }
+        });
+        let cancels = cancels.collect::<Vec<_>>();
+        let applied = self.replicas.apply(&cancels)?;
+        self.resolver.history.extend(cancels.iter().cloned());
+        for (request, outcome) in cancels.iter().zip(&applied.outcomes) {
+            check_eq("outcome", &self.shop.send(request).0, outcome)?;
+        }
+        self.previous_views.compare(&self.shop, &self.replicas.first, &applied.events)
+    }
+
+    fn run_move(&mut self, step: &Move) -> CheckResult {
+        let now = self.time_after(step.wait);
+        self.shop.advance_time(now);
+        let request = self.build_request(step, now);
+        self.send(request, step.reloads)?;
+        self.coverage.borrow_mut().commands += 1;
+        if step.ends_batch { self.replicas.catch_up() } else { Ok(()) }
+    }
+
+    fn time_after(&self, wait: Wait) -> LogTime {
+        let now = self.shop.now.0;
+        match wait {
+            Wait::None => LogTime(now),
+            Wait::Millis(millis) => LogTime(now + millis),
+            Wait::Back(millis) => LogTime(now - millis),
+            Wait::Until(due, nth, offset_ms) => {
+                let mut deadlines = self.deadlines(due).collect::<Vec<_>>();
+                deadlines.sort_unstable();
+                deadlines.dedup();
+                let at = deadlines.get(usize::from(nth)).or(deadlines.last());
+                at.map_or(LogTime(now), |at| LogTime(at.0.saturating_add_signed(offset_ms)))
+            }
+        }
+    }
+
+    fn deadlines(&self, due: Due) -> Box<dyn Iterator<Item = LogTime> + '_> {
+        let shop = &self.shop;
+        match due {
+            Due::Timeout => Box::new(shop.reservations.values().filter_map(|record| record.deadline())),
+            Due::Window => Box::new(shop.window_times()),
+            Due::KeyExpiry => Box::new(shop.idempotency_records.iter().map(|record| record.expires_at())),
+            Due::Purge => {
+                let finished = shop.reservations.values().filter(|record| !record.status.is_live());
+                Box::new(finished.map(|record| record.retained_until))
+            }
+        }
+    }
+
+    fn build_request(&mut self, step: &Move, now: LogTime) -> Request {
+        if let Action::Resend(past, keeps_ids) = step.action
+            && let Some(request) = self.resolver.resend(past, keeps_ids, now, &self.shop)
+        {
+            return request;
+        }
+        let command = self.resolver.command(&step.action, &self.shop);
+        let key = step.key.and_then(|key| scope(&command, key));
+        let deadline = |millis: i64| LogTime(self.shop.now.0.saturating_add_signed(millis));
+        let not_after = step.deadline_ms.map_or(LogTime::NEVER, deadline);
+        Request { now, rules: step.rules.unwrap_or(self.shop.rules()), command, key, not_after }
+    }
+
+    /// Sends a request to the model and the engine, and compares all observable state.
+    fn send(&mut self, request: Request, reloads: bool) -> CheckResult {
+        self.resolver.history.push(request.clone());
+        self.shop.advance_time(request.now);
+        self.coverage.borrow_mut().record_before(&self.shop, &request);
+        let applied = self.replicas.apply(std::slice::from_ref(&request))?;
+        if let Some(trace) = &mut self.trace {
+            trace.push(trace::step(&request, &applied.outcomes[0], reloads));
+        }
+        self.coverage.borrow_mut().record_outcome(&request.command, &applied.outcomes[0]);
+        self.compare(&request, &applied)?;
+        self.coverage.borrow_mut().record_edge_cases(std::mem::take(&mut self.shop.edge_cases));
+        self.replicas.reload(reloads)
+    }
+
+    fn compare(&mut self, request: &Request, applied: &Applied) -> CheckResult {
+        let (expected, response) = self.shop.send(request);
+        let actual = &applied.outcomes[0];
+        check_eq("outcome", &expected, &compare::normalize_outcome(actual, &expected))?;
+        if let (Some(expected), Outcome::Done(done) | Outcome::Replayed(done)) = (&response, actual) {
+            let actual_response = self.replicas.first.response(done);
+            check_eq("response", expected, &compare::normalize_response(&actual_response))?;
+            self.compare_with_first(request, actual, done)?;
+        }
+        self.previous_views.compare(&self.shop, &self.replicas.first, &applied.events)
+    }
+
+    /// Checks that a replayed result is exactly the first result for its key.
+    fn compare_with_first(&mut self, request: &Request, actual: &Outcome, done: &Done) -> CheckResult {
+        let Some(scope) = &request.key else { return Ok(()) };
+        let recorded = self.first_results.iter().position(|(recorded, _)| recorded == scope);
+        match (actual, recorded) {
+            (Outcome::Replayed(_), Some(index)) => {
+                check_eq("first and replayed result", &self.first_results[index].1, done)
+            }
+            (Outcome::Replayed(_), None) => Ok(()),
+            (_, Some(index)) => {
+                self.first_results[index].1 = done.clone();
+                Ok(())
+            }
+            (_, None) => {
+                self.first_results.push((scope.clone(), done.clone()));
+                Ok(())
+            }
+        }
+    }
+}
+
+/// Builds a reservation for the setup's buyer.
+fn reserve(id: u64, product: u8) -> Reserve {
+    Reserve {
+        reservation: fixtures::reservation(id),
+        order: fixtures::order(id),
+        product: fixtures::product(product),
+        buyer: fixtures::buyer(0),
+        quantity: 1,
+        metadata: Default::default(),
+        reference: None,
+        purchase: false,
+    }
+}
+
+fn setup_request(command: Command, rules: u16) -> Request {
+    Request { now: START, rules, command, key: None, not_after: LogTime::NEVER }
+}

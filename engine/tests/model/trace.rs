@@ -1,0 +1,167 @@
+//! Formats the steps of a failing sequence for debugging.
+
+use engine::saga::TaskReport;
+use engine::{
+    BuyerId, Command, Description, Done, LogTime, OrderId, Outcome, RefundId, Refusal, ReservationId,
+};
+
+use super::fixtures::{START, number};
+use super::reference::Request;
+
+/// Formats one request and its outcome.
+pub(crate) fn step(request: &Request, outcome: &Outcome, reloads: bool) -> String {
+    let mut line = format!("{} {}", time(request.now), command(&request.command));
+    if let Some(key) = &request.key {
+        line.push_str(&format!(", {} of {} at {}", key.key, key.principal, key.route));
+    }
+    if request.not_after != LogTime::NEVER {
+        line.push_str(&format!(", until {}", time(request.not_after)));
+    }
+    if request.rules != 1 {
+        line.push_str(&format!(", rules {}", request.rules));
+    }
+    let result = match outcome {
+        Outcome::Done(done) => format!("done: {}", done_summary(done)),
+        Outcome::Replayed(done) => format!("replayed: {}", done_summary(done)),
+        Outcome::Refused(Refusal::LimitReached { limit, live, .. }) => {
+            format!("refused: limit of {limit} reached, {} are live", live.len())
+        }
+        Outcome::Refused(refusal) => format!("refused: {refusal:?}"),
+    };
+    format!("{line}\n    {result}{}", if reloads { "\n    reloaded from its snapshot" } else { "" })
+}
+
+fn done_summary(done: &Done) -> String {
+    match done {
+        Done::Internal => "no response".into(),
+        Done::Product { created, product } => {
+            let state = if *created { "created" } else { "existing" };
+            format!("{state}, {:?}, revision {}", product.status, product.revision)
+        }
+        Done::Adjusted(adjustment) => format!("{:?}", adjustment.stock),
+        Done::Group(summary) => format!("{summary:?}"),
+        Done::Reserved(id) => format!("{} held", reservation_name(*id)),
+        Done::Ordered(id) | Done::Confirmed(id) => format!("{} paid", reservation_name(*id)),
+        Done::Cancelled(id) => format!("{} cancelled", reservation_name(*id)),
+        Done::CheckedOut { reservation, pay_by } => {
+            format!("{} paying until {}", reservation_name(*reservation), time(*pay_by))
+        }
+        Done::Released(id) => format!("{} held again", reservation_name(*id)),
+        Done::ReleasedToExpired(id) => format!("{} expired", reservation_name(*id)),
+        Done::Refunded(id) => format!("{} succeeded", refund_name(*id)),
+        Done::RefundStarted(id) => format!("{} pending", refund_name(*id)),
+        Done::PaymentStarted { reservation, attempt } => {
+            format!("{} paying, attempt {attempt}", reservation_name(*reservation))
+        }
+    }
+}
+
+/// Formats a product's description, omitting a default window and lane count.
+fn description(terms: &Description) -> String {
+    let mut text = format!("{} for {}, by {:?}", terms.stock, terms.price, terms.payment);
+    text.push_str(&format!(
+        ", limit {} {:?}, hold {} ms",
+        terms.max_per_buyer, terms.max_per_buyer_in_group, terms.hold.0
+    ));
+    if terms.opens_at != LogTime::default() {
+        text.push_str(&format!(", opens {}", time(terms.opens_at)));
+    }
+    if let Some(closes_at) = terms.closes_at {
+        text.push_str(&format!(", closes {}", time(closes_at)));
+    }
+    if terms.lanes != 1 {
+        text.push_str(&format!(", {} lanes", terms.lanes));
+    }
+    text
+}
+
+/// Formats a time relative to the start of the sequence.
+fn time(at: LogTime) -> String {
+    let millis = i128::from(at.0) - i128::from(START.0);
+    format!("{}.{:03} s", millis.div_euclid(1_000), millis.rem_euclid(1_000))
+}
+
+fn command(command: &Command) -> String {
+    match command {
+        Command::InitShard(_) => "init shard".into(),
+        Command::ActivateRules(rules) => format!("activate rules {}", rules.version),
+        Command::PutProduct(put) => {
+            let precondition =
+                put.if_revision.map_or(String::new(), |revision| format!(" if revision {revision}"));
+            format!("put {}{precondition}: {}", put.product, description(&put.description))
+        }
+        Command::PauseProduct(id) => format!("pause {id}"),
+        Command::ResumeProduct(id) => format!("resume {id}"),
+        Command::ArchiveProduct(id) => format!("archive {id}"),
+        Command::AdjustStock(adjust) => format!("adjust {} by {}", adjust.product, adjust.delta),
+        Command::Reserve(reserve) => attempt(reserve),
+        Command::Purchase(purchase) => {
+            format!("{} with {}", attempt(&purchase.reserve), purchase.params.method)
+        }
+        Command::Cancel(cancel) => {
+            format!("cancel {}{}", reservation_name(cancel.reservation), caller_suffix(&cancel.buyer))
+        }
+        Command::Checkout(checkout) => {
+            format!("checkout {}{}", reservation_name(checkout.reservation), caller_suffix(&checkout.buyer))
+        }
+        Command::Release(release) => {
+            format!("release {}{}", reservation_name(release.reservation), caller_suffix(&release.buyer))
+        }
+        Command::Confirm(confirm) => {
+            let (caller, paid) = (caller_suffix(&confirm.buyer), confirm.paid);
+            let (id, order, payment) =
+                (reservation_name(confirm.reservation), order_name(confirm.order), &confirm.payment);
+            format!("confirm {id}{caller} paid {paid} payment {payment} order {order}")
+        }
+        Command::Pay(pay) => {
+            let (id, caller, order) =
+                (reservation_name(pay.reservation), caller_suffix(&pay.buyer), order_name(pay.order));
+            format!("pay {id}{caller} with {} order {order}", pay.params.method)
+        }
+        Command::Refund(refund) => {
+            let amount = refund.amount.map_or("all".to_owned(), |amount| amount.to_string());
+            let restock = if refund.restock { " restock" } else { "" };
+            format!("refund {amount} of {} as {}{restock}", order_name(refund.order), refund_name(refund.id))
+        }
+        Command::Report(TaskReport { reservation, attempt, last_seen_event, result }) => {
+            format!(
+                "report {} attempt {attempt} last seen event {last_seen_event}: {result:?}",
+                reservation_name(*reservation)
+            )
+        }
+        Command::ProviderEvent(event) => {
+            let refund =
+                event.refund.map_or(String::new(), |refund| format!(" refund {}", refund_name(refund)));
+            let intent = event.intent.as_ref().map_or(String::new(), |intent| format!(" intent {intent}"));
+            format!(
+                "provider event for {}: {}{intent}{refund}",
+                reservation_name(event.reservation),
+                event.event
+            )
+        }
+        other => format!("{other:?}"),
+    }
+}
+
+fn attempt(reserve: &engine::command::Reserve) -> String {
+    let purchase = if reserve.purchase { " purchase" } else { "" };
+    let (id, order) = (reservation_name(reserve.reservation), order_name(reserve.order));
+    let (quantity, product, buyer) = (reserve.quantity, &reserve.product, &reserve.buyer);
+    format!("reserve {quantity} x {product} for {buyer} as {id} order {order}{purchase}")
+}
+
+fn caller_suffix(buyer: &Option<BuyerId>) -> String {
+    buyer.as_ref().map_or(String::new(), |buyer| format!(" by {buyer}"))
+}
+
+fn reservation_name(id: ReservationId) -> String {
+    format!("r{}", number(id.random()))
+}
+
+fn order_name(id: OrderId) -> String {
+    format!("o{}", number(id.random()))
+}
+
+fn refund_name(id: RefundId) -> String {
+    format!("f{}", number(id.random()))
+}

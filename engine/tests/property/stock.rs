@@ -1,0 +1,69 @@
+//! Oracle for stock: recounts it from the events alone.
+
+use std::collections::BTreeMap;
+
+use engine::view::{OrderStatus, RefundStatus, ReservationView};
+use engine::{Event, EventPayload, OrderId, ProductId, ReservationId, Shard};
+use proptest::prelude::*;
+
+/// The state reconstructed from events.
+#[derive(Default)]
+pub(crate) struct StockOracle {
+    sequence: u64,
+    reservations: BTreeMap<ReservationId, ReservationView>,
+    /// The product of each order and its units, which are 0 once restocked.
+    orders: BTreeMap<OrderId, (ProductId, u64)>,
+    adjusted: BTreeMap<ProductId, i64>,
+}
+
+impl StockOracle {
+    pub(crate) fn record(&mut self, events: &[Event]) {
+        for event in events {
+            // The first five events created the initial products.
+            assert_eq!(
+                event.sequence,
+                self.sequence.max(5) + 1,
+                "event sequence numbers should have no gaps"
+            );
+            self.sequence = event.sequence;
+            match &event.payload {
+                EventPayload::Product(_) => {}
+                EventPayload::Adjustment(view) => {
+                    *self.adjusted.entry(view.product.clone()).or_default() += view.delta
+                }
+                EventPayload::Reservation(view) => {
+                    self.reservations.insert(view.id, (**view).clone());
+                }
+                EventPayload::Order(view) => {
+                    let units = u64::from(view.quantity);
+                    let (_, units) = self.orders.entry(view.id).or_insert((view.product.clone(), units));
+                    if view.status == OrderStatus::Cancelled {
+                        *units = 0;
+                    }
+                }
+                EventPayload::Refund(view) if view.restock && view.status == RefundStatus::Succeeded => {
+                    self.orders.entry(view.order).and_modify(|(_, units)| *units = 0);
+                }
+                EventPayload::Refund(_) => {}
+            }
+        }
+    }
+
+    pub(crate) fn check(&self, shard: &Shard) -> Result<(), TestCaseError> {
+        for view in shard.products() {
+            let held = self
+                .reservations
+                .values()
+                .filter(|reservation| reservation.product == view.id && reservation.status.is_live());
+            let held = held.map(|reservation| u64::from(reservation.quantity)).sum::<u64>();
+            let sold = self.orders.values().filter(|(product, _)| *product == view.id);
+            let sold = sold.map(|&(_, units)| units).sum::<u64>();
+            let adjusted = self.adjusted.get(&view.id).copied().unwrap_or(0);
+            let total = view.description.stock.checked_add_signed(adjusted);
+            prop_assert_eq!(Some(view.stock.total), total);
+            prop_assert_eq!((view.stock.held, view.stock.sold), (held, sold));
+            prop_assert_eq!(view.stock.available + held + sold, view.stock.total);
+        }
+        Ok(())
+    }
+}

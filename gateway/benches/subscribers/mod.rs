@@ -1,0 +1,85 @@
+//! Child process that opens many streams and reports when a change has reached all of them.
+
+use std::cell::Cell;
+use std::net::SocketAddr;
+use std::rc::Rc;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::task::LocalSet;
+
+use super::now_ms;
+
+/// Number of connections opened concurrently.
+const CONNECT_CONCURRENCY: usize = 256;
+/// Connections per source address. One address has only about 28,000 ephemeral ports per destination.
+const CONNECTIONS_PER_ADDRESS: u64 = 10_000;
+
+/// Opens `count` streams to `address`. Prints a line when all are open. Then, for each new hold, prints the
+/// time at which the last stream received it.
+pub(super) fn run(address: &str, count: u64) {
+    let address: SocketAddr = address.parse().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    LocalSet::new().block_on(&runtime, async {
+        let fan_out = Rc::new(FanOut { streams: count, ..FanOut::default() });
+        let mut tasks = Vec::new();
+        for first in (0..count).step_by(CONNECT_CONCURRENCY) {
+            let connects =
+                (first..count.min(first + CONNECT_CONCURRENCY as u64)).map(|number| open(address, number));
+            for stream in futures_util::future::join_all(connects).await {
+                tasks.push(tokio::task::spawn_local(watch(stream, Rc::clone(&fan_out))));
+            }
+        }
+        println!("all subscribed");
+        futures_util::future::join_all(tasks).await;
+    });
+}
+
+/// Delivery progress across all streams.
+#[derive(Default)]
+struct FanOut {
+    streams: u64,
+    /// The highest `held` value that any stream has received.
+    held: Cell<u64>,
+    received_by: Cell<u64>,
+}
+
+impl FanOut {
+    fn record(&self, held: u64) {
+        if held > self.held.get() {
+            self.held.set(held);
+            self.received_by.set(0);
+        }
+        self.received_by.set(self.received_by.get() + u64::from(held == self.held.get()));
+        if held > 0 && self.received_by.get() == self.streams {
+            println!("{}", now_ms());
+        }
+    }
+}
+
+async fn open(address: SocketAddr, number: u64) -> TcpStream {
+    let socket = TcpSocket::new_v4().unwrap();
+    let source = 1 + u8::try_from(number / CONNECTIONS_PER_ADDRESS).unwrap();
+    socket.bind(SocketAddr::from(([127, 0, 0, source], 0))).unwrap();
+    let mut stream = socket.connect(address).await.unwrap();
+    let request =
+        "GET /v1/products/phone/stock/stream HTTP/1.1\r\nHost: shop\r\nAccept: text/event-stream\r\n\r\n";
+    stream.write_all(request.as_bytes()).await.unwrap();
+    // Wait for the response head and the first event.
+    while !read(&mut stream).await.unwrap().contains("\"held\":") {}
+    stream
+}
+
+async fn watch(mut stream: TcpStream, fan_out: Rc<FanOut>) {
+    while let Some(text) = read(&mut stream).await {
+        if let Some((_, rest)) = text.rsplit_once("\"held\":") {
+            fan_out.record(rest.split(',').next().unwrap().parse().unwrap());
+        }
+    }
+}
+
+async fn read(stream: &mut TcpStream) -> Option<String> {
+    let mut buffer = [0; 1_024];
+    let length = stream.read(&mut buffer).await.ok().filter(|length| *length > 0)?;
+    Some(String::from_utf8_lossy(&buffer[..length]).into_owned())
+}

@@ -1,0 +1,92 @@
+//! Deserializes integers, also accepting forms such as `2.0`, because some clients write every number as a
+//! float.
+
+use std::fmt;
+use std::marker::PhantomData;
+
+use serde::de::{Deserialize, Deserializer, Error, Unexpected, Visitor};
+
+/// 2^53. Above it, `f64` cannot represent every integer.
+const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
+
+/// Deserializes an integer. For `deserialize_with`.
+pub(super) fn integer<'de, D: Deserializer<'de>, T: TryFrom<i128>>(deserializer: D) -> Result<T, D::Error> {
+    Integer::deserialize(deserializer).map(|Integer(number)| number)
+}
+
+/// Deserializes an integer or null. For `deserialize_with` together with `default`.
+pub(super) fn integer_or_null<'de, D: Deserializer<'de>, T: TryFrom<i128>>(
+    deserializer: D,
+) -> Result<Option<T>, D::Error> {
+    let number: Option<Integer<T>> = Option::deserialize(deserializer)?;
+    Ok(number.map(|Integer(number)| number))
+}
+
+struct Integer<T>(T);
+
+impl<'de, T: TryFrom<i128>> Deserialize<'de> for Integer<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Integer<T>, D::Error> {
+        deserializer.deserialize_i64(IntegerVisitor(PhantomData))
+    }
+}
+
+struct IntegerVisitor<T>(PhantomData<T>);
+
+impl<T: TryFrom<i128>> Visitor<'_> for IntegerVisitor<T> {
+    type Value = Integer<T>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an integer")
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<Integer<T>, E> {
+        let invalid = || E::invalid_value(Unexpected::Unsigned(number), &self);
+        T::try_from(number.into()).map(Integer).map_err(|_| invalid())
+    }
+
+    fn visit_i64<E: Error>(self, number: i64) -> Result<Integer<T>, E> {
+        let invalid = || E::invalid_value(Unexpected::Signed(number), &self);
+        T::try_from(number.into()).map(Integer).map_err(|_| invalid())
+    }
+
+    fn visit_f64<E: Error>(self, number: f64) -> Result<Integer<T>, E> {
+        if number.fract() != 0.0 || number.abs() > EXACT_MAX {
+            return Err(E::invalid_value(Unexpected::Float(number), &self));
+        }
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "the value is an integer within the range of i64"
+        )]
+        self.visit_i64(number as i64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::Deserialize;
+
+    use super::*;
+
+    #[derive(Debug, Deserialize)]
+    struct Form {
+        #[serde(deserialize_with = "integer")]
+        delta: i64,
+        #[serde(default, deserialize_with = "integer_or_null")]
+        limit: Option<u32>,
+    }
+
+    #[test]
+    fn accepts_integers_in_any_notation() {
+        let parse = |text: &str| serde_json::from_str::<Form>(text).map(|form| (form.delta, form.limit)).ok();
+        assert_eq!(parse(r#"{"delta": -2.0, "limit": 3e2}"#), Some((-2, Some(300))));
+        assert_eq!(parse(r#"{"delta": 9007199254740993}"#), Some((9_007_199_254_740_993, None)));
+        assert_eq!(parse(r#"{"delta": 1, "limit": null}"#), Some((1, None)));
+        for invalid in ["1.5", "1e300", "9007199254740994.0", "\"1\"", "true", "null", "18446744073709551615"]
+        {
+            assert_eq!(parse(&format!("{{\"delta\": {invalid}}}")), None, "{invalid}");
+        }
+        for invalid in ["-1", "-1.0", "4294967296", "4294967296.0"] {
+            assert_eq!(parse(&format!("{{\"delta\": 1, \"limit\": {invalid}}}")), None, "{invalid}");
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! The attempt that a challenge is bound to.
+
+use engine::{BuyerId, ProductId};
+use sha2::{Digest, Sha256};
+use uuid::{Builder, Uuid};
+
+use crate::idempotency::IdempotencyKey;
+
+/// Identity of an attempt across retries. A solution is valid only within its scope.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ChallengeScope<'a> {
+    /// Included because idempotency keys are scoped by route.
+    pub(crate) route: &'static str,
+    pub(crate) buyer: &'a BuyerId,
+    pub(crate) product: &'a ProductId,
+    pub(crate) key: &'a IdempotencyKey,
+}
+
+impl ChallengeScope<'_> {
+    /// Returns an id for this attempt that is the same on every node.
+    pub(super) fn id(self) -> Uuid {
+        self.id_with_token(b"")
+    }
+
+    /// Returns an id for the combination of this attempt and a CAPTCHA token.
+    pub(super) fn id_with_token(self, token: &[u8]) -> Uuid {
+        let parts: [&str; 4] = [self.route, self.buyer, self.product, self.key.as_str()];
+        // No part can contain a newline, so the encoding is unambiguous.
+        let digest =
+            parts.iter().fold(Sha256::new(), |digest, part| digest.chain_update(part).chain_update("\n"));
+        let digest: [u8; 32] = digest.chain_update(token).finalize().into();
+        let half = digest.first_chunk().expect("a digest has 32 bytes");
+        Builder::from_random_bytes(*half).into_uuid()
+    }
+}

@@ -1,0 +1,70 @@
+//! Cache of verified CAPTCHA tokens. The service accepts a token only once, but the client may retry the
+//! request.
+
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use governor::nanos::Nanos;
+use governor::state::StateStore;
+use uuid::Uuid;
+
+use crate::limits::{KeyHasher, RateTable};
+
+/// Same lifetime as a proof-of-work solution.
+const TTL: Duration = Duration::from_mins(10);
+
+/// Node-local set of attempts whose token was verified recently.
+pub(super) struct VerifiedTokens {
+    expiries: RateTable,
+    hasher: KeyHasher,
+    started_at: Instant,
+}
+
+impl Default for VerifiedTokens {
+    fn default() -> VerifiedTokens {
+        VerifiedTokens {
+            expiries: RateTable::default(),
+            hasher: KeyHasher::default(),
+            started_at: Instant::now(),
+        }
+    }
+}
+
+impl VerifiedTokens {
+    /// Returns whether `id`, which identifies an attempt and its token, was verified recently.
+    pub(super) fn contains(&self, id: Uuid) -> bool {
+        self.contains_at(self.started_at.elapsed(), id)
+    }
+
+    /// Records a successful verification.
+    pub(super) fn insert(&self, id: Uuid) {
+        self.insert_at(self.started_at.elapsed(), id);
+    }
+
+    fn contains_at(&self, now: Duration, id: Uuid) -> bool {
+        self.expiries.get(self.hasher.hash_key(&id)).is_some_and(|expiry| expiry > Nanos::from(now))
+    }
+
+    fn insert_at(&self, now: Duration, id: Uuid) {
+        let expiry = Nanos::from(now + TTL);
+        let result = self
+            .expiries
+            .measure_and_replace(&self.hasher.hash_key(&id), |_| Ok::<_, Infallible>(((), expiry)));
+        result.unwrap_or_else(|never| match never {});
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entry_matches_one_attempt_and_expires() {
+        let (tokens, now) = (VerifiedTokens::default(), Duration::from_secs(5));
+        let [one, other] = [1, 2].map(Uuid::from_u128);
+        tokens.insert_at(now, one);
+        assert!(tokens.contains_at(now, one));
+        assert!(!tokens.contains_at(now, other));
+        assert!(!tokens.contains_at(now + TTL, one));
+    }
+}

@@ -1,0 +1,52 @@
+//! Cache of verified tokens, so that repeated requests with one token cost one signature check.
+
+use std::sync::{Mutex, PoisonError};
+
+use ring::rand::{SystemRandom, generate};
+use siphasher::sip128::SipHasher24;
+
+use super::claims::VerifiedClaims;
+
+/// Cache capacity. A slot takes 64 bytes plus the buyer id.
+const SLOTS: usize = 1 << 16;
+
+/// Direct-mapped cache of verified tokens. An insert overwrites the slot, so the cache never grows and needs
+/// no cleanup. An evicted token is verified again.
+pub(super) struct TokenCache {
+    slots: Box<[Slot]>,
+    key: [u8; 16],
+}
+
+type Slot = Mutex<Option<(TokenDigest, VerifiedClaims)>>;
+
+/// 128-bit hash of a token under a secret key, so that an attacker cannot construct a collision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct TokenDigest(u64, u64);
+
+impl TokenCache {
+    pub(super) fn new() -> TokenCache {
+        let key = generate::<[u8; 16]>(&SystemRandom::new()).expect("the system RNG is available").expose();
+        TokenCache { slots: (0..SLOTS).map(|_| Mutex::default()).collect(), key }
+    }
+
+    /// Hashes a token, at about one nanosecond per byte.
+    pub(super) fn digest(&self, token: &[u8]) -> TokenDigest {
+        let digest = SipHasher24::new_with_key(&self.key).hash(token);
+        TokenDigest(digest.h1, digest.h2)
+    }
+
+    pub(super) fn get(&self, digest: TokenDigest) -> Option<VerifiedClaims> {
+        let slot = self.slot(digest).lock().unwrap_or_else(PoisonError::into_inner);
+        slot.as_ref().filter(|(other, _)| *other == digest).map(|(_, claims)| claims.clone())
+    }
+
+    pub(super) fn insert(&self, digest: TokenDigest, claims: VerifiedClaims) {
+        *self.slot(digest).lock().unwrap_or_else(PoisonError::into_inner) = Some((digest, claims));
+    }
+
+    fn slot(&self, digest: TokenDigest) -> &Slot {
+        #[allow(clippy::cast_possible_truncation)]
+        let index = digest.0 as usize % SLOTS;
+        &self.slots[index]
+    }
+}

@@ -1,0 +1,198 @@
+//! Sheds new attempts when a shard's queue delay stays above a target.
+
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use engine::ShardId;
+
+use super::backoff::AdaptiveBackoff;
+use super::periodic::PeriodicTimer;
+
+/// Minimum concurrency limit, which admits enough attempts to detect recovery.
+const LIMIT_MIN: usize = 64;
+const UNLIMITED: usize = usize::MAX;
+
+/// Adaptive concurrency limit per shard.
+///
+/// There is no limit while the queue delay is within the target. Above it, the limit is the number of
+/// attempts that the shard serves in the target time. By Little's law the delay is proportional to the
+/// in-flight count, which is known immediately, whereas an attempt's delay is only known afterwards. The
+/// limit is lifted once the delay is within the target and less than half of the limit is in use.
+pub(crate) struct LoadShedder {
+    target: Duration,
+    shards: Box<[ShardLimit]>,
+}
+
+struct ShardLimit {
+    in_flight: AtomicUsize,
+    limit: AtomicUsize,
+    /// Attempts completed since the last adjustment.
+    served: AtomicUsize,
+    timer: PeriodicTimer,
+    backoff: AdaptiveBackoff,
+}
+
+/// Permit for one in-flight attempt, released on drop.
+pub(crate) struct ShardPermit<'v>(&'v ShardLimit);
+
+impl Drop for ShardPermit<'_> {
+    fn drop(&mut self) {
+        self.0.served.fetch_add(1, Relaxed);
+        self.0.backoff.record_served();
+        self.0.in_flight.fetch_sub(1, Relaxed);
+    }
+}
+
+impl LoadShedder {
+    /// Creates a shedder. `target` must be well above the commit latency, which attempts incur at any load.
+    pub(super) fn new(shards: u16, target: Duration) -> LoadShedder {
+        LoadShedder { target, shards: (0..shards.max(1)).map(|_| ShardLimit::new()).collect() }
+    }
+
+    /// Admits an attempt to `shard`, or returns the retry delay in seconds. `queue_delay` returns the shard's
+    /// recent queue delay.
+    pub(super) fn try_acquire(
+        &self,
+        shard: ShardId,
+        queue_delay: impl FnOnce() -> Duration,
+    ) -> Result<ShardPermit<'_>, u64> {
+        let state = self.for_shard(shard);
+        state
+            .try_acquire_at(state.timer.now(), self.target, queue_delay)
+            .ok_or_else(|| state.backoff.reject())
+    }
+
+    /// Checks for capacity like [`LoadShedder::try_acquire`], without acquiring a permit.
+    pub(super) fn check(&self, shard: ShardId, queue_delay: impl FnOnce() -> Duration) -> Result<(), u64> {
+        let state = self.for_shard(shard);
+        let is_full = state.is_full_at(state.timer.now(), self.target, queue_delay);
+        if is_full { Err(state.backoff.reject()) } else { Ok(()) }
+    }
+
+    /// Records that `shard` rejected an admitted attempt as overloaded, and returns the retry delay in
+    /// seconds.
+    pub(super) fn reject(&self, shard: ShardId) -> u64 {
+        self.for_shard(shard).backoff.reject()
+    }
+
+    fn for_shard(&self, shard: ShardId) -> &ShardLimit {
+        &self.shards[usize::from(shard.0) % self.shards.len()]
+    }
+}
+
+impl ShardLimit {
+    fn new() -> ShardLimit {
+        ShardLimit {
+            in_flight: AtomicUsize::new(0),
+            limit: AtomicUsize::new(UNLIMITED),
+            served: AtomicUsize::new(0),
+            timer: PeriodicTimer::new(),
+            backoff: AdaptiveBackoff::new(),
+        }
+    }
+
+    fn try_acquire_at(
+        &self,
+        now: Duration,
+        target: Duration,
+        queue_delay: impl FnOnce() -> Duration,
+    ) -> Option<ShardPermit<'_>> {
+        if self.is_full_at(now, target, queue_delay) {
+            return None;
+        }
+        if self.in_flight.fetch_add(1, Relaxed) < self.limit.load(Relaxed) {
+            return Some(ShardPermit(self));
+        }
+        // Other threads took the remaining permits since the check.
+        self.in_flight.fetch_sub(1, Relaxed);
+        None
+    }
+
+    fn is_full_at(&self, now: Duration, target: Duration, queue_delay: impl FnOnce() -> Duration) -> bool {
+        // Adjust every two target periods, so that a period spans several proposals and the last adjustment
+        // has time to take effect.
+        if self.timer.try_fire(now, target * 2).is_some() {
+            self.adjust(queue_delay() > target);
+        }
+        self.in_flight.load(Relaxed) >= self.limit.load(Relaxed)
+    }
+
+    fn adjust(&self, is_over_target: bool) {
+        let served_per_target = self.served.swap(0, Relaxed) / 2;
+        let limit = self.limit.load(Relaxed);
+        let is_busy = limit != UNLIMITED && self.in_flight.load(Relaxed) >= limit / 2;
+        let adjusted = if is_over_target || is_busy { served_per_target.max(LIMIT_MIN) } else { UNLIMITED };
+        self.limit.store(adjusted, Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::VecDeque;
+
+    use super::*;
+
+    const TARGET: Duration = Duration::from_millis(500);
+    const SHARD: ShardId = ShardId(0);
+    /// Global in-flight limit of the simulated node.
+    const IN_FLIGHT: usize = 20_000;
+
+    #[derive(Debug, Default)]
+    struct Stats {
+        served: usize,
+        shed: usize,
+        longest_wait: Duration,
+    }
+
+    /// Simulates `secs` seconds from `start_secs` of a shard that serves 20 attempts per millisecond.
+    fn simulate(shedder: &LoadShedder, start_secs: u64, secs: u64, arrivals_per_ms: usize) -> Stats {
+        let (mut stats, mut queue, mut queue_delay) = (Stats::default(), VecDeque::new(), Duration::ZERO);
+        for millis in 0..secs * 1_000 {
+            let now = Duration::from_millis(start_secs * 1_000 + millis);
+            for _ in 0..arrivals_per_ms {
+                let try_acquire = || shedder.for_shard(SHARD).try_acquire_at(now, TARGET, || queue_delay);
+                match (queue.len() < IN_FLIGHT).then(try_acquire).flatten() {
+                    Some(permit) => queue.push_back((now, permit)),
+                    None => stats.shed += 1,
+                }
+            }
+            for (enqueued_at, _permit) in queue.drain(..queue.len().min(20)) {
+                queue_delay = now - enqueued_at;
+                stats.served += 1;
+                // Skip the backlog that built up before the shedder could react.
+                if millis > 3_000 {
+                    stats.longest_wait = stats.longest_wait.max(queue_delay);
+                }
+            }
+        }
+        stats
+    }
+
+    #[test]
+    fn delay_meets_target_under_tenfold_overload() {
+        let shedder = LoadShedder::new(3, TARGET);
+        let stats = simulate(&shedder, 0, 20, 200);
+        assert_eq!(stats.served, 20 * 20_000, "throughput must not drop: {stats:?}");
+        assert!(stats.longest_wait <= TARGET + TARGET / 10, "{stats:?}");
+        assert!(shedder.try_acquire(ShardId(1), || Duration::ZERO).is_ok(), "shards are independent");
+        simulate(&shedder, 30, 3, 10);
+        assert_eq!(simulate(&shedder, 33, 3, 10).shed, 0, "shedding stops after the overload");
+    }
+
+    #[test]
+    fn no_limit_while_delay_is_within_target() {
+        let shedder = LoadShedder::new(1, TARGET);
+        let permits: Vec<_> = (0..100_000).map(|_| shedder.try_acquire(SHARD, || TARGET)).collect();
+        assert!(permits.iter().all(Result::is_ok));
+    }
+
+    #[test]
+    fn minimum_is_admitted_at_any_delay() {
+        let shedder = LoadShedder::new(1, TARGET);
+        let hour = || Duration::from_secs(3_600);
+        let permits: Vec<_> = (0..1_000).map(|_| shedder.try_acquire(SHARD, hour)).collect();
+        assert_eq!(permits.iter().flatten().count(), LIMIT_MIN);
+        drop(permits);
+        assert!(shedder.try_acquire(SHARD, hour).is_ok(), "permits are released on drop");
+    }
+}

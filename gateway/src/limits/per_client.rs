@@ -1,0 +1,73 @@
+//! Per-client concurrency limit for connections, streams or inbound webhooks.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::address::network;
+
+/// Counts of the permits that each client holds. Clients without permits have no entry, so the map is bounded
+/// by the number of permits.
+#[derive(Clone, Debug)]
+pub(crate) struct PerClientLimit {
+    max: usize,
+    counts: Counts,
+}
+
+type Counts = Arc<Mutex<HashMap<IpAddr, usize>>>;
+
+/// Permit that is released on drop. The default permit is for exempt clients and is not counted.
+#[derive(Debug, Default)]
+pub(crate) struct ClientPermit(Option<(Counts, IpAddr)>);
+
+impl PerClientLimit {
+    pub(super) fn new(max: usize) -> PerClientLimit {
+        PerClientLimit { max, counts: Arc::default() }
+    }
+
+    /// Acquires a permit, or returns `None` if the client is at its limit.
+    pub(super) fn try_acquire(&self, address: IpAddr) -> Option<ClientPermit> {
+        let client = network(address);
+        let mut counts = lock(&self.counts);
+        let count = counts.get(&client).copied().unwrap_or(0);
+        if count >= self.max {
+            return None;
+        }
+        counts.insert(client, count + 1);
+        Some(ClientPermit(Some((Arc::clone(&self.counts), client))))
+    }
+}
+
+impl Drop for ClientPermit {
+    fn drop(&mut self) {
+        let Some((counts, client)) = &self.0 else { return };
+        let mut counts = lock(counts);
+        match counts.get_mut(client) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => drop(counts.remove(client)),
+        }
+    }
+}
+
+/// Ignores poisoning: no code panics while holding the lock.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn permits_are_per_client_and_released_on_drop() {
+        let limit = PerClientLimit::new(2);
+        let try_acquire = |address: &str| limit.try_acquire(address.parse().expect("an address"));
+        let first = try_acquire("2001:db8::1").expect("a permit");
+        let _second = try_acquire("2001:db8::2").expect("a permit");
+        assert!(try_acquire("2001:db8::3").is_none());
+        let other = try_acquire("1.1.1.1").expect("another client has its own limit");
+        drop((first, other));
+        assert_eq!(lock(&limit.counts).len(), 1, "clients without permits are removed");
+        assert!(try_acquire("2001:db8::3").is_some());
+    }
+}

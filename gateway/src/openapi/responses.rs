@@ -1,0 +1,135 @@
+//! Shared response definitions: problems, lists and headers.
+
+use std::collections::BTreeMap;
+
+use utoipa::openapi::header::{Header, HeaderBuilder};
+use utoipa::openapi::schema::{AllOfBuilder, ArrayBuilder, ObjectBuilder, SchemaType, Type};
+use utoipa::openapi::{Content, Object, Ref, RefOr, Response, ResponseBuilder};
+
+use super::schemas;
+use crate::problem::Code;
+
+/// Name of the problem schema.
+pub(super) const PROBLEM: &str = "Problem";
+
+/// Codes whose responses have a `Retry-After` header.
+const RETRYABLE: [Code; 5] =
+    [Code::RateLimited, Code::Overloaded, Code::SaleNotStarted, Code::Unavailable, Code::OutcomeUnknown];
+
+/// Returns the schema of a problem, with all optional extension members.
+pub(super) fn problem_schema() -> Object {
+    let string = || ObjectBuilder::new().schema_type(Type::String);
+    let boolean = || ObjectBuilder::new().schema_type(Type::Boolean).build();
+    let count = |description: &str| {
+        ObjectBuilder::from(schemas::integer(0, 1 << 53)).description(Some(description)).build()
+    };
+    let required = [
+        ("type", string().description(Some("Path of a page that documents the error code.")).build()),
+        ("title", string().build()),
+        ("status", schemas::integer(400, 599)),
+        (
+            "detail",
+            string()
+                .description(Some("A human-readable explanation of the error and how to resolve it."))
+                .build(),
+        ),
+        ("code", schemas::problem_code()),
+    ];
+    let optional = [
+        ("policy", string().description(Some("The name of the limit that rejected the request.")).build()),
+        (
+            "challenge",
+            ObjectBuilder::new()
+                .description(Some("The challenge to solve before retrying the request."))
+                .build(),
+        ),
+        ("opens_at", schemas::time()),
+        ("limit", count("The maximum number of units per buyer.")),
+        ("in_group", boolean()),
+        ("available", count("The number of units currently available.")),
+        ("may_return", boolean()),
+        (
+            "current_status",
+            string()
+                .description(Some("The object's current status, which does not allow this operation."))
+                .build(),
+        ),
+        ("held", count("The number of units held by reservations.")),
+        ("sold", count("The number of units sold.")),
+        ("revision", count("The product's current revision.")),
+    ];
+    let problem = ObjectBuilder::new().description(Some("An error response in RFC 9457 format."));
+    let problem = required
+        .into_iter()
+        .fold(problem, |problem, (name, member)| problem.property(name, member).required(name));
+    let reservations =
+        ArrayBuilder::new().items(schemas::id()).description(Some("IDs of the buyer's active reservations."));
+    let problem = problem.property("reservations", reservations);
+    optional.into_iter().fold(problem, |problem, (name, member)| problem.property(name, member)).build()
+}
+
+/// Returns the schema of a page whose items have the schema `name`.
+pub(super) fn list(name: &str) -> Object {
+    let boolean = ObjectBuilder::new().schema_type(Type::Boolean);
+    let cursor = ObjectBuilder::new().schema_type(SchemaType::from_iter([Type::String, Type::Null]));
+    let required = ["data", "has_more", "next_cursor"];
+    let list = ObjectBuilder::new()
+        .property("data", ArrayBuilder::new().items(Ref::from_schema_name(name)))
+        .property("has_more", boolean)
+        .property(
+            "next_cursor",
+            cursor.description(Some("Pass this value as `after` to retrieve the next page.")),
+        );
+    required.into_iter().fold(list, ObjectBuilder::required).build()
+}
+
+pub(super) fn header(schema: Object, description: &str) -> Header {
+    HeaderBuilder::new().schema(Some(schema)).description(Some(description)).build()
+}
+
+/// Groups a route's error codes by HTTP status. Routes that read a body also get each code's additional
+/// statuses, such as 413.
+pub(super) fn problems(codes: &[Code], has_body: bool) -> BTreeMap<u16, Vec<Code>> {
+    let mut problems: BTreeMap<u16, Vec<Code>> = BTreeMap::new();
+    for code in Code::ALL.into_iter().filter(|code| codes.contains(code)) {
+        let others = code.other_statuses().iter().filter(|_| has_body);
+        for status in others.chain([&code.status()]) {
+            problems.entry(status.as_u16()).or_default().push(code);
+        }
+    }
+    problems
+}
+
+/// Returns the component name of the shared response for `codes`.
+pub(super) fn component_name(codes: &[Code]) -> String {
+    codes.iter().map(|code| code.as_str()).collect::<Vec<_>>().join("-")
+}
+
+/// Returns the error response for `codes`.
+pub(super) fn problem(codes: &[Code]) -> Response {
+    let descriptions: Vec<String> =
+        codes.iter().map(|code| format!("`{}`: {}.", code.as_str(), code.title())).collect();
+    let code = ObjectBuilder::new().schema_type(Type::String);
+    let code = code.enum_values(Some(codes.iter().map(|code| code.as_str())));
+    let schema = AllOfBuilder::new()
+        .item(Ref::from_schema_name(PROBLEM))
+        .item(ObjectBuilder::new().property("code", code));
+    let mut response = ResponseBuilder::new()
+        .description(descriptions.join(" "))
+        .content("application/problem+json", Content::new(Some(RefOr::T(schema.into()))));
+    if codes.iter().any(|code| RETRYABLE.contains(code)) {
+        let seconds = ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(0)).build();
+        response =
+            response.header("Retry-After", header(seconds, "The number of seconds to wait before retrying."));
+    }
+    if codes.contains(&Code::RateLimited) {
+        let string = || ObjectBuilder::new().schema_type(Type::String).build();
+        response = response
+            .header("RateLimit-Policy", header(string(), "The rate limit's quota and time window."))
+            .header(
+                "RateLimit",
+                header(string(), "The remaining quota, and the number of seconds until more is available."),
+            );
+    }
+    response.build()
+}

@@ -1,0 +1,221 @@
+//! OpenAPI schemas of scalar fields, mirroring the validation of the engine's types.
+
+use engine::limits;
+use utoipa::openapi::schema::{ObjectBuilder, OneOfBuilder, Schema, SchemaFormat, SchemaType, Type};
+use utoipa::openapi::{KnownFormat, Object};
+
+use crate::problem::Code;
+use crate::view::ApiEnum;
+
+/// Text without control characters, as defined by [`char::is_control`].
+const NO_CONTROL_CHARACTERS: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
+/// Visible ASCII characters.
+const VISIBLE_ASCII: &str = r"^[!-~]*$";
+
+fn string() -> ObjectBuilder {
+    ObjectBuilder::new().schema_type(Type::String)
+}
+
+fn bounded(pattern: &str, length_max: usize) -> ObjectBuilder {
+    string().pattern(Some(pattern)).min_length(Some(1)).max_length(Some(length_max))
+}
+
+fn or_null(object: Object) -> Object {
+    let types = SchemaType::from_iter([Type::String, Type::Null]);
+    ObjectBuilder::from(object).schema_type(types).build()
+}
+
+/// The id of a reservation, an order, a refund or an adjustment.
+pub(crate) fn id() -> Object {
+    string().format(Some(SchemaFormat::Custom("uuid".to_owned()))).build()
+}
+
+pub(crate) fn id_or_null() -> Object {
+    or_null(id())
+}
+
+/// An RFC 3339 timestamp.
+pub(crate) fn time() -> Object {
+    string().format(Some(SchemaFormat::KnownFormat(KnownFormat::DateTime))).build()
+}
+
+pub(crate) fn time_or_null() -> Object {
+    or_null(time())
+}
+
+pub(crate) fn opens_at() -> Object {
+    time_input("2026-11-27T18:00:00Z")
+}
+
+pub(crate) fn closes_at() -> Object {
+    time_input("2026-11-29T18:00:00Z")
+}
+
+/// An RFC 3339 time with any offset, or null.
+fn time_input(example: &str) -> Object {
+    let pattern = r"^\d{4}-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])T([01]\d|2[0-3]):[0-5]\d:[0-5]\d(\.\d{1,9})?(Z|[+-]([01]\d|2[0-3]):[0-5]\d)$";
+    or_null(string().pattern(Some(pattern)).examples([example]).build())
+}
+
+/// A product id. `.` and `..` are excluded because clients remove them from URL paths.
+pub(crate) fn product_id() -> Object {
+    bounded(r"^(?!\.{1,2}$)[A-Za-z0-9_.-]*$", 64).examples(["sneaker.42"]).build()
+}
+
+pub(crate) fn buyer_id() -> Object {
+    bounded(VISIBLE_ASCII, 255).examples(["alice"]).build()
+}
+
+pub(crate) fn currency() -> Object {
+    string().pattern(Some("^[a-z]{3}$")).examples(["usd"]).build()
+}
+
+pub(crate) fn currency_input() -> Object {
+    string().pattern(Some("^[A-Za-z]{3}$")).examples(["usd"]).build()
+}
+
+pub(crate) fn group() -> Object {
+    bounded("^[A-Za-z0-9_-]*$", 64).examples(["sneaker"]).build()
+}
+
+/// A SKU or a reference.
+pub(crate) fn external_id() -> Object {
+    bounded(NO_CONTROL_CHARACTERS, 255).build()
+}
+
+/// A field that `null` or an empty string clears.
+fn clearable(pattern: &str, length_max: usize) -> Object {
+    or_null(string().pattern(Some(pattern)).max_length(Some(length_max)).build())
+}
+
+pub(crate) fn sku_or_null() -> Object {
+    clearable(NO_CONTROL_CHARACTERS, 255)
+}
+
+pub(crate) fn long_text_or_null() -> Object {
+    clearable(r"^[^\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]*$", 20_000)
+}
+
+pub(crate) fn image_url_or_null() -> Object {
+    clearable("^(https?://.+)?$", 2_048)
+}
+
+pub(crate) fn metadata() -> Object {
+    ObjectBuilder::new().additional_properties(Some(string())).build()
+}
+
+pub(crate) fn metadata_input() -> Object {
+    let value = clearable(r"^[^\x00]*$", limits::METADATA_VALUE_CHARS_MAX);
+    ObjectBuilder::new()
+        .schema_type(SchemaType::from_iter([Type::Object, Type::Null]))
+        .additional_properties(Some(ObjectBuilder::from(value)))
+        .build()
+}
+
+/// A name or a reason.
+pub(crate) fn line() -> Object {
+    bounded(NO_CONTROL_CHARACTERS, 200).build()
+}
+
+/// The shop's own id for a reservation.
+pub(crate) fn reference_or_null() -> Object {
+    or_null(bounded(NO_CONTROL_CHARACTERS, 255).examples(["cart-77"]).build())
+}
+
+/// A non-zero stock change, or null.
+pub(crate) fn delta() -> Schema {
+    let integer = |min: i64, max: i64| {
+        let integer = ObjectBuilder::new().schema_type(Type::Integer);
+        integer.minimum(Some(min)).maximum(Some(max))
+    };
+    OneOfBuilder::new()
+        .item(integer(-1_000_000_000, -1))
+        .item(integer(1, 1_000_000_000))
+        .item(Object::with_type(Type::Null))
+        .build()
+        .into()
+}
+
+/// The id of a payment in an external system.
+pub(crate) fn payment_reference() -> Object {
+    bounded(VISIBLE_ASCII, 255).build()
+}
+
+pub(crate) fn payment_method_or_null() -> Object {
+    or_null(payment_method())
+}
+
+pub(crate) fn payment_method() -> Object {
+    bounded(VISIBLE_ASCII, 255).examples(["pm_card_visa"]).build()
+}
+
+pub(crate) fn url_or_null() -> Object {
+    let pattern = r"^https?://[!-~]+$";
+    or_null(bounded(pattern, 2_048).examples(["https://shop.example/back"]).build())
+}
+
+/// A `host:port` address.
+pub(crate) fn address() -> Object {
+    let pattern = r"^[!-~]+:[1-9]\d{0,4}$";
+    string().pattern(Some(pattern)).max_length(Some(300)).examples(["10.0.0.4:9080"]).build()
+}
+
+pub(crate) fn stream_url() -> Object {
+    let description = "URL of a server-sent event stream of changes to this object, for use with `new \
+         EventSource(stream_url)`. Open it within one minute. Null in events, or if the node cannot sign \
+         the URL yet.";
+    or_null(string().description(Some(description)).build())
+}
+
+/// An idempotency key, without surrounding quotes.
+pub(crate) fn idempotency_key() -> Object {
+    bounded(r"^([ !#-~][ -~]*)?$", 255).examples(["6f1c9f0e-0c1b-4d6f-9d0f-6a2d0b9c7a11"]).build()
+}
+
+pub(crate) fn problem_code() -> Object {
+    string().enum_values(Some(Code::ALL.iter().map(|code| code.as_str()))).build()
+}
+
+pub(crate) fn integer(min: u64, max: u64) -> Object {
+    let integer = ObjectBuilder::new().schema_type(Type::Integer);
+    integer.minimum(Some(min)).maximum(Some(max)).build()
+}
+
+pub(crate) fn event_cursor() -> Object {
+    string().pattern(Some("^[A-Za-z0-9_-]+$")).examples(["now"]).build()
+}
+
+/// The ticket of a `stream_url`.
+pub(crate) fn ticket() -> Object {
+    string().build()
+}
+
+/// An encoded challenge solution.
+pub(crate) fn solution() -> Object {
+    string().build()
+}
+
+/// The value of `If-Match`.
+pub(crate) fn etags() -> Object {
+    string().pattern(Some(r#"^(\*|"[!#-~]*"( *, *"[!#-~]*")*)$"#)).examples(["\"3\""]).build()
+}
+
+/// The literal `*`.
+pub(crate) fn star() -> Object {
+    string().enum_values(Some(["*"])).build()
+}
+
+/// The value of `Stripe-Signature`.
+pub(crate) fn signature() -> Object {
+    string().examples(["t=1764262800,v1=5257a869..."]).build()
+}
+
+/// The API names of all variants of `T`.
+pub(crate) fn enum_of<T: ApiEnum>() -> Object {
+    string().enum_values(Some(T::ALL.iter().map(|variant| variant.api_name()))).build()
+}
+
+pub(crate) fn enum_or_null<T: ApiEnum>() -> Object {
+    let names = T::ALL.iter().map(|variant| serde_json::Value::from(variant.api_name()));
+    or_null(string().enum_values(Some(names.chain([serde_json::Value::Null]))).build())
+}

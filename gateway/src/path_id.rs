@@ -1,0 +1,92 @@
+//! Extractor for the id in a request path.
+
+use std::str::FromStr;
+
+use axum::extract::{FromRequestParts, RawPathParams};
+use axum::http::request::Parts;
+use engine::{GroupId, OrderId, ProductId, RefundId, ReservationId};
+
+use crate::problem::Problem;
+
+/// A type that can be parsed from a path parameter.
+pub(crate) trait PathParam: FromStr {
+    /// Name of the parameter in error messages.
+    const NAME: &'static str;
+    /// Description of a valid value, for error messages.
+    const EXPECTED: &'static str;
+}
+
+/// The id of a node.
+#[derive(Clone, Copy)]
+pub(crate) struct NodeNumber(pub(crate) u64);
+
+impl FromStr for NodeNumber {
+    type Err = std::num::ParseIntError;
+
+    fn from_str(text: &str) -> Result<NodeNumber, std::num::ParseIntError> {
+        text.parse::<std::num::NonZeroU32>().map(|number| NodeNumber(u64::from(number.get())))
+    }
+}
+
+impl PathParam for NodeNumber {
+    const NAME: &'static str = "node id";
+    const EXPECTED: &'static str = "an integer from 1 to 4294967295";
+}
+
+/// The number of a shard.
+#[derive(Clone, Copy)]
+pub(crate) struct ShardNumber(pub(crate) u16);
+
+impl FromStr for ShardNumber {
+    type Err = std::num::ParseIntError;
+
+    fn from_str(text: &str) -> Result<ShardNumber, std::num::ParseIntError> {
+        text.parse().map(ShardNumber)
+    }
+}
+
+impl PathParam for ShardNumber {
+    const NAME: &'static str = "shard number";
+    const EXPECTED: &'static str = "an integer from 0 to 65535";
+}
+
+const UUID: &str = "a UUID, like 0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f";
+
+impl PathParam for ProductId {
+    const NAME: &'static str = "product id";
+    const EXPECTED: &'static str = ProductId::EXPECTED;
+}
+
+impl PathParam for GroupId {
+    const NAME: &'static str = "group";
+    const EXPECTED: &'static str = GroupId::EXPECTED;
+}
+
+impl PathParam for ReservationId {
+    const NAME: &'static str = "reservation id";
+    const EXPECTED: &'static str = UUID;
+}
+
+impl PathParam for OrderId {
+    const NAME: &'static str = "order id";
+    const EXPECTED: &'static str = UUID;
+}
+
+impl PathParam for RefundId {
+    const NAME: &'static str = "refund id";
+    const EXPECTED: &'static str = UUID;
+}
+
+/// Extracts a route's only path parameter.
+pub(crate) struct PathId<T>(pub(crate) T);
+
+impl<T: PathParam, S: Send + Sync> FromRequestParts<S> for PathId<T> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<PathId<T>, Problem> {
+        let malformed = || Problem::invalid_field(T::NAME, T::EXPECTED);
+        let params = RawPathParams::from_request_parts(parts, state).await.map_err(|_| malformed())?;
+        let (_, text) = params.iter().next().ok_or_else(malformed)?;
+        text.parse().map(PathId).map_err(|_| malformed())
+    }
+}

@@ -1,0 +1,227 @@
+//! The [`Problem`] type and its conversion to an HTTP response.
+
+use std::borrow::Cow;
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use engine::{LogTime, ReservationId};
+use serde::ser::{Serialize, SerializeMap, Serializer};
+
+use super::code::Code;
+use crate::challenge::ClientChallenge;
+use crate::limits::RateLimitPolicy;
+use crate::view::{AsString, Timestamp, to_json_bytes};
+
+/// An API error.
+#[derive(Clone, Debug)]
+pub(crate) struct Problem {
+    code: Code,
+    status: StatusCode,
+    detail: Cow<'static, str>,
+    extension: ProblemExtension,
+    retry_after_secs: Option<u64>,
+}
+
+/// The values that determine the body of a `sold_out` response.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct SoldOutKey {
+    code: Code,
+    status: StatusCode,
+    detail: &'static str,
+    available: u64,
+    may_return: bool,
+}
+
+thread_local! {
+    /// The most recently serialized `sold_out` body. After a sellout, most requests get this same response.
+    static LAST_SOLD_OUT: RefCell<Option<(SoldOutKey, Bytes)>> = const { RefCell::new(None) };
+}
+
+/// The extension members of a problem (RFC 9457, section 3.2).
+#[derive(Clone, Debug)]
+pub(crate) enum ProblemExtension {
+    /// No extension members.
+    None,
+    /// Opening time of the sale.
+    OpensAt(LogTime),
+    /// The per-buyer limit and the active reservations that count towards it.
+    Limit { limit: u32, in_group: bool, reservations: Vec<ReservationId> },
+    /// The number of available units, and whether held units may be released.
+    Units { available: u64, may_return: bool },
+    /// The object's status. Serialized as `current_status`, because RFC 9457 uses `status` for the HTTP
+    /// status.
+    CurrentStatus(&'static str),
+    /// The units that an adjustment cannot remove.
+    Committed { held: u64, sold: u64 },
+    /// The product's current revision.
+    Revision(u64),
+    /// The actual number of sold units.
+    Sold(u64),
+    /// The rate limit policy that was exceeded.
+    RateLimit(Arc<RateLimitPolicy>),
+    /// The name of an exceeded limit that has no `RateLimit` headers, such as the connection limit.
+    NamedLimit(&'static str),
+    /// The challenge to solve.
+    Challenge(ClientChallenge),
+}
+
+impl Problem {
+    /// Creates a problem with the default status of `code`.
+    pub(crate) fn new(code: Code, detail: impl Into<Cow<'static, str>>) -> Problem {
+        Problem {
+            code,
+            status: code.status(),
+            detail: detail.into(),
+            extension: ProblemExtension::None,
+            retry_after_secs: None,
+        }
+    }
+
+    /// Creates an `invalid_request` problem.
+    pub(crate) fn invalid(detail: impl Into<Cow<'static, str>>) -> Problem {
+        Problem::new(Code::InvalidRequest, detail)
+    }
+
+    /// Creates the problem for an invalid field, parameter or header. `expected` is a noun phrase that
+    /// describes its valid values.
+    pub(crate) fn invalid_field(name: &str, expected: &str) -> Problem {
+        Problem::invalid(format!("`{name}` must be {expected}"))
+    }
+
+    /// Creates the problem for an object that does not exist or belongs to another buyer.
+    pub(crate) fn not_found() -> Problem {
+        Problem::new(Code::NotFound, "the object does not exist, or you do not have access to it")
+    }
+
+    /// Creates an `internal_error` problem. The cause belongs in the log and is not sent to the client.
+    pub(crate) fn internal() -> Problem {
+        Problem::new(Code::InternalError, "an internal error occurred")
+    }
+
+    pub(crate) fn status(mut self, status: StatusCode) -> Problem {
+        self.status = status;
+        self
+    }
+
+    pub(crate) fn detail(mut self, detail: &'static str) -> Problem {
+        self.detail = detail.into();
+        self
+    }
+
+    pub(crate) fn with_extension(mut self, extension: ProblemExtension) -> Problem {
+        self.extension = extension;
+        self
+    }
+
+    pub(crate) fn retry_after(mut self, seconds: u64) -> Problem {
+        self.retry_after_secs = Some(seconds);
+        self
+    }
+
+    /// Raises `Retry-After` to at least `seconds`.
+    pub(crate) fn retry_after_at_least(mut self, seconds: u64) -> Problem {
+        self.retry_after_secs = self.retry_after_secs.max(Some(seconds));
+        self
+    }
+
+    pub(crate) fn code(&self) -> Code {
+        self.code
+    }
+
+    /// Serializes the problem. This cannot fail, and if it did, the response would still have the right
+    /// status.
+    fn body(&self) -> Bytes {
+        let serialize = || {
+            let json = to_json_bytes(self);
+            debug_assert!(json.is_ok(), "problems always serialize to JSON");
+            json.unwrap_or_default()
+        };
+        let Some(sold_out_key) = self.sold_out_key() else { return serialize() };
+        LAST_SOLD_OUT.with_borrow_mut(|cached| match cached {
+            Some((key, body)) if *key == sold_out_key => body.clone(),
+            _ => cached.insert((sold_out_key, serialize())).1.clone(),
+        })
+    }
+
+    fn sold_out_key(&self) -> Option<SoldOutKey> {
+        // `retry_after_secs` is sent as a header and does not affect the body.
+        let &Problem { code, status, ref detail, ref extension, retry_after_secs: _ } = self;
+        match (detail, extension) {
+            (&Cow::Borrowed(detail), &ProblemExtension::Units { available, may_return }) => {
+                Some(SoldOutKey { code, status, detail, available, may_return })
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns a complete HTTP/1.1 response, for rejecting a connection without reading from it.
+    pub(crate) fn to_http1_response(&self) -> String {
+        // Serializing a problem cannot fail.
+        let body = serde_json::to_string(self).unwrap_or_default();
+        let (status, secs, length) = (self.status, self.retry_after_secs.unwrap_or(1), body.len());
+        format!(
+            "HTTP/1.1 {status}\r\ncontent-type: application/problem+json\r\nretry-after: {secs}\r\n\
+             connection: close\r\ncontent-length: {length}\r\n\r\n{body}"
+        )
+    }
+}
+
+impl Serialize for Problem {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(None)?;
+        map.serialize_entry("type", self.code.page())?;
+        map.serialize_entry("title", self.code.title())?;
+        map.serialize_entry("status", &self.status.as_u16())?;
+        map.serialize_entry("detail", &self.detail)?;
+        map.serialize_entry("code", self.code.as_str())?;
+        match &self.extension {
+            ProblemExtension::None => {}
+            ProblemExtension::OpensAt(at) => map.serialize_entry("opens_at", &Timestamp(*at))?,
+            ProblemExtension::Limit { limit, in_group, reservations } => {
+                map.serialize_entry("limit", limit)?;
+                map.serialize_entry("in_group", in_group)?;
+                map.serialize_entry("reservations", &reservations.iter().map(AsString).collect::<Vec<_>>())?;
+            }
+            ProblemExtension::Units { available, may_return } => {
+                map.serialize_entry("available", available)?;
+                map.serialize_entry("may_return", may_return)?;
+            }
+            ProblemExtension::CurrentStatus(status) => map.serialize_entry("current_status", status)?,
+            ProblemExtension::Committed { held, sold } => {
+                map.serialize_entry("held", held)?;
+                map.serialize_entry("sold", sold)?;
+            }
+            ProblemExtension::Revision(revision) => map.serialize_entry("revision", revision)?,
+            ProblemExtension::Sold(sold) => map.serialize_entry("sold", sold)?,
+            ProblemExtension::RateLimit(policy) => map.serialize_entry("policy", policy.name())?,
+            ProblemExtension::NamedLimit(policy) => map.serialize_entry("policy", policy)?,
+            ProblemExtension::Challenge(challenge) => map.serialize_entry("challenge", challenge)?,
+        }
+        map.end()
+    }
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let mut response = Response::new(Body::from(self.body()));
+        *response.status_mut() = self.status;
+        let headers = response.headers_mut();
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
+        headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        if let Some(seconds) = self.retry_after_secs {
+            headers.insert(header::RETRY_AFTER, HeaderValue::from(seconds));
+        }
+        if let (ProblemExtension::RateLimit(policy), Some(seconds)) = (&self.extension, self.retry_after_secs)
+        {
+            policy.append_exhausted(headers, seconds);
+        }
+        if self.code == Code::Unauthenticated {
+            headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+        }
+        response
+    }
+}

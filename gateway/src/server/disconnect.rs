@@ -1,0 +1,74 @@
+//! Socket wrapper that detects when the client of an SSE stream disconnects.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+
+/// Shared flag that is set while a connection sends a stream.
+#[derive(Clone, Default)]
+pub(super) struct StreamingFlag(Arc<AtomicBool>);
+
+impl StreamingFlag {
+    pub(super) fn set(&self, is_streaming: bool) {
+        self.0.store(is_streaming, Ordering::Relaxed);
+    }
+}
+
+/// Socket that treats EOF as a disconnect while a stream is being sent.
+///
+/// A client may half-close after its request and still read the response, so EOF is normally ignored.
+/// Browsers also close streams this way, but hyper would only notice on its second write after that. On an
+/// idle stream, the slot would stay occupied for up to 30 seconds.
+pub(super) struct DisconnectDetector {
+    stream: TcpStream,
+    streaming: StreamingFlag,
+}
+
+impl DisconnectDetector {
+    pub(super) fn new(stream: TcpStream, streaming: StreamingFlag) -> DisconnectDetector {
+        DisconnectDetector { stream, streaming }
+    }
+
+    fn check_connected(&self, cx: &mut Context<'_>) -> io::Result<()> {
+        if !self.streaming.0.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        // A pending peek registers the waker, so EOF from the client wakes the task.
+        match self.stream.poll_peek(cx, &mut ReadBuf::new(&mut [0])) {
+            Poll::Ready(Ok(0)) => Err(io::ErrorKind::BrokenPipe.into()),
+            Poll::Ready(Err(error)) => Err(error),
+            Poll::Ready(Ok(_)) | Poll::Pending => Ok(()),
+        }
+    }
+}
+
+impl AsyncRead for DisconnectDetector {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_read(cx, buffer)
+    }
+}
+
+impl AsyncWrite for DisconnectDetector {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(cx, bytes)
+    }
+
+    /// Checks for a disconnect here because hyper flushes every time it polls the connection.
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.check_connected(cx)?;
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}

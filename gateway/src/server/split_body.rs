@@ -1,0 +1,93 @@
+//! Splits large response bodies into small frames.
+//!
+//! Over HTTP/1.1, hyper copies the body into a buffer that lives as long as the connection. It polls no
+//! further frame while the buffer is full, but copies each frame whole. Without splitting, one large response
+//! would pin that much memory until the client disconnects.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use axum::body::Body;
+use bytes::Bytes;
+use hyper::body::{Body as HttpBody, Frame, SizeHint};
+
+const FRAME_BYTES_MAX: usize = 8 << 10;
+
+/// Body whose data frames are at most `FRAME_BYTES_MAX` long.
+pub(super) struct SplitBody {
+    body: Body,
+    /// Unsent remainder of the last frame from `body`.
+    rest: Bytes,
+}
+
+impl SplitBody {
+    pub(super) fn new(body: Body) -> SplitBody {
+        SplitBody { body, rest: Bytes::new() }
+    }
+}
+
+impl HttpBody for SplitBody {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        if self.rest.is_empty() {
+            match ready!(Pin::new(&mut self.body).poll_frame(context)?).map(Frame::into_data) {
+                Some(Ok(data)) => self.rest = data,
+                Some(Err(trailers)) => return Poll::Ready(Some(Ok(trailers))),
+                None => return Poll::Ready(None),
+            }
+        }
+        let length = self.rest.len().min(FRAME_BYTES_MAX);
+        Poll::Ready(Some(Ok(Frame::data(self.rest.split_to(length)))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.rest.is_empty() && self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        let (mut hint, rest) = (self.body.size_hint(), self.rest.len() as u64);
+        if let Some(upper) = hint.upper() {
+            hint.set_upper(upper.saturating_add(rest));
+        }
+        hint.set_lower(hint.lower().saturating_add(rest));
+        hint
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use http_body_util::BodyExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn splits_body_and_keeps_exact_size_hint() {
+        for length in [0, 1, FRAME_BYTES_MAX, FRAME_BYTES_MAX + 1, 5 * FRAME_BYTES_MAX] {
+            let whole: Vec<u8> = (0..=250).cycle().take(length).collect();
+            let (mut body, mut received) = (SplitBody::new(whole.clone().into()), Vec::new());
+            while !body.is_end_stream() {
+                assert_eq!(body.size_hint().exact(), Some((length - received.len()) as u64));
+                let frame =
+                    body.frame().await.expect("another frame").expect("an in-memory body cannot fail");
+                let data = frame.into_data().expect("there are no trailers");
+                assert!(data.len() <= FRAME_BYTES_MAX, "frame of {} bytes is too large", data.len());
+                received.extend_from_slice(&data);
+            }
+            assert_eq!(received, whole);
+        }
+    }
+
+    #[tokio::test]
+    async fn body_error_is_propagated() {
+        let frames = [Ok(vec![0; FRAME_BYTES_MAX + 1]), Err(io::Error::other("broken"))];
+        let body = SplitBody::new(Body::from_stream(futures_util::stream::iter(frames)));
+        assert!(body.collect().await.is_err());
+    }
+}

@@ -1,0 +1,83 @@
+//! Detects responses that an HTTP/2 client does not read. A client can keep its flow-control window closed
+//! indefinitely while the connection still looks healthy.
+
+use std::mem::take;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::response::Response;
+use bytes::Bytes;
+use hyper::body::{Body as HttpBody, Frame, SizeHint};
+
+/// Tracker of the unsent responses on one connection. Responses created in the same period share an epoch,
+/// and each holds a reference to it until it is fully sent.
+#[derive(Default)]
+pub(super) struct UnreadResponses(Mutex<Epoch>);
+
+type Epoch = Arc<()>;
+
+/// A response body, or a chunk of one, that holds a reference to its epoch.
+struct Tracked<T>(T, Epoch);
+
+impl UnreadResponses {
+    /// Tracks `response` until it is fully sent. Streams are not tracked, because they stay open
+    /// indefinitely.
+    pub(super) fn track(&self, response: Response) -> Response {
+        if response.body().size_hint().exact().is_none_or(|length| length == 0) {
+            return response;
+        }
+        let epoch = Arc::clone(&self.current_epoch());
+        response.map(|body| Body::new(Tracked(body, epoch)))
+    }
+
+    /// Waits until a response has been unread for longer than `timeout`. Detection takes less than twice
+    /// `timeout`.
+    pub(super) async fn wait_for_stall(&self, timeout: Duration) {
+        let mut previous = Epoch::default();
+        loop {
+            tokio::time::sleep(timeout).await;
+            let finished = take(&mut *self.current_epoch());
+            if Arc::strong_count(&previous) > 1 {
+                return;
+            }
+            previous = finished;
+        }
+    }
+
+    /// Ignores poisoning: no code panics while holding the lock.
+    fn current_epoch(&self) -> MutexGuard<'_, Epoch> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl HttpBody for Tracked<Body> {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let frame = Pin::new(&mut self.0).poll_frame(context);
+        // A polled chunk can still sit in the connection's send buffer, so it holds the epoch too.
+        let track_chunk = |bytes| Bytes::from_owner(Tracked(bytes, Arc::clone(&self.1)));
+        frame.map(|frame| frame.map(|frame| frame.map(|frame| frame.map_data(track_chunk))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.0.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.0.size_hint()
+    }
+}
+
+impl AsRef<[u8]> for Tracked<Bytes> {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}

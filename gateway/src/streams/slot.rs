@@ -1,0 +1,63 @@
+//! Limit on the number of open streams.
+
+use std::sync::Arc;
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+
+use super::metrics::{StreamKind, StreamMetrics};
+use crate::limits::ClientPermit;
+
+/// Pool of stream slots.
+pub(super) struct StreamSlots {
+    free: Arc<Semaphore>,
+    capacity: usize,
+    acquired: Notify,
+    metrics: StreamMetrics,
+}
+
+impl StreamSlots {
+    pub(super) fn new(capacity: usize, metrics: StreamMetrics) -> StreamSlots {
+        StreamSlots { free: Arc::new(Semaphore::new(capacity)), capacity, acquired: Notify::new(), metrics }
+    }
+
+    /// Acquires a slot, or returns `None` if all are in use.
+    pub(super) fn try_acquire(&self, kind: StreamKind, client_permit: ClientPermit) -> Option<StreamSlot> {
+        let Ok(permit) = Arc::clone(&self.free).try_acquire_owned() else {
+            self.metrics.refused(kind);
+            return None;
+        };
+        self.acquired.notify_one();
+        let (open, events) = (self.metrics.open(kind), self.metrics.events(kind));
+        open.inc();
+        Some(StreamSlot { open, events, _permit: permit, _client_permit: client_permit })
+    }
+
+    /// Waits until at least one slot is in use.
+    pub(super) async fn wait_until_in_use(&self) {
+        while self.free.available_permits() == self.capacity {
+            self.acquired.notified().await;
+        }
+    }
+}
+
+/// Slot of one open stream, released on drop.
+pub(crate) struct StreamSlot {
+    open: Gauge,
+    events: Counter,
+    _permit: OwnedSemaphorePermit,
+    _client_permit: ClientPermit,
+}
+
+impl StreamSlot {
+    pub(super) fn record_event(&self) {
+        self.events.inc();
+    }
+}
+
+impl Drop for StreamSlot {
+    fn drop(&mut self) {
+        self.open.dec();
+    }
+}

@@ -1,0 +1,94 @@
+//! The API names of engine enums.
+
+use engine::view::{CaptureStatus, OrderStatus, PaymentStatus, RefundStatus, ReservationStatus};
+use engine::{PaymentMode, ProductStatus};
+
+/// An enum whose variants appear as strings in the API.
+pub(crate) trait ApiEnum: Copy + Sized + 'static {
+    /// All variants.
+    const ALL: &'static [Self];
+
+    /// Returns the variant's name in the API.
+    fn api_name(self) -> &'static str;
+
+    /// Returns the variant with the API name `text`.
+    fn from_api_name(text: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|variant| variant.api_name() == text)
+    }
+
+    /// Describes the valid names, for error messages.
+    fn expected() -> String {
+        let names: Vec<String> =
+            Self::ALL.iter().map(|variant| format!("\"{}\"", variant.api_name())).collect();
+        format!("one of {}", names.join(", "))
+    }
+}
+
+/// Implements [`ApiEnum`] from a list of variants and their names.
+macro_rules! api_enum {
+    ($type:ident { $($state:ident => $word:literal),+ $(,)? }) => {
+        impl ApiEnum for $type {
+            const ALL: &'static [$type] = &[$($type::$state),+];
+
+            fn api_name(self) -> &'static str {
+                match self {
+                    $($type::$state => $word),+
+                }
+            }
+        }
+    };
+}
+
+api_enum!(ProductStatus {
+    Scheduled => "scheduled",
+    Open => "open",
+    SoldOut => "sold_out",
+    Paused => "paused",
+    Frozen => "frozen",
+    Closed => "closed",
+    Archived => "archived",
+});
+
+api_enum!(ReservationStatus {
+    Held => "held",
+    Paying => "paying",
+    Paid => "paid",
+    Expired => "expired",
+    Cancelled => "cancelled",
+});
+
+api_enum!(OrderStatus {
+    Confirmed => "confirmed",
+    PartiallyRefunded => "partially_refunded",
+    Refunded => "refunded",
+    Cancelled => "cancelled",
+});
+
+api_enum!(CaptureStatus {
+    External => "external",
+    Pending => "pending",
+    Captured => "captured",
+    Failed => "failed",
+});
+
+api_enum!(RefundStatus {
+    Pending => "pending",
+    Succeeded => "succeeded",
+    Failed => "failed",
+});
+
+api_enum!(PaymentStatus {
+    Queued => "queued",
+    Processing => "processing",
+    RequiresAction => "requires_action",
+    Authorized => "authorized",
+    Declined => "declined",
+    Cancelling => "cancelling",
+    Unsettled => "unsettled",
+});
+
+api_enum!(PaymentMode {
+    Provider => "provider",
+    External => "external",
+    None => "none",
+});

@@ -1,0 +1,68 @@
+//! `docs/api.md` documents exactly the routes that exist.
+
+use std::collections::BTreeSet;
+
+use gateway::Code;
+
+use crate::fixture::open_mode;
+
+const REFERENCE: &str = include_str!("../../../docs/api.md");
+
+/// Returns the routes listed on the home page.
+pub(crate) async fn routes() -> BTreeSet<String> {
+    let page = open_mode().get("/").send().await;
+    let rows = page.text().split("<tr>").skip(1).map(|row| {
+        let method = between(row, "<td>", "</td>");
+        format!("{method} {}", between(row, "<code>", "</code>"))
+    });
+    rows.collect()
+}
+
+fn between<'t>(text: &'t str, before: &str, after: &str) -> &'t str {
+    let (_, rest) = text.split_once(before).expect("expected markup is present");
+    rest.split_once(after).expect("expected markup is present").0
+}
+
+/// Returns each route in the reference with the text of its section.
+pub(crate) fn sections() -> Vec<(String, &'static str)> {
+    let sections = REFERENCE.split("\n### `").skip(1);
+    let section = |text: &'static str| {
+        let (route, rest) = text.split_once("`\n").expect("heading ends with a backtick");
+        (route.to_owned(), rest.split("\n## ").next().unwrap_or_default())
+    };
+    sections.map(section).collect()
+}
+
+#[tokio::test]
+async fn reference_matches_router() {
+    let routes = routes().await;
+    assert!(routes.len() > 30, "{routes:?}");
+    let documented: Vec<String> = sections().into_iter().map(|(route, _)| route).collect();
+    assert_eq!(
+        documented.len(),
+        documented.iter().collect::<BTreeSet<_>>().len(),
+        "each route is documented once"
+    );
+    assert_eq!(documented.into_iter().collect::<BTreeSet<_>>(), routes);
+}
+
+#[test]
+fn every_route_has_an_example() {
+    for (route, section) in sections() {
+        let (method, path) = route.split_once(' ').expect("route has a method and a path");
+        let example = section.split_once("```sh\n").expect("section has an example").1;
+        let example = example.split_once("```").expect("code block is closed").0;
+        let path = path.split('{').next().unwrap_or_default();
+        assert!(example.contains(&format!("\"$URL{path}")), "{route}: {example}");
+        if matches!(method, "PUT" | "DELETE") {
+            assert!(example.contains(&format!("-X {method}")), "{route}: {example}");
+        }
+    }
+}
+
+#[test]
+fn every_code_is_documented() {
+    for code in Code::ALL {
+        assert!(REFERENCE.contains(&format!("`{}`", code.as_str())), "{code:?}");
+    }
+}

@@ -1,0 +1,51 @@
+//! Faults that tests inject into commands and queries.
+
+use std::sync::Arc;
+
+use engine::{Refusal, ShardResponse};
+use gateway::port::SubmitError;
+use tokio::sync::Semaphore;
+
+/// Replacement for the backend's normal handling of one call.
+pub(crate) enum Fault {
+    /// Fails without a definite result.
+    Error(SubmitError),
+    /// Returns this refusal regardless of the state.
+    Refused(Refusal),
+    /// Returns this response regardless of the request.
+    Response(ShardResponse),
+    /// Panics.
+    Panic,
+    /// Never completes.
+    Hang,
+    /// Proceeds normally once the gate opens.
+    Blocked(Arc<Gate>),
+}
+
+/// Blocks requests until the test releases them.
+pub(crate) struct Gate {
+    arrived: Semaphore,
+    released: Semaphore,
+}
+
+impl Gate {
+    /// Returns a closed gate.
+    pub(crate) fn new() -> Arc<Gate> {
+        Arc::new(Gate { arrived: Semaphore::new(0), released: Semaphore::new(0) })
+    }
+
+    /// Waits until a request has arrived at the gate.
+    pub(crate) async fn wait_for_arrival(&self) {
+        self.arrived.acquire().await.expect("the semaphore is never closed").forget();
+    }
+
+    /// Releases one request.
+    pub(crate) fn release_one(&self) {
+        self.released.add_permits(1);
+    }
+
+    pub(crate) async fn pass(&self) {
+        self.arrived.add_permits(1);
+        self.released.acquire().await.expect("the semaphore is never closed").forget();
+    }
+}

@@ -1,0 +1,108 @@
+//! Cluster status, node replacement, snapshots and audits.
+
+use std::sync::LazyLock;
+use std::time::Instant;
+
+use bytes::Bytes;
+use engine::ProductId;
+use engine::snapshot::{OpenAlarms, PaymentStats};
+use futures_util::StreamExt;
+use gateway::port::{
+    AuditReport, ClusterStatus, NodeStatus, Operations, PaymentAudit, PaymentCounts, ProductAudit,
+    Replacement, ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus, ShardSnapshot,
+    SnapshotExportError,
+};
+
+use super::{FakeBackend, Fault};
+
+/// The snapshot of shard 9: a single chunk that is larger than the socket buffers.
+pub(crate) static LARGE_SNAPSHOT: LazyLock<Bytes> = LazyLock::new(|| vec![0; 128 << 20].into());
+
+impl Operations for FakeBackend {
+    async fn cluster(&self) -> ClusterStatus {
+        if let Some(Fault::Hang) = self.next_fault() {
+            std::future::pending::<()>().await;
+        }
+        ClusterStatus {
+            name: "test".to_owned(),
+            answered_by: 1,
+            nodes: vec![NodeStatus {
+                id: 1,
+                http: "http://127.0.0.1:8080".to_owned(),
+                peer: "127.0.0.1:9080".to_owned(),
+                reachable: true,
+                pid: None,
+            }],
+            shards: Vec::new(),
+        }
+    }
+
+    async fn replace(&self, replacement: Replacement) -> Result<ReplacementStatus, ReplacementError> {
+        let Replacement { old, new, .. } = replacement;
+        if old == new {
+            return Err(ReplacementError::Refused(format!("node {new} cannot replace itself")));
+        }
+        if old == 1 {
+            return Err(ReplacementError::WrongNode);
+        }
+        let stages = [ReplacementStage::Done, ReplacementStage::CatchingUp { behind: Some(7) }];
+        let shards = (0..).zip(stages).map(|(id, stage)| ReplacementShard { id, stage }).collect();
+        Ok(ReplacementStatus { old, new, done: false, shards, waiting: None })
+    }
+
+    async fn snapshot(&self, shard: u16, _: Instant) -> Result<ShardSnapshot, SnapshotExportError> {
+        match shard {
+            0 => {
+                let chunks = [Bytes::from_static(b"a snap"), Bytes::from_static(b"shot")].map(Ok);
+                Ok(ShardSnapshot { index: 7, bytes: 10, content: futures_util::stream::iter(chunks).boxed() })
+            }
+            1 => Err(SnapshotExportError::Unavailable),
+            9 => {
+                let content = futures_util::stream::iter([Ok(LARGE_SNAPSHOT.clone())]).boxed();
+                Ok(ShardSnapshot { index: 7, bytes: LARGE_SNAPSHOT.len() as u64, content })
+            }
+            _ => Err(SnapshotExportError::ShardNotFound),
+        }
+    }
+
+    async fn audit(&self, product: Option<ProductId>) -> AuditReport {
+        let shards = self.shards.lock().expect("lock is not poisoned");
+        let snapshots: Vec<_> = shards.iter().map(engine::Shard::snapshot).collect();
+        let (mut payments, mut alarms) = (PaymentStats::default(), OpenAlarms::default());
+        for snapshot in &snapshots {
+            alarms.append(snapshot.audit_payments(product.as_ref()).alarms);
+        }
+        let audits: Vec<_> = snapshots.iter().flat_map(|snapshot| snapshot.audit(product.as_ref())).collect();
+        audits.iter().for_each(|audit| payments.add(&audit.payments));
+        AuditReport {
+            ok: true,
+            violations: Vec::new(),
+            reached: vec![1],
+            not_reached: Vec::new(),
+            products: audits.iter().map(product_audit).collect(),
+            shards: Vec::new(),
+            payments: PaymentAudit::new(&payments, alarms),
+        }
+    }
+
+    fn ready(&self) -> Result<(), String> {
+        self.ready.lock().expect("lock is not poisoned").clone()
+    }
+}
+
+fn product_audit(audit: &engine::ProductAudit) -> ProductAudit {
+    ProductAudit {
+        product_id: audit.product.to_string(),
+        node: 1,
+        index: 1,
+        total: audit.stock.total,
+        available: audit.stock.available,
+        held: audit.stock.held,
+        sold: audit.stock.sold,
+        counted_held: audit.counted_held,
+        counted_sold: audit.counted_sold,
+        orders: audit.orders,
+        frozen: audit.frozen,
+        payments: PaymentCounts::from(&audit.payments),
+    }
+}

@@ -1,0 +1,84 @@
+//! Fake payment provider with two accounts.
+
+use std::time::Instant;
+
+use axum::body::Bytes;
+use engine::saga::{ProviderResult, TaskReport};
+use engine::{AccountName, BuyerId, Command, Currency, Proposal, ReservationId};
+use gateway::port::{
+    PaymentAccount, Payments, ProviderAmountLimits, ProviderWebhookError, ProviderWebhookOutcome,
+};
+
+use super::{FakeBackend, Fault};
+
+/// Settings and recorded calls of the fake provider.
+pub(crate) struct FakeProvider {
+    pub(crate) is_configured: bool,
+    /// Result to return for webhooks.
+    pub(crate) webhook_result: Result<ProviderWebhookOutcome, ProviderWebhookError>,
+    /// Signature and body of each accepted webhook.
+    pub(crate) received: Vec<(String, Bytes)>,
+}
+
+impl Default for FakeProvider {
+    fn default() -> FakeProvider {
+        FakeProvider {
+            is_configured: true,
+            webhook_result: Ok(ProviderWebhookOutcome::Recorded),
+            received: Vec::new(),
+        }
+    }
+}
+
+impl Payments for FakeBackend {
+    fn is_configured(&self) -> bool {
+        self.with_provider(|provider| provider.is_configured)
+    }
+
+    fn account_for(&self, buyer: &BuyerId) -> Option<PaymentAccount> {
+        let name = if buyer.len().is_multiple_of(2) { "even" } else { "odd" };
+        let name = AccountName::new(name).expect("valid name");
+        let publishable_key = format!("pk_test_{name}");
+        self.is_configured().then_some(PaymentAccount { name, publishable_key })
+    }
+
+    fn amount_limits(&self, currency: Currency) -> Option<ProviderAmountLimits> {
+        let limits = |min, step| Some(ProviderAmountLimits { min, max: 99_999_999, step });
+        match currency.as_bytes() {
+            b"usd" | b"eur" => limits(50, 1),
+            b"isk" => limits(100, 100),
+            _ => None,
+        }
+    }
+
+    async fn receive_webhook(
+        &self,
+        signature: &str,
+        body: Bytes,
+        _deadline: Instant,
+    ) -> Result<ProviderWebhookOutcome, ProviderWebhookError> {
+        if let Some(Fault::Hang) = self.next_fault() {
+            std::future::pending::<()>().await;
+        }
+        self.with_provider(|provider| {
+            if provider.webhook_result.is_ok() {
+                provider.received.push((signature.to_owned(), body));
+            }
+            provider.webhook_result.clone()
+        })
+    }
+}
+
+impl FakeBackend {
+    /// Runs `f` on the provider state.
+    pub(crate) fn with_provider<T>(&self, f: impl FnOnce(&mut FakeProvider) -> T) -> T {
+        f(&mut self.provider.lock().expect("lock is not poisoned"))
+    }
+
+    /// Reports a provider result for the reservation's first payment attempt.
+    pub(crate) fn report_payment(&self, reservation: &str, result: ProviderResult) {
+        let reservation: ReservationId = reservation.parse().expect("valid id");
+        let command = Command::Report(TaskReport { reservation, attempt: 1, last_seen_event: 0, result });
+        self.apply(reservation.shard(), vec![Proposal::new(command)]);
+    }
+}

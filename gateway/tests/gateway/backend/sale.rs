@@ -1,0 +1,129 @@
+//! Commands and queries, executed synchronously by the engine.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use engine::view::ProductView;
+use engine::{
+    Fingerprint, LogTime, Outcome, ProductFilter, ProductId, Proposal, Query, Refusal, ShardId, ShardResponse,
+};
+use gateway::port::{
+    CommandResult, EventPage, EventPosition, ReadEventsError, Sale, StateChanges, Submission, SubmitError,
+};
+
+use super::{FakeBackend, Fault, SECRET, SHARDS};
+
+impl Sale for FakeBackend {
+    fn shards(&self) -> u16 {
+        SHARDS
+    }
+
+    async fn submit(&self, submission: Submission) -> Result<CommandResult, SubmitError> {
+        match self.next_fault() {
+            None => {}
+            Some(Fault::Error(error)) => return Err(error),
+            Some(Fault::Refused(refusal)) => return Ok(CommandResult::Refused(refusal)),
+            Some(Fault::Response(response)) => return Ok(CommandResult::Done { response, replayed: false }),
+            Some(Fault::Panic) => panic!("injected panic"),
+            Some(Fault::Hang) => pending().await,
+            Some(Fault::Blocked(gate)) => gate.pass().await,
+        }
+        Ok(self.execute(submission))
+    }
+
+    async fn query(
+        &self,
+        shard: ShardId,
+        query: Query,
+        _deadline: Instant,
+    ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
+        match self.next_fault() {
+            None => {}
+            Some(Fault::Error(error)) => return Err(error),
+            Some(Fault::Refused(refusal)) => return Ok(Err(refusal)),
+            Some(Fault::Response(response)) => return Ok(Ok(response)),
+            Some(Fault::Panic) => panic!("injected panic"),
+            Some(Fault::Hang) => pending().await,
+            Some(Fault::Blocked(gate)) => gate.pass().await,
+        }
+        Ok(self.shards.lock().expect("lock is not poisoned")[usize::from(shard.0)].query(&query))
+    }
+
+    async fn secret(&self) -> Option<String> {
+        Some("secret".to_owned())
+    }
+
+    fn queue_delay(&self, _: ShardId) -> Duration {
+        *self.queue_delay.lock().expect("lock is not poisoned")
+    }
+
+    fn product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
+        let shard = ShardId::of_product(product, SHARDS);
+        let shards = self.shards.lock().expect("lock is not poisoned");
+        shards[usize::from(shard.0)].product(product).map(Arc::new)
+    }
+
+    async fn catch_up(&self, _: ShardId, _: u64) -> Option<()> {
+        Some(())
+    }
+
+    fn products(
+        &self,
+        filter: &ProductFilter,
+        after: Option<&ProductId>,
+        limit: usize,
+    ) -> Vec<Arc<ProductView>> {
+        let shards = self.shards.lock().expect("lock is not poisoned");
+        let mut all: Vec<ProductView> = shards.iter().flat_map(engine::Shard::products).collect();
+        all.retain(|product| filter.matches(&product.id, &product.details));
+        all.sort_by(|a, b| a.id.cmp(&b.id));
+        let remaining = all.into_iter().filter(|product| after.is_none_or(|after| product.id > *after));
+        remaining.take(limit).map(Arc::new).collect()
+    }
+
+    async fn next_changes(&self) -> StateChanges {
+        self.change_notify.notified().await;
+        let reservations = std::mem::take(&mut *self.changed.lock().expect("lock is not poisoned"));
+        StateChanges::Known { products: true, reservations }
+    }
+
+    async fn events(
+        &self,
+        shard: ShardId,
+        position: EventPosition,
+        limit: usize,
+    ) -> Result<EventPage, ReadEventsError> {
+        EventPage::read(
+            &self.shards.lock().expect("lock is not poisoned")[usize::from(shard.0)],
+            position,
+            limit,
+        )
+    }
+
+    async fn ticket_key(&self, shard: ShardId) -> Option<[u8; 32]> {
+        Some([u8::try_from(shard.0).expect("shard id fits in u8"); 32])
+    }
+}
+
+impl FakeBackend {
+    /// Returns the current view of a product.
+    pub(crate) fn product_view(&self, id: &str) -> ProductView {
+        let id = id.parse().expect("valid product id");
+        self.product(&id).map(|product| (*product).clone()).expect("the product exists")
+    }
+
+    fn execute(&self, submission: Submission) -> CommandResult {
+        let Submission { shard, command, scope, .. } = submission;
+        let key = scope.map(|scope| Fingerprint::new(&SECRET, &scope, &command));
+        let proposal = Proposal { command, key, not_after: LogTime::NEVER };
+        let outcome = self.apply(shard, vec![proposal]).pop().expect("one outcome per proposal");
+        let (done, replayed) = match outcome {
+            Outcome::Done(done) => (done, false),
+            Outcome::Replayed(done) => (done, true),
+            Outcome::Refused(refusal) => return CommandResult::Refused(refusal),
+        };
+        let shards = self.shards.lock().expect("lock is not poisoned");
+        CommandResult::Done { response: shards[usize::from(shard.0)].response(&done), replayed }
+    }
+}

@@ -1,0 +1,119 @@
+//! Minimal server-sent events client.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+/// Timeout that is reached only if a test hangs.
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// An open event stream, or the error response that refused it.
+pub(crate) struct SseClient {
+    stream: TcpStream,
+    /// Received bytes that are still in chunked encoding.
+    raw: Vec<u8>,
+    /// Decoded body text that has not been parsed into events yet.
+    text: String,
+    ended: bool,
+    pub(crate) status: u16,
+    pub(crate) head: String,
+}
+
+/// A parsed event.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct SseEvent {
+    pub(crate) id: Option<String>,
+    pub(crate) name: String,
+    pub(crate) data: Value,
+}
+
+impl SseClient {
+    /// Requests a stream and reads the response head. Each line in `headers` must end with CRLF.
+    pub(crate) async fn open(address: SocketAddr, path: &str, headers: &str) -> SseClient {
+        let mut stream = TcpStream::connect(address).await.expect("connection succeeds");
+        let request = format!("GET {path} HTTP/1.1\r\nHost: shop\r\n{headers}\r\n");
+        stream.write_all(request.as_bytes()).await.expect("write succeeds");
+        let (raw, text, head) = (Vec::new(), String::new(), String::new());
+        let mut client = SseClient { stream, raw, text, ended: false, status: 0, head };
+        while !contains(&client.raw, b"\r\n\r\n") {
+            client.read().await;
+        }
+        let received = String::from_utf8(std::mem::take(&mut client.raw)).expect("valid UTF-8");
+        let (head, rest) = received.split_once("\r\n\r\n").expect("complete response head");
+        client.status =
+            head.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("valid status line");
+        (client.head, client.raw) = (head.to_ascii_lowercase(), rest.as_bytes().to_vec());
+        client
+    }
+
+    /// Returns the next event, or `None` if the stream ends cleanly.
+    pub(crate) async fn next(&mut self) -> Option<SseEvent> {
+        loop {
+            while let Some((block, rest)) = self.text.split_once("\n\n") {
+                let (event, rest) = (parse(block), rest.to_owned());
+                self.text = rest;
+                if let Some(event) = event {
+                    return Some(event);
+                }
+            }
+            if self.ended {
+                assert_eq!(self.text, "", "the stream ended in the middle of an event");
+                return None;
+            }
+            if !self.decode_chunk() {
+                self.read().await;
+            }
+        }
+    }
+
+    /// Returns all events up to and including the first whose data matches `predicate`.
+    pub(crate) async fn read_until(&mut self, predicate: impl Fn(&Value) -> bool) -> Vec<SseEvent> {
+        let mut events = Vec::new();
+        while !events.last().is_some_and(|event: &SseEvent| predicate(&event.data)) {
+            events.push(self.next().await.expect("the stream is still open"));
+        }
+        events
+    }
+
+    async fn read(&mut self) {
+        let read = tokio::time::timeout(TEST_TIMEOUT, self.stream.read_buf(&mut self.raw)).await;
+        assert_ne!(
+            read.expect("data arrives before the timeout").expect("the connection is open"),
+            0,
+            "unexpected EOF"
+        );
+    }
+
+    /// Decodes one chunk from `raw` into `text`. Returns `false` if no complete chunk is buffered.
+    fn decode_chunk(&mut self) -> bool {
+        let Some(line) = self.raw.windows(2).position(|pair| pair == b"\r\n") else { return false };
+        let length = std::str::from_utf8(&self.raw[..line]).expect("valid UTF-8");
+        let length = usize::from_str_radix(length, 16).expect("valid chunk size");
+        let (from, to) = (line + 2, line + 2 + length);
+        if self.raw.len() < to + 2 {
+            return false;
+        }
+        self.text.push_str(std::str::from_utf8(&self.raw[from..to]).expect("valid UTF-8"));
+        self.raw.drain(..to + 2);
+        self.ended = length == 0;
+        true
+    }
+}
+
+fn contains(bytes: &[u8], needle: &[u8]) -> bool {
+    bytes.windows(needle.len()).any(|window| window == needle)
+}
+
+/// Parses an event block. Returns `None` if it has no `data` field.
+fn parse(block: &str) -> Option<SseEvent> {
+    let field = |name: &str| {
+        let mut lines = block.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+        lines.next_back().map(str::to_owned)
+    };
+    let data = field("data")?;
+    let data = serde_json::from_str(&data).expect("valid JSON");
+    Some(SseEvent { id: field("id"), name: field("event").expect("event has a type"), data })
+}

@@ -1,0 +1,42 @@
+//! A request that is refused before its body is read still has its body drained, so the connection stays
+//! usable.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use axum::body::{Body, Bytes};
+use gateway::{BuyerAuth, Config, Limits};
+
+use crate::client::TestRequest;
+use crate::fixture::{Fixture, config, open_mode};
+
+/// Adds a body to `request`, and returns a flag that is set when the body is read.
+fn with_tracked_body(request: TestRequest) -> (TestRequest, Arc<AtomicBool>) {
+    let was_read = Arc::new(AtomicBool::new(false));
+    let flag = Arc::clone(&was_read);
+    let body = futures_util::stream::once(async move {
+        flag.store(true, Ordering::Relaxed);
+        Ok::<_, Infallible>(Bytes::from_static(b"{\"quantity\":1}"))
+    });
+    (request.header("Content-Type", "application/json").body(Body::from_stream(body)), was_read)
+}
+
+#[tokio::test]
+async fn refused_request_body_is_drained() {
+    let path = "/v1/products/phone/reservations";
+    let limits = Limits { per_ip: "1/h burst 1".parse().ok(), ..Limits::default() };
+    let limited = Fixture::new(Config { limits, ..config(BuyerAuth::Open) });
+    limited.get("/v1/products").client_ip("203.0.113.7").send().await.assert_status(200);
+    let full = Fixture::new(Config { in_flight_max: 0, ..config(BuyerAuth::Open) });
+    for (status, request) in [
+        (429, limited.post(path).client_ip("203.0.113.7")),
+        (503, full.post(path)),
+        (400, open_mode().post("/v1/products/a%20b/reservations")),
+        (404, open_mode().post("/v1/nothing")),
+    ] {
+        let (request, was_read) = with_tracked_body(request);
+        assert_eq!(request.send().await.status, status);
+        assert!(was_read.load(Ordering::Relaxed), "{status}");
+    }
+}

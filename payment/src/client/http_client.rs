@@ -1,0 +1,92 @@
+//! Sends a single call to the provider and classifies the response.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::Request;
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, USER_AGENT};
+use tokio::time::timeout;
+
+use super::call::Call;
+use super::connect;
+use super::error::ClientBuildError;
+use super::outcome::{CallOutcome, RetryReason};
+use super::response;
+use super::transport::Transport;
+use crate::config::{Accounts, BaseUrl, Config, Timeouts};
+
+/// Provider API version sent with every request. Versions up to 2026-08-26.dahlia accept the bodies of
+/// [`Call`] unchanged. From 2026-09-30.endive on, intents do not accept `payment_method_types`.
+pub const API_VERSION: &str = "2025-09-30.clover";
+
+const AGENT: &str = concat!("flashsale/", env!("CARGO_PKG_VERSION"));
+
+/// Client for the provider's API. It never retries, because only the saga knows what is safe to repeat.
+#[derive(Clone, Debug)]
+pub struct Client {
+    transport: Arc<dyn Transport>,
+    base: BaseUrl,
+    accounts: Arc<Accounts>,
+    timeouts: Timeouts,
+}
+
+impl Client {
+    /// Creates a client from `config`.
+    ///
+    /// # Errors
+    /// Returns [`ClientBuildError`] if the base URL uses HTTPS and the system has no root certificates.
+    pub fn new(config: &Config) -> Result<Client, ClientBuildError> {
+        let pool = connect::pool(&config.base_url, config.timeouts.connect)?;
+        Ok(Client::with_transport(Arc::new(pool), config))
+    }
+
+    /// Creates a client that sends requests through `transport`.
+    pub fn with_transport(transport: Arc<dyn Transport>, config: &Config) -> Client {
+        Client {
+            transport,
+            base: config.base_url.clone(),
+            accounts: Arc::new(config.accounts.clone()),
+            timeouts: config.timeouts,
+        }
+    }
+
+    /// Sends `call` and waits for the response, up to the endpoint's timeout.
+    pub async fn send(&self, call: &Call) -> CallOutcome {
+        let Some(request) = self.build_request(call) else {
+            return CallOutcome::retry(RetryReason::UnknownAccount);
+        };
+        let round_trip = self.transport.round_trip(request, call.endpoint.response_bytes_max());
+        let round_trip = timeout(call.endpoint.timeout(&self.timeouts), round_trip);
+        match round_trip.await.unwrap_or(Err(RetryReason::TimedOut)) {
+            Ok(response) => {
+                response::classify(call.endpoint, response.status(), response.headers(), response.body())
+            }
+            Err(reason) => CallOutcome::retry(reason),
+        }
+    }
+
+    fn build_request(&self, call: &Call) -> Option<Request<Bytes>> {
+        let account = self.accounts.get(&call.account)?;
+        let bearer = format!("Bearer {}", account.secret_key.expose());
+        let mut bearer =
+            HeaderValue::from_str(&bearer).expect("secrets contain only visible ASCII characters");
+        bearer.set_sensitive(true);
+        let mut request = Request::builder()
+            .method(call.endpoint.method())
+            .uri(format!("{}{}", self.base.as_str(), call.target()))
+            .header(ACCEPT, "application/json")
+            .header(AUTHORIZATION, bearer)
+            .header(USER_AGENT, AGENT)
+            .header("stripe-version", API_VERSION);
+        if let Some(trace) = traces::TraceParent::current() {
+            request = request.header("traceparent", trace.to_header());
+        }
+        if let Some(key) = call.key() {
+            request = request
+                .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+                .header("idempotency-key", key);
+        }
+        let body = Bytes::copy_from_slice(call.body().as_bytes());
+        Some(request.body(body).expect("request parts contain only visible ASCII characters"))
+    }
+}

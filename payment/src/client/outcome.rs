@@ -1,0 +1,150 @@
+//! Outcome of a single provider call.
+
+use std::time::Duration;
+
+use super::object::{Intent, Object};
+
+/// Classified result of a call. [`CallOutcome::Retry`] means that there is no definite result yet.
+#[derive(Clone, Debug, PartialEq)]
+pub enum CallOutcome {
+    /// The call succeeded, now or in an earlier request with the same key.
+    Success(Object),
+    /// The card issuer declined the card.
+    Declined(Decline),
+    /// The provider refused the request.
+    Refused(RefusedRequest),
+    /// The idempotency key is no longer usable: the provider stored a failure for it, or forbade retrying
+    /// with it. The object can still be read, but another write needs a new key.
+    KeyExhausted {
+        /// HTTP status of the response.
+        status: u16,
+    },
+    /// The result is unknown, or nothing was executed. Retry with the same key.
+    Retry(Retry),
+}
+
+/// Details of a card decline.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Decline {
+    /// The issuer's decline code, or else the provider's error code.
+    pub code: String,
+    /// State of the intent after the decline.
+    pub intent: Option<Box<Intent>>,
+}
+
+/// Details of a request that the provider refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RefusedRequest {
+    /// HTTP status of the response.
+    pub status: u16,
+    /// Error type and code.
+    pub error: ErrorCode,
+    /// Request parameter that caused the error.
+    pub param: Option<String>,
+}
+
+/// Type and code of a provider error.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ErrorCode {
+    /// Error type, such as `invalid_request_error`.
+    pub kind: String,
+    /// Error code, such as `payment_intent_unexpected_state`.
+    pub code: Option<String>,
+}
+
+impl ErrorCode {
+    /// Returns the error code, or the error type if there is no code.
+    pub fn code_or_kind(&self) -> &str {
+        self.code.as_deref().unwrap_or(&self.kind)
+    }
+}
+
+/// Details of a call that must be retried.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Retry {
+    /// Minimum delay, if the provider sent `Retry-After`.
+    pub after: Option<Duration>,
+    /// Cause of the retry.
+    pub reason: RetryReason,
+}
+
+/// Reason that a call must be retried.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RetryReason {
+    /// A concurrent request with the same idempotency key is in progress.
+    KeyInUse,
+    /// A rate limit was exceeded. Nothing was executed.
+    RateLimited(RateLimitScope),
+    /// Another request holds the object's lock. Nothing was executed.
+    LockTimeout,
+    /// The provider returned a 5xx status.
+    ServerError(u16),
+    /// The provider sent `Stripe-Should-Retry: true`.
+    ShouldRetry(u16),
+    /// The connection could not be established. Nothing was sent.
+    Unreachable,
+    /// The connection broke. The request may have been executed.
+    Reset,
+    /// The call timed out. The request may have been executed.
+    TimedOut,
+    /// The response is too long or not in the provider's format.
+    InvalidResponse,
+    /// The provider rejected the account's API key. Needs an operator.
+    Unauthorized(u16),
+    /// The response did not come from the API. An operator should check any proxy on the path.
+    UnexpectedStatus(u16),
+    /// No account with this name is configured. Needs an operator.
+    UnknownAccount,
+    /// The rate limiter's queue is full. Nothing was sent.
+    QueueFull,
+    /// The call was cancelled locally. The request may have been executed.
+    Cancelled,
+}
+
+/// Scope of the rate limit that was exceeded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RateLimitScope {
+    /// The whole account.
+    Account,
+    /// One endpoint.
+    Endpoint,
+    /// One object.
+    Resource,
+}
+
+impl RetryReason {
+    /// Returns whether the error persists until an operator intervenes.
+    pub fn needs_operator(&self) -> bool {
+        matches!(
+            self,
+            RetryReason::Unauthorized(_) | RetryReason::UnexpectedStatus(_) | RetryReason::UnknownAccount
+        )
+    }
+
+    /// Returns the name used in metrics and logs.
+    pub fn name(&self) -> &'static str {
+        match self {
+            RetryReason::KeyInUse => "in_use",
+            RetryReason::RateLimited(_) => "rate_limited",
+            RetryReason::LockTimeout => "lock_timeout",
+            RetryReason::ServerError(_) => "server",
+            RetryReason::ShouldRetry(_) => "asked",
+            RetryReason::Unreachable => "unreachable",
+            RetryReason::Reset => "reset",
+            RetryReason::TimedOut => "timed_out",
+            RetryReason::InvalidResponse => "garbled",
+            RetryReason::Unauthorized(_) => "unauthorized",
+            RetryReason::UnexpectedStatus(_) => "unexpected",
+            RetryReason::UnknownAccount => "no_account",
+            RetryReason::QueueFull => "queue_full",
+            RetryReason::Cancelled => "broken_off",
+        }
+    }
+}
+
+impl CallOutcome {
+    /// Creates a retry outcome with no minimum delay.
+    pub fn retry(reason: RetryReason) -> CallOutcome {
+        CallOutcome::Retry(Retry { after: None, reason })
+    }
+}

@@ -1,0 +1,289 @@
+//! Classifies an HTTP response as a call outcome.
+
+use std::time::Duration;
+
+use http::{HeaderMap, StatusCode};
+use serde::de::DeserializeOwned;
+
+use super::endpoint::Endpoint;
+use super::error_body::ErrorBody;
+use super::object::Object;
+use super::outcome::{CallOutcome, Decline, ErrorCode, RateLimitScope, RefusedRequest, Retry, RetryReason};
+
+/// Longest `Retry-After` that is honoured. The provider's own SDKs also ignore longer values.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
+
+pub(super) fn classify(
+    endpoint: Endpoint,
+    status: StatusCode,
+    headers: &HeaderMap,
+    body: &[u8],
+) -> CallOutcome {
+    if status.is_success() {
+        return parse_object(endpoint, body)
+            .map_or(CallOutcome::retry(RetryReason::InvalidResponse), CallOutcome::Success);
+    }
+    let response = ErrorResponse { status: status.as_u16(), headers, error: ErrorBody::parse(body) };
+    response.into_outcome()
+}
+
+fn parse_object(endpoint: Endpoint, body: &[u8]) -> Option<Object> {
+    fn parse<T: DeserializeOwned>(body: &[u8]) -> Option<T> {
+        serde_json::from_slice(body).ok()
+    }
+    match endpoint {
+        Endpoint::ListIntents => parse(body).map(Object::Intents),
+        Endpoint::ListRefunds => parse(body).map(Object::Refunds),
+        Endpoint::CreateRefund | Endpoint::GetRefund => parse(body).map(Object::Refund),
+        _ => parse(body).map(Object::Intent),
+    }
+}
+
+/// A response with a non-2xx status.
+struct ErrorResponse<'a> {
+    status: u16,
+    headers: &'a HeaderMap,
+    error: Option<ErrorBody>,
+}
+
+impl ErrorResponse<'_> {
+    fn into_outcome(self) -> CallOutcome {
+        // A concurrent request with the same key may still succeed, so this is never a definite result.
+        if self.code() == Some("idempotency_key_in_use") {
+            return self.retry(RetryReason::KeyInUse);
+        }
+        // The provider replays a stored failure for as long as it keeps the key. Only a new key can succeed,
+        // whatever `Stripe-Should-Retry` says.
+        if self.status >= 500 && self.header("idempotent-replayed") == Some("true") {
+            return CallOutcome::KeyExhausted { status: self.status };
+        }
+        match self.header("stripe-should-retry") {
+            Some("true") => {
+                return self.retry(self.transient_reason().unwrap_or(RetryReason::ShouldRetry(self.status)));
+            }
+            Some("false") if self.status >= 500 => return CallOutcome::KeyExhausted { status: self.status },
+            // A 429 says nothing about this particular call, so it is retried even if the header says not to.
+            Some("false") if self.status != 429 => return self.into_non_transient(),
+            _ => {}
+        }
+        match self.transient_reason() {
+            Some(reason) => self.retry(reason),
+            None => self.into_non_transient(),
+        }
+    }
+
+    /// Returns the retry reason if the status indicates a transient error.
+    fn transient_reason(&self) -> Option<RetryReason> {
+        match self.status {
+            409 => Some(RetryReason::KeyInUse),
+            429 if self.code() == Some("lock_timeout") => Some(RetryReason::LockTimeout),
+            429 => Some(RetryReason::RateLimited(self.rate_limit_scope())),
+            500.. => Some(RetryReason::ServerError(self.status)),
+            _ => None,
+        }
+    }
+
+    fn into_non_transient(self) -> CallOutcome {
+        if matches!(self.status, 401 | 403) {
+            return self.retry(RetryReason::Unauthorized(self.status));
+        }
+        let status = self.status;
+        let Some(error) = self.error.filter(|_| (400..500).contains(&status)) else {
+            return CallOutcome::retry(RetryReason::UnexpectedStatus(status));
+        };
+        let kind = error.kind.unwrap_or_default();
+        if kind == "card_error" {
+            let code = error.decline_code.or(error.code).unwrap_or(kind);
+            return CallOutcome::Declined(Decline { code, intent: error.payment_intent.map(Box::new) });
+        }
+        // The key was used with a different body, perhaps by another flashsale release, and is now unusable.
+        if kind == "idempotency_error" {
+            return CallOutcome::KeyExhausted { status };
+        }
+        let failure = ErrorCode { kind, code: error.code };
+        CallOutcome::Refused(RefusedRequest { status, error: failure, param: error.param })
+    }
+
+    /// Returns the scope of the rate limit that was hit. Only a lock timeout's 429 lacks the reason header.
+    /// An unknown reason is treated as the widest scope.
+    fn rate_limit_scope(&self) -> RateLimitScope {
+        match self.header("stripe-rate-limited-reason") {
+            Some("endpoint-rate" | "endpoint-concurrency") | None => RateLimitScope::Endpoint,
+            Some("resource-specific") => RateLimitScope::Resource,
+            Some(_) => RateLimitScope::Account,
+        }
+    }
+
+    fn retry(&self, reason: RetryReason) -> CallOutcome {
+        let seconds = self.header("retry-after").and_then(|text| text.parse().ok()).map(Duration::from_secs);
+        CallOutcome::Retry(Retry { after: seconds.filter(|after| *after <= RETRY_AFTER_MAX), reason })
+    }
+
+    fn code(&self) -> Option<&str> {
+        self.error.as_ref()?.code.as_deref()
+    }
+
+    fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::IntentStatus;
+
+    const INTENT: &str = r#"{"id": "pi_1", "status": "requires_capture", "new_field": {"a": [1]}}"#;
+
+    fn classify_with(status: u16, headers: &[(&'static str, &str)], body: &str) -> CallOutcome {
+        let mut map = HeaderMap::new();
+        for (name, value) in headers {
+            map.insert(*name, value.parse().expect("a header value"));
+        }
+        let status = StatusCode::from_u16(status).expect("a status");
+        classify(Endpoint::ConfirmIntent, status, &map, body.as_bytes())
+    }
+
+    fn error(kind: &str, code: &str) -> String {
+        format!(r#"{{"error": {{"type": "{kind}", "code": "{code}", "message": "secret-ish", "extra": 1}}}}"#)
+    }
+
+    #[test]
+    fn success_returns_parsed_object() {
+        let CallOutcome::Success(Object::Intent(intent)) = classify_with(200, &[], INTENT) else {
+            panic!("an intent")
+        };
+        assert_eq!((intent.id.as_str(), &intent.status), ("pi_1", &IntentStatus::RequiresCapture));
+        let unknown = classify_with(200, &[], r#"{"id": "pi_1", "status": "pondering"}"#);
+        let CallOutcome::Success(Object::Intent(intent)) = unknown else { panic!("an intent") };
+        assert_eq!(intent.status, IntentStatus::Unknown("pondering".to_owned()));
+        for garbage in
+            ["", "{}", "null", "<html>", r#"{"id": 7, "status": "succeeded"}"#, r#"{"id": "pi_1"}"#]
+        {
+            assert_eq!(
+                classify_with(200, &[], garbage),
+                CallOutcome::retry(RetryReason::InvalidResponse),
+                "{garbage}"
+            );
+        }
+    }
+
+    #[test]
+    fn indefinite_responses_are_retried() {
+        let lock = error("invalid_request_error", "lock_timeout");
+        let busy = error("idempotency_error", "idempotency_key_in_use");
+        let api = error("api_error", "");
+        for (status, header, body, reason) in [
+            (409, None, busy.as_str(), RetryReason::KeyInUse),
+            (409, Some(("stripe-should-retry", "false")), &busy, RetryReason::KeyInUse),
+            (409, None, "", RetryReason::KeyInUse),
+            (429, None, &lock, RetryReason::LockTimeout),
+            (429, None, "", RetryReason::RateLimited(RateLimitScope::Endpoint)),
+            (
+                429,
+                Some(("stripe-should-retry", "false")),
+                "",
+                RetryReason::RateLimited(RateLimitScope::Endpoint),
+            ),
+            (
+                429,
+                Some(("stripe-rate-limited-reason", "endpoint-rate")),
+                "",
+                RetryReason::RateLimited(RateLimitScope::Endpoint),
+            ),
+            (
+                429,
+                Some(("stripe-rate-limited-reason", "global-rate")),
+                "",
+                RetryReason::RateLimited(RateLimitScope::Account),
+            ),
+            (
+                429,
+                Some(("stripe-rate-limited-reason", "resource-specific")),
+                "",
+                RetryReason::RateLimited(RateLimitScope::Resource),
+            ),
+            (
+                429,
+                Some(("stripe-rate-limited-reason", "moon-phase")),
+                "",
+                RetryReason::RateLimited(RateLimitScope::Account),
+            ),
+            (500, None, &api, RetryReason::ServerError(500)),
+            (503, Some(("stripe-should-retry", "true")), "", RetryReason::ServerError(503)),
+            (500, Some(("stripe-should-retry", "true")), &api, RetryReason::ServerError(500)),
+            (400, Some(("stripe-should-retry", "true")), &api, RetryReason::ShouldRetry(400)),
+            (402, Some(("stripe-should-retry", "true")), &api, RetryReason::ShouldRetry(402)),
+            (401, None, &api, RetryReason::Unauthorized(401)),
+            (403, None, &api, RetryReason::Unauthorized(403)),
+            (404, None, "<html>not the provider</html>", RetryReason::UnexpectedStatus(404)),
+            (400, None, r#"{"error": "not the provider"}"#, RetryReason::UnexpectedStatus(400)),
+            (302, None, "", RetryReason::UnexpectedStatus(302)),
+        ] {
+            let headers: Vec<_> = header.into_iter().collect();
+            assert_eq!(
+                classify_with(status, &headers, body),
+                CallOutcome::retry(reason),
+                "{status} {header:?} {body}"
+            );
+        }
+    }
+
+    #[test]
+    fn stored_failure_exhausts_key() {
+        let api = error("api_error", "");
+        assert_eq!(
+            classify_with(500, &[("idempotent-replayed", "true")], &api),
+            CallOutcome::KeyExhausted { status: 500 }
+        );
+        assert_eq!(
+            classify_with(502, &[("stripe-should-retry", "false")], ""),
+            CallOutcome::KeyExhausted { status: 502 }
+        );
+        let reused = error("idempotency_error", "");
+        assert_eq!(classify_with(400, &[], &reused), CallOutcome::KeyExhausted { status: 400 });
+        let should_retry = [("idempotent-replayed", "true"), ("stripe-should-retry", "true")];
+        let replayed = classify_with(500, &should_retry, &api);
+        assert_eq!(
+            replayed,
+            CallOutcome::KeyExhausted { status: 500 },
+            "the failure would be replayed for a day"
+        );
+    }
+
+    #[test]
+    fn decline_carries_code_and_intent() {
+        let body = r#"{"error": {"type": "card_error", "code": "card_declined", "decline_code": "insufficient_funds",
+            "payment_intent": {"id": "pi_1", "status": "requires_payment_method"}}}"#;
+        let CallOutcome::Declined(decline) = classify_with(402, &[], body) else { panic!("a decline") };
+        assert_eq!(decline.code, "insufficient_funds");
+        let intent = decline.intent.expect("the intent");
+        assert_eq!(intent.status, IntentStatus::RequiresPaymentMethod);
+        let bare = classify_with(402, &[], &error("card_error", "expired_card"));
+        assert_eq!(bare, CallOutcome::Declined(Decline { code: "expired_card".to_owned(), intent: None }));
+    }
+
+    #[test]
+    fn refusal_carries_type_code_and_param() {
+        let body =
+            r#"{"error": {"type": "invalid_request_error", "code": "resource_missing", "param": "intent"}}"#;
+        let failure =
+            ErrorCode { kind: "invalid_request_error".to_owned(), code: Some("resource_missing".to_owned()) };
+        let refused = RefusedRequest { status: 404, error: failure, param: Some("intent".to_owned()) };
+        assert_eq!(classify_with(404, &[], body), CallOutcome::Refused(refused));
+        let no_retry = [("stripe-should-retry", "false")];
+        let conflict = classify_with(409, &no_retry, &error("invalid_request_error", "conflict"));
+        assert!(matches!(conflict, CallOutcome::Refused(RefusedRequest { status: 409, .. })), "{conflict:?}");
+    }
+
+    #[test]
+    fn retry_after_is_honoured_up_to_one_minute() {
+        let after = |text| match classify_with(503, &[("retry-after", text)], "") {
+            CallOutcome::Retry(retry) => retry.after,
+            other => panic!("{other:?}"),
+        };
+        assert_eq!(after("7"), Some(Duration::from_secs(7)));
+        assert_eq!(after("61"), None);
+        assert_eq!(after("Wed, 21 Oct 2026 07:28:00 GMT"), None);
+    }
+}

@@ -1,0 +1,205 @@
+//! Earliest-deadline-first queue of provider calls. Grants permits and estimates queueing delay.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use engine::types::text::AccountName;
+
+use super::endpoint_queues::{DEADLINE_SHARE, EndpointQueues, QueueKey, has_deadline};
+use super::expected_arrivals::ExpectedArrivals;
+use super::start_queue::StartQueue;
+use crate::client::{Endpoint, RateLimitScope};
+use crate::config::Accounts;
+
+/// Maximum number of waiters per account. Waiters with and without a deadline are counted separately, so that
+/// neither kind blocks the other. A longer queue would not drain within the 15 minutes that a payment has.
+const WAITING_MAX: usize = 50_000;
+/// Time that a payment needs besides waiting for permits: log commits and two provider round trips.
+const PAYMENT_OVERHEAD: Duration = Duration::from_secs(3);
+
+/// Reason that a permit was not granted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PermitError {
+    /// The account's queue is full.
+    #[error("the call queue of this payment account is full; try again later")]
+    QueueFull,
+    /// The account is not configured.
+    #[error("no payment account with this name is configured")]
+    UnknownAccount,
+    /// The rate limiter has shut down.
+    #[error("the node is shutting down and no longer calls the provider")]
+    ShutDown,
+}
+
+/// Kind of permit that a waiter requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PermitRequest {
+    /// Permission to start a payment. Does not consume a token.
+    Start,
+    /// Permission to call an endpoint.
+    Call(Endpoint),
+}
+
+#[derive(Debug)]
+struct AccountQueue<W> {
+    starts: StartQueue<W>,
+    endpoints: EndpointQueues<W>,
+    admitted: ExpectedArrivals,
+}
+
+/// Waiters of all accounts. `W` is the handle that wakes a waiter. Times are monotonic and relative to an
+/// epoch that the caller chooses.
+#[derive(Debug)]
+pub(super) struct CallQueue<W> {
+    accounts: BTreeMap<AccountName, AccountQueue<W>>,
+    arrivals: u64,
+}
+
+impl<W> CallQueue<W> {
+    pub(super) fn new(accounts: &Accounts) -> CallQueue<W> {
+        let account = |account: &crate::config::Account| {
+            let endpoints = EndpointQueues::new(account.rates);
+            let (starts, admitted) = (StartQueue::new(), ExpectedArrivals::default());
+            (account.name.clone(), AccountQueue { starts, endpoints, admitted })
+        };
+        CallQueue { accounts: accounts.iter().map(account).collect(), arrivals: 0 }
+    }
+
+    /// Queues `waiter` and returns its key.
+    pub(super) fn enqueue(
+        &mut self,
+        account: &str,
+        request: PermitRequest,
+        deadline: Duration,
+        waiter: W,
+    ) -> Result<QueueKey, PermitError> {
+        let account = self.accounts.get_mut(account).ok_or(PermitError::UnknownAccount)?;
+        self.arrivals += 1;
+        let key = (deadline, self.arrivals);
+        if account.is_full(has_deadline(key)) {
+            return Err(PermitError::QueueFull);
+        }
+        match request {
+            PermitRequest::Start => {
+                account.admitted.pop();
+                account.starts.enqueue(key, waiter);
+            }
+            PermitRequest::Call(endpoint) => {
+                if endpoint == Endpoint::CreateIntent {
+                    account.starts.on_first_call();
+                }
+                account.endpoints.enqueue(endpoint, key, waiter);
+            }
+        }
+        Ok(key)
+    }
+
+    pub(super) fn remove(&mut self, account: &str, request: PermitRequest, key: QueueKey) {
+        let Some(account) = self.accounts.get_mut(account) else { return };
+        match request {
+            PermitRequest::Start => account.starts.remove(key),
+            PermitRequest::Call(endpoint) => account.endpoints.remove(endpoint, key),
+        }
+    }
+
+    /// Returns a waiter that gets a permit at `now`. Call repeatedly until it returns `None`.
+    pub(super) fn grant(&mut self, now: Duration) -> Option<W> {
+        self.accounts.values_mut().find_map(|account| account.grant(now))
+    }
+
+    /// Returns the earliest time at which another permit can be granted.
+    pub(super) fn next_grant_at(&self) -> Option<Duration> {
+        let grant_times =
+            |account: &AccountQueue<W>| [account.endpoints.next_grant_at(), account.starts.next_grant_at()];
+        self.accounts.values().flat_map(grant_times).flatten().min()
+    }
+
+    /// Lowers the rate after a 429 response.
+    pub(super) fn on_rate_limited(
+        &mut self,
+        account: &str,
+        endpoint: Endpoint,
+        scope: RateLimitScope,
+        now: Duration,
+        retry_after: Option<Duration>,
+    ) {
+        let Some(account) = self.accounts.get_mut(account) else { return };
+        match scope {
+            RateLimitScope::Account => account.endpoints.bucket.throttle(now, retry_after),
+            RateLimitScope::Endpoint => {
+                account.endpoints.queue_mut(endpoint).bucket.throttle(now, retry_after)
+            }
+            // The limit applies to a single object, so only the affected call backs off.
+            RateLimitScope::Resource => {}
+        }
+    }
+
+    /// Returns the number of waiters at `account`.
+    pub(super) fn waiting(&self, account: &str) -> usize {
+        self.accounts.get(account).map_or(0, |account| account.endpoints.waiting + account.starts.waiting())
+    }
+
+    /// Admits a payment that can be authorized by `deadline`, or returns how late it would be.
+    pub(super) fn try_admit(
+        &mut self,
+        account: &str,
+        now: Duration,
+        deadline: Duration,
+    ) -> Result<(), Duration> {
+        let Some(account) = self.accounts.get_mut(account) else { return Err(PAYMENT_OVERHEAD) };
+        let authorized_at = now.saturating_add(account.estimate_latency(now));
+        if authorized_at > deadline || account.is_full(true) {
+            return Err(authorized_at.saturating_sub(deadline));
+        }
+        account.admitted.push(now);
+        Ok(())
+    }
+
+    /// Releases the capacity of an admitted payment that will not be made.
+    pub(super) fn release(&mut self, account: &str) {
+        if let Some(account) = self.accounts.get_mut(account) {
+            account.admitted.pop();
+        }
+    }
+}
+
+impl<W> AccountQueue<W> {
+    fn is_full(&self, has_deadline: bool) -> bool {
+        let EndpointQueues { waiting, with_deadline: deadline_count, .. } = self.endpoints;
+        let count =
+            if has_deadline { deadline_count + self.starts.waiting() } else { waiting - deadline_count };
+        count >= WAITING_MAX
+    }
+
+    fn grant(&mut self, now: Duration) -> Option<W> {
+        self.endpoints.grant(now).or_else(|| {
+            let creates = self.endpoints.queue(Endpoint::CreateIntent);
+            self.starts.grant(now, creates.waiting.len(), creates.bucket.rate(now))
+        })
+    }
+
+    /// Estimates an upper bound, at the current rates, on the time to authorize a payment that arrives at
+    /// `now`.
+    ///
+    /// All waiters with a deadline go first, because earlier arrivals have earlier deadlines. Waiters without
+    /// one still get their share. Every pending create also needs a confirm.
+    fn estimate_latency(&mut self, now: Duration) -> Duration {
+        let expected = self.admitted.count(now) + self.starts.waiting() + self.starts.started(now) + 1;
+        let waiting = |endpoint| self.endpoints.queue(endpoint).waiting.len();
+        let create = waiting(Endpoint::CreateIntent) + expected;
+        let confirm = waiting(Endpoint::ConfirmIntent) + create;
+        let all = self.endpoints.with_deadline + expected + create;
+        let pairs = [
+            (create, self.endpoints.queue(Endpoint::CreateIntent).bucket.rate(now)),
+            (confirm, self.endpoints.queue(Endpoint::ConfirmIntent).bucket.rate(now)),
+            (all, self.endpoints.bucket.rate(now) * DEADLINE_SHARE),
+        ];
+        let longest = pairs.into_iter().map(|(calls, rate)| drain_time(calls, rate)).max();
+        longest.unwrap_or_default() + PAYMENT_OVERHEAD
+    }
+}
+
+fn drain_time(calls: usize, rate: f64) -> Duration {
+    let calls = f64::from(u32::try_from(calls).unwrap_or(u32::MAX));
+    Duration::from_secs_f64(calls / rate)
+}

@@ -1,0 +1,121 @@
+//! Per-endpoint call queues of one account.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::bucket::TokenBucket;
+use crate::client::Endpoint;
+use crate::config::AccountRateLimits;
+
+/// Sort key of a waiter: deadline, then arrival order.
+pub(super) type QueueKey = (Duration, u64);
+
+/// Lowest key of the waiters without a deadline, which are queued with `Duration::MAX`.
+const NO_DEADLINE: QueueKey = (Duration::MAX, 0);
+/// Number of consecutive permits for calls with a deadline, after which a call without one is served.
+/// Otherwise a steady flow of payments would starve cancellations, and buyers' funds would stay on hold.
+const DEADLINE_STREAK_MAX: u32 = 7;
+/// Share of an account's permits that is guaranteed to calls with a deadline.
+pub(super) const DEADLINE_SHARE: f64 = 7.0 / 8.0;
+
+/// Rate limit and waiters of one endpoint.
+#[derive(Debug)]
+pub(super) struct EndpointQueue<W> {
+    pub(super) bucket: TokenBucket,
+    pub(super) waiting: BTreeMap<QueueKey, W>,
+}
+
+impl<W> EndpointQueue<W> {
+    /// Returns the first key at or after `from`, if the endpoint has a token at `now`.
+    fn head(&self, now: Duration, from: QueueKey) -> Option<QueueKey> {
+        if self.bucket.ready_at() > now {
+            return None;
+        }
+        self.waiting.range(from..).next().map(|(key, _)| *key)
+    }
+}
+
+/// All endpoint queues of an account, plus the account-wide rate limit.
+#[derive(Debug)]
+pub(super) struct EndpointQueues<W> {
+    pub(super) bucket: TokenBucket,
+    queues: [EndpointQueue<W>; Endpoint::COUNT],
+    /// Total number of waiters.
+    pub(super) waiting: usize,
+    /// Number of waiters that have a deadline.
+    pub(super) with_deadline: usize,
+    /// Number of consecutive permits granted to waiters with a deadline.
+    deadline_streak: u32,
+}
+
+impl<W> EndpointQueues<W> {
+    pub(super) fn new(rates: AccountRateLimits) -> EndpointQueues<W> {
+        let queue = |_| EndpointQueue { bucket: TokenBucket::new(rates.endpoint), waiting: BTreeMap::new() };
+        EndpointQueues {
+            bucket: TokenBucket::new(rates.account),
+            queues: Endpoint::ALL.map(queue),
+            waiting: 0,
+            with_deadline: 0,
+            deadline_streak: 0,
+        }
+    }
+
+    pub(super) fn queue(&self, endpoint: Endpoint) -> &EndpointQueue<W> {
+        &self.queues[endpoint.index()]
+    }
+
+    pub(super) fn queue_mut(&mut self, endpoint: Endpoint) -> &mut EndpointQueue<W> {
+        &mut self.queues[endpoint.index()]
+    }
+
+    pub(super) fn enqueue(&mut self, endpoint: Endpoint, key: QueueKey, waiter: W) {
+        self.queue_mut(endpoint).waiting.insert(key, waiter);
+        self.waiting += 1;
+        self.with_deadline += usize::from(has_deadline(key));
+    }
+
+    pub(super) fn remove(&mut self, endpoint: Endpoint, key: QueueKey) {
+        if self.queue_mut(endpoint).waiting.remove(&key).is_some() {
+            self.count_removal(key);
+        }
+    }
+
+    /// Grants a permit to the waiter with the earliest deadline among the endpoints that have a token at
+    /// `now`. After `DEADLINE_STREAK_MAX` such permits, prefers a waiter without a deadline.
+    pub(super) fn grant(&mut self, now: Duration) -> Option<W> {
+        if self.bucket.ready_at() > now {
+            return None;
+        }
+        let is_streak_over = self.deadline_streak >= DEADLINE_STREAK_MAX;
+        let without_deadline = if is_streak_over { self.first_ready(now, NO_DEADLINE) } else { None };
+        let (key, index) = without_deadline.or_else(|| self.first_ready(now, (Duration::ZERO, 0)))?;
+        let queue = self.queues.get_mut(index)?;
+        let waiter = queue.waiting.remove(&key)?;
+        queue.bucket.take(now);
+        self.bucket.take(now);
+        self.count_removal(key);
+        self.deadline_streak = if has_deadline(key) { self.deadline_streak.saturating_add(1) } else { 0 };
+        Some(waiter)
+    }
+
+    fn first_ready(&self, now: Duration, from: QueueKey) -> Option<(QueueKey, usize)> {
+        let queues = self.queues.iter().enumerate();
+        queues.filter_map(|(index, queue)| Some((queue.head(now, from)?, index))).min()
+    }
+
+    fn count_removal(&mut self, key: QueueKey) {
+        self.waiting -= 1;
+        self.with_deadline -= usize::from(has_deadline(key));
+    }
+
+    /// Returns the earliest time at which another permit can be granted.
+    pub(super) fn next_grant_at(&self) -> Option<Duration> {
+        let non_empty = self.queues.iter().filter(|queue| !queue.waiting.is_empty());
+        let earliest = non_empty.map(|queue| queue.bucket.ready_at()).min()?;
+        Some(earliest.max(self.bucket.ready_at()))
+    }
+}
+
+pub(super) fn has_deadline(key: QueueKey) -> bool {
+    key < NO_DEADLINE
+}

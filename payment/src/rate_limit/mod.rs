@@ -1,0 +1,17 @@
+//! Client-side rate limiting of provider calls, earliest deadline first.
+//!
+//! The call queue holds the scheduling logic and uses no clock or tasks; [`CallRateLimiter`] drives it.
+//! Limits apply per account, so all shards that a node leads share one queue for each account.
+
+mod admission;
+mod bucket;
+mod call_queue;
+mod endpoint_queues;
+mod expected_arrivals;
+mod limiter;
+mod start_queue;
+#[cfg(test)]
+mod tests;
+
+pub use admission::{Admission, RetryAfter};
+pub use limiter::{CallRateLimiter, PermitError};

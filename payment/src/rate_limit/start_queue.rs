@@ -1,0 +1,64 @@
+//! Queue of payments waiting to start.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::endpoint_queues::QueueKey;
+use super::expected_arrivals::ExpectedArrivals;
+
+/// How many seconds' worth of payments may start ahead of their first call. This keeps every permit in use
+/// while the log records the starts.
+const LOOKAHEAD_SECONDS: f64 = 2.0;
+
+/// Payments waiting to start. The payment window runs from the start, so a payment starts only when its first
+/// call is about to get a permit.
+#[derive(Debug)]
+pub(super) struct StartQueue<W> {
+    waiting: BTreeMap<QueueKey, W>,
+    started: ExpectedArrivals,
+}
+
+impl<W> StartQueue<W> {
+    pub(super) fn new() -> StartQueue<W> {
+        StartQueue { waiting: BTreeMap::new(), started: ExpectedArrivals::default() }
+    }
+
+    pub(super) fn waiting(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// Returns the number of started payments whose first call is not queued yet.
+    pub(super) fn started(&mut self, now: Duration) -> usize {
+        self.started.count(now)
+    }
+
+    pub(super) fn enqueue(&mut self, key: QueueKey, waiter: W) {
+        self.waiting.insert(key, waiter);
+    }
+
+    pub(super) fn remove(&mut self, key: QueueKey) {
+        self.waiting.remove(&key);
+    }
+
+    /// Records that the first call of a started payment was queued.
+    pub(super) fn on_first_call(&mut self) {
+        self.started.pop();
+    }
+
+    /// Returns the next waiter that may start at `now`, given `queued_creates` create calls that drain at
+    /// `rate` per second.
+    pub(super) fn grant(&mut self, now: Duration, queued_creates: usize, rate: f64) -> Option<W> {
+        let ahead = f64::from(u32::try_from(queued_creates + self.started.count(now)).unwrap_or(u32::MAX));
+        if ahead >= (rate * LOOKAHEAD_SECONDS).max(1.0) {
+            return None;
+        }
+        let (_, waiter) = self.waiting.pop_first()?;
+        self.started.push(now);
+        Some(waiter)
+    }
+
+    /// Returns when the oldest started payment stops being counted, which lets a waiting one start.
+    pub(super) fn next_grant_at(&self) -> Option<Duration> {
+        if self.waiting.is_empty() { None } else { self.started.next_expiry() }
+    }
+}

@@ -1,0 +1,367 @@
+//! Rate limiter tests with paused time.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use engine::limits::PAYMENT_WINDOW;
+use engine::types::text::AccountName;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, advance, sleep};
+
+use super::*;
+use crate::client::{Endpoint, RateLimitScope};
+use crate::config::{Account, AccountRateLimits, Accounts, Secret};
+
+const STEPS: [Endpoint; 3] = [Endpoint::CreateIntent, Endpoint::ConfirmIntent, Endpoint::CaptureIntent];
+
+fn name(text: &str) -> AccountName {
+    AccountName::new(text).expect("a name")
+}
+
+fn accounts(names: &[&str]) -> Accounts {
+    let account = |&text: &&str| Account {
+        name: name(text),
+        secret_key: Secret::new(&format!("sk_test_{text}")).expect("a secret"),
+        publishable_key: "pk_test_1".to_owned(),
+        rates: AccountRateLimits::default(),
+        retired: false,
+    };
+    Accounts::new(names.iter().map(account).collect()).expect("valid accounts")
+}
+
+type PermitLog = Arc<Mutex<BTreeMap<(AccountName, Endpoint), Vec<Duration>>>>;
+
+/// Period in which an authorization can be captured.
+const CAPTURE_WITHIN: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+
+/// Acquires the permits for one order, with the deadlines that the saga uses, and logs when each was granted.
+/// Panics if a permit is late: the confirm must come within the payment window and by `release_by`, when the
+/// units are released.
+async fn run_order(
+    limiter: Arc<CallRateLimiter>,
+    log: PermitLog,
+    account: AccountName,
+    release_by: Instant,
+    started_at: Instant,
+) {
+    limiter.acquire_start(&account, Some(release_by)).await.expect("a start permit");
+    let window = Duration::from_millis(PAYMENT_WINDOW.0);
+    let pay_by = (Instant::now() + window).min(release_by);
+    for endpoint in STEPS {
+        let deadline = if endpoint == Endpoint::CaptureIntent { started_at + CAPTURE_WITHIN } else { pay_by };
+        limiter.acquire(&account, endpoint, Some(deadline)).await.expect("a permit");
+        let (at, deadline) = (started_at.elapsed(), deadline - started_at);
+        assert!(
+            at <= deadline,
+            "{endpoint:?} at {account} got its permit at {at:?}, after the deadline {deadline:?}"
+        );
+        log.lock().expect("the log").entry((account.clone(), endpoint)).or_default().push(at);
+    }
+}
+
+/// Returns the highest number of `times` in any one-second window.
+fn busiest_second(times: &[Duration]) -> usize {
+    let second = Duration::from_secs(1);
+    let within = |from: Duration| times.iter().filter(move |at| **at >= from && **at < from + second).count();
+    times.iter().map(|from| within(*from)).max().unwrap_or(0)
+}
+
+#[tokio::test(start_paused = true)]
+async fn orders_drain_at_rate_limit_and_meet_deadlines() {
+    let names = ["a", "b", "c", "d", "e"];
+    let limiter = Arc::new(CallRateLimiter::new(&accounts(&names)));
+    let (admission, log, started_at) = (limiter.admission(), PermitLog::default(), Instant::now());
+    let mut orders = JoinSet::new();
+    for n in 0..10_000_u64 {
+        let account = name(names[usize::try_from(n % 5).expect("fits in usize")]);
+        // Allow only half a second more than admission requires (24.5 payments per second plus 3 s of
+        // overhead), so that there is no slack for reordering.
+        let position = u32::try_from(n / 5).expect("fits in u32");
+        let release_by =
+            started_at + Duration::from_millis(3_500) + Duration::from_secs(2) * (position + 1) / 49;
+        admission.try_admit(&account, release_by).expect("every order is admitted");
+        orders.spawn(run_order(Arc::clone(&limiter), Arc::clone(&log), account, release_by, started_at));
+    }
+    while let Some(result) = orders.join_next().await {
+        result.expect("an order");
+    }
+    let seconds = started_at.elapsed().as_secs_f64();
+    // 2,000 orders per account at 25 per second and endpoint take 80 s, plus filling and draining the
+    // pipeline.
+    assert!(seconds <= 80.0 / 0.95, "{seconds} s");
+    limiter.shutdown().await;
+    let log = log.lock().expect("the log");
+    assert_eq!(log.len(), 15);
+    for (key, times) in log.iter() {
+        assert_eq!(times.len(), 2_000, "{key:?}");
+        assert!(busiest_second(times) <= 25, "{key:?}: {} in a second", busiest_second(times));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn account_limit_spans_all_endpoints() {
+    let limiter = Arc::new(CallRateLimiter::new(&accounts(&["a"])));
+    let started_at = Instant::now();
+    let mut calls = JoinSet::new();
+    for n in 0..9 * 25 {
+        let (limiter, endpoint) = (Arc::clone(&limiter), Endpoint::ALL[n % 9]);
+        calls.spawn(async move {
+            limiter.acquire(&name("a"), endpoint, None).await.expect("a permit");
+            started_at.elapsed()
+        });
+    }
+    let times = calls.join_all().await;
+    assert!(busiest_second(&times) <= 100, "{}", busiest_second(&times));
+    assert!(started_at.elapsed() <= Duration::from_secs_f64(2.25 / 0.95), "{:?}", started_at.elapsed());
+    limiter.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn earliest_deadline_first_and_dropped_waiter_leaves_queue() {
+    let limiter = Arc::new(CallRateLimiter::new(&accounts(&["a"])));
+    let started_at = Instant::now();
+    limiter.acquire(&name("a"), Endpoint::CreateIntent, None).await.expect("the first permit");
+    let order = Arc::new(Mutex::new(Vec::new()));
+    let mut calls = JoinSet::new();
+    for deadline in [None, Some(30), Some(10), Some(20)] {
+        let (limiter, order) = (Arc::clone(&limiter), Arc::clone(&order));
+        calls.spawn(async move {
+            let at = deadline.map(|deadline| started_at + Duration::from_secs(deadline));
+            limiter.acquire(&name("a"), Endpoint::CreateIntent, at).await.expect("a permit");
+            order.lock().expect("the order").push(deadline);
+        });
+    }
+    let account = name("a");
+    let dropped = limiter.acquire(&account, Endpoint::CreateIntent, Some(started_at));
+    let timed_out = tokio::time::timeout(Duration::from_millis(1), dropped).await;
+    assert!(timed_out.is_err(), "the next permit is not available yet");
+    assert_eq!(limiter.waiting("a"), 4);
+    calls.join_all().await;
+    assert_eq!(*order.lock().expect("the order"), [Some(10), Some(20), Some(30), None]);
+    assert!(started_at.elapsed() >= Duration::from_millis(120), "{:?}", started_at.elapsed());
+    limiter.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn throttling_affects_only_one_account() {
+    let limiter = CallRateLimiter::new(&accounts(&["a", "b"]));
+    let time_twenty_calls = async |account: &str| {
+        let started_at = Instant::now();
+        for _ in 0..20 {
+            limiter.acquire(&name(account), Endpoint::ConfirmIntent, None).await.expect("a permit");
+        }
+        started_at.elapsed()
+    };
+    let before = time_twenty_calls("a").await;
+    limiter.on_rate_limited(&name("a"), Endpoint::ConfirmIntent, RateLimitScope::Endpoint, None);
+    let (after, other) = (time_twenty_calls("a").await, time_twenty_calls("b").await);
+    assert!(after > before.mul_f64(1.7), "{before:?}, then {after:?}");
+    assert!(
+        other <= before + Duration::from_millis(40),
+        "{before:?} before, {other:?} for the other account"
+    );
+    advance(Duration::from_secs(30)).await;
+    let later = time_twenty_calls("a").await;
+    assert!(later <= before + Duration::from_millis(40), "{before:?} before, {later:?} after recovery");
+    limiter.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn admission_refuses_late_payment() {
+    let limiter = CallRateLimiter::new(&accounts(&["a", "b"]));
+    let admission = limiter.admission();
+    let deadline = Instant::now() + Duration::from_secs(120);
+    let admitted = (0..10_000).filter(|_| admission.try_admit("a", deadline).is_ok()).count();
+    // Just under 25 per second for the 117 s that remain after the fixed overhead.
+    assert!((2_840..=2_925).contains(&admitted), "{admitted}");
+    let refused = admission.try_admit("a", deadline).expect_err("no capacity is left");
+    assert!(refused.0 <= Duration::from_secs(1), "{refused}");
+    assert!(admission.try_admit("b", deadline).is_ok());
+    assert!(admission.try_admit("none", deadline).is_err());
+    advance(Duration::from_secs(6)).await;
+    assert!(admission.try_admit("a", deadline).is_ok(), "admitted payments that never arrive expire");
+    limiter.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn release_frees_capacity_for_one_payment() {
+    let limiter = CallRateLimiter::new(&accounts(&["a", "b"]));
+    let admission = limiter.admission();
+    let deadline = Instant::now() + Duration::from_secs(10);
+    let admit = |account| admission.try_admit(account, deadline).is_ok();
+    assert!((0..1_000).filter(|_| admit("a")).count() > 100);
+    assert!(!admit("a") && admit("b"));
+    for _ in 0..3 {
+        admission.release("a");
+    }
+    assert_eq!((0..10).filter(|_| admit("a")).count(), 3);
+    // Releasing without an admitted payment has no effect.
+    let empty = CallRateLimiter::new(&accounts(&["a"]));
+    ["a", "none"].iter().for_each(|account| empty.admission().release(account));
+    assert!(empty.admission().try_admit("a", deadline).is_ok());
+    limiter.shutdown().await;
+    empty.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn admitted_payments_meet_deadline() {
+    let limiter = Arc::new(CallRateLimiter::new(&accounts(&["a"])));
+    let (admission, log, started_at) = (limiter.admission(), PermitLog::default(), Instant::now());
+    let deadline = started_at + Duration::from_secs(40);
+    let mut orders = JoinSet::new();
+    let mut refused = 0;
+    // For 30 s, 40 payments per second arrive against a capacity of 25.
+    for _ in 0..30 * 40 {
+        sleep(Duration::from_millis(25)).await;
+        match admission.try_admit("a", deadline) {
+            Ok(()) => {
+                orders.spawn(run_order(
+                    Arc::clone(&limiter),
+                    Arc::clone(&log),
+                    name("a"),
+                    deadline,
+                    started_at,
+                ));
+            }
+            Err(_) => refused += 1,
+        }
+    }
+    let _result = orders.join_all().await;
+    limiter.shutdown().await;
+    let log = log.lock().expect("the log");
+    let confirmed = &log[&(name("a"), Endpoint::ConfirmIntent)];
+    assert!(confirmed.iter().all(|at| *at <= Duration::from_secs(40)), "{:?}", confirmed.last());
+    assert_eq!(refused + confirmed.len(), 1_200);
+    assert!(confirmed.len() >= 880, "{} confirmed of about 900 possible", confirmed.len());
+}
+
+#[tokio::test(start_paused = true)]
+async fn payment_starts_shortly_before_first_call() {
+    let limiter = Arc::new(CallRateLimiter::new(&accounts(&["a"])));
+    let started_at = Instant::now();
+    let mut orders = JoinSet::new();
+    for n in 0..5_000 {
+        let limiter = Arc::clone(&limiter);
+        orders.spawn(async move {
+            let deadline = started_at + Duration::from_secs(900) + Duration::from_millis(n);
+            limiter.acquire_start(&name("a"), Some(deadline)).await.expect("a start permit");
+            // Simulate the log commit that records the start.
+            sleep(Duration::from_millis(200)).await;
+            let payment_started_at = Instant::now();
+            for endpoint in &STEPS[..2] {
+                limiter
+                    .acquire(&name("a"), *endpoint, Some(payment_started_at + Duration::from_secs(120)))
+                    .await
+                    .expect("a permit");
+            }
+            payment_started_at.elapsed()
+        });
+    }
+    let times = orders.join_all().await;
+    let longest = times.iter().max().expect("orders completed");
+    assert!(*longest <= Duration::from_secs(4), "a payment took {longest:?} from its start");
+    let seconds = started_at.elapsed().as_secs_f64();
+    assert!(seconds <= 200.0 / 0.95, "permits were left unused: {seconds} s");
+    limiter.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn started_payments_that_never_call_expire() {
+    let limiter = CallRateLimiter::new(&accounts(&["a"]));
+    let started_at = Instant::now();
+    for _ in 0..100 {
+        limiter.acquire_start(&name("a"), None).await.expect("a start permit");
+    }
+    assert!(
+        started_at.elapsed() >= Duration::from_secs(5),
+        "payments started faster than they could call: {:?}",
+        started_at.elapsed()
+    );
+    assert!(started_at.elapsed() <= Duration::from_secs(11), "{:?}", started_at.elapsed());
+    limiter.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_without_deadline_are_not_starved() {
+    let limiter = Arc::new(CallRateLimiter::new(&accounts(&["a"])));
+    let started_at = Instant::now();
+    let mut busy = JoinSet::new();
+    // Four saturated endpoints use up the account's limit.
+    for n in 0..4 * 2_000 {
+        let (limiter, endpoint) = (Arc::clone(&limiter), Endpoint::ALL[n % 4]);
+        busy.spawn(async move {
+            let _result =
+                limiter.acquire(&name("a"), endpoint, Some(started_at + Duration::from_secs(60))).await;
+        });
+    }
+    tokio::task::yield_now().await;
+    for endpoint in
+        [Endpoint::CancelIntent, Endpoint::CancelIntent, Endpoint::GetIntent, Endpoint::CaptureIntent]
+    {
+        let from = Instant::now();
+        for _ in 0..25 {
+            limiter.acquire(&name("a"), endpoint, None).await.expect("a permit");
+        }
+        assert!(from.elapsed() <= Duration::from_secs(3), "{endpoint:?}: {:?}", from.elapsed());
+    }
+    assert!(limiter.waiting("a") > 4 * 1_000, "the account stayed saturated");
+    limiter.shutdown().await;
+    busy.join_all().await;
+}
+
+#[test]
+fn capacity_is_separate_with_and_without_deadline() {
+    let mut queue = call_queue::CallQueue::new(&accounts(&["a"]));
+    let (second, never) = (Duration::from_secs(1), Duration::MAX);
+    let mut fill = |wish, deadline| {
+        (0..).find_map(|_| queue.enqueue("a", wish, deadline, ()).err().map(|e| (e, queue.waiting("a"))))
+    };
+    let (calls, start) =
+        (call_queue::PermitRequest::Call(Endpoint::CancelIntent), call_queue::PermitRequest::Start);
+    assert_eq!(fill(calls, second), Some((PermitError::QueueFull, 50_000)));
+    assert_eq!(fill(calls, never), Some((PermitError::QueueFull, 100_000)));
+    assert_eq!(fill(start, second), Some((PermitError::QueueFull, 100_000)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn shutdown_fails_waiters() {
+    let limiter = Arc::new(CallRateLimiter::new(&accounts(&["a"])));
+    limiter.acquire(&name("a"), Endpoint::GetIntent, None).await.expect("the first permit");
+    let waiter = Arc::clone(&limiter);
+    let waiting = tokio::spawn(async move { waiter.acquire(&name("a"), Endpoint::GetIntent, None).await });
+    tokio::task::yield_now().await;
+    limiter.shutdown().await;
+    assert_eq!(waiting.await.expect("no panic"), Err(PermitError::ShutDown));
+    assert_eq!(limiter.acquire(&name("a"), Endpoint::GetIntent, None).await, Err(PermitError::ShutDown));
+    assert_eq!(limiter.waiting("a"), 0);
+    let unknown = CallRateLimiter::new(&accounts(&["a"]));
+    assert_eq!(
+        unknown.acquire(&name("x"), Endpoint::GetIntent, None).await,
+        Err(PermitError::UnknownAccount)
+    );
+    unknown.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn adapts_to_lower_provider_limit() {
+    let limiter = CallRateLimiter::new(&accounts(&["a"]));
+    let started_at = Instant::now();
+    let (mut accepted, mut refused) = (Vec::<Duration>::new(), 0_u32);
+    // The provider accepts 10 calls per second although 25 are configured, as if another node were also
+    // calling it.
+    while started_at.elapsed() < Duration::from_secs(120) {
+        limiter.acquire(&name("a"), Endpoint::ConfirmIntent, None).await.expect("a permit");
+        let now = started_at.elapsed();
+        let recent = accepted.iter().rev().take_while(|at| **at + Duration::from_secs(1) > now).count();
+        if recent < 10 {
+            accepted.push(now);
+        } else {
+            refused += 1;
+            limiter.on_rate_limited(&name("a"), Endpoint::ConfirmIntent, RateLimitScope::Endpoint, None);
+        }
+    }
+    assert!(accepted.len() >= 120 * 6, "{} accepted of 1,200 possible", accepted.len());
+    assert!(refused <= 60, "{refused} refused");
+    limiter.shutdown().await;
+}

@@ -1,0 +1,56 @@
+//! Payment phases, used to label task age metrics.
+
+use engine::LogTime;
+use engine::types::saga::{Task, TaskStep};
+
+/// Phase of a payment that a task belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PaymentPhase {
+    /// Waiting for a permit to start.
+    Queue,
+    /// Authorizing funds on the card.
+    Authorize,
+    /// Capturing an order's funds.
+    Capture,
+    /// Releasing an authorization that is not needed.
+    Cancel,
+    /// Refunding captured funds.
+    Refund,
+}
+
+impl PaymentPhase {
+    /// All phases, in order.
+    pub const ALL: [PaymentPhase; 5] = [
+        PaymentPhase::Queue,
+        PaymentPhase::Authorize,
+        PaymentPhase::Capture,
+        PaymentPhase::Cancel,
+        PaymentPhase::Refund,
+    ];
+
+    /// Returns the metric label value.
+    pub fn name(self) -> &'static str {
+        match self {
+            PaymentPhase::Queue => "queue",
+            PaymentPhase::Authorize => "authorize",
+            PaymentPhase::Capture => "capture",
+            PaymentPhase::Cancel => "cancel",
+            PaymentPhase::Refund => "refund",
+        }
+    }
+
+    /// Returns the phase of `task`, or `None` if the task only rechecks finished work.
+    pub(super) fn for_task(task: &Task) -> Option<PaymentPhase> {
+        match task.step {
+            TaskStep::Start => Some(PaymentPhase::Queue),
+            TaskStep::Poll { .. } if task.due == LogTime::NEVER => None,
+            TaskStep::Create { .. } | TaskStep::Confirm { .. } | TaskStep::Poll { .. } => {
+                Some(PaymentPhase::Authorize)
+            }
+            TaskStep::Capture { .. } => Some(PaymentPhase::Capture),
+            TaskStep::Cancel { .. } => Some(PaymentPhase::Cancel),
+            TaskStep::Compensate { .. } | TaskStep::Refund { .. } => Some(PaymentPhase::Refund),
+            TaskStep::Recheck { .. } => None,
+        }
+    }
+}

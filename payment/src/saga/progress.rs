@@ -1,0 +1,87 @@
+//! Volatile progress of one task. It lasts for one leader term; a new leader rebuilds it from the provider's
+//! responses.
+
+use engine::LogTime;
+use engine::types::saga::Task;
+use engine::types::text::DeclineCode;
+
+use super::retry_policy::KEY_LIFETIME;
+use crate::client::Refund;
+
+/// Whether the provider's object must be fetched before the next write.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum FetchState {
+    /// Fetch only if the idempotency keys may have expired.
+    #[default]
+    AsNeeded,
+    /// Fetch first, for example to learn the object's state after a refusal or a stored failure.
+    Required,
+    /// The object was just fetched, and the write is still needed.
+    Fresh,
+    /// The compensating refund succeeded for less than the price. List all refunds of the intent next.
+    ListRefunds,
+    /// The refunds were listed and some are active. Fetch the intent next to learn the captured amount.
+    CapturedAmount,
+}
+
+/// A step that the provider refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct StepRefusal {
+    /// The provider's error code.
+    pub(super) code: DeclineCode,
+    /// Whether every retry would be refused too.
+    pub(super) is_final: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct TaskProgress {
+    /// Number of this step's idempotency keys to skip, because the provider only replays a failure for them.
+    pub(super) exhausted_keys: u32,
+    /// Number of consecutive failures.
+    pub(super) failures: u32,
+    /// Whether to back off before the next write, even if the fetched state allows it.
+    pub(super) must_back_off: bool,
+    /// Number of consecutive polls since the last webhook event.
+    pub(super) polls: u32,
+    pub(super) fetch: FetchState,
+    /// Most recent refusal, kept until the object has been fetched.
+    pub(super) refusal: Option<StepRefusal>,
+    /// Refunds of the intent that have been listed so far.
+    pub(super) refunds: Vec<Refund>,
+}
+
+impl TaskProgress {
+    /// Returns whether to fetch the object before writing to it. After 23 hours every write needs a fetch,
+    /// because the provider may have expired the key and would execute a repeated request again.
+    pub(super) fn must_fetch(&self, task: &Task, now: LogTime) -> bool {
+        match self.fetch {
+            FetchState::Required | FetchState::ListRefunds | FetchState::CapturedAmount => true,
+            FetchState::Fresh => false,
+            FetchState::AsNeeded => keys_may_have_expired(task, now),
+        }
+    }
+
+    /// Forces a fetch and discards any refunds listed so far.
+    pub(super) fn require_fetch(&mut self) {
+        self.fetch = FetchState::Required;
+        self.refunds.clear();
+    }
+
+    /// Returns whether the next read continues a fetch that takes several requests.
+    pub(super) fn is_mid_fetch(&self) -> bool {
+        matches!(self.fetch, FetchState::ListRefunds | FetchState::CapturedAmount) || !self.refunds.is_empty()
+    }
+
+    /// Marks the fetched state as stale.
+    pub(super) fn invalidate_fetch(&mut self) {
+        if matches!(self.fetch, FetchState::Fresh | FetchState::ListRefunds | FetchState::CapturedAmount) {
+            self.fetch = FetchState::AsNeeded;
+            self.refunds.clear();
+        }
+    }
+}
+
+/// Returns whether the provider may have expired the task's idempotency keys.
+pub(super) fn keys_may_have_expired(task: &Task, now: LogTime) -> bool {
+    now.since(task.since) >= KEY_LIFETIME
+}

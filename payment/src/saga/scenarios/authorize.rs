@@ -1,0 +1,231 @@
+//! Authorization scenarios: start, create, confirm and poll.
+
+use engine::LogTime;
+use engine::types::saga::ProviderResult;
+use serde_json::json;
+
+use super::fixtures::*;
+use super::harness::CoreHarness;
+use crate::client::{CallOutcome, Decline, Endpoint, Object, RetryReason};
+use crate::saga::AlarmCause;
+use crate::saga::core::Action;
+
+#[test]
+fn nothing_is_sent_before_start_is_recorded() {
+    let mut harness = CoreHarness::with_step(engine::types::saga::TaskStep::Start);
+    harness.resolve_start(false);
+    harness.advance_to_timer();
+    harness.resolve_start(true);
+    assert_eq!(harness.fail_report(), ProviderResult::Started);
+    harness.advance_to_timer();
+    assert_eq!(harness.results(), [ProviderResult::Started]);
+    harness.core.update_tasks(harness.now, SHARD, saga_tasks(vec![task(create())]));
+    let call = harness.expect_call();
+    assert_eq!(call.key(), Some(format!("eu:{}:create:1", reservation()).as_str()));
+    assert_eq!(call.target(), "/v1/payment_intents");
+    assert_eq!(
+        call.body(),
+        format!(
+            "amount=99900&currency=usd&capture_method=manual&payment_method=pm_card_visa\
+             &payment_method_types%5B0%5D=card&metadata%5Breservation%5D={}\
+             &metadata%5Bproduct%5D=iphone-17&metadata%5Btry%5D=1&metadata%5Bbody%5D=2",
+            reservation()
+        )
+    );
+}
+
+#[test]
+fn abandoned_payment_cancels_start_request() {
+    let mut harness = CoreHarness::with_step(engine::types::saga::TaskStep::Start);
+    let Some(Action::AwaitStart(op_id, account, deadline)) = harness.next_action() else {
+        panic!("expected a start permit request")
+    };
+    assert_eq!((&*account, deadline), ("eu", DEADLINE));
+    harness.core.update_tasks(harness.now, SHARD, saga_tasks(Vec::new()));
+    assert!(matches!(harness.next_action(), Some(Action::Cancel(dropped)) if dropped == op_id));
+    harness.core.on_start_permit(harness.now, op_id, true);
+    assert!(harness.is_idle());
+}
+
+#[test]
+fn create_outcomes_map_to_results() {
+    for (outcome, expected) in [
+        (intent("requires_confirmation"), ProviderResult::Created(intent_id("pi_1"))),
+        (intent("pondering"), ProviderResult::Created(intent_id("pi_1"))),
+        (declined("expired_card"), ProviderResult::Rejected(code("expired_card"))),
+        (refused("amount_too_small"), ProviderResult::Rejected(code("amount_too_small"))),
+        (
+            intent_with("requires_confirmation", json!({"amount": 1})),
+            ProviderResult::Rejected(code("intent_mismatch")),
+        ),
+    ] {
+        let mut harness = CoreHarness::with_step(create());
+        harness.respond(Endpoint::CreateIntent, outcome.clone());
+        assert_eq!(harness.results(), [expected], "{outcome:?}");
+    }
+}
+
+#[test]
+fn confirm_and_poll_statuses_map_to_results() {
+    let action = json!({"type": "use_stripe_sdk"});
+    let held = json!({"latest_charge": {"id": "ch_1", "payment_method_details": {"card": {"capture_before": 1_764_000_000}}}});
+    let table = [
+        (
+            "requires_capture",
+            held,
+            ProviderResult::Authorized { capture_before: Some(LogTime(1_764_000_000_000)) },
+        ),
+        (
+            "requires_capture",
+            json!({"latest_charge": "ch_1"}),
+            ProviderResult::Authorized { capture_before: None },
+        ),
+        (
+            "requires_action",
+            json!({"next_action": action}),
+            ProviderResult::ActionRequired(next_action(r#"{"type":"use_stripe_sdk"}"#)),
+        ),
+        ("processing", json!({}), ProviderResult::Processing),
+        ("succeeded", json!({}), ProviderResult::Captured),
+        ("canceled", json!({}), ProviderResult::Cancelled),
+        (
+            "requires_payment_method",
+            json!({"last_payment_error": {"code": "card_declined", "decline_code": "lost_card"}}),
+            ProviderResult::Declined(code("lost_card")),
+        ),
+        (
+            "requires_payment_method",
+            json!({"last_payment_error": {"code": "payment_intent_authentication_failure"}}),
+            ProviderResult::Declined(code("payment_intent_authentication_failure")),
+        ),
+        ("requires_payment_method", json!({}), ProviderResult::Declined(code("payment_failed"))),
+    ];
+    for (status, extra, expected) in table {
+        for (step, endpoint) in [(confirm(), Endpoint::ConfirmIntent), (poll(), Endpoint::GetIntent)] {
+            let mut harness = CoreHarness::with_step(step);
+            harness.respond(endpoint, intent_with(status, extra.clone()));
+            assert_eq!(harness.results(), std::slice::from_ref(&expected), "{status} at {endpoint:?}");
+        }
+    }
+}
+
+#[test]
+fn unknown_status_raises_alarm_and_is_polled() {
+    for (step, endpoint) in [(confirm(), Endpoint::ConfirmIntent), (poll(), Endpoint::GetIntent)] {
+        let mut harness = CoreHarness::with_step(step);
+        harness.respond(endpoint, intent("pondering"));
+        assert!(harness.is_idle());
+        assert_eq!(harness.alarms, [AlarmCause::UnknownStatus("pondering".to_owned())]);
+        harness.advance_to_timer();
+        harness.respond(Endpoint::GetIntent, intent("requires_capture"));
+        assert_eq!(harness.results(), [ProviderResult::Authorized { capture_before: None }]);
+    }
+}
+
+#[test]
+fn decline_is_reported_unless_intent_has_advanced() {
+    let decline = |status: &str| {
+        let CallOutcome::Success(Object::Intent(intent)) = intent(status) else { panic!("an intent") };
+        CallOutcome::Declined(Decline { code: "card_declined".to_owned(), intent: Some(intent) })
+    };
+    for (outcome, expected) in [
+        (declined("insufficient_funds"), ProviderResult::Declined(code("insufficient_funds"))),
+        (decline("requires_payment_method"), ProviderResult::Declined(code("card_declined"))),
+        (decline("canceled"), ProviderResult::Cancelled),
+    ] {
+        let mut harness = CoreHarness::with_step(confirm());
+        harness.respond(Endpoint::ConfirmIntent, outcome);
+        assert_eq!(harness.results(), [expected]);
+    }
+}
+
+#[test]
+fn refused_confirm_fetches_intent() {
+    for (status, expected) in [
+        ("requires_confirmation", ProviderResult::Rejected(code("payment_intent_unexpected_state"))),
+        ("requires_capture", ProviderResult::Authorized { capture_before: None }),
+        ("canceled", ProviderResult::Cancelled),
+        ("processing", ProviderResult::Processing),
+    ] {
+        let mut harness = CoreHarness::with_step(confirm());
+        harness.respond(Endpoint::ConfirmIntent, refused("payment_intent_unexpected_state"));
+        harness.respond(Endpoint::GetIntent, intent(status));
+        assert_eq!(harness.results(), [expected], "{status}");
+    }
+}
+
+#[test]
+fn indefinite_outcome_retries_with_same_key() {
+    for reason in [
+        RetryReason::TimedOut,
+        RetryReason::Reset,
+        RetryReason::ServerError(500),
+        RetryReason::KeyInUse,
+        RetryReason::InvalidResponse,
+    ] {
+        for step in [create(), confirm(), capture(), cancel(), refund(None)] {
+            let mut harness = CoreHarness::with_step(step);
+            let first = harness.expect_call();
+            harness.complete_call(CallOutcome::retry(reason.clone()));
+            let waited = harness.advance_to_timer();
+            assert!((250..=500).contains(&waited.0), "{waited:?}");
+            assert_eq!(harness.expect_call(), first);
+        }
+    }
+}
+
+#[test]
+fn exhausted_key_fetches_then_uses_next_key() {
+    let mut harness = CoreHarness::with_step(confirm());
+    let first = harness.respond(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
+    harness.respond(Endpoint::GetIntent, intent("requires_confirmation"));
+    harness.advance_to_timer();
+    let second = harness.respond(Endpoint::ConfirmIntent, intent("requires_capture"));
+    assert_eq!(second.key().map(str::to_owned), first.key().map(|key| format!("{key}:1")));
+    assert_eq!(second.body(), first.body());
+    assert_eq!(harness.results(), [ProviderResult::Authorized { capture_before: None }]);
+
+    let mut harness = CoreHarness::with_step(confirm());
+    harness.respond(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
+    harness.respond(Endpoint::GetIntent, intent("requires_capture"));
+    assert_eq!(harness.results(), [ProviderResult::Authorized { capture_before: None }]);
+}
+
+#[test]
+fn only_reads_are_sent_after_deadline() {
+    for step in [engine::types::saga::TaskStep::Start, create()] {
+        assert!(CoreHarness::with_task(task(step), DEADLINE).is_idle());
+    }
+    let mut harness = CoreHarness::with_task(task(confirm()), DEADLINE);
+    harness.respond(Endpoint::GetIntent, intent("requires_confirmation"));
+    assert!(harness.is_idle());
+    harness.advance_to_timer();
+    harness.respond(Endpoint::GetIntent, intent("requires_capture"));
+    assert_eq!(harness.results(), [ProviderResult::Authorized { capture_before: None }]);
+}
+
+#[test]
+fn expired_key_rejects_attempt() {
+    let mut harness = CoreHarness::with_task(task(create()), LogTime(START.0 + 23 * 3_600_000));
+    assert_eq!(harness.results(), [ProviderResult::Rejected(code("try_too_old"))]);
+}
+
+#[test]
+fn invalid_api_key_raises_alarm_and_retries() {
+    let mut harness = CoreHarness::with_step(create());
+    harness.respond(Endpoint::CreateIntent, CallOutcome::retry(RetryReason::Unauthorized(401)));
+    assert!(harness.is_idle());
+    assert_eq!(harness.alarms, [AlarmCause::Misconfigured("unauthorized")]);
+    harness.advance_to_timer();
+    harness.respond(Endpoint::CreateIntent, intent("requires_confirmation"));
+    assert_eq!(harness.results(), [ProviderResult::Created(intent_id("pi_1"))]);
+}
+
+#[test]
+fn mismatched_intent_is_not_reported() {
+    for foreign in [json!({"id": "pi_2"}), json!({"amount": 1}), json!({"currency": "eur"})] {
+        let mut harness = CoreHarness::with_step(poll());
+        harness.respond(Endpoint::GetIntent, intent_with("requires_capture", foreign));
+        assert!(harness.is_idle() && matches!(harness.alarms[..], [AlarmCause::ObjectMismatch(_)]));
+    }
+}

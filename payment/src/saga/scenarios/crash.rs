@@ -1,0 +1,217 @@
+//! Injects crashes, faults and concurrent leaders at every step. The saga must finish and keep at most one
+//! charge.
+
+use engine::types::saga::TaskStep;
+use engine::{LogTime, ShardId};
+
+use super::fake_provider::{FakeProvider, Fault};
+use super::fixtures::{SHARD, START, intent_id, reservation, saga_tasks};
+use super::reservation_model::ReservationModel;
+use crate::saga::backoff::Jitter;
+use crate::saga::core::{Action, SagaCore};
+use crate::saga::{ReportError, ReportStatus, RetryPolicy};
+
+const STEPS_MAX: usize = 2_000;
+
+/// A reservation, a fake provider and the leaders that run the saga. The last leader is the current one; the
+/// others have been deposed but do not know it yet.
+struct Scenario {
+    model: ReservationModel,
+    provider: FakeProvider,
+    leaders: Vec<(SagaCore, Vec<Action>)>,
+    now: LogTime,
+    trace: Vec<String>,
+}
+
+impl Scenario {
+    fn new(model: ReservationModel) -> Scenario {
+        let mut scenario = Scenario {
+            model,
+            provider: FakeProvider::default(),
+            leaders: Vec::new(),
+            now: START,
+            trace: Vec::new(),
+        };
+        scenario.elect();
+        scenario
+    }
+
+    /// Adds a leader that starts from the replicated state.
+    fn elect(&mut self) {
+        let seed = u64::try_from(self.trace.len()).expect("fits in u64");
+        let mut core = SagaCore::new(RetryPolicy::default(), seed);
+        core.on_leader_elected(self.now, SHARD, self.model.task().into_iter().collect());
+        self.leaders.push((core, Vec::new()));
+        self.trace.push("elected".to_owned());
+    }
+
+    /// Removes all leaders except the current one.
+    fn crash_deposed_leaders(&mut self) {
+        let last = self.leaders.pop().expect("there is a leader");
+        self.leaders = vec![last];
+    }
+
+    /// Runs one action of the leader at index `leader`, or advances time if it has none. `deliver` controls
+    /// whether the leader receives the result.
+    fn step(&mut self, leader: usize, fault: Fault, deliver: bool) {
+        let (core, actions) = &mut self.leaders[leader];
+        actions.extend(core.take_actions());
+        if actions.is_empty() {
+            if let Some(wake) = core.wake_at(SHARD) {
+                self.now = self.now.max(wake);
+                core.on_timer(self.now, SHARD);
+            }
+            return;
+        }
+        match actions.remove(0) {
+            Action::AwaitStart(op_id, ..) => core.on_start_permit(self.now, op_id, fault == Fault::None),
+            Action::Call(op_id, call, _) => {
+                let outcome = self.provider.handle(&call, fault);
+                self.trace.push(format!(
+                    "{leader}: {:?} {:?}: {fault:?}, {outcome:?}",
+                    call.endpoint,
+                    call.key()
+                ));
+                if deliver {
+                    core.on_call_outcome(self.now, op_id, outcome);
+                }
+            }
+            Action::Report(op_id, report) => {
+                let lost = matches!(fault, Fault::RequestLost | Fault::FailedBefore);
+                let status = if lost { ReportStatus::Stale } else { self.model.apply(&report) };
+                self.trace.push(format!("{leader}: {:?}: {fault:?}, {status:?}", report.result));
+                let result = if fault == Fault::None { Ok(status) } else { Err(ReportError::Unknown) };
+                if deliver {
+                    core.on_report_result(self.now, op_id, result);
+                }
+                self.sync_tasks();
+            }
+            Action::Cancel(_) | Action::Alarm(_) => {}
+        }
+    }
+
+    /// Sends the current task to the current leader only.
+    fn sync_tasks(&mut self) {
+        let task = self.model.task();
+        let (core, _) = self.leaders.last_mut().expect("there is a leader");
+        core.update_tasks(self.now, SHARD, saga_tasks(task.into_iter().collect()));
+    }
+
+    fn abandon(&mut self) {
+        self.model.abandon();
+        self.trace.push("abandoned".to_owned());
+        self.sync_tasks();
+    }
+
+    fn is_finished(&self) -> bool {
+        self.model.step.is_none()
+    }
+
+    /// Runs the current leader to completion without faults, then checks the provider's ledger.
+    fn finish_and_verify(&mut self, seed: u64) {
+        for _ in 0..STEPS_MAX {
+            if self.is_finished() {
+                break;
+            }
+            self.step(self.leaders.len() - 1, Fault::None, true);
+        }
+        // Let deposed leaders run their remaining actions, which must have no effect.
+        for leader in 0..self.leaders.len() {
+            (0..10).for_each(|_| self.step(leader, Fault::None, true));
+        }
+        let kept = usize::from(!self.model.abandoned);
+        let is_correct = self.is_finished() && (self.provider.kept(), self.provider.held()) == (kept, 0);
+        assert!(is_correct, "seed {seed}: {:?}, {:?}\n{}", self.model, self.provider, self.trace.join("\n"));
+    }
+}
+
+#[test]
+fn next_leader_recovers_from_crash_at_any_step() {
+    for crash_at in 0..12 {
+        for deliver in [false, true] {
+            for deposed_survives in [false, true] {
+                let mut scenario = Scenario::new(ReservationModel::new());
+                for _ in 0..crash_at {
+                    scenario.step(0, Fault::None, true);
+                }
+                scenario.step(0, Fault::None, deliver);
+                scenario.elect();
+                if !deposed_survives {
+                    scenario.crash_deposed_leaders();
+                }
+                scenario.finish_and_verify(crash_at);
+            }
+        }
+    }
+}
+
+#[test]
+fn recovers_from_fault_at_any_step() {
+    for fault in [Fault::RequestLost, Fault::ResponseLost, Fault::FailedBefore, Fault::FailedAfter] {
+        for fault_at in 0..12 {
+            let mut scenario = Scenario::new(ReservationModel::new());
+            (0..fault_at).for_each(|_| scenario.step(0, Fault::None, true));
+            scenario.step(0, fault, true);
+            scenario.finish_and_verify(fault_at);
+        }
+    }
+}
+
+#[test]
+fn recovers_from_random_faults() {
+    for seed in 0..2_000 {
+        let mut rng = Jitter::new(seed);
+        let mut draw = |bound: u64| rng.next_u64() % bound;
+        let mut scenario = Scenario::new(ReservationModel::new());
+        for _ in 0..draw(60) {
+            let faults = [Fault::RequestLost, Fault::ResponseLost, Fault::FailedBefore, Fault::FailedAfter];
+            let fault = match draw(3) {
+                0 => faults[usize::try_from(draw(4)).expect("fits in usize")],
+                _ => Fault::None,
+            };
+            let leader =
+                usize::try_from(draw(u64::try_from(scenario.leaders.len()).expect("the leader index fits")))
+                    .expect("the leader index fits");
+            scenario.step(leader, fault, draw(20) != 0);
+            match draw(40) {
+                0 | 1 => scenario.elect(),
+                2 => {
+                    scenario.elect();
+                    scenario.crash_deposed_leaders();
+                }
+                3 => scenario.abandon(),
+                _ => {}
+            }
+        }
+        // A leader that missed a result would wait forever. That models a crash, so elect a successor.
+        scenario.elect();
+        scenario.finish_and_verify(seed);
+    }
+}
+
+#[test]
+fn unwanted_capture_is_refunded_once_despite_failures() {
+    for seed in 0..200 {
+        let mut rng = Jitter::new(seed);
+        let model =
+            ReservationModel { step: Some(TaskStep::Cancel { intent: intent_id("pi_0") }), abandoned: true };
+        let mut scenario = Scenario::new(model);
+        scenario.provider.intents.push("succeeded");
+        scenario.provider.failing_refunds = 2;
+        for _ in 0..rng.next_u64() % 40 {
+            let leader = usize::try_from(rng.next_u64()).expect("64 bits") % scenario.leaders.len();
+            let fault = if rng.next_u64().is_multiple_of(3) { Fault::ResponseLost } else { Fault::None };
+            scenario.step(leader, fault, true);
+            if rng.next_u64().is_multiple_of(10) {
+                scenario.elect();
+            }
+        }
+        scenario.finish_and_verify(seed);
+        assert_eq!(scenario.provider.refunds.iter().filter(|(_, status)| *status == "succeeded").count(), 1);
+    }
+}
+
+#[test]
+fn fixture_ids_belong_to_fixture_shard() {
+    assert_eq!((reservation().shard(), SHARD), (SHARD, ShardId(3)));
+}

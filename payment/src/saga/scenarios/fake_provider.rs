@@ -1,0 +1,152 @@
+//! In-memory provider with intents, refunds and idempotency keys. The integration tests cover real HTTP.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::fixtures::{PRICE, intent_with, refused};
+use crate::client::{Call, CallOutcome, Endpoint, Object, RetryReason};
+
+/// Fault injected into a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    None,
+    /// The request never arrives.
+    RequestLost,
+    /// The request is executed, but the response is lost.
+    ResponseLost,
+    /// The provider fails before executing the request and stores the failure under the key.
+    FailedBefore,
+    /// The provider fails after executing the request and stores the failure under the key.
+    FailedAfter,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct FakeProvider {
+    /// Status of each intent.
+    pub(super) intents: Vec<&'static str>,
+    /// Intent index and status of each refund.
+    pub(super) refunds: Vec<(usize, &'static str)>,
+    stored_responses: BTreeMap<String, (String, CallOutcome)>,
+    /// Number of initial refunds that fail.
+    pub(super) failing_refunds: usize,
+}
+
+impl FakeProvider {
+    /// Handles `call` with `fault` injected. A lost message appears as a connection reset.
+    pub(super) fn handle(&mut self, call: &Call, fault: Fault) -> CallOutcome {
+        if fault == Fault::RequestLost {
+            return CallOutcome::retry(RetryReason::Reset);
+        }
+        let outcome = match call.key() {
+            Some(key) => self.handle_idempotent(key.to_owned(), call, fault),
+            None => self.execute(call),
+        };
+        if fault == Fault::ResponseLost { CallOutcome::retry(RetryReason::Reset) } else { outcome }
+    }
+
+    fn handle_idempotent(&mut self, key: String, call: &Call, fault: Fault) -> CallOutcome {
+        let request = format!("{} {}", call.target(), call.body());
+        if let Some((first, outcome)) = self.stored_responses.get(&key) {
+            assert_eq!(*first, request, "the key {key} was reused with a different body");
+            return outcome.clone();
+        }
+        let failed = || CallOutcome::KeyExhausted { status: 500 };
+        let stored = match fault {
+            Fault::FailedBefore => failed(),
+            Fault::FailedAfter => {
+                self.execute(call);
+                failed()
+            }
+            _ => self.execute(call),
+        };
+        self.stored_responses.insert(key, (request, stored.clone()));
+        match stored {
+            CallOutcome::KeyExhausted { status } => CallOutcome::retry(RetryReason::ServerError(status)),
+            outcome => outcome,
+        }
+    }
+
+    fn execute(&mut self, call: &Call) -> CallOutcome {
+        let segments: Vec<_> = call.target().split(['/', '?']).map(str::to_owned).collect();
+        let index = segments.get(3).and_then(|id| id.strip_prefix("pi_")?.parse::<usize>().ok()).unwrap_or(0);
+        match call.endpoint {
+            Endpoint::CreateIntent => {
+                self.intents.push("requires_confirmation");
+                self.intent(self.intents.len() - 1)
+            }
+            Endpoint::GetIntent => self.intent(index),
+            Endpoint::ConfirmIntent => self.transition(index, &["requires_confirmation"], "requires_capture"),
+            Endpoint::CaptureIntent => self.transition(index, &["requires_capture"], "succeeded"),
+            Endpoint::CancelIntent => {
+                self.transition(index, &["requires_confirmation", "requires_capture"], "canceled")
+            }
+            Endpoint::CreateRefund => self.refund(call),
+            Endpoint::GetRefund => {
+                self.get_refund(segments[3].strip_prefix("re_").expect("an id").parse().expect("a number"))
+            }
+            Endpoint::ListRefunds => self.list_refunds(),
+            Endpoint::ListIntents => unreachable!("no task lists intents"),
+        }
+    }
+
+    fn transition(&mut self, index: usize, from: &[&str], to: &'static str) -> CallOutcome {
+        if !from.contains(&self.intents[index]) {
+            return refused("payment_intent_unexpected_state");
+        }
+        self.intents[index] = to;
+        self.intent(index)
+    }
+
+    fn intent(&self, index: usize) -> CallOutcome {
+        let received = if self.intents[index] == "succeeded" { PRICE } else { 0 };
+        intent_with(self.intents[index], json!({"id": format!("pi_{index}"), "amount_received": received}))
+    }
+
+    fn refund(&mut self, call: &Call) -> CallOutcome {
+        let body = call.body();
+        let index =
+            body.strip_prefix("payment_intent=pi_").and_then(|rest| rest.split('&').next()?.parse().ok());
+        let index = index.expect("a refund's intent");
+        let is_refunded = self.refunds.iter().any(|(intent, status)| *intent == index && *status != "failed");
+        if self.intents[index] != "succeeded" || is_refunded {
+            return refused("charge_already_refunded");
+        }
+        self.refunds.push((index, "pending"));
+        self.get_refund(self.refunds.len() - 1)
+    }
+
+    /// Returns a refund, then advances it to its final status if it is pending.
+    fn get_refund(&mut self, index: usize) -> CallOutcome {
+        let value = self.refund_value(index);
+        if self.refunds[index].1 == "pending" {
+            self.refunds[index].1 = if index < self.failing_refunds { "failed" } else { "succeeded" };
+        }
+        CallOutcome::Success(Object::Refund(serde_json::from_value(value).expect("a refund")))
+    }
+
+    fn list_refunds(&self) -> CallOutcome {
+        let newest_first: Vec<_> =
+            (0..self.refunds.len()).rev().map(|index| self.refund_value(index)).collect();
+        super::fixtures::refund_page(&newest_first, false)
+    }
+
+    fn refund_value(&self, index: usize) -> Value {
+        json!({"id": format!("re_{index}"), "status": self.refunds[index].1, "amount": PRICE})
+    }
+
+    /// Returns the number of charges that were captured and not refunded.
+    pub(super) fn kept(&self) -> usize {
+        let is_refunded = |index: usize| {
+            self.refunds.iter().any(|(intent, status)| *intent == index && *status == "succeeded")
+        };
+        (0..self.intents.len())
+            .filter(|index| self.intents[*index] == "succeeded" && !is_refunded(*index))
+            .count()
+    }
+
+    /// Returns the number of uncaptured authorizations.
+    pub(super) fn held(&self) -> usize {
+        self.intents.iter().filter(|status| **status == "requires_capture").count()
+    }
+}

@@ -1,0 +1,85 @@
+//! Recheck scenarios: a succeeded refund is polled periodically, because the bank may return it and the
+//! webhook event may be lost.
+
+use engine::types::saga::{ProviderResult, Task};
+use engine::{LogDuration, LogTime};
+
+use super::fixtures::*;
+use super::harness::CoreHarness;
+use crate::client::{CallOutcome, Endpoint, RetryReason};
+use crate::saga::AlarmCause;
+
+const DAY: LogDuration = LogDuration::from_secs(24 * 3_600);
+const RECHECK_PERIOD: LogDuration = LogDuration::from_secs(30 * 24 * 3_600);
+
+fn recheck_harness(is_operator_refund: bool) -> CoreHarness {
+    let step = recheck(is_operator_refund.then(refund_id));
+    CoreHarness::with_task(Task { due: START.after(RECHECK_PERIOD), ..task(step) }, START)
+}
+
+#[test]
+fn succeeded_refund_is_polled_daily_without_reports() {
+    let mut harness = recheck_harness(true);
+    let (mut polls, end) = (0, START.after(RECHECK_PERIOD));
+    while harness.core.wake_at(SHARD).is_some_and(|at| at < end) {
+        assert!(harness.advance_to_timer() <= DAY);
+        let call = harness.respond(Endpoint::GetRefund, full_refund("re_1", "succeeded"));
+        assert!(call.target().ends_with("/refunds/re_1"), "{}", call.target());
+        polls += 1;
+    }
+    assert!((30..=61).contains(&polls), "{polls} polls in 30 days");
+    assert!(harness.is_idle() && harness.alarms.is_empty());
+    harness.advance_to_timer();
+    assert!(harness.is_idle(), "polling stops after the recheck period");
+}
+
+#[test]
+fn returned_refund_is_detected_without_webhook() {
+    for (is_operator_refund, expected) in [
+        (true, ProviderResult::RefundFailed(refund_id(), code("expired_or_canceled_card"))),
+        (false, ProviderResult::CompensationFailed(code("expired_or_canceled_card"))),
+    ] {
+        let mut harness = recheck_harness(is_operator_refund);
+        harness.advance_to_timer();
+        harness.respond(Endpoint::GetRefund, full_refund("re_1", "succeeded"));
+        assert!(harness.is_idle());
+        harness.advance_to_timer();
+        harness.respond(Endpoint::GetRefund, full_refund("re_1", "failed"));
+        assert_eq!(harness.results(), [expected]);
+        assert_eq!(harness.alarms, [AlarmCause::RefundFailed("expired_or_canceled_card".to_owned())]);
+    }
+}
+
+#[test]
+fn failed_poll_is_retried_sooner() {
+    let mut harness = recheck_harness(true);
+    harness.advance_to_timer();
+    harness.respond(Endpoint::GetRefund, CallOutcome::retry(RetryReason::TimedOut));
+    assert!(harness.advance_to_timer() < LogDuration::from_secs(1));
+    harness.respond(Endpoint::GetRefund, refused("resource_missing"));
+    assert!(
+        harness.advance_to_timer() < LogDuration::from_secs(2),
+        "the API key may be wrong, so the refusal says nothing about the refund"
+    );
+}
+
+/// A leader change or a mass refund must not cause a burst of polls.
+#[test]
+fn rechecks_spread_over_a_day_and_are_counted_separately() {
+    let mut harness = recheck_harness(true);
+    let refund = |number: u64| engine::RefundId::new(SHARD, 0, number);
+    let recheck_task =
+        |number| Task { due: START.after(RECHECK_PERIOD), ..task(recheck(Some(refund(number)))) };
+    harness.core.on_leader_elected(START, SHARD, (0..1_000).map(recheck_task).collect());
+    assert!(harness.is_idle());
+    assert_eq!((harness.core.task_count(), harness.core.recheck_count()), (0, 1_000));
+    let by_hour = (1..=24).map(|hour| {
+        harness.core.on_timer(LogTime(START.0 + hour * 3_600_000), SHARD);
+        std::iter::from_fn(|| harness.next_action()).count()
+    });
+    let by_hour: Vec<_> = by_hour.collect();
+    assert_eq!(by_hour.iter().sum::<usize>(), 1_000);
+    assert!(by_hour.iter().all(|count| (15..=80).contains(count)), "{by_hour:?}");
+    harness.core.on_leader_lost(SHARD);
+    assert_eq!(harness.core.recheck_count(), 0);
+}

@@ -1,0 +1,242 @@
+//! Scheduling scenarios: backoff, polling, webhook events and cancellation.
+
+use std::time::Duration;
+
+use engine::types::saga::{ProviderResult, Task};
+use engine::{LogDuration, LogTime};
+use serde_json::json;
+
+use super::fixtures::*;
+use super::harness::CoreHarness;
+use crate::client::{CallOutcome, Endpoint, Retry, RetryReason};
+use crate::saga::core::Action;
+use crate::saga::{ReportError, ReportStatus};
+
+fn timed_out() -> CallOutcome {
+    CallOutcome::retry(RetryReason::TimedOut)
+}
+
+#[test]
+fn cancel_retries_indefinitely_with_capped_backoff() {
+    let mut harness = CoreHarness::with_step(cancel());
+    let mut longest = LogDuration(0);
+    for failures in 0..200_u32 {
+        harness.respond(Endpoint::CancelIntent, timed_out());
+        let full = 500_u64.saturating_mul(1 << failures.min(20)).min(60_000);
+        let waited = harness.advance_to_timer();
+        assert!((full / 2..=full).contains(&waited.0), "{waited:?} after {failures} failures");
+        longest = longest.max(waited);
+        if harness.now >= LogTime(START.0 + 3_600_000) {
+            break;
+        }
+    }
+    assert!(longest.0 > 50_000);
+    harness.respond(Endpoint::CancelIntent, intent("canceled"));
+    assert_eq!(harness.results(), [ProviderResult::Cancelled]);
+}
+
+#[test]
+fn retry_after_is_honoured() {
+    let mut harness = CoreHarness::with_step(confirm());
+    let after = Some(Duration::from_secs(30));
+    harness.respond(
+        Endpoint::ConfirmIntent,
+        CallOutcome::Retry(Retry { after, reason: RetryReason::ServerError(503) }),
+    );
+    assert_eq!(harness.advance_to_timer(), LogDuration(30_000));
+}
+
+#[test]
+fn report_is_retried_without_further_calls() {
+    let mut harness = CoreHarness::with_step(capture());
+    harness.respond(Endpoint::CaptureIntent, intent("succeeded"));
+    for _ in 0..5 {
+        assert_eq!(harness.fail_report(), ProviderResult::Captured);
+        harness.advance_to_timer();
+    }
+    assert_eq!(harness.results(), [ProviderResult::Captured]);
+}
+
+#[test]
+fn polling_reports_once_and_backs_off() {
+    let action = json!({"next_action": {"type": "use_stripe_sdk"}});
+    let mut harness = CoreHarness::with_step(poll());
+    harness.respond(Endpoint::GetIntent, intent_with("requires_action", action.clone()));
+    assert_eq!(harness.results().len(), 1);
+    let mut waits = Vec::new();
+    for _ in 0..8 {
+        waits.push(harness.advance_to_timer().0);
+        harness.respond(Endpoint::GetIntent, intent_with("requires_action", action.clone()));
+        assert!(harness.results().is_empty());
+    }
+    assert!(waits[0] <= 2_000 && waits[7] >= 10_000 && waits.iter().all(|wait| *wait <= 20_000), "{waits:?}");
+}
+
+#[test]
+fn event_triggers_immediate_fetch_and_report() {
+    let mut harness = CoreHarness::with_step(poll());
+    harness.respond(Endpoint::GetIntent, intent("processing"));
+    assert_eq!(harness.reports(), [(0, ProviderResult::Processing)]);
+    harness.deliver_event(poll(), 1);
+    harness.respond(Endpoint::GetIntent, intent("processing"));
+    assert_eq!(harness.reports(), [(1, ProviderResult::Unchanged)]);
+    harness.deliver_event(poll(), 1);
+    assert!(harness.is_idle(), "the event is already settled; the task update predates the report");
+    harness.advance_to_timer();
+    let _sent_before_event = harness.expect_call();
+    harness.deliver_event(poll(), 2);
+    harness.complete_call(intent("processing"));
+    harness.respond(Endpoint::GetIntent, intent("requires_capture"));
+    assert_eq!(harness.reports(), [(2, ProviderResult::Authorized { capture_before: None })]);
+}
+
+#[test]
+fn event_during_fetch_triggers_another_fetch() {
+    let mut harness = CoreHarness::with_step(refund(Some("re_1")));
+    let _sent_before_event = harness.expect_call();
+    harness.deliver_event(refund(Some("re_1")), 1);
+    harness.complete_call(full_refund("re_1", "succeeded"));
+    let (op_id, report) = harness.next_report().expect("a report");
+    assert_eq!((report.last_seen_event, report.result), (0, ProviderResult::RefundSucceeded(refund_id())));
+    harness.deliver_event(refund(Some("re_1")), 2);
+    harness.core.on_report_result(harness.now, op_id, Ok(ReportStatus::Accepted));
+    harness.respond(Endpoint::GetRefund, full_refund("re_1", "failed"));
+    let failed = ProviderResult::RefundFailed(refund_id(), code("expired_or_canceled_card"));
+    assert_eq!(harness.reports(), [(2, failed)]);
+}
+
+#[test]
+fn retried_report_does_not_settle_later_event() {
+    let mut harness = CoreHarness::with_step(poll());
+    harness.respond(Endpoint::GetIntent, intent("processing"));
+    assert_eq!(harness.fail_report(), ProviderResult::Processing);
+    harness.deliver_event(poll(), 1);
+    assert_eq!(harness.reports(), [(0, ProviderResult::Processing)]);
+    harness.respond(Endpoint::GetIntent, intent("processing"));
+    assert_eq!(harness.reports(), [(1, ProviderResult::Unchanged)]);
+}
+
+#[test]
+fn event_between_pages_restarts_listing() {
+    let first = || refund_page(&[refund_value("re_1", "failed", PRICE)], true);
+    let mut harness = CoreHarness::with_step(compensate(None));
+    harness.respond(Endpoint::ListRefunds, first());
+    let _second_page = harness.expect_call();
+    harness.deliver_event(compensate(None), 1);
+    harness.complete_call(refund_page(&[refund_value("re_2", "pending", PRICE)], false));
+    harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
+    assert_eq!(harness.reports(), [(0, ProviderResult::CompensationMade(provider_refund_id("re_2")))]);
+    let restarted = harness.respond(Endpoint::ListRefunds, first());
+    assert!(
+        !format!("{restarted:?}").contains("re_1"),
+        "listing restarts from the first page: {restarted:?}"
+    );
+}
+
+#[test]
+fn stale_report_settles_no_event() {
+    let mut harness = CoreHarness::with_step(poll());
+    harness.respond(Endpoint::GetIntent, intent("processing"));
+    assert_eq!(harness.reports().len(), 1);
+    harness.deliver_event(poll(), 1);
+    harness.respond(Endpoint::GetIntent, intent("requires_capture"));
+    let (op_id, _) = harness.next_report().expect("a report");
+    harness.core.on_report_result(harness.now, op_id, Ok(ReportStatus::Stale));
+    harness.advance_to_timer();
+    harness.respond(Endpoint::GetIntent, intent("processing"));
+    assert_eq!(harness.reports(), [(1, ProviderResult::Processing)]);
+}
+
+#[test]
+fn refund_event_is_settled_by_refund_report() {
+    let pending = || full_refund("re_1", "pending");
+    let mut harness = CoreHarness::with_step(refund(Some("re_1")));
+    harness.respond(Endpoint::GetRefund, pending());
+    assert!(harness.results().is_empty());
+    harness.deliver_event(refund(Some("re_1")), 1);
+    harness.respond(Endpoint::GetRefund, pending());
+    assert_eq!(harness.results(), [ProviderResult::RefundUnchanged(refund_id())]);
+}
+
+#[test]
+fn event_interrupts_backoff() {
+    let mut harness = CoreHarness::with_step(cancel());
+    harness.respond(Endpoint::CancelIntent, timed_out());
+    harness.deliver_event(cancel(), 1);
+    harness.respond(Endpoint::GetIntent, intent("canceled"));
+    assert_eq!(harness.results(), [ProviderResult::Cancelled]);
+}
+
+#[test]
+fn repeated_task_is_ignored() {
+    let mut harness = CoreHarness::with_step(confirm());
+    let _call = harness.expect_call();
+    harness.core.update_tasks(harness.now, SHARD, saga_tasks(vec![task(confirm())]));
+    harness.core.on_leader_elected(harness.now, SHARD, vec![task(confirm())]);
+    assert!(harness.is_idle());
+    harness.complete_call(intent("requires_capture"));
+    assert_eq!(harness.results().len(), 1);
+}
+
+#[test]
+fn new_task_cancels_previous_call() {
+    let mut harness = CoreHarness::with_step(confirm());
+    let _confirming = harness.expect_call();
+    harness.core.update_tasks(harness.now, SHARD, saga_tasks(vec![task(cancel())]));
+    let dropped = harness.next_action();
+    assert!(matches!(dropped, Some(Action::Cancel(_))), "{dropped:?}");
+    let first = harness.next_action();
+    let Some(Action::Call(op_id, call, _)) = first else { panic!("expected a call, got {first:?}") };
+    assert_eq!(call.endpoint, Endpoint::CancelIntent);
+    harness.complete_call(intent("requires_capture"));
+    assert!(harness.is_idle(), "the outcome of the superseded confirm is ignored");
+    harness.core.on_call_outcome(harness.now, op_id, intent("canceled"));
+    assert_eq!(harness.results(), [ProviderResult::Cancelled]);
+}
+
+#[test]
+fn leader_loss_drops_all_tasks() {
+    for reporting in [false, true] {
+        let mut harness = CoreHarness::with_step(capture());
+        let _call = harness.expect_call();
+        if reporting {
+            harness.complete_call(intent("succeeded"));
+            let (op_id, _) = harness.next_report().expect("a report");
+            harness.core.on_leader_lost(SHARD);
+            harness.core.on_report_result(harness.now, op_id, Err(ReportError::NotProposed));
+        } else {
+            harness.core.on_leader_lost(SHARD);
+            assert!(matches!(harness.next_action(), Some(Action::Cancel(_))));
+            harness.complete_call(intent("succeeded"));
+        }
+        assert!(harness.is_idle());
+        assert_eq!((harness.core.task_count(), harness.core.wake_at(SHARD)), (0, None));
+        harness.core.update_tasks(harness.now, SHARD, saga_tasks(vec![task(capture())]));
+        assert!(harness.is_idle(), "another node leads");
+        harness.core.on_leader_elected(harness.now, SHARD, vec![task(capture())]);
+        assert_eq!(harness.expect_call().endpoint, Endpoint::CaptureIntent);
+    }
+}
+
+#[test]
+fn finished_task_is_removed() {
+    let mut harness = CoreHarness::with_step(cancel());
+    harness.respond(Endpoint::CancelIntent, intent("canceled"));
+    let (op_id, _) = harness.next_report().expect("a report");
+    harness.core.update_tasks(harness.now, SHARD, saga_tasks(Vec::new()));
+    harness.core.on_report_result(harness.now, op_id, Ok(ReportStatus::Accepted));
+    assert!(harness.is_idle());
+    assert_eq!((harness.core.task_count(), harness.core.wake_at(SHARD)), (0, None));
+}
+
+#[test]
+fn declined_attempt_is_cancelled_alongside_next() {
+    let mut harness = CoreHarness::with_step(cancel());
+    assert_eq!(harness.expect_call().endpoint, Endpoint::CancelIntent);
+    let second = Task { attempt: 2, ..task(create()) };
+    harness.core.update_tasks(harness.now, SHARD, saga_tasks(vec![task(cancel()), second]));
+    assert_eq!((harness.expect_call().endpoint, harness.core.task_count()), (Endpoint::CreateIntent, 2));
+    harness.core.update_tasks(harness.now, SHARD, saga_tasks(vec![task(cancel())]));
+    assert!(matches!(harness.next_action(), Some(Action::Cancel(_))), "only the second attempt is cancelled");
+    assert_eq!(harness.core.task_count(), 1);
+}

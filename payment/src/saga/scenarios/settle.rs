@@ -1,0 +1,264 @@
+//! Scenarios after authorization: capture, cancel, compensate and refund.
+
+use engine::LogTime;
+use engine::types::saga::ProviderResult;
+use serde_json::json;
+
+use super::fixtures::*;
+use super::harness::CoreHarness;
+use crate::client::{CallOutcome, Endpoint, RetryReason};
+use crate::saga::AlarmCause;
+
+const DAY: u64 = 24 * 3_600_000;
+
+#[test]
+fn capture_statuses_map_to_results() {
+    for (status, extra, expected) in [
+        ("succeeded", json!({}), ProviderResult::Captured),
+        ("canceled", json!({}), ProviderResult::CaptureFailed(code("canceled"))),
+        (
+            "canceled",
+            json!({"cancellation_reason": "expired"}),
+            ProviderResult::CaptureFailed(code("expired")),
+        ),
+        ("requires_payment_method", json!({}), ProviderResult::CaptureFailed(code("hold_lost"))),
+    ] {
+        let mut harness = CoreHarness::with_step(capture());
+        harness.respond(Endpoint::CaptureIntent, intent_with(status, extra));
+        assert_eq!(harness.results(), [expected], "{status}");
+    }
+}
+
+#[test]
+fn refused_capture_fetches_intent() {
+    for (error_code, status, expected) in [
+        ("charge_already_captured", "succeeded", ProviderResult::Captured),
+        ("payment_intent_unexpected_state", "succeeded", ProviderResult::Captured),
+        (
+            "payment_intent_unexpected_state",
+            "canceled",
+            ProviderResult::CaptureFailed(code("payment_intent_unexpected_state")),
+        ),
+        (
+            "charge_expired_for_capture",
+            "requires_capture",
+            ProviderResult::CaptureFailed(code("charge_expired_for_capture")),
+        ),
+    ] {
+        let mut harness = CoreHarness::with_step(capture());
+        harness.respond(Endpoint::CaptureIntent, refused(error_code));
+        harness.respond(Endpoint::GetIntent, intent(status));
+        assert_eq!(harness.results(), [expected], "{error_code}, {status}");
+    }
+}
+
+#[test]
+fn capture_is_retried_after_invalid_request() {
+    let mut harness = CoreHarness::with_step(capture());
+    let first = harness.respond(Endpoint::CaptureIntent, refused("parameter_unknown"));
+    harness.respond(Endpoint::GetIntent, intent("requires_capture"));
+    assert!(harness.is_idle());
+    assert_eq!(harness.alarms, [AlarmCause::Refused("parameter_unknown".to_owned())]);
+    harness.advance_to_timer();
+    let second = harness.respond(Endpoint::CaptureIntent, intent("succeeded"));
+    assert_eq!(second.key().map(str::to_owned), first.key().map(|key| format!("{key}:1")));
+    assert_eq!(harness.results(), [ProviderResult::Captured]);
+}
+
+#[test]
+fn cancel_outcomes_map_to_results() {
+    let mut harness = CoreHarness::with_step(cancel());
+    let call = harness.respond(Endpoint::CancelIntent, intent("canceled"));
+    assert_eq!(call.key(), Some(format!("eu:{}:cancel:1", reservation()).as_str()));
+    assert_eq!(harness.results(), [ProviderResult::Cancelled]);
+    for (status, expected) in
+        [("canceled", ProviderResult::Cancelled), ("succeeded", ProviderResult::Captured)]
+    {
+        let mut harness = CoreHarness::with_step(cancel());
+        harness.respond(Endpoint::CancelIntent, refused("payment_intent_unexpected_state"));
+        harness.respond(Endpoint::GetIntent, intent(status));
+        assert_eq!(harness.results(), [expected], "{status}");
+        assert!(harness.alarms.is_empty());
+    }
+}
+
+#[test]
+fn cancel_ignores_changed_amount() {
+    let mut harness = CoreHarness::with_step(cancel());
+    harness.respond(Endpoint::CancelIntent, intent_with("canceled", json!({"amount": 1})));
+    assert_eq!(harness.results(), [ProviderResult::Cancelled]);
+    let mut harness = CoreHarness::with_step(capture());
+    harness.respond(Endpoint::CaptureIntent, intent_with("canceled", json!({"amount": 1})));
+    assert!(harness.is_idle(), "a mismatched intent must not be reported");
+}
+
+#[test]
+fn early_cancel_is_retried_until_cancelled() {
+    let mut harness = CoreHarness::with_step(cancel());
+    let first = harness.respond(Endpoint::CancelIntent, refused("payment_intent_unexpected_state"));
+    harness.respond(Endpoint::GetIntent, intent("processing"));
+    harness.advance_to_timer();
+    harness.respond(Endpoint::GetIntent, intent("requires_capture"));
+    let second = harness.respond(Endpoint::CancelIntent, intent("canceled"));
+    assert_ne!(second.key(), first.key(), "the refusal is stored under the first key");
+    assert_eq!(harness.results(), [ProviderResult::Cancelled]);
+}
+
+#[test]
+fn missing_object_raises_alarm_without_report() {
+    for step in [capture(), cancel()] {
+        let mut harness = CoreHarness::with_task(task(step), LogTime(START.0 + DAY));
+        harness.respond(Endpoint::GetIntent, refused("resource_missing"));
+        assert!(harness.is_idle());
+        assert_eq!(harness.alarms, [AlarmCause::Refused("resource_missing".to_owned())]);
+        for repeated in 1..=3 {
+            harness.advance_to_timer();
+            harness.respond(Endpoint::GetIntent, refused("resource_missing"));
+            assert!(harness.is_idle());
+            assert_eq!(harness.repeated_alarms, repeated, "the alarm is marked as a repeat");
+        }
+    }
+}
+
+#[test]
+fn fetches_before_every_write_after_23_hours() {
+    let mut harness = CoreHarness::with_task(task(capture()), LogTime(START.0 + DAY));
+    harness.respond(Endpoint::GetIntent, intent("requires_capture"));
+    harness.respond(Endpoint::CaptureIntent, CallOutcome::retry(RetryReason::TimedOut));
+    harness.advance_to_timer();
+    harness.respond(Endpoint::GetIntent, intent("succeeded"));
+    assert_eq!(harness.results(), [ProviderResult::Captured]);
+
+    let mut harness = CoreHarness::with_task(task(refund(None)), LogTime(START.0 + DAY));
+    harness.respond(Endpoint::ListRefunds, refund_page(&[], false));
+    harness.respond(Endpoint::CreateRefund, CallOutcome::retry(RetryReason::TimedOut));
+    harness.advance_to_timer();
+    harness.respond(Endpoint::ListRefunds, refund_page(&[refund_value("re_1", "pending", 1_000)], false));
+    assert_eq!(harness.results(), [ProviderResult::RefundMade(refund_id(), provider_refund_id("re_1"))]);
+}
+
+#[test]
+fn compensation_is_created_once_and_polled_until_final() {
+    let mut harness = CoreHarness::with_step(compensate(None));
+    harness.respond(Endpoint::ListRefunds, refund_page(&[], false));
+    let call = harness.respond(Endpoint::CreateRefund, full_refund("re_1", "pending"));
+    assert_eq!(call.key(), Some(format!("eu:{}:compensate:1", reservation()).as_str()));
+    assert!(!call.body().contains("amount"), "the remaining amount is refunded: {}", call.body());
+    assert_eq!(harness.results(), [ProviderResult::CompensationMade(provider_refund_id("re_1"))]);
+    for (status, expected) in [
+        ("succeeded", ProviderResult::Compensated),
+        ("failed", ProviderResult::CompensationFailed(code("expired_or_canceled_card"))),
+        ("canceled", ProviderResult::CompensationFailed(code("refund_failed"))),
+    ] {
+        let mut harness = CoreHarness::with_step(compensate(Some("re_1")));
+        harness.respond(Endpoint::GetRefund, full_refund("re_1", "pending"));
+        assert!(harness.is_idle());
+        harness.advance_to_timer();
+        harness.respond(Endpoint::GetRefund, full_refund("re_1", status));
+        assert_eq!(harness.results(), [expected], "{status}");
+    }
+}
+
+#[test]
+fn failed_compensation_is_retried_with_new_key() {
+    let mut harness = CoreHarness::with_step(compensate(None));
+    harness.respond(Endpoint::ListRefunds, refund_page(&[refund_value("re_1", "failed", PRICE)], false));
+    assert!(harness.is_idle());
+    harness.advance_to_timer();
+    let call = harness.respond(Endpoint::CreateRefund, full_refund("re_2", "succeeded"));
+    assert_eq!(call.key(), Some(format!("eu:{}:compensate-1:1", reservation()).as_str()));
+    assert_eq!(
+        harness.results(),
+        [ProviderResult::CompensationMade(provider_refund_id("re_2")), ProviderResult::Compensated]
+    );
+}
+
+#[test]
+fn refunded_charge_is_not_refunded_again() {
+    for (list, expected) in [
+        (
+            vec![refund_value("re_1", "succeeded", PRICE)],
+            vec![ProviderResult::CompensationMade(provider_refund_id("re_1")), ProviderResult::Compensated],
+        ),
+        (
+            vec![refund_value("re_2", "succeeded", 900), refund_value("re_1", "pending", PRICE - 900)],
+            vec![ProviderResult::CompensationMade(provider_refund_id("re_1"))],
+        ),
+    ] {
+        let mut harness = CoreHarness::with_step(compensate(None));
+        harness.respond(Endpoint::ListRefunds, refund_page(&list, false));
+        harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
+        assert_eq!(harness.results(), expected);
+    }
+    let mut harness = CoreHarness::with_step(compensate(None));
+    harness.respond(Endpoint::ListRefunds, refund_page(&[], false));
+    harness.respond(Endpoint::CreateRefund, refused("charge_already_refunded"));
+    harness.advance_to_timer();
+    harness.respond(Endpoint::ListRefunds, refund_page(&[refund_value("re_9", "succeeded", PRICE)], false));
+    harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
+    assert_eq!(
+        harness.results(),
+        [ProviderResult::CompensationMade(provider_refund_id("re_9")), ProviderResult::Compensated]
+    );
+}
+
+#[test]
+fn all_refund_pages_are_read() {
+    let mut harness = CoreHarness::with_step(compensate(None));
+    harness.respond(Endpoint::ListRefunds, refund_page(&[refund_value("re_2", "failed", PRICE)], true));
+    let next = harness
+        .respond(Endpoint::ListRefunds, refund_page(&[refund_value("re_1", "succeeded", PRICE)], false));
+    assert!(next.target().ends_with("&starting_after=re_2"), "{}", next.target());
+    harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
+    assert_eq!(
+        harness.results(),
+        [ProviderResult::CompensationMade(provider_refund_id("re_1")), ProviderResult::Compensated]
+    );
+}
+
+#[test]
+fn refund_outcomes_map_to_results() {
+    let created = ProviderResult::RefundMade(refund_id(), provider_refund_id("re_1"));
+    for (outcome, expected) in [
+        (full_refund("re_1", "pending"), vec![created.clone()]),
+        (full_refund("re_1", "requires_action"), vec![created.clone()]),
+        (
+            full_refund("re_1", "succeeded"),
+            vec![created.clone(), ProviderResult::RefundSucceeded(refund_id())],
+        ),
+        (
+            full_refund("re_1", "failed"),
+            vec![created, ProviderResult::RefundFailed(refund_id(), code("expired_or_canceled_card"))],
+        ),
+    ] {
+        let mut harness = CoreHarness::with_step(refund(None));
+        let call = harness.respond(Endpoint::CreateRefund, outcome);
+        assert_eq!(call.key(), Some(format!("eu:{}:refund:{}", reservation(), refund_id()).as_str()));
+        assert_eq!(harness.results(), expected);
+    }
+}
+
+#[test]
+fn refused_refund_fails_only_if_not_created() {
+    let mut harness = CoreHarness::with_step(refund(None));
+    harness.respond(Endpoint::CreateRefund, refused("charge_already_refunded"));
+    harness.respond(Endpoint::ListRefunds, refund_page(&[], false));
+    assert_eq!(
+        harness.results(),
+        [ProviderResult::RefundFailed(refund_id(), code("charge_already_refunded"))]
+    );
+
+    let mut harness = CoreHarness::with_step(refund(None));
+    harness.respond(Endpoint::CreateRefund, refused("charge_already_refunded"));
+    harness.respond(Endpoint::ListRefunds, refund_page(&[refund_value("re_1", "succeeded", 1_000)], false));
+    let created = ProviderResult::RefundMade(refund_id(), provider_refund_id("re_1"));
+    assert_eq!(harness.results(), [created, ProviderResult::RefundSucceeded(refund_id())]);
+}
+
+#[test]
+fn refund_of_missing_intent_raises_alarm_without_report() {
+    let mut harness = CoreHarness::with_step(refund(None));
+    harness.respond(Endpoint::CreateRefund, refused("resource_missing"));
+    assert!(harness.is_idle());
+    assert_eq!(harness.alarms, [AlarmCause::Refused("resource_missing".to_owned())]);
+}

@@ -1,0 +1,63 @@
+//! Table of the tasks on this node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use engine::{LogTime, ShardId};
+
+use super::entry::TaskEntry;
+use super::job::JobId;
+use super::phase::PaymentPhase;
+
+/// Task entries by job, with a count of refund rechecks and an index by phase and age.
+#[derive(Debug, Default)]
+pub(super) struct TaskTable {
+    by_job: BTreeMap<JobId, TaskEntry>,
+    by_age: BTreeSet<(PaymentPhase, LogTime, JobId)>,
+    recheck_count: usize,
+}
+
+impl TaskTable {
+    pub(super) fn insert(&mut self, job: JobId, entry: TaskEntry) {
+        self.remove(&job);
+        self.recheck_count += usize::from(entry.is_recheck());
+        self.by_age.extend(age_key(job, &entry));
+        self.by_job.insert(job, entry);
+    }
+
+    pub(super) fn remove(&mut self, job: &JobId) -> Option<TaskEntry> {
+        let entry = self.by_job.remove(job)?;
+        self.recheck_count -= usize::from(entry.is_recheck());
+        if let Some(age_key) = age_key(*job, &entry) {
+            self.by_age.remove(&age_key);
+        }
+        Some(entry)
+    }
+
+    pub(super) fn get(&self, job: &JobId) -> Option<&TaskEntry> {
+        self.by_job.get(job)
+    }
+
+    pub(super) fn jobs(&self, range: RangeInclusive<JobId>) -> impl Iterator<Item = JobId> {
+        self.by_job.range(range).map(|(job, _)| *job)
+    }
+
+    /// Returns the number of tasks, excluding refund rechecks.
+    pub(super) fn task_count(&self) -> usize {
+        self.by_job.len() - self.recheck_count
+    }
+
+    pub(super) fn recheck_count(&self) -> usize {
+        self.recheck_count
+    }
+
+    /// Returns the shard and start time (in that shard's log time) of the oldest task in `phase`.
+    pub(super) fn oldest(&self, phase: PaymentPhase) -> Option<(ShardId, LogTime)> {
+        let (first_phase, since, job) = self.by_age.range((phase, LogTime(0), JobId::MIN)..).next()?;
+        (*first_phase == phase).then_some((job.shard, *since))
+    }
+}
+
+fn age_key(job: JobId, entry: &TaskEntry) -> Option<(PaymentPhase, LogTime, JobId)> {
+    PaymentPhase::for_task(&entry.task).map(|phase| (phase, entry.task.since, job))
+}

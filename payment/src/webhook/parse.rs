@@ -1,0 +1,125 @@
+//! Lenient parser for event bodies. Missing or invalid optional fields are ignored.
+
+use engine::types::text::ProviderEventId;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::verified_event::{ProviderEventKind, VerifiedEvent};
+
+#[derive(Debug, Deserialize)]
+struct RawEvent {
+    id: String,
+    #[serde(rename = "type")]
+    kind: String,
+    #[serde(default)]
+    data: Value,
+}
+
+/// Parses an event. Returns `None` if it has no valid id or type.
+pub(super) fn parse_event(body: &[u8]) -> Option<VerifiedEvent> {
+    let event: RawEvent = serde_json::from_slice(body).ok()?;
+    let object = event.data.get("object").unwrap_or(&Value::Null);
+    let text = |name: &str| object.get(name).and_then(Value::as_str);
+    let object_type = text("object").unwrap_or_default();
+    let intent = if object_type == "payment_intent" { text("id") } else { text("payment_intent") };
+    let refund = text("id").filter(|_| object_type == "refund");
+    let metadata = |name: &str| object.get("metadata").and_then(|metadata| metadata.get(name)?.as_str());
+    Some(VerifiedEvent {
+        event: ProviderEventId::new(&event.id).ok()?,
+        account: None,
+        intent: intent.and_then(|id| id.parse().ok()),
+        refund: refund.and_then(|id| id.parse().ok()),
+        operator_refund: metadata("refund").and_then(|id| id.parse().ok()),
+        reservation: metadata("reservation").and_then(|id| id.parse().ok()),
+        kind: event_kind(&event.kind),
+    })
+}
+
+fn event_kind(event_type: &str) -> ProviderEventKind {
+    match event_type {
+        _ if event_type.starts_with("charge.dispute.") => ProviderEventKind::Dispute,
+        _ if event_type.starts_with("refund.") || event_type.starts_with("charge.refund") => {
+            ProviderEventKind::Refund
+        }
+        _ if event_type.starts_with("payment_intent.") || event_type.starts_with("charge.") => {
+            ProviderEventKind::Intent
+        }
+        _ => ProviderEventKind::Other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RESERVATION: &str = "0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f";
+
+    fn parse(kind: &str, object: &str) -> VerifiedEvent {
+        let body =
+            format!(r#"{{"id": "evt_1", "type": "{kind}", "data": {{"object": {object}}}, "new": []}}"#);
+        parse_event(body.as_bytes()).expect("a valid event")
+    }
+
+    #[test]
+    fn extracts_kind_and_object_ids() {
+        let metadata = format!(r#""metadata": {{"reservation": "{RESERVATION}"}}"#);
+        for (kind, object, expected) in [
+            (
+                "payment_intent.succeeded",
+                format!(r#"{{"object": "payment_intent", "id": "pi_1", {metadata}}}"#),
+                (ProviderEventKind::Intent, true, false, true),
+            ),
+            (
+                "payment_intent.invented",
+                r#"{"object": "payment_intent", "id": "pi_1"}"#.to_owned(),
+                (ProviderEventKind::Intent, true, false, false),
+            ),
+            (
+                "charge.captured",
+                format!(r#"{{"object": "charge", "id": "ch_1", "payment_intent": "pi_1", {metadata}}}"#),
+                (ProviderEventKind::Intent, true, false, true),
+            ),
+            (
+                "refund.failed",
+                format!(r#"{{"object": "refund", "id": "re_1", "payment_intent": "pi_1", {metadata}}}"#),
+                (ProviderEventKind::Refund, true, true, true),
+            ),
+            (
+                "charge.refunded",
+                r#"{"object": "charge", "payment_intent": null}"#.to_owned(),
+                (ProviderEventKind::Refund, false, false, false),
+            ),
+            (
+                "charge.dispute.created",
+                r#"{"object": "dispute", "payment_intent": "pi_1"}"#.to_owned(),
+                (ProviderEventKind::Dispute, true, false, false),
+            ),
+            ("payout.paid", "null".to_owned(), (ProviderEventKind::Other, false, false, false)),
+            (
+                "refund.updated",
+                r#"{"object": "refund", "id": 7, "metadata": {"reservation": "no id"}}"#.to_owned(),
+                (ProviderEventKind::Refund, false, false, false),
+            ),
+        ] {
+            let event = parse(kind, &object);
+            let found =
+                (event.kind, event.intent.is_some(), event.refund.is_some(), event.reservation.is_some());
+            assert_eq!(found, expected, "{kind} {object}");
+        }
+    }
+
+    #[test]
+    fn event_without_id_or_type_is_rejected() {
+        for body in [
+            "",
+            "{",
+            "[]",
+            r#"{"id": "evt_1"}"#,
+            r#"{"type": "a"}"#,
+            r#"{"id": "", "type": "a"}"#,
+            r#"{"id": 1, "type": "a"}"#,
+        ] {
+            assert_eq!(parse_event(body.as_bytes()), None, "{body}");
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Tests that reconciliation re-reads a mismatched order and intent before it reports a difference.
+
+use engine::{OrderId, ReservationId};
+use payment::Provider;
+use payment::reconcile::{
+    CaptureState, Difference, OrderSource, Period, ReservationProgress, SaleRecord, reconcile,
+};
+
+use crate::fixtures::{self, SHARD};
+use crate::server::{MockResponse, MockServer};
+
+const PERIOD: Period = Period { since: 1_763_850_000, until: 1_763_860_000 };
+
+fn sale(capture: CaptureState, refunded: u64) -> SaleRecord {
+    SaleRecord {
+        order: OrderId::new(SHARD, 1, 1),
+        reservation: ReservationId::new(SHARD, 1, 1),
+        intent: "pi_1".parse().expect("an id"),
+        price: fixtures::task(fixtures::create()).price,
+        capture,
+        refunded,
+        is_in_period: true,
+    }
+}
+
+/// Current local state: the order, and whether the refund with id "ours" is pending.
+struct CurrentOrders {
+    sale: SaleRecord,
+    refund_pending: bool,
+}
+
+impl OrderSource for CurrentOrders {
+    type Error = &'static str;
+
+    async fn reservation_progress(&self, reservation: &str) -> Result<ReservationProgress, &'static str> {
+        panic!("unexpected query for reservation {reservation}")
+    }
+
+    async fn sale(&self, order: OrderId) -> Result<Option<SaleRecord>, &'static str> {
+        assert_eq!(order, self.sale.order);
+        Ok(Some(self.sale.clone()))
+    }
+
+    async fn is_refund_pending(&self, refund: &str) -> Result<bool, &'static str> {
+        Ok(refund == "ours" && self.refund_pending)
+    }
+}
+
+fn intent(status: &str, refunded: u64) -> String {
+    let charge = format!(r#""latest_charge": {{"id": "ch_1", "amount_refunded": {refunded}}}"#);
+    let received = if status == "succeeded" { 99_900 } else { 0 };
+    let fields = format!(r#""amount": 99900, "amount_received": {received}, {charge}"#);
+    fixtures::intent(status).replace(r#""amount": 99900"#, &fields)
+}
+
+fn page(item: &str) -> MockResponse {
+    MockResponse::ok(&format!(r#"{{"object": "list", "data": [{item}], "has_more": false}}"#))
+}
+
+fn refund(status: &str, metadata: &str) -> String {
+    format!(r#"{{"id": "re_1", "status": "{status}", "amount": 100, "metadata": {metadata}}}"#)
+}
+
+/// Reconciles the `listed` order against the scripted responses. Returns the differences and the number of
+/// requests.
+async fn run_reconcile(
+    listed: SaleRecord,
+    current: CurrentOrders,
+    responses: Vec<MockResponse>,
+) -> (Vec<Difference>, usize) {
+    let server = MockServer::start(responses).await;
+    let provider = Provider::new(&fixtures::config(&server)).expect("a provider");
+    let report = reconcile(&provider, [listed], &current, PERIOD).await.expect("both sides are readable");
+    provider.shutdown().await;
+    (report.differences, server.requests().len())
+}
+
+#[tokio::test]
+async fn change_since_listing_is_no_difference() {
+    for (current, intent_json) in [
+        // A refund succeeded, or a capture failed.
+        (sale(CaptureState::Captured, 100), intent("succeeded", 100)),
+        (sale(CaptureState::Failed, 0), intent("canceled", 0)),
+    ] {
+        let listed = sale(
+            if current.capture == CaptureState::Failed {
+                CaptureState::Pending
+            } else {
+                CaptureState::Captured
+            },
+            0,
+        );
+        let current = CurrentOrders { sale: current, refund_pending: false };
+        let responses = vec![page(&intent_json), MockResponse::ok(&intent_json)];
+        assert_eq!(run_reconcile(listed, current, responses).await, (Vec::new(), 2));
+    }
+}
+
+#[tokio::test]
+async fn only_stable_difference_is_reported() {
+    let missing = |status: &str| Difference::MissingCharge {
+        order: OrderId::new(SHARD, 1, 1),
+        intent: "pi_1".to_owned(),
+        status: Some(status.to_owned()),
+    };
+    let (record, canceled) = (sale(CaptureState::Captured, 0), intent("canceled", 0));
+    let current = CurrentOrders { sale: record.clone(), refund_pending: false };
+    let responses = vec![page(&canceled), MockResponse::ok(&canceled), MockResponse::ok(&canceled)];
+    assert_eq!(run_reconcile(record.clone(), current, responses).await, (vec![missing("canceled")], 3));
+    // The intent changes between reads and finally matches.
+    let (held, captured) = (intent("requires_capture", 0), intent("succeeded", 0));
+    let current = CurrentOrders { sale: record.clone(), refund_pending: false };
+    let responses = vec![page(&canceled), MockResponse::ok(&held), MockResponse::ok(&captured)];
+    assert_eq!(run_reconcile(record, current, responses).await, (Vec::new(), 3));
+}
+
+#[tokio::test]
+async fn refund_pending_on_either_side_is_no_difference() {
+    let (ours, theirs) = (r#"{"refund": "ours"}"#, "{}");
+    for (status, metadata, refund_pending, differs) in [
+        ("pending", ours, true, false),
+        ("succeeded", ours, true, false),
+        ("pending", theirs, false, false),
+        ("succeeded", theirs, true, true),
+        ("succeeded", ours, false, true),
+    ] {
+        let (record, intent_json) = (sale(CaptureState::Captured, 0), intent("succeeded", 100));
+        let round = || [MockResponse::ok(&intent_json), page(&refund(status, metadata))];
+        let responses = [page(&intent_json)].into_iter().chain(round()).chain(round()).collect();
+        let current = CurrentOrders { sale: record.clone(), refund_pending };
+        let expected = Difference::WrongRefund {
+            order: record.order,
+            intent: "pi_1".to_owned(),
+            expected: 0,
+            refunded: 100,
+        };
+        let expected = if differs { (vec![expected], 5) } else { (Vec::new(), 3) };
+        let case = format!("{status} {metadata} {refund_pending}");
+        assert_eq!(run_reconcile(record, current, responses).await, expected, "{case}");
+    }
+}

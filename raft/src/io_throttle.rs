@@ -1,0 +1,101 @@
+//! Throttles background work so that it does not compete with requests for disk and CPU.
+//!
+//! Otherwise a snapshot would saturate the disk, and every log sync would queue behind one of its writes.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// Size of one background write, in whole blocks. A log sync goes to the disk twice and may queue behind one
+/// such write each time (ADR 2).
+pub(crate) const WRITE_CHUNK_BYTES: u32 = 64 << 10;
+/// Minimum amount of work between two pauses.
+const WORK_MIN: Duration = Duration::from_micros(100);
+/// Ratio of a pause to the work before it.
+const PAUSE_FACTOR: u32 = 3;
+/// Cap on a pause, so that the work still finishes on a slow machine.
+const PAUSE_MAX: Duration = Duration::from_millis(5);
+
+/// Switch that disables throttling while a caller is waiting for the work. Clones share state.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ThrottleBypass(Arc<AtomicUsize>);
+
+/// Guard that keeps throttling disabled until dropped.
+#[must_use]
+pub(crate) struct BypassGuard(ThrottleBypass);
+
+impl ThrottleBypass {
+    /// Disables throttling until the returned guard is dropped.
+    pub(crate) fn engage(&self) -> BypassGuard {
+        self.0.fetch_add(1, Relaxed);
+        BypassGuard(self.clone())
+    }
+}
+
+impl Drop for BypassGuard {
+    fn drop(&mut self) {
+        self.0.0.fetch_sub(1, Relaxed);
+    }
+}
+
+/// Duty-cycle throttle for work on a blocking thread.
+#[derive(Debug)]
+pub(crate) struct IoThrottle {
+    bypass: ThrottleBypass,
+    /// End of the last pause.
+    resumed_at: Instant,
+}
+
+impl IoThrottle {
+    pub(crate) fn new(bypass: &ThrottleBypass) -> IoThrottle {
+        IoThrottle { bypass: bypass.clone(), resumed_at: Instant::now() }
+    }
+
+    /// Sleeps in proportion to the preceding work, unless bypassed. Call this between units of work.
+    pub(crate) fn pause(&mut self) {
+        // The simulation runs on virtual time.
+        #[cfg(feature = "simulation")]
+        if crate::simulation::blocking_delay().is_some() {
+            return;
+        }
+        if let Some(pause) = self.pause_after(self.resumed_at.elapsed()) {
+            thread::sleep(pause);
+            self.resumed_at = Instant::now();
+        }
+    }
+
+    /// Returns whether throttling is in effect, that is, not bypassed.
+    pub(crate) fn is_active(&self) -> bool {
+        self.bypass.0.load(Relaxed) == 0
+    }
+
+    fn pause_after(&self, work: Duration) -> Option<Duration> {
+        (self.is_active() && work >= WORK_MIN).then(|| (work * PAUSE_FACTOR).min(PAUSE_MAX))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pause_is_proportional_and_capped() {
+        let throttle = IoThrottle::new(&ThrottleBypass::default());
+        let pauses =
+            [0, 99, 100, 1_500, 90_000].map(|micros| throttle.pause_after(Duration::from_micros(micros)));
+        let expected = [None, None, Some(300), Some(4_500), Some(5_000)];
+        assert_eq!(pauses, expected.map(|pause| pause.map(Duration::from_micros)));
+    }
+
+    #[test]
+    fn bypass_lasts_until_all_guards_drop() {
+        let bypass = ThrottleBypass::default();
+        let throttle = IoThrottle::new(&bypass);
+        let (one, other) = (bypass.engage(), bypass.engage());
+        drop(one);
+        assert_eq!(throttle.pause_after(WORK_MIN), None);
+        drop(other);
+        assert!(throttle.pause_after(WORK_MIN).is_some());
+    }
+}

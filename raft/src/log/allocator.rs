@@ -1,0 +1,207 @@
+//! Creates segment files, by zero-filling or recycling, and removes freed ones.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use super::error::Error;
+use super::high_water_mark::SegmentHighWaterMark;
+use super::segment::{self, Header, Segment};
+use crate::disk::{Disk, File};
+use crate::io_throttle::{IoThrottle, ThrottleBypass, WRITE_CHUNK_BYTES};
+
+/// File name of the segment being allocated. There is at most one.
+const TEMP_NAME: &str = "unfinished";
+/// File name of a freed segment kept for reuse. There is at most one.
+const SPARE_NAME: &str = "spare";
+
+/// Size of each write of zeros while the throttle is bypassed.
+const UNTHROTTLED_WRITE_BYTES: u32 = 256 << 10;
+/// Number of bytes zero-filled between syncs.
+const SYNC_EVERY_BYTES: u32 = 4 << 20;
+
+/// Creates and removes segment files. Its methods block, some for as long as a throttled write of a whole
+/// segment takes.
+pub(super) struct SegmentAllocator {
+    disk: Arc<dyn Disk>,
+    dir: PathBuf,
+    segment_bytes: u32,
+    next_number: u64,
+    high_water_mark: SegmentHighWaterMark,
+    /// A segment that has been created but not yet recorded in the high-water mark.
+    unrecorded: Option<Segment>,
+    spare: Option<Arc<dyn File>>,
+    throttle_bypass: ThrottleBypass,
+}
+
+impl SegmentAllocator {
+    /// Creates an allocator that numbers segments from `next_number`. Removes temporary and spare files left
+    /// by an earlier run.
+    pub(super) fn open(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        segment_bytes: u32,
+        next_number: u64,
+        high_water_mark: SegmentHighWaterMark,
+    ) -> Result<SegmentAllocator, Error> {
+        for name in disk.list(dir).map_err(Error::io("list", dir))? {
+            if name == TEMP_NAME || name == SPARE_NAME {
+                let path = dir.join(name);
+                disk.remove(&path).map_err(Error::io("remove", path))?;
+            }
+        }
+        let (dir, throttle_bypass) = (dir.to_owned(), ThrottleBypass::default());
+        Ok(SegmentAllocator {
+            disk,
+            dir,
+            segment_bytes,
+            next_number,
+            high_water_mark,
+            unrecorded: None,
+            spare: None,
+            throttle_bypass,
+        })
+    }
+
+    pub(super) fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    /// Returns the handle that disables throttling while the next segment is needed urgently.
+    pub(super) fn throttle_bypass(&self) -> &ThrottleBypass {
+        &self.throttle_bypass
+    }
+
+    /// Returns `true` if an allocation that failed for lack of space is worth retrying. A futile attempt
+    /// would fill all remaining space before it fails.
+    pub(super) fn may_have_space(&self) -> bool {
+        self.spare.is_some()
+            || self.unrecorded.is_some()
+            || !matches!(self.disk.available_space(&self.dir), Ok(Some(available)) if available < self.segment_bytes.into())
+    }
+
+    /// Allocates the next segment and records it in the high-water mark, so that the write path only
+    /// overwrites existing blocks.
+    pub(super) fn allocate(&mut self) -> Result<Segment, Error> {
+        let segment = match self.unrecorded.take() {
+            Some(segment) => segment,
+            None => self.create_segment()?,
+        };
+        if let Err(error) = self.high_water_mark.write(segment.number) {
+            self.unrecorded = Some(segment);
+            return Err(error);
+        }
+        self.next_number += 1;
+        Ok(segment)
+    }
+
+    /// Creates the next segment file, writes its header, syncs it and renames it into place.
+    fn create_segment(&mut self) -> Result<Segment, Error> {
+        let (temp_path, file) = self.create_file()?;
+        let salt = Uuid::new_v4().as_u64_pair().0;
+        let header = Header { number: self.next_number, bytes: self.segment_bytes, salt };
+        file.write_at(0, &header.encode()).map_err(Error::write("write", &temp_path))?;
+        file.sync().map_err(Error::sync(&temp_path))?;
+        let path = segment::path(&self.dir, self.next_number);
+        self.disk.rename(&temp_path, &path).map_err(Error::io("rename", &temp_path))?;
+        self.sync_dir()?;
+        Ok(Segment::new(header, path, file))
+    }
+
+    fn create_file(&mut self) -> Result<(PathBuf, Arc<dyn File>), Error> {
+        if let Some(file) = self.spare.take() {
+            return Ok((self.dir.join(SPARE_NAME), file));
+        }
+        let path = self.dir.join(TEMP_NAME);
+        let file = self.disk.create(&path).map_err(Error::io("create", &path))?;
+        match self.write_zeros(&*file, &path) {
+            Ok(()) => Ok((path, file)),
+            Err(error) => {
+                // Release the space, which matters most if the disk is full.
+                self.disk.remove(&path).map_err(Error::io("remove", path))?;
+                Err(error)
+            }
+        }
+    }
+
+    /// Zero-fills `file`, syncing every few megabytes so that the log's own syncs never queue behind a whole
+    /// segment.
+    fn write_zeros(&self, file: &dyn File, path: &Path) -> Result<(), Error> {
+        let mut throttle = IoThrottle::new(&self.throttle_bypass);
+        let mut written = 0;
+        while written < self.segment_bytes {
+            let bytes = next_write_len(written, throttle.is_active()).min(self.segment_bytes - written);
+            let mut result = file.zero_fill(written.into(), bytes.into());
+            written += bytes;
+            if written.is_multiple_of(SYNC_EVERY_BYTES) || written == self.segment_bytes {
+                result = result.and_then(|()| file.sync());
+            }
+            // Some file systems report a full disk only on sync. That is safe to retry here, because the file
+            // holds no data yet and the caller removes it.
+            result.map_err(Error::write("allocate", path))?;
+            throttle.pause();
+        }
+        Ok(())
+    }
+
+    /// Removes a segment that the log no longer needs, keeping its file as the spare if possible.
+    ///
+    /// Segments must be freed in ascending order. The directory is synced after each one so that a crash
+    /// cannot leave a gap.
+    pub(super) fn free(&mut self, segment: Arc<Segment>) -> Result<(), Error> {
+        let path = segment.path.clone();
+        // Do not recycle a segment that a reader still holds.
+        match Arc::into_inner(segment) {
+            Some(segment) if self.spare.is_none() && segment.bytes == self.segment_bytes => {
+                self.disk.rename(&path, &self.dir.join(SPARE_NAME)).map_err(Error::io("rename", &path))?;
+                self.spare = Some(segment.file);
+            }
+            _ => self.disk.remove(&path).map_err(Error::io("remove", &path))?,
+        }
+        self.sync_dir()
+    }
+
+    fn sync_dir(&self) -> Result<(), Error> {
+        self.disk.sync_dir(&self.dir).map_err(Error::sync(&self.dir))
+    }
+}
+
+/// Returns the size of the next write. It ends on a multiple of the chunk size, so no sync boundary is
+/// skipped when throttling stops partway through.
+fn next_write_len(written: u32, is_throttled: bool) -> u32 {
+    let chunk_len = if is_throttled { WRITE_CHUNK_BYTES } else { UNTHROTTLED_WRITE_BYTES };
+    chunk_len - written % chunk_len
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::disk::SimDisk;
+
+    /// Returns an allocator of 5 MiB segments.
+    pub(in crate::log) fn test_allocator(disk: &SimDisk) -> SegmentAllocator {
+        let dir = Path::new("/log");
+        disk.create_dir(dir).expect("create log directory");
+        let high_water_mark = SegmentHighWaterMark::open(disk, dir, 0).expect("open high-water mark");
+        SegmentAllocator::open(disk.process(), dir, 5 << 20, 1, high_water_mark).expect("open allocator")
+    }
+
+    #[test]
+    fn zero_fill_uses_small_writes_unless_urgent() {
+        let writes_and_syncs = |is_urgent: bool| {
+            let disk = SimDisk::new();
+            let mut allocator = test_allocator(&disk);
+            let _bypass = is_urgent.then(|| allocator.throttle_bypass().engage());
+            let (writes, syncs) = (disk.writes(), disk.syncs());
+            allocator.create_file().expect("create segment file");
+            (disk.writes() - writes, disk.syncs() - syncs)
+        };
+        assert_eq!([false, true].map(writes_and_syncs), [(80, 2), (20, 2)]);
+        assert_eq!(
+            next_write_len(SYNC_EVERY_BYTES - WRITE_CHUNK_BYTES, false),
+            WRITE_CHUNK_BYTES,
+            "write skips a sync boundary"
+        );
+    }
+}

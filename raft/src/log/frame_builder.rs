@@ -1,0 +1,69 @@
+//! Builds the frame for one group commit in a reusable buffer.
+
+use std::sync::Arc;
+
+use engine::ShardId;
+
+use super::frame;
+use super::queue::Waiter;
+use super::record::Record;
+use super::shard::Shard;
+
+/// Maximum buffer capacity retained between frames.
+const RETAINED_BYTES_MAX: usize = 8 << 20;
+
+/// The records of the next frame and the work to do once it is synced.
+#[derive(Default)]
+pub(super) struct FrameBuilder {
+    buffer: Vec<u8>,
+    pub(super) records: u32,
+    /// Whether the frame contains a queued record, as opposed to only checkpoints and relocated entries.
+    pub(super) has_requests: bool,
+    /// Whether a segment may become unused once the frame is synced.
+    pub(super) may_free_segments: bool,
+    pub(super) placements: Vec<Placement>,
+    pub(super) waiters: Vec<Waiter>,
+}
+
+/// The position that an entry will have in the segment once the frame is synced.
+pub(super) struct Placement {
+    pub(super) shard: Arc<Shard>,
+    pub(super) index: u64,
+    /// The append id of a new entry, or `None` for a relocated one.
+    pub(super) append_id: Option<u64>,
+    pub(super) offset: u32,
+    pub(super) bytes: u32,
+}
+
+impl FrameBuilder {
+    pub(super) fn clear(&mut self) {
+        self.buffer.clear();
+        self.buffer.shrink_to(RETAINED_BYTES_MAX);
+        self.buffer.resize(frame::HEADER_BYTES, 0);
+        (self.records, self.has_requests, self.may_free_segments) = (0, false, false);
+        self.placements.clear();
+        self.waiters.clear();
+    }
+
+    /// Returns the frame's current size in bytes, including the header.
+    pub(super) fn len(&self) -> usize {
+        self.buffer.len()
+    }
+
+    pub(super) fn add(&mut self, shard: ShardId, record: &Record, seed: u32) {
+        record.encode(shard, seed, &mut self.buffer);
+        self.records += 1;
+    }
+
+    /// Removes the last record. `len` is the frame's size before that record was added.
+    pub(super) fn remove_last(&mut self, len: usize) {
+        self.buffer.truncate(len);
+        self.records -= 1;
+    }
+
+    /// Pads the frame, fills in its header and returns its bytes.
+    pub(super) fn seal(&mut self, sequence: u64, opens_segment: bool, seed: u32) -> &[u8] {
+        frame::seal(&mut self.buffer, sequence, self.records, opens_segment, seed);
+        &self.buffer
+    }
+}

@@ -1,0 +1,116 @@
+//! The segment high-water mark (the file `made`), which records the newest segment created. Without it,
+//! losing the newest segments after a crash would look like a log that ends earlier.
+//!
+//! The file has two slots. Each update overwrites the older one, so a torn write leaves the other intact.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::error::Error;
+use super::segment::{self, PAGE_BYTES};
+use crate::disk::{Disk, File};
+
+const MAGIC: [u8; 8] = *b"FLASHTAL";
+const BYTES: usize = 28;
+const NAME: &str = "made";
+const TEMP_NAME: &str = "made.unfinished";
+/// Slots are a page apart so that they never share a sector.
+const SLOT_BYTES: u64 = PAGE_BYTES as u64;
+const FILE_BYTES: u64 = 2 * SLOT_BYTES;
+
+/// The high-water mark file of a log directory.
+pub(super) struct SegmentHighWaterMark {
+    path: PathBuf,
+    file: Arc<dyn File>,
+    latest: Slot,
+}
+
+/// The contents of one slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Slot {
+    /// Update counter. The slot with the higher generation is current.
+    generation: u64,
+    /// Number of the newest segment.
+    newest: u64,
+}
+
+impl Slot {
+    /// Encodes the slot. Layout (little-endian): magic (8 bytes), generation (8), segment (8), checksum (4).
+    fn encode(self) -> [u8; BYTES] {
+        let mut bytes = [0; BYTES];
+        bytes[..8].copy_from_slice(&MAGIC);
+        bytes[8..16].copy_from_slice(&self.generation.to_le_bytes());
+        bytes[16..24].copy_from_slice(&self.newest.to_le_bytes());
+        let checksum = crc32c::crc32c(&bytes[..24]);
+        bytes[24..].copy_from_slice(&checksum.to_le_bytes());
+        bytes
+    }
+
+    fn decode(bytes: &[u8; BYTES]) -> Option<Slot> {
+        let read_u64 = |pos: usize| u64::from_le_bytes(bytes[pos..pos + 8].try_into().expect("eight bytes"));
+        let is_intact = bytes[..8] == MAGIC && bytes[24..] == crc32c::crc32c(&bytes[..24]).to_le_bytes();
+        is_intact.then(|| Slot { generation: read_u64(8), newest: read_u64(16) })
+    }
+
+    fn offset(self) -> u64 {
+        self.generation % 2 * SLOT_BYTES
+    }
+}
+
+impl SegmentHighWaterMark {
+    /// Opens or creates the high-water mark. `newest` is the newest segment on disk, or 0 if there is none.
+    ///
+    /// # Errors
+    /// Fails if a recorded segment is missing, if the file is corrupt, or on an I/O error.
+    pub(super) fn open(disk: &dyn Disk, dir: &Path, newest: u64) -> Result<SegmentHighWaterMark, Error> {
+        let path = dir.join(NAME);
+        let file = match disk.open(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return SegmentHighWaterMark::create(disk, dir, newest);
+            }
+            other => other.map_err(Error::io("open", &path))?,
+        };
+        let corrupt = |reason| Error::CorruptMarker { path: path.clone(), reason };
+        if file.len().map_err(Error::io("stat", &path))? != FILE_BYTES {
+            return Err(corrupt("invalid file length"));
+        }
+        let mut latest = None;
+        for offset in [0, SLOT_BYTES] {
+            let mut bytes = [0; BYTES];
+            file.read_at(offset, &mut bytes).map_err(Error::io("read", &path))?;
+            latest = latest.max(Slot::decode(&bytes));
+        }
+        let latest = latest.ok_or_else(|| corrupt("checksum mismatch"))?;
+        if latest.newest > newest {
+            return Err(Error::MissingSegment { path: segment::path(dir, newest + 1) });
+        }
+        let mut high_water_mark = SegmentHighWaterMark { path, file, latest };
+        // Either the node crashed between creating a segment and recording it, or the newer slot is corrupt.
+        if latest.newest < newest {
+            high_water_mark.write(newest)?;
+        }
+        Ok(high_water_mark)
+    }
+
+    fn create(disk: &dyn Disk, dir: &Path, newest: u64) -> Result<SegmentHighWaterMark, Error> {
+        let (temp_path, path) = (dir.join(TEMP_NAME), dir.join(NAME));
+        let file = disk.create(&temp_path).map_err(Error::io("create", &temp_path))?;
+        let latest = Slot { generation: 0, newest };
+        file.zero_fill(0, FILE_BYTES).map_err(Error::io("allocate", &temp_path))?;
+        file.write_at(latest.offset(), &latest.encode()).map_err(Error::io("write", &temp_path))?;
+        file.sync().map_err(Error::sync(&temp_path))?;
+        disk.rename(&temp_path, &path).map_err(Error::io("rename", &temp_path))?;
+        disk.sync_dir(dir).map_err(Error::sync(dir))?;
+        Ok(SegmentHighWaterMark { path, file, latest })
+    }
+
+    /// Durably records `newest` as the newest segment. Costs one sync and needs no additional disk space.
+    pub(super) fn write(&mut self, newest: u64) -> Result<(), Error> {
+        let next = Slot { generation: self.latest.generation + 1, newest };
+        self.file.write_at(next.offset(), &next.encode()).map_err(Error::io("write", &self.path))?;
+        self.file.sync().map_err(Error::sync(&self.path))?;
+        self.latest = next;
+        Ok(())
+    }
+}

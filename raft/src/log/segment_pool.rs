@@ -1,0 +1,257 @@
+//! Provides the writer with its next segment, allocated either by a background thread or on demand.
+//!
+//! The thread allocates the next segment while the current one is being written. If the disk is full, the
+//! unused part of the current segment gives the node time to react; the faster allocation is relative to log
+//! writes, the larger that part. Meanwhile the thread publishes the error and keeps retrying.
+
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use super::allocator::SegmentAllocator;
+use super::error::Error;
+use super::options::WriteMode;
+use super::segment::Segment;
+use super::shared::Shared;
+use crate::io_throttle::{BypassGuard, ThrottleBypass};
+
+/// Interval between allocation retries while the disk is full.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Provides new segments to the writer and recycles freed ones.
+pub(super) struct SegmentPool {
+    /// Unused segments allocated by an earlier run.
+    preallocated: VecDeque<Segment>,
+    dir: PathBuf,
+    /// Handle that disables the allocator's throttle.
+    throttle_bypass: ThrottleBypass,
+    /// Guard that bypasses the throttle while the current segment is nearly full.
+    bypass_guard: Option<BypassGuard>,
+    source: Source,
+}
+
+enum Source {
+    Caller(Box<SegmentAllocator>),
+    Thread {
+        requests: Option<Sender<AllocatorRequest>>,
+        allocated: Receiver<Result<Segment, Error>>,
+        thread: Option<JoinHandle<()>>,
+    },
+}
+
+/// A request to the allocator thread. The number of segments bounds the number of pending requests.
+enum AllocatorRequest {
+    Allocate,
+    /// The writer is blocked on the requested segment and needs either the segment or the error.
+    AllocateNow,
+    Free(Arc<Segment>),
+}
+
+impl SegmentPool {
+    pub(super) fn start(
+        allocator: SegmentAllocator,
+        preallocated: VecDeque<Segment>,
+        shared: Arc<Shared>,
+    ) -> Result<SegmentPool, Error> {
+        let (dir, throttle_bypass) = (allocator.dir().to_owned(), allocator.throttle_bypass().clone());
+        if shared.options.write_mode != WriteMode::Threads {
+            return Ok(SegmentPool {
+                preallocated,
+                dir,
+                throttle_bypass,
+                bypass_guard: None,
+                source: Source::Caller(Box::new(allocator)),
+            });
+        }
+        let (requests, request_receiver) = channel();
+        let (allocated_sender, allocated) = channel();
+        let thread = thread::Builder::new()
+            .name("log-segments".to_owned())
+            .spawn(move || {
+                let worker = AllocatorThread {
+                    allocator,
+                    allocated: allocated_sender,
+                    shared,
+                    has_pending_request: false,
+                };
+                worker.run(&request_receiver);
+            })
+            .map_err(|source| Error::ThreadSpawn { source })?;
+        let source = Source::Thread { requests: Some(requests), allocated, thread: Some(thread) };
+        let pool = SegmentPool { preallocated, dir, throttle_bypass, bypass_guard: None, source };
+        if pool.preallocated.is_empty() {
+            pool.request(AllocatorRequest::Allocate);
+        }
+        Ok(pool)
+    }
+
+    /// Reports that `remaining` of the current segment's `total` bytes are free. Bypasses the allocator's
+    /// throttle in the last quarter, so that the writer does not stall on a slow disk.
+    pub(super) fn report_remaining(&mut self, remaining: u32, total: u32) {
+        if remaining < total / 4 {
+            self.bypass_guard.get_or_insert_with(|| self.throttle_bypass.engage());
+        }
+    }
+
+    /// Returns the next segment, blocking until it is allocated.
+    ///
+    /// # Errors
+    /// Fails if the disk is full or allocation fails for another reason.
+    pub(super) fn next(&mut self) -> Result<Segment, Error> {
+        let segment = match self.preallocated.pop_front() {
+            Some(segment) => segment,
+            None => self.receive()?,
+        };
+        self.bypass_guard = None;
+        if self.preallocated.is_empty() {
+            self.request(AllocatorRequest::Allocate);
+        }
+        Ok(segment)
+    }
+
+    fn receive(&mut self) -> Result<Segment, Error> {
+        let _bypass = self.throttle_bypass.engage();
+        let received = match &mut self.source {
+            Source::Caller(allocator) => allocator.allocate(),
+            Source::Thread { requests, allocated, .. } => match allocated.try_recv() {
+                Err(TryRecvError::Empty) => {
+                    // If the thread has exited, it has reported the cause, and `recv` fails.
+                    let _thread_exited =
+                        requests.as_ref().map(|requests| requests.send(AllocatorRequest::AllocateNow));
+                    allocated.recv().unwrap_or_else(|_| Err(Error::ThreadExited { path: self.dir.clone() }))
+                }
+                Err(TryRecvError::Disconnected) => Err(Error::ThreadExited { path: self.dir.clone() }),
+                Ok(allocated) => allocated,
+            },
+        };
+        received.map_err(|error| match error {
+            error if error.is_retryable() => {
+                Error::OutOfSpace { path: self.dir.clone(), source: Box::new(error) }
+            }
+            error => error,
+        })
+    }
+
+    /// Releases a segment that the log no longer needs. Segments must be freed in ascending order.
+    pub(super) fn free(&mut self, segment: Arc<Segment>) -> Result<(), Error> {
+        match &mut self.source {
+            Source::Caller(allocator) => allocator.free(segment),
+            Source::Thread { .. } => {
+                self.request(AllocatorRequest::Free(segment));
+                Ok(())
+            }
+        }
+    }
+
+    fn request(&self, request: AllocatorRequest) {
+        if let Source::Thread { requests: Some(requests), .. } = &self.source {
+            // If the thread has exited, it has reported the cause, and `receive` fails.
+            let _thread_exited = requests.send(request);
+        }
+    }
+}
+
+impl Drop for SegmentPool {
+    fn drop(&mut self) {
+        let _bypass = self.throttle_bypass.engage();
+        if let Source::Thread { requests, thread, .. } = &mut self.source {
+            requests.take();
+            if let Some(thread) = thread.take() {
+                let _panicked = thread.join();
+            }
+        }
+    }
+}
+
+/// State of the allocator thread.
+struct AllocatorThread {
+    allocator: SegmentAllocator,
+    allocated: Sender<Result<Segment, Error>>,
+    shared: Arc<Shared>,
+    /// Whether a requested segment has not been delivered yet.
+    has_pending_request: bool,
+}
+
+impl AllocatorThread {
+    /// Handles requests until the writer is dropped or the disk fails.
+    fn run(mut self, requests: &Receiver<AllocatorRequest>) {
+        loop {
+            let next = if self.has_pending_request {
+                requests.recv_timeout(RETRY_INTERVAL)
+            } else {
+                requests.recv().map_err(|_| RecvTimeoutError::Disconnected)
+            };
+            let result = match next {
+                Ok(AllocatorRequest::Allocate) => {
+                    self.has_pending_request = true;
+                    self.try_allocate(false)
+                }
+                Ok(AllocatorRequest::AllocateNow) => self.try_allocate(true),
+                // Freeing a segment may provide the space that a pending allocation needs.
+                Ok(AllocatorRequest::Free(segment)) => {
+                    self.allocator.free(segment).and_then(|()| self.try_allocate(false))
+                }
+                Err(RecvTimeoutError::Timeout) if !self.allocator.may_have_space() => Ok(()),
+                Err(RecvTimeoutError::Timeout) => self.try_allocate(false),
+                Err(RecvTimeoutError::Disconnected) => return,
+            };
+            if let Err(error) = result {
+                return self.shared.fail(&error);
+            }
+        }
+    }
+
+    /// Allocates the pending segment, if any. A retryable error, such as a full disk, is published and
+    /// retried later; it is sent to the writer only if `is_writer_blocked`.
+    fn try_allocate(&mut self, is_writer_blocked: bool) -> Result<(), Error> {
+        if !self.has_pending_request {
+            return Ok(());
+        }
+        match self.allocator.allocate() {
+            Err(error) if error.is_retryable() => {
+                self.shared.set_allocation_error(Some(&error));
+                if is_writer_blocked {
+                    let _writer_dropped = self.allocated.send(Err(error));
+                }
+                Ok(())
+            }
+            allocated => {
+                let segment = allocated?;
+                self.has_pending_request = false;
+                self.shared.set_allocation_error(None);
+                let _writer_dropped = self.allocated.send(Ok(segment));
+                Ok(())
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::disk::SimDisk;
+    use crate::io_throttle::IoThrottle;
+    use crate::log::Options;
+    use crate::log::allocator::tests::test_allocator;
+
+    #[test]
+    fn throttle_is_bypassed_from_last_quarter_until_rotation() {
+        let allocator = test_allocator(&SimDisk::new());
+        let throttle = IoThrottle::new(allocator.throttle_bypass());
+        let shared =
+            Shared::new(Options { write_mode: WriteMode::Caller, ..Options::default() }, BTreeMap::new());
+        let mut pool =
+            SegmentPool::start(allocator, VecDeque::new(), shared).expect("caller mode spawns no thread");
+        pool.report_remaining(25, 100);
+        assert!(throttle.is_active());
+        pool.report_remaining(24, 100);
+        assert!(!throttle.is_active());
+        pool.next().expect("allocate segment");
+        assert!(throttle.is_active());
+    }
+}

@@ -1,0 +1,164 @@
+//! The clean shutdown marker (the file `closed`), which records where the log ended.
+//!
+//! Recovery cannot distinguish a corrupt final frame from one torn by a crash, so it normally discards that
+//! frame. Nothing is torn after a clean shutdown, so the marker identifies the last frame, and a log that
+//! ends anywhere else is corrupt.
+//!
+//! The marker is written to a temporary file, synced and renamed, so it is never torn. It is durably removed
+//! before the next write to the log, so it is never stale.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::error::Error;
+use super::segment;
+use crate::disk::Disk;
+
+/// The format version that is written, and the newest that can be read.
+const FORMAT: u32 = 1;
+
+const MAGIC: [u8; 8] = *b"FLASHCLO";
+const BYTES: usize = 40;
+const NAME: &str = "closed";
+const TEMP_NAME: &str = "closed.unfinished";
+
+/// The position and identity of a log's last frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct LogEnd {
+    /// Number of the segment that contains the frame.
+    pub(super) segment: u64,
+    /// Offset just past the frame.
+    pub(super) offset: u32,
+    pub(super) sequence: u64,
+    /// The frame's checksum, which distinguishes it from another frame at the same position.
+    pub(super) checksum: u32,
+}
+
+impl LogEnd {
+    /// Encodes the marker. Layout (little-endian): magic (8 bytes), format (4), segment (8), offset (4),
+    /// sequence (8), frame checksum (4), marker checksum (4).
+    fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(BYTES);
+        bytes.extend_from_slice(&MAGIC);
+        bytes.extend_from_slice(&FORMAT.to_le_bytes());
+        bytes.extend_from_slice(&self.segment.to_le_bytes());
+        bytes.extend_from_slice(&self.offset.to_le_bytes());
+        bytes.extend_from_slice(&self.sequence.to_le_bytes());
+        bytes.extend_from_slice(&self.checksum.to_le_bytes());
+        bytes.extend_from_slice(&crc32c::crc32c(&bytes).to_le_bytes());
+        bytes
+    }
+
+    fn decode(bytes: &[u8; BYTES], path: &Path) -> Result<LogEnd, Error> {
+        let read_u32 = |pos: usize| u32::from_le_bytes(bytes[pos..pos + 4].try_into().expect("four bytes"));
+        let read_u64 = |pos: usize| u64::from_le_bytes(bytes[pos..pos + 8].try_into().expect("eight bytes"));
+        if bytes[..8] != MAGIC || read_u32(36) != crc32c::crc32c(&bytes[..36]) {
+            return Err(corrupt_marker(path, "checksum mismatch"));
+        }
+        if read_u32(8) != FORMAT {
+            return Err(Error::UnknownFormat { path: path.to_owned(), found: read_u32(8), known: FORMAT });
+        }
+        Ok(LogEnd {
+            segment: read_u64(12),
+            offset: read_u32(20),
+            sequence: read_u64(24),
+            checksum: read_u32(32),
+        })
+    }
+}
+
+/// A handle to the marker file in a log directory. The file need not exist.
+pub(super) struct CleanShutdownMarker {
+    disk: Arc<dyn Disk>,
+    dir: PathBuf,
+}
+
+impl CleanShutdownMarker {
+    pub(super) fn new(disk: Arc<dyn Disk>, dir: &Path) -> CleanShutdownMarker {
+        CleanShutdownMarker { disk, dir: dir.to_owned() }
+    }
+
+    /// Checks the recovered end of the log, `found`, against the marker, if there is one. `torn` is the
+    /// segment and offset of an incomplete frame after that end.
+    ///
+    /// # Errors
+    /// Fails if the log does not end where it did at shutdown, or if the marker is corrupt.
+    pub(super) fn check(&self, found: Option<LogEnd>, torn: Option<(u64, u32)>) -> Result<(), Error> {
+        let Some(expected) = self.read()? else { return Ok(()) };
+        let prefix = format!("the log was shut down cleanly after frame {}", expected.sequence);
+        let Some(found) = found else {
+            return Err(self.corrupt_segment(
+                (expected.segment, expected.offset),
+                format!("{prefix}, but now contains no frames"),
+            ));
+        };
+        let expected_position = format!("at byte {} of segment {}", expected.offset, expected.segment);
+        let (pos, reason) = match (found, torn) {
+            (found, None) if found == expected => return Ok(()),
+            (found, Some(torn)) if found == expected => {
+                (torn, format!("{prefix}, but another frame starts here"))
+            }
+            (found, _) if found.sequence < expected.sequence => (
+                (found.segment, found.offset),
+                format!("{prefix} ({expected_position}), but the last readable frame is {}", found.sequence),
+            ),
+            (found, _) if found.sequence > expected.sequence => (
+                (expected.segment, expected.offset),
+                format!("{prefix}, which ends here, but now continues to frame {}", found.sequence),
+            ),
+            (found, _) => (
+                (found.segment, found.offset),
+                format!("{prefix} ({expected_position}), but now ends with a different frame"),
+            ),
+        };
+        Err(self.corrupt_segment(pos, reason))
+    }
+
+    fn corrupt_segment(&self, (number, offset): (u64, u32), reason: String) -> Error {
+        Error::Corrupt { path: segment::path(&self.dir, number), offset: offset.into(), reason }
+    }
+
+    fn read(&self) -> Result<Option<LogEnd>, Error> {
+        let path = self.dir.join(NAME);
+        let file = match self.disk.open(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            other => other.map_err(Error::io("open", &path))?,
+        };
+        let mut bytes = [0; BYTES];
+        if file.len().map_err(Error::io("stat", &path))? != BYTES as u64 {
+            return Err(corrupt_marker(&path, "invalid file length"));
+        }
+        file.read_at(0, &mut bytes).map_err(Error::io("read", &path))?;
+        LogEnd::decode(&bytes, &path).map(Some)
+    }
+
+    /// Durably removes the marker and any temporary marker file left by an earlier run.
+    pub(super) fn remove(&self) -> Result<(), Error> {
+        let names = self.disk.list(&self.dir).map_err(Error::io("list", &self.dir))?;
+        let existing: Vec<String> =
+            names.into_iter().filter(|name| name == NAME || name == TEMP_NAME).collect();
+        for path in existing.iter().map(|name| self.dir.join(name)) {
+            self.disk.remove(&path).map_err(Error::io("remove", path))?;
+        }
+        if existing.is_empty() { Ok(()) } else { self.sync_dir() }
+    }
+
+    /// Durably writes the marker. The log must not be written to afterwards.
+    pub(super) fn write(&self, end: LogEnd) -> Result<(), Error> {
+        let temp_path = self.dir.join(TEMP_NAME);
+        let file = self.disk.create(&temp_path).map_err(Error::io("create", &temp_path))?;
+        file.write_at(0, &end.encode()).map_err(Error::io("write", &temp_path))?;
+        file.sync().map_err(Error::sync(&temp_path))?;
+        self.disk.rename(&temp_path, &self.dir.join(NAME)).map_err(Error::io("rename", &temp_path))?;
+        self.sync_dir()
+    }
+
+    fn sync_dir(&self) -> Result<(), Error> {
+        self.disk.sync_dir(&self.dir).map_err(Error::sync(&self.dir))
+    }
+}
+
+fn corrupt_marker(path: &Path, reason: &'static str) -> Error {
+    Error::CorruptMarker { path: path.to_owned(), reason }
+}

@@ -1,0 +1,195 @@
+//! Feeds one shard's appends on one connection to openraft in arrival order, without waiting for each to be
+//! durable before the next.
+
+use std::collections::VecDeque;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+
+use futures_util::{Stream, StreamExt};
+use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use tokio::sync::mpsc;
+
+use super::Handler;
+use super::responder::Responder;
+use crate::peer::{Refusal, wire};
+use crate::types::Types;
+
+/// Maximum number of queued appends, and separately of appends submitted to openraft. Twice the in-flight
+/// limit of a replication stream.
+const QUEUE_MAX: usize = 128;
+
+/// An append request with its responder.
+#[derive(Debug)]
+pub(super) struct IncomingAppend {
+    pub(super) stream: u64,
+    pub(super) append: AppendEntriesRequest<Types>,
+    pub(super) responder: Responder,
+}
+
+/// Queue of one shard's incoming appends.
+#[derive(Debug)]
+pub(super) struct AppendQueue {
+    appends: mpsc::Sender<IncomingAppend>,
+}
+
+impl AppendQueue {
+    /// Returns the queue and the future that serves it until the queue is dropped.
+    pub(super) fn new<H: Handler>(handler: Arc<H>, shard: u16) -> (Self, impl Future<Output = ()> + Send) {
+        let (appends, queued) = mpsc::channel(QUEUE_MAX);
+        (Self { appends }, serve(handler, shard, queued))
+    }
+
+    /// Queues an append or refuses it. Never blocks the connection's reader.
+    pub(super) fn push(&self, incoming: IncomingAppend) {
+        match self.appends.try_send(incoming) {
+            Ok(()) => {}
+            Err(mpsc::error::TrySendError::Full(incoming)) => incoming.responder.refuse_now(&Refusal::Busy),
+            Err(mpsc::error::TrySendError::Closed(incoming)) => {
+                incoming.responder.refuse_now(&Refusal::Stopping)
+            }
+        }
+    }
+}
+
+async fn serve<H: Handler>(handler: Arc<H>, shard: u16, mut queued: mpsc::Receiver<IncomingAppend>) {
+    let mut first = queued.recv().await;
+    // Id of the replication stream that failed, if any. Its remaining appends are refused.
+    let mut failed_stream = None;
+    while let Some(incoming) = first {
+        if failed_stream == Some(incoming.stream) {
+            incoming.responder.refuse(&Refusal::PipelineFailed).await;
+            first = queued.recv().await;
+            continue;
+        }
+        let Some(raft) = handler.raft(shard) else {
+            incoming.responder.refuse(&Refusal::UnknownShard).await;
+            first = queued.recv().await;
+            continue;
+        };
+        let stream_id = incoming.stream;
+        let (input, appends) = mpsc::channel(QUEUE_MAX);
+        let results = raft.stream_append(receiver_stream(appends));
+        let mut pipeline = Pipeline { stream_id, input, in_flight: VecDeque::new() };
+        pipeline.submit(incoming);
+        match pipeline.run(pin!(results), &mut queued).await {
+            PipelineExit::Failed => {
+                failed_stream = Some(stream_id);
+                first = queued.recv().await;
+            }
+            PipelineExit::Superseded(next) => first = Some(next),
+            PipelineExit::Closed => first = None,
+        }
+    }
+}
+
+/// Connects one replication stream to openraft's append stream.
+struct Pipeline {
+    stream_id: u64,
+    input: mpsc::Sender<AppendEntriesRequest<Types>>,
+    /// Responders of the appends submitted to openraft, oldest first.
+    in_flight: VecDeque<Responder>,
+}
+
+/// Reason a pipeline stopped.
+enum PipelineExit {
+    /// An append failed, which also fails all appends in flight.
+    Failed,
+    /// The next append belongs to a different replication stream.
+    Superseded(IncomingAppend),
+    /// The connection closed.
+    Closed,
+}
+
+impl Pipeline {
+    /// Submits an append to openraft. The channel has capacity, as at most `QUEUE_MAX` are in flight.
+    fn submit(&mut self, incoming: IncomingAppend) {
+        let IncomingAppend { append, responder, .. } = incoming;
+        match self.input.try_send(append) {
+            Ok(()) => self.in_flight.push_back(responder),
+            Err(_) => responder.refuse_now(&Refusal::Abandoned),
+        }
+    }
+
+    async fn run<R>(
+        mut self,
+        mut results: Pin<&mut R>,
+        queued: &mut mpsc::Receiver<IncomingAppend>,
+    ) -> PipelineExit
+    where
+        R: Stream<Item = Result<StreamAppendResult<Types>, openraft::errors::Fatal<Types>>>,
+    {
+        loop {
+            tokio::select! {
+                biased;
+                result = results.next(), if !self.in_flight.is_empty() => {
+                    if !self.respond(result).await {
+                        self.fail_in_flight().await;
+                        return PipelineExit::Failed;
+                    }
+                }
+                next = queued.recv(), if self.in_flight.len() < QUEUE_MAX => match next {
+                    Some(next) if next.stream == self.stream_id => self.submit(next),
+                    Some(next) => {
+                        self.drain(results).await;
+                        return PipelineExit::Superseded(next);
+                    }
+                    None => return PipelineExit::Closed,
+                },
+            }
+        }
+    }
+
+    /// Responds to the oldest append. Returns `false` if it failed, which ends openraft's stream.
+    async fn respond<E: std::fmt::Display>(
+        &mut self,
+        result: Option<Result<StreamAppendResult<Types>, E>>,
+    ) -> bool {
+        let Some(responder) = self.in_flight.pop_front() else {
+            return false;
+        };
+        match result {
+            Some(Ok(result)) => {
+                let is_ok = result.is_ok();
+                responder.respond(&wire::AppendResponse::from(result)).await;
+                is_ok
+            }
+            Some(Err(fatal)) => {
+                responder.refuse(&Refusal::failed(fatal)).await;
+                false
+            }
+            None => {
+                responder.refuse(&Refusal::Abandoned).await;
+                false
+            }
+        }
+    }
+
+    /// Refuses the appends after the failed one. openraft may or may not have processed them.
+    async fn fail_in_flight(&mut self) {
+        for responder in self.in_flight.drain(..) {
+            responder.refuse(&Refusal::PipelineFailed).await;
+        }
+    }
+
+    /// Responds to the in-flight appends without accepting new ones.
+    async fn drain<R>(mut self, mut results: Pin<&mut R>)
+    where
+        R: Stream<Item = Result<StreamAppendResult<Types>, openraft::errors::Fatal<Types>>>,
+    {
+        while !self.in_flight.is_empty() {
+            let result = results.next().await;
+            if !self.respond(result).await {
+                return self.fail_in_flight().await;
+            }
+        }
+    }
+}
+
+fn receiver_stream(
+    appends: mpsc::Receiver<AppendEntriesRequest<Types>>,
+) -> impl Stream<Item = AppendEntriesRequest<Types>> {
+    futures_util::stream::unfold(appends, |mut appends| async move {
+        let append = appends.recv().await?;
+        Some((append, appends))
+    })
+}

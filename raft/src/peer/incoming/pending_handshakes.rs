@@ -1,0 +1,87 @@
+//! Per-source limit on connections that have not completed the handshake.
+
+use std::collections::HashMap;
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// Limits unauthenticated connections per source address, so that a host that opens idle connections cannot
+/// lock out peers. The server's connection limit bounds the total.
+#[derive(Debug)]
+pub(super) struct PendingHandshakes {
+    per_source_max: usize,
+    counts: Arc<SourceCounts>,
+}
+
+#[derive(Debug, Default)]
+struct SourceCounts(Mutex<HashMap<IpAddr, usize>>);
+
+/// Permit for one pending handshake. Dropped when the handshake completes, fails or times out.
+#[derive(Debug)]
+pub(super) struct HandshakePermit {
+    source: IpAddr,
+    counts: Arc<SourceCounts>,
+}
+
+impl PendingHandshakes {
+    pub(super) fn new(per_source_max: usize) -> Self {
+        Self { per_source_max, counts: Arc::default() }
+    }
+
+    /// Returns `None` if the source is at its limit.
+    pub(super) fn try_acquire(&self, from: IpAddr) -> Option<HandshakePermit> {
+        let source = source_of(from);
+        let mut counts = self.counts.lock();
+        let count = counts.entry(source).or_default();
+        if *count >= self.per_source_max {
+            return None;
+        }
+        *count += 1;
+        Some(HandshakePermit { source, counts: Arc::clone(&self.counts) })
+    }
+}
+
+impl SourceCounts {
+    fn lock(&self) -> MutexGuard<'_, HashMap<IpAddr, usize>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for HandshakePermit {
+    fn drop(&mut self) {
+        let mut counts = self.counts.lock();
+        let remaining = counts.get(&self.source).map_or(0, |count| count.saturating_sub(1));
+        if remaining == 0 {
+            counts.remove(&self.source);
+        } else {
+            counts.insert(self.source, remaining);
+        }
+    }
+}
+
+/// Maps an address to its source. IPv6 addresses are grouped by /64, which one host typically controls.
+fn source_of(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+        address => address,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limit_applies_per_source() {
+        let pending = PendingHandshakes::new(2);
+        let from = |text: &str| pending.try_acquire(text.parse().expect("valid address"));
+        let first = from("10.0.0.1");
+        let second = from("::ffff:10.0.0.1");
+        assert!(first.is_some() && second.is_some() && from("10.0.0.1").is_none());
+        let others = [from("2001:db8::1"), from("2001:db8::2"), from("2001:db8:0:1::1")];
+        assert!(others.iter().all(Option::is_some) && from("2001:db8::3").is_none());
+        drop(first);
+        assert!(from("10.0.0.1").is_some());
+        drop((second, others));
+        assert!(pending.counts.lock().is_empty());
+    }
+}

@@ -1,0 +1,55 @@
+//! Rate limit for log messages that remote hosts can trigger.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// Allows one message per interval and counts the suppressed ones.
+#[derive(Debug)]
+pub(crate) struct LogLimiter {
+    interval: Duration,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    logged_at: Option<Instant>,
+    suppressed: u64,
+}
+
+impl LogLimiter {
+    pub(crate) fn new(interval: Duration) -> Self {
+        Self { interval, state: Mutex::default() }
+    }
+
+    /// If a message may be logged now, returns the number suppressed since the previous one.
+    pub(crate) fn allow(&self) -> Option<u64> {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now();
+        let due = state.logged_at.is_none_or(|logged_at| now.duration_since(logged_at) >= self.interval);
+        if !due {
+            state.suppressed += 1;
+            return None;
+        }
+        state.logged_at = Some(now);
+        Some(std::mem::take(&mut state.suppressed))
+    }
+
+    /// Allows the next message regardless of the interval.
+    pub(crate) fn reset(&self) {
+        *self.state.lock().unwrap_or_else(PoisonError::into_inner) = State::default();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn allows_one_message_per_interval() {
+        let limit = LogLimiter::new(Duration::from_secs(3600));
+        assert_eq!(limit.allow(), Some(0));
+        assert_eq!((limit.allow(), limit.allow()), (None, None));
+        limit.reset();
+        assert_eq!(limit.allow(), Some(0));
+    }
+}

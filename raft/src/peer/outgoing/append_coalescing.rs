@@ -1,0 +1,130 @@
+//! Decides which appends can be delayed and coalesced (ADR 27).
+
+use std::time::Duration;
+
+use openraft::raft::AppendEntriesRequest;
+use tokio::time::Instant;
+
+use super::append::{Follower, last_log_id};
+use crate::types::{LogId, NodeId, Types};
+
+/// Delay for messages that no client waits for. Coalescing pays off because a message costs both sides about
+/// the same regardless of size.
+///
+/// This applies to commit-only appends, since the leader responds to clients and a new leader determines the
+/// commit index anyway, and to entries for a follower that is not needed for the quorum.
+pub(super) const COALESCE_DELAY: Duration = Duration::from_millis(5);
+
+/// Returns whether `append` only carries a commit index, follows `sent_up_to` and can be delayed.
+///
+/// openraft counts the response to the previous append, sent at `in_flight_since`, as acknowledging this one
+/// too, and as proof of leadership when it issued this one. That is off by at most `COALESCE_DELAY`.
+pub(super) fn can_defer_commit(
+    append: &AppendEntriesRequest<Types>,
+    sent_up_to: Option<LogId>,
+    in_flight_since: Option<Instant>,
+) -> bool {
+    let is_contiguous = sent_up_to.is_some() && append.prev_log_id == sent_up_to;
+    append.entries.is_empty()
+        && is_contiguous
+        && in_flight_since.is_none_or(|since| since.elapsed() < COALESCE_DELAY)
+}
+
+/// Returns whether the entries after `append` can be delayed: commits are proceeding without `follower`, and
+/// it has been sent all committed entries. openraft reads the log only when polled for the next append, so
+/// the delayed entries form one batch.
+///
+/// The first failover candidates, which form a quorum with the leader, are never delayed, because a node that
+/// lacks entries cannot be elected.
+pub(super) fn can_delay_entries(append: &AppendEntriesRequest<Types>, follower: &Follower) -> bool {
+    let leader = append.vote.leader_id;
+    let Some((acked, committed)) = follower.match_index.get(leader).zip(append.leader_commit) else {
+        return false;
+    };
+    let is_behind = acked < committed.index;
+    let has_caught_up = last_log_id(append) >= Some(committed);
+    !append.entries.is_empty() && is_behind && has_caught_up && follower.is_outside_quorum(leader.node_id)
+}
+
+impl Follower {
+    /// Returns whether `leader` and the failover candidates ahead of this follower already form a quorum.
+    fn is_outside_quorum(&self, leader: NodeId) -> bool {
+        let candidates = self.membership.failover_order(leader, self.shard);
+        let rank = candidates.iter().position(|&candidate| candidate == self.node);
+        rank.is_some_and(|ahead| (ahead + 1) * 2 > candidates.len() + 1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::members::{Members, SharedMembership};
+    use crate::peer::outgoing::match_index::MatchIndex;
+    use crate::types::{Entry, LeaderId, Vote};
+
+    const LEADER: LeaderId = LeaderId { term: 1, node_id: 1 };
+
+    fn at(index: u64) -> LogId {
+        LogId { leader_id: LEADER, index }
+    }
+
+    /// Returns follower `node` in a cluster of `nodes`, with match index `acked`.
+    fn follower(node: NodeId, nodes: u64, acked: Option<u64>) -> Follower {
+        let match_index = Arc::new(MatchIndex::default());
+        acked.into_iter().for_each(|acked| match_index.record(LEADER, at(acked)));
+        let members = Members::from_config((1..=nodes).map(|node| (node, String::new())).collect());
+        Follower { node, shard: 0, membership: SharedMembership::new(members), match_index }
+    }
+
+    #[test]
+    fn only_followers_outside_quorum_are_delayed() {
+        // An append of entry 9 with commit index `committed`.
+        let append = |committed: Option<u64>| AppendEntriesRequest {
+            vote: Vote::new_committed(1, 1),
+            prev_log_id: Some(at(8)),
+            entries: vec![Entry { log_id: at(9), payload: openraft::EntryPayload::Blank }],
+            leader_commit: committed.map(at),
+        };
+        let last = |acked| follower(3, 3, acked);
+        assert!(can_delay_entries(&append(Some(8)), &last(Some(7))));
+        assert!(!can_delay_entries(&append(Some(7)), &last(Some(7))), "the quorum may need it");
+        assert!(!can_delay_entries(&append(Some(8)), &last(None)), "it may be down");
+        assert!(!can_delay_entries(&append(Some(10)), &last(Some(7))), "it must catch up");
+        assert!(!can_delay_entries(&append(None), &last(Some(7))));
+        let commit_only = AppendEntriesRequest { entries: Vec::new(), ..append(Some(8)) };
+        assert!(!can_delay_entries(&commit_only, &last(Some(7))));
+        let delayed = |nodes| -> Vec<NodeId> {
+            let behind =
+                |&node: &NodeId| can_delay_entries(&append(Some(8)), &follower(node, nodes, Some(7)));
+            (2..=nodes).filter(behind).collect()
+        };
+        assert_eq!([delayed(2), delayed(3), delayed(4), delayed(5)], [vec![], vec![3], vec![4], vec![4, 5]]);
+        assert!(!can_delay_entries(&append(Some(8)), &follower(9, 3, Some(7))), "a learner must catch up");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_commit_only_appends_are_deferred() {
+        let at = |index| Some(at(index));
+        let vote = Vote::new_committed(1, 1);
+        let commit_only =
+            AppendEntriesRequest { vote, prev_log_id: at(7), entries: Vec::new(), leader_commit: at(7) };
+        assert!(can_defer_commit(&commit_only, at(7), None));
+        assert!(!can_defer_commit(&commit_only, at(6), None), "the follower may lack earlier entries");
+        assert!(!can_defer_commit(&commit_only, None, None), "nothing was sent yet");
+        let just_now = Some(Instant::now());
+        assert!(can_defer_commit(&commit_only, at(7), just_now));
+        tokio::time::advance(COALESCE_DELAY).await;
+        assert!(
+            !can_defer_commit(&commit_only, at(7), just_now),
+            "the in-flight append is too old to prove leadership"
+        );
+        let entry = Entry { log_id: at(8).expect("one"), payload: openraft::EntryPayload::Blank };
+        assert!(!can_defer_commit(
+            &AppendEntriesRequest { entries: vec![entry], ..commit_only },
+            at(7),
+            None
+        ));
+    }
+}

@@ -1,0 +1,113 @@
+//! Tracks each follower's match index to detect the loss of acknowledged entries.
+//!
+//! openraft 0.10.0-alpha.37 assumes that a follower's log is intact. It keeps counting lost entries towards
+//! the quorum and never resends them.
+
+use std::sync::{Mutex, PoisonError};
+
+use super::super::Error;
+use crate::types::{LeaderId, LogId, NodeId};
+
+/// Highest log index that a follower acknowledged for one shard in the latest leader term.
+#[derive(Debug, Default)]
+pub(crate) struct MatchIndex(Mutex<Option<Ack>>);
+
+#[derive(Clone, Copy, Debug)]
+struct Ack {
+    leader: LeaderId,
+    index: u64,
+    /// Whether a log loss has already been logged.
+    loss_logged: bool,
+}
+
+impl MatchIndex {
+    fn lock(&self) -> std::sync::MutexGuard<'_, Option<Ack>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the highest index acknowledged to `leader`.
+    pub(crate) fn get(&self, leader: LeaderId) -> Option<u64> {
+        self.lock().filter(|ack| ack.leader == leader).map(|ack| ack.index)
+    }
+
+    /// Returns the latest leader term with an acknowledgement, and its match index.
+    pub(crate) fn last(&self) -> Option<(LeaderId, u64)> {
+        self.lock().map(|ack| (ack.leader, ack.index))
+    }
+
+    /// Records that the follower acknowledged up to `matching` to `leader`.
+    pub(super) fn record(&self, leader: LeaderId, matching: LogId) {
+        let mut ack = self.lock();
+        match &mut *ack {
+            Some(ack) if ack.leader == leader => ack.index = ack.index.max(matching.index),
+            // Ignore a late response from an earlier term.
+            Some(ack) if ack.leader > leader => {}
+            _ => *ack = Some(Ack { leader, index: matching.index, loss_logged: false }),
+        }
+    }
+
+    /// Checks a conflict at `missing` against `acked_before`, the match index when the append was sent.
+    /// Returns an error if the follower lost an acknowledged entry, and logs it once.
+    pub(super) fn check_conflict(
+        &self,
+        (node, shard): (NodeId, u16),
+        acked_before: Option<u64>,
+        missing: LogId,
+    ) -> Result<(), Error> {
+        let Some(acked_before) = acked_before.filter(|acked_before| missing.index <= *acked_before) else {
+            return Ok(());
+        };
+        let missing = missing.index;
+        if let Some(ack) = self.lock().as_mut()
+            && !std::mem::replace(&mut ack.loss_logged, true)
+        {
+            tracing::error!(
+                node,
+                shard,
+                "follower is missing entry {missing}, but acknowledged up to entry {}: its data is an older \
+                 copy or partly lost; replace the node",
+                ack.index
+            );
+        }
+        Err(Error::LogLoss { node, shard, missing, acknowledged: acked_before })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(index: u64) -> LogId {
+        LogId { leader_id: leader(1), index }
+    }
+
+    fn leader(term: u64) -> LeaderId {
+        LeaderId { term, node_id: 1 }
+    }
+
+    #[test]
+    fn conflict_at_acknowledged_index_is_log_loss() {
+        let match_index = MatchIndex::default();
+        assert_eq!(match_index.get(leader(3)), None);
+        match_index.record(leader(3), at(7));
+        let acked_before = match_index.get(leader(3));
+        match_index.record(leader(3), at(9));
+        match_index.record(leader(3), at(8));
+        match_index.record(leader(2), at(50));
+        assert_eq!((acked_before, match_index.last()), (Some(7), Some((leader(3), 9))));
+        match_index
+            .check_conflict((2, 0), acked_before, at(8))
+            .expect("entry 8 was not acknowledged when the append was sent");
+        let lost = match_index.check_conflict((2, 0), acked_before, at(7));
+        assert_eq!(lost, Err(Error::LogLoss { node: 2, shard: 0, missing: 7, acknowledged: 7 }));
+    }
+
+    #[test]
+    fn match_index_resets_with_new_term() {
+        let match_index = MatchIndex::default();
+        match_index.record(leader(3), at(7));
+        assert_eq!(match_index.get(leader(4)), None, "the entries may have been overwritten since");
+        match_index.record(leader(4), at(2));
+        assert_eq!(match_index.get(leader(4)), Some(2));
+    }
+}

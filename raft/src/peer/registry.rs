@@ -1,0 +1,366 @@
+//! Durable registry of each peer's data directory instance id.
+//!
+//! A node that lost its data may have forgotten a vote or an entry that counted towards a quorum. If it
+//! rejoined under its old id, acknowledged writes could be lost and two leaders could be elected in one term.
+//! Each node therefore records a peer's instance id before their first exchange, and rejects that node id
+//! from any other data directory.
+//!
+//! The registry also records each replacement before its first step, and the retired ids afterwards. A
+//! retired id is never accepted again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bincode::{Decode, Encode};
+use tokio::sync::watch;
+use uuid::Uuid;
+
+use crate::blocking;
+use crate::disk::Disk;
+use crate::disk::atomic_file::{self, AtomicFile};
+use crate::replacement_history::{ReplacementConflict, ReplacementHistory, ReplacementUpdate};
+use crate::types::NodeId;
+
+const MAGIC: [u8; 8] = *b"FLASHMET";
+const FILE_NAME: &str = "acquaintances";
+/// Maximum number of registered peers. Larger than any cluster, yet small enough to keep the file small.
+const PEERS_MAX: usize = 1_000;
+/// Maximum number of records in the replacement history. A replacement adds two: the pair when it starts and
+/// the retired id when it completes.
+const HISTORY_MAX: usize = 2_000;
+
+/// This node's instance id, those of its peers, and the replacement history.
+#[derive(Clone)]
+pub struct PeerRegistry(Arc<Inner>);
+
+struct Inner {
+    own_instance: u128,
+    /// The persisted state. Readers are not blocked by a slow write.
+    data: watch::Sender<RegistryData>,
+    /// Serializes writers.
+    write_lock: Mutex<()>,
+    storage: Option<(Arc<dyn Disk>, AtomicFile)>,
+    eviction: watch::Sender<Option<String>>,
+}
+
+/// Contents of the registry file.
+#[derive(Clone, Debug, Default, Encode, Decode)]
+struct RegistryData {
+    /// Data directory instance id of each peer.
+    instances: BTreeMap<NodeId, u128>,
+    replacements: ReplacementHistory,
+}
+
+/// Reason a peer was not accepted by the registry.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RegisterError {
+    #[error(
+        "node {node} is registered with a different data directory: it cannot rejoin without that data, \
+         which may include acknowledged writes; restore access to its original directory"
+    )]
+    InstanceMismatch { node: NodeId },
+    #[error(
+        "node {node} was replaced by another node, so its id and data are no longer valid; to add the \
+         machine, give it an unused id and an empty directory"
+    )]
+    Retired { node: NodeId },
+    #[error("cannot register node {node}: the limit of {PEERS_MAX} peers is reached")]
+    TooMany { node: NodeId },
+    #[error("cannot register node {node}: {source}")]
+    Write { node: NodeId, source: atomic_file::Error },
+}
+
+impl RegisterError {
+    /// Returns whether the peer is permanently excluded from the cluster and must exit.
+    pub(crate) fn is_permanent(&self) -> bool {
+        matches!(self, Self::InstanceMismatch { .. } | Self::Retired { .. })
+    }
+}
+
+/// Error recording a replacement update.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RecordError {
+    /// The replacement conflicts with the recorded history.
+    #[error(transparent)]
+    Conflict(#[from] ReplacementConflict),
+    #[error("the limit of {} node replacements is reached; back up the cluster and restore it into a new one", HISTORY_MAX / 2)]
+    TooMany,
+    #[error("cannot write the peer registry: {0}")]
+    Write(atomic_file::Error),
+}
+
+/// Error reading the peer registry from the data directory.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}; this file records the data directory of each peer: {remedy}", remedy = crate::remedy::DAMAGED)]
+pub struct RegistryReadError(#[from] atomic_file::Error);
+
+impl PeerRegistry {
+    /// Opens the registry in the data directory `dir`, whose own instance id is `instance`.
+    ///
+    /// # Errors
+    /// Fails if the registry file cannot be read.
+    pub fn open(disk: Arc<dyn Disk>, dir: &Path, instance: Uuid) -> Result<PeerRegistry, RegistryReadError> {
+        let file = AtomicFile { magic: MAGIC, path: dir.join(FILE_NAME) };
+        let data = file.read::<RegistryData>(&*disk)?.unwrap_or_default();
+        Ok(PeerRegistry::new(instance.as_u128(), data, Some((disk, file))))
+    }
+
+    /// Creates a non-durable registry that uses the node id as its instance id.
+    pub fn in_memory(node: NodeId) -> PeerRegistry {
+        PeerRegistry::new(u128::from(node), RegistryData::default(), None)
+    }
+
+    fn new(
+        own_instance: u128,
+        data: RegistryData,
+        storage: Option<(Arc<dyn Disk>, AtomicFile)>,
+    ) -> PeerRegistry {
+        let (data, eviction) = (watch::Sender::new(data), watch::Sender::new(None));
+        PeerRegistry(Arc::new(Inner { own_instance, data, write_lock: Mutex::default(), storage, eviction }))
+    }
+
+    /// Returns this node's instance id.
+    pub(crate) fn own_instance(&self) -> u128 {
+        self.0.own_instance
+    }
+
+    /// Waits until this node is evicted from the cluster and returns the reason.
+    pub async fn wait_for_eviction(&self) -> String {
+        let mut eviction = self.0.eviction.subscribe();
+        let reason = eviction.wait_for(Option::is_some).await;
+        reason.expect("the registry owns the sender").clone().unwrap_or_default()
+    }
+
+    /// Marks this node as evicted, because it was replaced or is registered with a different data directory.
+    pub(crate) fn evict(&self, reason: &str) {
+        self.0.eviction.send_replace(Some(reason.to_owned()));
+    }
+
+    /// Verifies the instance id of `node`. A new node is registered durably before this returns, which
+    /// rewrites the whole file.
+    pub(crate) async fn register(&self, node: NodeId, instance: u128) -> Result<(), RegisterError> {
+        let verified = self.0.data.borrow().verify(node, instance);
+        if let Some(verified) = verified {
+            return verified;
+        }
+        let this = self.clone();
+        let result = blocking::run(move || this.register_blocking(node, instance)).await;
+        result.expect("the registration task does not panic and is not cancelled")
+    }
+
+    /// Rechecks under the write lock, so that concurrent connections agree.
+    fn register_blocking(&self, node: NodeId, instance: u128) -> Result<(), RegisterError> {
+        let _guard = self.write_lock();
+        let mut data = self.0.data.borrow().clone();
+        if let Some(verified) = data.verify(node, instance) {
+            return verified;
+        }
+        if data.instances.len() >= PEERS_MAX {
+            return Err(RegisterError::TooMany { node });
+        }
+        data.instances.insert(node, instance);
+        self.persist(data).map_err(|source| RegisterError::Write { node, source })
+    }
+
+    /// Durably records a replacement update, rewriting the whole file if anything is new. Incoming
+    /// connections from nodes that it retires are closed, and new connections are rejected.
+    ///
+    /// # Errors
+    /// Fails without changing anything if the replacement being started conflicts with the recorded history,
+    /// or if the update cannot be stored.
+    pub(crate) async fn record(&self, update: ReplacementUpdate) -> Result<(), RecordError> {
+        let this = self.clone();
+        let result = blocking::run(move || this.record_blocking(&update)).await;
+        result.expect("the recording task does not panic and is not cancelled")
+    }
+
+    /// Holds the write lock, so that only one of two conflicting concurrent replacements is recorded.
+    fn record_blocking(&self, update: &ReplacementUpdate) -> Result<(), RecordError> {
+        let _guard = self.write_lock();
+        let mut data = self.0.data.borrow().clone();
+        if let Some((old, new)) = update.starts {
+            data.replacements.clone().merge(&update.history).nodes_to_remove(old, new)?;
+        }
+        if data.replacements.is_superset(&update.history) {
+            return Ok(());
+        }
+        let replacements = data.replacements.clone().merge(&update.history);
+        let reserved = update.starts.map_or(0, |_| 1);
+        if replacements.len() + reserved > HISTORY_MAX {
+            return Err(RecordError::TooMany);
+        }
+        data.replacements = replacements;
+        self.persist(data).map_err(RecordError::Write)
+    }
+
+    /// Returns the replacement history.
+    pub(crate) fn replacements(&self) -> ReplacementHistory {
+        self.0.data.borrow().replacements.clone()
+    }
+
+    /// Returns the ids of retired nodes.
+    pub fn retired(&self) -> BTreeSet<NodeId> {
+        self.0.data.borrow().replacements.retired().clone()
+    }
+
+    /// Waits until `node` is retired.
+    pub(crate) async fn wait_until_retired(&self, node: NodeId) {
+        let mut data = self.0.data.subscribe();
+        let retired = data.wait_for(|data| data.replacements.retired().contains(&node)).await;
+        retired.expect("the registry owns the sender");
+    }
+
+    /// Writes `data` to disk, then publishes it to readers.
+    fn persist(&self, data: RegistryData) -> Result<(), atomic_file::Error> {
+        if let Some((disk, file)) = &self.0.storage {
+            file.write(&**disk, &data)?;
+        }
+        self.0.data.send_replace(data);
+        Ok(())
+    }
+
+    fn write_lock(&self) -> MutexGuard<'_, ()> {
+        self.0.write_lock.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl RegistryData {
+    /// Checks `instance` against the one registered for `node`. Returns `None` if the node is new.
+    fn verify(&self, node: NodeId, instance: u128) -> Option<Result<(), RegisterError>> {
+        if self.replacements.retired().contains(&node) {
+            return Some(Err(RegisterError::Retired { node }));
+        }
+        let registered = *self.instances.get(&node)?;
+        Some(if registered == instance { Ok(()) } else { Err(RegisterError::InstanceMismatch { node }) })
+    }
+}
+
+impl std::fmt::Debug for PeerRegistry {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("PeerRegistry").field("own_instance", &self.0.own_instance).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::SimDisk;
+
+    const DIR: &str = "/data";
+
+    fn open(disk: &SimDisk) -> PeerRegistry {
+        let disk = disk.process();
+        disk.create_dir(Path::new(DIR)).expect("create data directory");
+        PeerRegistry::open(disk, Path::new(DIR), Uuid::from_u128(7)).expect("readable")
+    }
+
+    #[tokio::test]
+    async fn first_instance_id_is_pinned() {
+        let disk = SimDisk::new();
+        let registry = open(&disk);
+        registry.register(2, 20).await.expect("new");
+        registry.register(2, 20).await.expect("same instance");
+        registry.register(3, 20).await.expect("another node");
+        assert!(matches!(registry.register(2, 21).await, Err(RegisterError::InstanceMismatch { node: 2 })));
+        disk.crash(5);
+        let registry = open(&disk);
+        assert!(matches!(registry.register(2, 21).await, Err(RegisterError::InstanceMismatch { node: 2 })));
+        registry.register(2, 20).await.expect("registered before the crash");
+    }
+
+    #[tokio::test]
+    async fn retired_node_is_always_rejected() {
+        let disk = SimDisk::new();
+        let registry = open(&disk);
+        registry.register(2, 20).await.expect("new");
+        registry.record(retirement([2, 9].into())).await.expect("recorded");
+        registry.wait_until_retired(2).await;
+        assert!(matches!(registry.register(2, 20).await, Err(RegisterError::Retired { node: 2 })));
+        disk.crash(5);
+        let registry = open(&disk);
+        assert_eq!(registry.retired(), [2, 9].into());
+        for instance in [20, 21] {
+            assert!(matches!(registry.register(2, instance).await, Err(RegisterError::Retired { node: 2 })));
+        }
+        registry.register(3, 30).await.expect("other nodes are unaffected");
+    }
+
+    #[tokio::test]
+    async fn first_conflicting_replacement_wins_durably() {
+        let disk = SimDisk::new();
+        let registry = open(&disk);
+        registry.record(start_of(3, 4)).await.expect("first replacement");
+        let second = registry.record(start_of(3, 5)).await;
+        assert!(
+            matches!(second, Err(RecordError::Conflict(ReplacementConflict::InProgress { by: 4, .. }))),
+            "{second:?}"
+        );
+        disk.crash(5);
+        let registry = open(&disk);
+        assert_eq!(registry.replacements(), ReplacementHistory::from_pair(3, 4));
+        registry.record(start_of(3, 4)).await.expect("repeating it is allowed");
+        registry.record(start_of(4, 5)).await.expect("node 5 replaces both");
+        registry.register(3, 30).await.expect("an outgoing node is not retired yet");
+    }
+
+    /// Two replacements with the same new node start concurrently on different members. In every
+    /// interleaving, the new node records one first, and only that one is recorded anywhere.
+    #[tokio::test]
+    async fn race_for_one_new_node_has_one_winner() {
+        for order in 0_u32..1 << 6 {
+            let nodes = [1, 2, 3, 4].map(|node| (node, PeerRegistry::in_memory(node)));
+            let registry_of =
+                |node: NodeId| &nodes.iter().find(|(id, _)| *id == node).expect("one of four").1;
+            let mut attempts = [((1, 4), vec![4, 2, 3]), ((2, 4), vec![4, 1, 3])];
+            for turn in 0..6 {
+                let ((old, new), members) = &mut attempts[usize::from(order & 1 << turn != 0)];
+                if !members.is_empty()
+                    && registry_of(members.remove(0)).record(start_of(*old, *new)).await.is_err()
+                {
+                    members.clear();
+                }
+            }
+            let all = nodes
+                .iter()
+                .fold(ReplacementHistory::default(), |all, (_, one)| all.merge(&one.replacements()));
+            let viable =
+                [(1, 4), (2, 4)].into_iter().filter(|&(old, new)| all.nodes_to_remove(old, new).is_ok());
+            assert_eq!(viable.count(), 1, "{order:06b}: {all:?}");
+            assert_eq!(all.len(), 1, "{order:06b}: {all:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn history_is_bounded() {
+        let registry = PeerRegistry::in_memory(1);
+        let too_many = registry.record(retirement((2..10_000).collect())).await;
+        assert!(matches!(too_many, Err(RecordError::TooMany)), "{too_many:?}");
+        assert_eq!(registry.replacements(), ReplacementHistory::default());
+    }
+
+    #[test]
+    fn full_registry_fits_file() {
+        let disk = SimDisk::new();
+        let large_ids = |count: usize| (0..count as u64).map(|node| u64::from(u32::MAX) - node);
+        let instances = large_ids(PEERS_MAX).map(|node| (node, u128::MAX)).collect();
+        let pairs = large_ids(HISTORY_MAX).map(|node| ReplacementHistory::from_pair(node, node));
+        let replacements = pairs.fold(ReplacementHistory::default(), |all, pair| all.merge(&pair));
+        open(&disk).persist(RegistryData { instances, replacements }).expect("the registry fits in its file");
+    }
+
+    fn retirement(nodes: BTreeSet<NodeId>) -> ReplacementUpdate {
+        ReplacementUpdate { history: ReplacementHistory::from_retired(nodes), starts: None }
+    }
+
+    fn start_of(old: NodeId, new: NodeId) -> ReplacementUpdate {
+        ReplacementUpdate { history: ReplacementHistory::from_pair(old, new), starts: Some((old, new)) }
+    }
+
+    #[tokio::test]
+    async fn eviction_wakes_waiter() {
+        let registry = PeerRegistry::in_memory(1);
+        registry.evict("node 1 is registered with a different data directory");
+        assert!(registry.wait_for_eviction().await.contains("node 1"));
+    }
+}

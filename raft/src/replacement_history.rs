@@ -1,0 +1,262 @@
+//! Grow-only history of node replacements and retired node ids.
+//!
+//! Every node stores its copy durably, and copies are merged by set union. A node and its successive
+//! replacements form a *lineage*. One node of each lineage votes in each shard, so the lineage and the
+//! shard's members determine which node to remove.
+
+use std::collections::BTreeSet;
+
+use bincode::{Decode, Encode};
+
+use crate::types::NodeId;
+
+/// Started or completed node replacements, and retired node ids.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct ReplacementHistory {
+    /// Replacements as `(old, new)`.
+    pairs: BTreeSet<(NodeId, NodeId)>,
+    /// Nodes that have been replaced in every shard. Their ids are never accepted again.
+    retired: BTreeSet<NodeId>,
+}
+
+/// Request to merge replacement history into a node's copy.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct ReplacementUpdate {
+    /// The history to merge and persist.
+    pub(crate) history: ReplacementHistory,
+    /// The `(old, new)` replacement that this update starts, if any.
+    pub(crate) starts: Option<(NodeId, NodeId)>,
+}
+
+/// Conflict between a requested replacement and an ongoing or completed one.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ReplacementConflict {
+    #[error("node {new} was already replaced, and its id cannot be reused: give the new node an unused id")]
+    NewIsRetired { new: NodeId },
+    #[error("node {new} is itself being replaced by node {by}: continue with `--old {new} --new {by}`")]
+    NewIsBeingReplaced { new: NodeId, by: NodeId },
+    #[error(
+        "node {new} is already the replacement for node {other_old}: the replacement for node {old} needs an \
+         unused id"
+    )]
+    NewReplacesAnother { new: NodeId, other_old: NodeId, old: NodeId },
+    #[error(
+        "node {by} is still replacing node {old}: rerun with `--old {old} --new {by}` until it completes; \
+         or, if node {by} is permanently lost, replace both with node {new}: `--old {by} --new {new}`"
+    )]
+    InProgress { old: NodeId, by: NodeId, new: NodeId },
+    #[error(
+        "node {old} was already replaced by node {by}: to replace that node, use `--old {by} --new {new}`"
+    )]
+    AlreadyReplaced { old: NodeId, by: NodeId, new: NodeId },
+}
+
+impl ReplacementHistory {
+    /// Creates a history in which `new` replaces `old`.
+    pub(crate) fn from_pair(old: NodeId, new: NodeId) -> ReplacementHistory {
+        ReplacementHistory { pairs: [(old, new)].into(), retired: BTreeSet::new() }
+    }
+
+    /// Creates a history in which `nodes` are retired.
+    pub(crate) fn from_retired(nodes: BTreeSet<NodeId>) -> ReplacementHistory {
+        ReplacementHistory { pairs: BTreeSet::new(), retired: nodes }
+    }
+
+    /// Returns the union of both histories.
+    pub(crate) fn merge(mut self, other: &ReplacementHistory) -> ReplacementHistory {
+        self.pairs.extend(&other.pairs);
+        self.retired.extend(&other.retired);
+        self
+    }
+
+    /// Returns whether this history includes all of `other`.
+    pub(crate) fn is_superset(&self, other: &ReplacementHistory) -> bool {
+        self.pairs.is_superset(&other.pairs) && self.retired.is_superset(&other.retired)
+    }
+
+    /// Returns the number of replacements plus the number of retired nodes.
+    pub(crate) fn len(&self) -> usize {
+        self.pairs.len() + self.retired.len()
+    }
+
+    pub(crate) fn retired(&self) -> &BTreeSet<NodeId> {
+        &self.retired
+    }
+
+    /// Returns whether `old` and `new` are distinct nodes of the same lineage.
+    pub(crate) fn same_lineage(&self, old: NodeId, new: NodeId) -> bool {
+        old != new && self.lineage(old).contains(&new)
+    }
+
+    /// Returns whether `node` has replaced, or is replacing, another node.
+    pub(crate) fn is_replacement(&self, node: NodeId) -> bool {
+        self.pairs.iter().any(|&(_, new)| new == node)
+    }
+
+    /// Returns the nodes to remove when `new` replaces `old`: every other node in their lineage.
+    ///
+    /// # Errors
+    /// Fails if the request conflicts with an ongoing or completed replacement.
+    pub(crate) fn nodes_to_remove(
+        &self,
+        old: NodeId,
+        new: NodeId,
+    ) -> Result<BTreeSet<NodeId>, ReplacementConflict> {
+        if self.retired.contains(&new) {
+            return Err(ReplacementConflict::NewIsRetired { new });
+        }
+        if let Some(by) = self.successor(new) {
+            return Err(ReplacementConflict::NewIsBeingReplaced { new, by });
+        }
+        // Ignore the pairs that introduce `new`. If it is recorded as replacing two unrelated nodes, they
+        // would merge both lineages and hide the conflict.
+        let other_pairs = self.pairs.iter().copied().filter(|(_, added)| *added != new).collect();
+        let lineage = ReplacementHistory { pairs: other_pairs, retired: BTreeSet::new() }.lineage(old);
+        if let Some(&(other_old, _)) =
+            self.pairs.iter().find(|(other_old, added)| *added == new && !lineage.contains(other_old))
+        {
+            return Err(ReplacementConflict::NewReplacesAnother { new, other_old, old });
+        }
+        let mut lineage = self.clone().merge(&ReplacementHistory::from_pair(old, new)).lineage(old);
+        lineage.remove(&new);
+        // Another node without a successor is the current or pending end of the lineage.
+        let rival = lineage.iter().copied().find(|&node| node != old && self.successor(node).is_none());
+        match rival {
+            Some(by) if self.retired.contains(&old) => {
+                Err(ReplacementConflict::AlreadyReplaced { old, by, new })
+            }
+            Some(by) => Err(ReplacementConflict::InProgress { old, by, new }),
+            None => Ok(lineage),
+        }
+    }
+
+    fn successor(&self, node: NodeId) -> Option<NodeId> {
+        self.pairs.iter().find(|(old, _)| *old == node).map(|&(_, new)| new)
+    }
+
+    /// Returns all nodes connected to `node` by replacements, including `node`.
+    fn lineage(&self, node: NodeId) -> BTreeSet<NodeId> {
+        let mut lineage = BTreeSet::from([node]);
+        loop {
+            let adjacent =
+                self.pairs.iter().filter(|(old, new)| lineage.contains(old) || lineage.contains(new));
+            let grown: BTreeSet<NodeId> = adjacent.flat_map(|&(old, new)| [old, new]).chain([node]).collect();
+            if grown == lineage {
+                return lineage;
+            }
+            lineage = grown;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn history(pairs: &[(NodeId, NodeId)], retired: &[NodeId]) -> ReplacementHistory {
+        ReplacementHistory {
+            pairs: pairs.iter().copied().collect(),
+            retired: retired.iter().copied().collect(),
+        }
+    }
+
+    #[test]
+    fn whole_lineage_is_removed() {
+        assert_eq!(ReplacementHistory::default().nodes_to_remove(3, 4), Ok([3].into()), "first replacement");
+        let started = history(&[(3, 4)], &[]);
+        assert_eq!(started.nodes_to_remove(3, 4), Ok([3].into()), "repeated request");
+        assert_eq!(started.nodes_to_remove(4, 5), Ok([3, 4].into()), "the new node was lost");
+        let both = started.merge(&ReplacementHistory::from_pair(4, 5));
+        for old in [3, 4] {
+            assert_eq!(both.nodes_to_remove(old, 5), Ok([3, 4].into()), "either id is accepted as old");
+        }
+        let completed = history(&[(3, 4)], &[3]);
+        assert_eq!(completed.nodes_to_remove(3, 4), Ok([3].into()), "repeated after completion");
+        assert_eq!(
+            completed.nodes_to_remove(4, 5),
+            Ok([3, 4].into()),
+            "a replacement can itself be replaced"
+        );
+    }
+
+    #[test]
+    fn lineages_are_independent() {
+        let started = history(&[(3, 4)], &[]);
+        assert_eq!(started.nodes_to_remove(2, 5), Ok([2].into()));
+        assert_eq!(
+            started.nodes_to_remove(2, 4),
+            Err(ReplacementConflict::NewReplacesAnother { new: 4, other_old: 3, old: 2 })
+        );
+        assert!(started.same_lineage(3, 4) && !started.same_lineage(2, 4) && !started.same_lineage(9, 9));
+    }
+
+    #[test]
+    fn node_cannot_replace_two_lineages() {
+        let conflicting = history(&[(1, 4), (2, 4)], &[]);
+        assert_eq!(
+            conflicting.nodes_to_remove(1, 4),
+            Err(ReplacementConflict::NewReplacesAnother { new: 4, other_old: 2, old: 1 })
+        );
+        assert_eq!(
+            conflicting.nodes_to_remove(2, 4),
+            Err(ReplacementConflict::NewReplacesAnother { new: 4, other_old: 1, old: 2 })
+        );
+    }
+
+    #[test]
+    fn unfinished_replacement_blocks_with_remedy() {
+        let started = history(&[(3, 4)], &[]);
+        let conflict = started.nodes_to_remove(3, 5).expect_err("refused");
+        assert_eq!(conflict, ReplacementConflict::InProgress { old: 3, by: 4, new: 5 });
+        let message = conflict.to_string();
+        assert!(message.contains("`--old 3 --new 4`") && message.contains("`--old 4 --new 5`"), "{message}");
+        let superseded = history(&[(3, 4), (4, 5)], &[]);
+        assert_eq!(
+            superseded.nodes_to_remove(3, 4),
+            Err(ReplacementConflict::NewIsBeingReplaced { new: 4, by: 5 })
+        );
+        assert_eq!(
+            superseded.nodes_to_remove(3, 6),
+            Err(ReplacementConflict::InProgress { old: 3, by: 5, new: 6 })
+        );
+        assert_eq!(superseded.nodes_to_remove(5, 6), Ok([3, 4, 5].into()));
+    }
+
+    #[test]
+    fn retired_node_cannot_join_or_be_replaced() {
+        let completed = history(&[(3, 4)], &[3]);
+        assert_eq!(completed.nodes_to_remove(4, 3), Err(ReplacementConflict::NewIsRetired { new: 3 }));
+        assert_eq!(
+            completed.nodes_to_remove(3, 5),
+            Err(ReplacementConflict::AlreadyReplaced { old: 3, by: 4, new: 5 })
+        );
+    }
+
+    /// Concurrent replacements through different nodes can each be recorded before the other is seen.
+    #[test]
+    fn concurrent_replacements_resolve_by_chaining() {
+        let conflicting = history(&[(3, 4)], &[]).merge(&history(&[(3, 5)], &[]));
+        assert_eq!(
+            conflicting.nodes_to_remove(3, 4),
+            Err(ReplacementConflict::InProgress { old: 3, by: 5, new: 4 })
+        );
+        assert_eq!(
+            conflicting.nodes_to_remove(3, 5),
+            Err(ReplacementConflict::InProgress { old: 3, by: 4, new: 5 })
+        );
+        assert_eq!(conflicting.nodes_to_remove(4, 5), Ok([3, 4].into()));
+        assert_eq!(conflicting.nodes_to_remove(5, 4), Ok([3, 5].into()));
+        let resolved = conflicting.merge(&ReplacementHistory::from_pair(4, 5));
+        assert_eq!(resolved.nodes_to_remove(3, 5), Ok([3, 4].into()));
+        assert_eq!(resolved.nodes_to_remove(4, 5), Ok([3, 4].into()));
+    }
+
+    #[test]
+    fn merge_is_commutative_union() {
+        let (one, other) = (history(&[(3, 4)], &[3]), history(&[(2, 5)], &[2]));
+        let both = one.clone().merge(&other);
+        assert_eq!(both, other.clone().merge(&one));
+        assert!(both.is_superset(&one) && both.is_superset(&other) && !one.is_superset(&other));
+        assert_eq!((both.len(), both.retired()), (4, &[2, 3].into()));
+    }
+}

@@ -1,0 +1,171 @@
+//! Detects process pauses and backdates the requests that are read after one.
+//!
+//! A definite reply fences all earlier sends of the same idempotency key, so a request must never appear
+//! newer than it is. While the process or its machine is paused, requests sit in kernel buffers with unknown
+//! arrival times, and the client may retry elsewhere and be refused. Requests read shortly after a pause are
+//! therefore dated to its start.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::time::MissedTickBehavior;
+use tokio_util::sync::CancellationToken;
+
+use crate::shard::clock::ClockReading;
+
+const TICK_INTERVAL: Duration = Duration::from_millis(TICK_INTERVAL_MS);
+const TICK_INTERVAL_MS: u64 = 25;
+/// Shortest gap between ticks that counts as a pause. Clients are assumed not to give up sooner.
+const PAUSE_MIN_MS: u64 = 100;
+/// Running time after a pause within which all buffered requests are assumed to have been read.
+const DRAIN_MS: u64 = 1_000;
+
+/// Tracker of recent process pauses. All times are [`ClockReading::boot_ms`] values.
+#[derive(Debug)]
+pub struct PauseDetector {
+    last_tick: AtomicU64,
+    /// Start of the oldest pause whose buffered requests may still be unread, or 0 if there is none.
+    pause_start: AtomicU64,
+    recent: Mutex<RecentPauses>,
+}
+
+/// Pauses whose buffered requests may still be unread.
+#[derive(Debug, Default)]
+struct RecentPauses {
+    /// Total running time, excluding pauses.
+    run_ms: u64,
+    /// Start of each pause and the value of `run_ms` at that point.
+    pauses: VecDeque<(u64, u64)>,
+}
+
+impl PauseDetector {
+    /// Creates a detector for a process that is running at `at`.
+    pub fn new(at: ClockReading) -> PauseDetector {
+        PauseDetector {
+            last_tick: AtomicU64::new(at.boot_ms),
+            pause_start: AtomicU64::new(0),
+            recent: Mutex::default(),
+        }
+    }
+
+    /// Ticks periodically until `stop` is cancelled.
+    pub async fn run(&self, stop: CancellationToken) {
+        let mut ticks = tokio::time::interval(TICK_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                _ = ticks.tick() => self.tick(ClockReading::now()),
+                () = stop.cancelled() => return,
+            }
+        }
+    }
+
+    fn tick(&self, at: ClockReading) {
+        let last_tick = self.last_tick.load(Ordering::Relaxed);
+        let elapsed = at.boot_ms.saturating_sub(last_tick);
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let RecentPauses { run_ms, pauses } = &mut *recent;
+        if elapsed < PAUSE_MIN_MS {
+            *run_ms += elapsed;
+        } else {
+            pauses.push_back((last_tick, *run_ms));
+            // Count some running time, or a process whose ticks are all late would stay paused forever.
+            *run_ms += TICK_INTERVAL_MS;
+        }
+        // Every tick adds running time, so the queue is bounded by the number of ticks in `DRAIN_MS`.
+        while pauses.pop_front_if(|(_, run_ms_before)| *run_ms - *run_ms_before > DRAIN_MS).is_some() {}
+        self.pause_start.store(pauses.front().map_or(0, |(pause_start, _)| *pause_start), Ordering::Relaxed);
+        // Release ordering: a reader that sees this tick also sees the pause that it detected.
+        self.last_tick.store(at.boot_ms, Ordering::Release);
+    }
+
+    /// Returns whether a request read at `at` may have been buffered during a pause.
+    pub fn is_backdating(&self, at: ClockReading) -> bool {
+        self.earliest_arrival(at) != at
+    }
+
+    /// Returns the earliest time at which a request read at `at` may have arrived. Costs two atomic loads.
+    pub fn earliest_arrival(&self, at: ClockReading) -> ClockReading {
+        let last_tick = self.last_tick.load(Ordering::Acquire);
+        let pause_start = match self.pause_start.load(Ordering::Relaxed) {
+            // The process has just resumed, and no tick has recorded the pause yet.
+            0 if at.boot_ms.saturating_sub(last_tick) >= PAUSE_MIN_MS => last_tick,
+            0 => return at,
+            pause_start => pause_start,
+        };
+        ClockReading { boot_ms: pause_start.min(at.boot_ms), ..at }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(boot_ms: u64) -> ClockReading {
+        ClockReading { boot_ms, ..ClockReading::default() }
+    }
+
+    fn earliest_arrival(detector: &PauseDetector, boot_ms: u64) -> u64 {
+        detector.earliest_arrival(at(boot_ms)).boot_ms
+    }
+
+    /// Simulates running without a pause from `from` to `to`.
+    fn run_between(detector: &PauseDetector, from: u64, to: u64) {
+        (from..=to).step_by(50).for_each(|boot_ms| detector.tick(at(boot_ms)));
+    }
+
+    #[test]
+    fn request_after_pause_is_backdated() {
+        let detector = PauseDetector::new(at(10_000));
+        detector.tick(at(10_050));
+        assert!(!detector.is_backdating(at(10_060)) && detector.is_backdating(at(15_000)));
+        assert_eq!(earliest_arrival(&detector, 10_060), 10_060);
+        assert_eq!(earliest_arrival(&detector, 15_000), 10_050, "before the next tick");
+        detector.tick(at(15_000));
+        assert_eq!(earliest_arrival(&detector, 15_002), 10_050);
+        run_between(&detector, 15_050, 15_950);
+        assert_eq!(earliest_arrival(&detector, 15_960), 10_050);
+        detector.tick(at(16_000));
+        assert_eq!(earliest_arrival(&detector, 16_010), 16_010, "buffers are drained by then");
+    }
+
+    #[test]
+    fn consecutive_pauses_backdate_to_first() {
+        let detector = PauseDetector::new(at(10_000));
+        [15_000, 15_050, 17_000].into_iter().for_each(|boot_ms| detector.tick(at(boot_ms)));
+        assert_eq!(earliest_arrival(&detector, 17_050), 10_000, "the process barely ran between the pauses");
+        run_between(&detector, 17_050, 18_100);
+        detector.tick(at(20_000));
+        assert_eq!(earliest_arrival(&detector, 20_001), 18_100, "buffers were drained between the pauses");
+    }
+
+    #[test]
+    fn repeated_pauses_expire() {
+        let detector = PauseDetector::new(at(10_000));
+        let mut boot_ms = 10_000;
+        for _ in 0..100 {
+            run_between(&detector, boot_ms + 50, boot_ms + 500);
+            boot_ms += 700;
+            detector.tick(at(boot_ms));
+            let arrival = earliest_arrival(&detector, boot_ms);
+            assert!(
+                boot_ms - arrival <= 200 + 3 * 700,
+                "request read at {boot_ms} was backdated to {arrival}"
+            );
+        }
+        assert!(detector.recent.lock().expect("not poisoned").pauses.len() <= 4);
+    }
+
+    #[test]
+    fn backdating_is_bounded_when_every_tick_is_late() {
+        let detector = PauseDetector::new(at(10_000));
+        for boot_ms in (10_120..100_000).step_by(120) {
+            detector.tick(at(boot_ms));
+            let arrival = earliest_arrival(&detector, boot_ms);
+            assert!(boot_ms - arrival <= 42 * 120, "request read at {boot_ms} was backdated to {arrival}");
+        }
+        assert!(detector.recent.lock().expect("not poisoned").pauses.len() <= 42);
+    }
+}

@@ -1,0 +1,50 @@
+//! Tracks the stock and buyer quota claimed by uncommitted attempts, so that no unit is claimed twice.
+
+use std::collections::hash_map::Entry;
+
+use engine::{Availability, Claim};
+
+use super::prehashed::PrehashedMap;
+
+/// Units claimed by uncommitted attempts, keyed by a hash of the stock or quota that they draw on. A hash
+/// collision only makes an attempt wait unnecessarily.
+#[derive(Debug, Default)]
+pub(super) struct PendingClaims {
+    claimed: PrehashedMap<u64, u64>,
+}
+
+impl PendingClaims {
+    /// Returns whether an attempt fits in `availability` alongside all pending claims.
+    pub(super) fn allows(&self, availability: &Availability) -> bool {
+        let claim = &availability.claim;
+        let fits = |key: u64, free: u64| {
+            let claimed = self.claimed.get(&key).copied().unwrap_or(0);
+            claimed.saturating_add(u64::from(claim.units)) <= free
+        };
+        fits(claim.product, availability.available)
+            && fits(claim.buyer, availability.allowance)
+            && claim.group.zip(availability.group_allowance).is_none_or(|(group, free)| fits(group, free))
+    }
+
+    pub(super) fn acquire(&mut self, claim: &Claim) {
+        for key in keys(claim) {
+            *self.claimed.entry(key).or_default() += u64::from(claim.units);
+        }
+    }
+
+    pub(super) fn release(&mut self, claim: &Claim) {
+        for key in keys(claim) {
+            let Entry::Occupied(mut entry) = self.claimed.entry(key) else {
+                panic!("claim released without being acquired");
+            };
+            *entry.get_mut() -= u64::from(claim.units);
+            if *entry.get() == 0 {
+                entry.remove();
+            }
+        }
+    }
+}
+
+fn keys(claim: &Claim) -> impl Iterator<Item = u64> {
+    [claim.product, claim.buyer].into_iter().chain(claim.group)
+}

@@ -1,0 +1,84 @@
+//! Replies to waiters when a batch is applied or lost.
+
+use std::hint::black_box;
+
+use engine::{Outcome, PREFETCH_WINDOW, Refusal, Shard};
+
+use super::inflight::InflightBatch;
+use super::leader_state::LeaderState;
+use super::message::Context;
+use super::request::{NotExecutedReason, Reply};
+
+/// Batch size from which the touched data is evicted from CPU caches before the replies are built.
+const PREFETCH_BATCH_MIN: usize = 1_000;
+
+impl<R> LeaderState<R> {
+    /// Replies to the waiters of an applied batch, given one outcome per command.
+    pub(super) fn on_batch_applied(
+        &mut self,
+        engine: &Shard,
+        ctx: &mut Context<'_, R>,
+        inflight: InflightBatch<R>,
+        outcomes: &[Outcome],
+    ) {
+        let proposals = &inflight.batch.batch.proposals;
+        // A separate pass lets the CPU overlap the cache misses.
+        inflight.metas.iter().for_each(|meta| self.release_claim(meta));
+        for (index, ((proposal, meta), outcome)) in
+            proposals.iter().zip(inflight.metas).zip(outcomes).enumerate()
+        {
+            if outcomes.len() >= PREFETCH_BATCH_MIN && index.is_multiple_of(PREFETCH_WINDOW) {
+                let next = index..outcomes.len().min(index + PREFETCH_WINDOW);
+                engine.prefetch_responses(&outcomes[next.clone()]);
+                let keys = proposals[next].iter().filter_map(|proposal| proposal.key.as_ref());
+                keys.for_each(|key| _ = black_box(self.inflight_keys.contains(key)));
+            }
+            if !matches!(outcome, Outcome::Done(_)) {
+                self.release_payment_slot(proposal, &meta);
+            }
+            let waiters = self.take_waiters(proposal, meta);
+            let (done, replayed) = match outcome {
+                Outcome::Done(done) => (done, false),
+                Outcome::Replayed(done) => (done, true),
+                // The command expired or needs newer rules. A waiter that joined later may still retry.
+                Outcome::Refused(Refusal::TooLate | Refusal::NotReady) => {
+                    let reply = Reply::NotExecuted(NotExecutedReason::Expired);
+                    waiters.into_iter().for_each(|waiter| ctx.reply(waiter.reply, reply.clone()));
+                    continue;
+                }
+                // The refusal is committed, so it needs no leadership check.
+                Outcome::Refused(refusal) => {
+                    if let (Some(key), Some(now)) = (&proposal.key, self.now(ctx.at)) {
+                        self.key_fence.record_refusal(key.scope, now);
+                    }
+                    waiters
+                        .into_iter()
+                        .for_each(|waiter| ctx.reply(waiter.reply, Reply::Refused(refusal.clone())));
+                    continue;
+                }
+            };
+            for (position, waiter) in waiters.into_iter().enumerate() {
+                let reply = Reply::Done { answer: engine.response(done), replayed: replayed || position > 0 };
+                ctx.reply(waiter.reply, reply);
+            }
+        }
+    }
+
+    /// Replies to the waiters of a lost batch. Unless `is_certain`, the batch may still commit and the
+    /// outcome is unknown.
+    pub(super) fn on_batch_lost(&mut self, ctx: &mut Context<'_, R>, nonce: u64, is_certain: bool) {
+        let Some(inflight) = self.inflight.remove(nonce) else { return };
+        self.is_backing_off = true;
+        let reply =
+            if is_certain { Reply::NotExecuted(NotExecutedReason::NotLeader) } else { Reply::Unknown };
+        for (proposal, meta) in inflight.batch.batch.proposals.iter().zip(inflight.metas) {
+            self.release_claim(&meta);
+            if is_certain {
+                self.release_payment_slot(proposal, &meta);
+            }
+            for waiter in self.take_waiters(proposal, meta) {
+                ctx.reply(waiter.reply, reply.clone());
+            }
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Single-flight for idempotency keys: concurrent sends of one key wait for the first and share its result.
+
+use std::collections::hash_map::Entry;
+
+use engine::{Fingerprint, LogTime};
+use smallvec::{SmallVec, smallvec};
+
+use super::prehashed::PrehashedMap;
+
+/// Maximum number of waiters per key, to bound memory. A well-behaved client retries only a few times.
+pub(super) const WAITERS_MAX: usize = 16;
+
+/// A reply handle and the deadline of its request.
+#[derive(Debug)]
+pub(super) struct Waiter<R> {
+    pub(super) reply: R,
+    pub(super) not_after: LogTime,
+}
+
+/// Waiters for one result. There is usually exactly one.
+pub(super) type Waiters<R> = SmallVec<[Waiter<R>; 1]>;
+
+pub(super) enum JoinResult<R> {
+    /// The key was not in flight, and the waiter is now its first.
+    First,
+    /// The waiter will share the result of an earlier send.
+    Joined,
+    /// The key is in flight with a different request.
+    KeyReused(Waiter<R>),
+    /// The key already has [`WAITERS_MAX`] waiters.
+    Full(Waiter<R>),
+}
+
+/// Idempotency keys of the commands that are queued, parked or proposed on this leader.
+#[derive(Debug)]
+pub(super) struct InflightKeys<R> {
+    by_scope: PrehashedMap<[u8; 16], KeyEntry<R>>,
+    /// Lower bound on the waiters' deadlines, used to skip expiry scans.
+    earliest_deadline: LogTime,
+}
+
+#[derive(Debug)]
+struct KeyEntry<R> {
+    request: [u8; 16],
+    waiters: Waiters<R>,
+}
+
+impl<R> Default for InflightKeys<R> {
+    fn default() -> InflightKeys<R> {
+        InflightKeys { by_scope: PrehashedMap::default(), earliest_deadline: LogTime::NEVER }
+    }
+}
+
+impl<R> InflightKeys<R> {
+    pub(super) fn contains(&self, key: &Fingerprint) -> bool {
+        self.by_scope.contains_key(&key.scope)
+    }
+
+    /// Adds `waiter` under `key`.
+    pub(super) fn join(&mut self, key: &Fingerprint, waiter: Waiter<R>) -> JoinResult<R> {
+        self.earliest_deadline = self.earliest_deadline.min(waiter.not_after);
+        match self.by_scope.entry(key.scope) {
+            Entry::Vacant(vacant) => {
+                vacant.insert(KeyEntry { request: key.request, waiters: smallvec![waiter] });
+                JoinResult::First
+            }
+            Entry::Occupied(entry) if entry.get().request != key.request => JoinResult::KeyReused(waiter),
+            Entry::Occupied(entry) if entry.get().waiters.len() >= WAITERS_MAX => JoinResult::Full(waiter),
+            Entry::Occupied(mut entry) => {
+                entry.get_mut().waiters.push(waiter);
+                JoinResult::Joined
+            }
+        }
+    }
+
+    /// Removes `key` and returns its waiters in arrival order.
+    pub(super) fn remove(&mut self, key: &Fingerprint) -> Waiters<R> {
+        self.by_scope.remove(&key.scope).map(|entry| entry.waiters).unwrap_or_default()
+    }
+
+    /// Removes the waiters whose deadline has passed. Their keys stay in flight.
+    pub(super) fn take_expired(&mut self, now: LogTime) -> Vec<Waiter<R>> {
+        let mut expired = Vec::new();
+        if now <= self.earliest_deadline {
+            return expired;
+        }
+        self.earliest_deadline = LogTime::NEVER;
+        for entry in self.by_scope.values_mut() {
+            while let Some(index) = entry.waiters.iter().position(|waiter| waiter.not_after < now) {
+                expired.push(entry.waiters.remove(index));
+            }
+            let deadlines = entry.waiters.iter().map(|waiter| waiter.not_after);
+            self.earliest_deadline = deadlines.fold(self.earliest_deadline, LogTime::min);
+        }
+        expired
+    }
+
+    pub(super) fn drain(&mut self) -> Vec<Waiter<R>> {
+        self.by_scope.drain().flat_map(|(_, entry)| entry.waiters).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_waiter_expires_at_its_own_deadline() {
+        let mut keys = InflightKeys::default();
+        for (scope, deadline) in [(1, 30), (2, 40), (1, 10), (3, 20)] {
+            let key = Fingerprint { scope: [scope; 16], request: [0; 16] };
+            keys.join(&key, Waiter { reply: deadline, not_after: LogTime(deadline) });
+        }
+        for deadline in [10, 20, 30, 40] {
+            assert!(keys.take_expired(LogTime(deadline)).is_empty());
+            let expired: Vec<_> =
+                keys.take_expired(LogTime(deadline + 1)).iter().map(|waiter| waiter.reply).collect();
+            assert_eq!(expired, [deadline]);
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! A follower's estimate of the leader's clock, extrapolated from polled samples.
+//!
+//! Network delay only makes a sample too early, so the sample that extrapolates to the latest time is the
+//! most accurate. Using the others would move log time back on one failover and forward on the next, which
+//! would expire holds early.
+//!
+//! Batch timestamps are not used as samples: a batch may have waited in a log for an unknown time while there
+//! was no quorum or this node was down.
+
+use engine::{LogDuration, LogTime};
+
+use super::clock::{ClockReading, LogTimeEstimate};
+use super::request::LeaderTerm;
+
+/// Length of a sample window. A sample counts for up to two windows, and the estimate expires after one
+/// window without samples. With the leader slewing by at most 0.1%, the error stays within 20 ms.
+const WINDOW: LogDuration = LogDuration(10_000);
+
+/// Estimate of the clock of the latest known leader term.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct LeaderClockEstimate {
+    leader_term: Option<LeaderTerm>,
+    last_sample_ms: u64,
+    /// Best sample of the current window.
+    best: Option<Sample>,
+    previous_best: Option<Sample>,
+    window_start_ms: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Sample {
+    log_time: LogTime,
+    received_at_ms: u64,
+}
+
+impl Sample {
+    fn extrapolate(self, boot_ms: u64) -> LogTime {
+        self.log_time.after(LogDuration(boot_ms.saturating_sub(self.received_at_ms)))
+    }
+}
+
+impl LeaderClockEstimate {
+    /// Records a log time reported by the leader of `leader_term`, or by this node as it steps down.
+    pub(super) fn record(&mut self, at: ClockReading, leader_term: LeaderTerm, log_time: LogTime) {
+        if self.leader_term.is_some_and(|current| leader_term < current) {
+            return;
+        }
+        // Discard all samples after a long gap, during which the leader may have been slewing down.
+        let is_stale = at.boot_ms.saturating_sub(self.last_sample_ms) > WINDOW.0;
+        if self.leader_term != Some(leader_term) || is_stale {
+            *self = LeaderClockEstimate {
+                leader_term: Some(leader_term),
+                window_start_ms: at.boot_ms,
+                ..LeaderClockEstimate::default()
+            };
+        }
+        if at.boot_ms.saturating_sub(self.window_start_ms) > WINDOW.0 {
+            (self.previous_best, self.best, self.window_start_ms) = (self.best, None, at.boot_ms);
+        }
+        self.last_sample_ms = at.boot_ms;
+        let sample = Sample { log_time, received_at_ms: at.boot_ms };
+        if self.best.is_none_or(|best| best.extrapolate(at.boot_ms) <= log_time) {
+            self.best = Some(sample);
+        }
+    }
+
+    /// Returns whether the last sample is from `leader_term` and younger than `max_age`.
+    pub(super) fn is_fresh(&self, leader_term: LeaderTerm, at: ClockReading, max_age: LogDuration) -> bool {
+        self.leader_term == Some(leader_term) && at.boot_ms.saturating_sub(self.last_sample_ms) < max_age.0
+    }
+
+    /// Returns the estimated log time at `at`, or `None` without a recent sample.
+    pub(super) fn now(&self, at: ClockReading) -> Option<LogTimeEstimate> {
+        let term = self.leader_term?.term;
+        let age_ms = at.boot_ms.saturating_sub(self.last_sample_ms);
+        let candidates =
+            self.best.into_iter().chain(self.previous_best).map(|sample| sample.extrapolate(at.boot_ms));
+        candidates.max().filter(|_| age_ms <= WINDOW.0).map(|log_time| LogTimeEstimate { term, log_time })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FIRST: LeaderTerm = LeaderTerm { term: 1, node: 1 };
+    const SECOND: LeaderTerm = LeaderTerm { term: 2, node: 2 };
+
+    fn at(boot_ms: u64) -> ClockReading {
+        ClockReading { boot_ms, ..ClockReading::default() }
+    }
+
+    fn now(estimate: &LeaderClockEstimate, boot_ms: u64) -> Option<u64> {
+        estimate.now(at(boot_ms)).map(|time| time.log_time.0)
+    }
+
+    #[test]
+    fn estimate_expires_without_samples() {
+        let mut estimate = LeaderClockEstimate::default();
+        assert_eq!(now(&estimate, 1), None);
+        estimate.record(at(10), FIRST, LogTime(5_000));
+        assert_eq!(now(&estimate, 1_010), Some(6_000));
+        assert_eq!(now(&estimate, 10_010), Some(15_000));
+        assert_eq!(now(&estimate, 10_011), None);
+    }
+
+    #[test]
+    fn delayed_sample_is_ignored() {
+        let mut estimate = LeaderClockEstimate::default();
+        estimate.record(at(10), FIRST, LogTime(5_000));
+        estimate.record(at(3_000), FIRST, LogTime(5_100));
+        assert_eq!(now(&estimate, 3_010), Some(8_000));
+        estimate.record(at(3_020), FIRST, LogTime(8_050));
+        assert_eq!(now(&estimate, 3_020), Some(8_050));
+    }
+
+    #[test]
+    fn long_gap_discards_old_samples() {
+        let mut estimate = LeaderClockEstimate::default();
+        estimate.record(at(10), FIRST, LogTime(5_000));
+        let slower = LogTime(5_000 + 3_600_000 - 3_600);
+        estimate.record(at(3_600_010), FIRST, slower);
+        assert_eq!(now(&estimate, 3_600_010), Some(slower.0));
+    }
+
+    #[test]
+    fn latest_term_wins() {
+        let mut estimate = LeaderClockEstimate::default();
+        estimate.record(at(10), FIRST, LogTime(5_000));
+        estimate.record(at(20), SECOND, LogTime(4_000));
+        estimate.record(at(20), FIRST, LogTime(6_000));
+        assert_eq!(estimate.now(at(20)), Some(LogTimeEstimate { term: 2, log_time: LogTime(4_000) }));
+    }
+
+    #[test]
+    fn estimate_tracks_slewing_leader() {
+        let mut estimate = LeaderClockEstimate::default();
+        let actual = |boot_ms: u64| 5_000 + boot_ms - boot_ms / 1_000;
+        for boot_ms in (0..600_000).step_by(1_000) {
+            estimate.record(at(boot_ms), FIRST, LogTime(actual(boot_ms)));
+            let error = now(&estimate, boot_ms).expect("sample was just recorded").abs_diff(actual(boot_ms));
+            assert!(error <= 21, "{error} ms off after {boot_ms} ms");
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! The term, clock and secret that a ready leader publishes so that nodes can address requests to it.
+
+use std::fmt;
+
+use bincode::{Decode, Encode};
+use engine::LogTime;
+
+use super::clock::{ClockReading, LogClock};
+use super::request::LeaderTerm;
+
+/// Published state of a leader that is ready to serve requests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeaderInfo {
+    /// The leader and its term.
+    pub leader_term: LeaderTerm,
+    /// The leader's log clock.
+    pub clock: LogClock,
+    /// The shard's hashing secret.
+    pub secret: ShardSecret,
+}
+
+impl LeaderInfo {
+    /// Returns the wire form, with the clock read at `at`.
+    pub fn to_response(&self, at: ClockReading) -> LeaderInfoResponse {
+        LeaderInfoResponse { leader_term: self.leader_term, now: self.clock.now(at), secret: self.secret }
+    }
+}
+
+/// Wire form of [`LeaderInfo`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct LeaderInfoResponse {
+    /// The leader and its term.
+    pub leader_term: LeaderTerm,
+    /// The leader's log time when it responded.
+    pub now: LogTime,
+    /// The shard's secret, which senders need to fingerprint idempotency keys.
+    pub secret: ShardSecret,
+}
+
+/// Key for hashing client-chosen values. Knowing it allows forcing collisions, so `Debug` redacts it.
+#[derive(Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct ShardSecret(pub [u8; 16]);
+
+impl fmt::Debug for ShardSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(redacted)")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn debug_redacts_secret() {
+        assert!(!format!("{:?}", ShardSecret([77; 16])).contains("77"));
+    }
+}

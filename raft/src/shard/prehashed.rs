@@ -1,0 +1,44 @@
+//! Hash map for keys that are already hashes.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasherDefault, Hasher};
+
+/// Map whose keys are keyed hashes. Clients cannot predict them, so hashing them again would add nothing.
+pub(super) type PrehashedMap<K, V> = HashMap<K, V, BuildHasherDefault<IdentityHasher>>;
+
+/// Hasher that uses the first eight bytes of a key as its hash.
+#[derive(Debug, Default)]
+pub(super) struct IdentityHasher(u64);
+
+impl Hasher for IdentityHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        if let Some(first) = bytes.first_chunk() {
+            self.0 = u64::from_le_bytes(*first);
+        }
+    }
+
+    fn write_u64(&mut self, key: u64) {
+        self.0 = key;
+    }
+
+    /// Ignores an array's length prefix, which is the same for all keys of a map.
+    fn write_usize(&mut self, _length: usize) {}
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::hash::BuildHasher;
+
+    use super::*;
+
+    #[test]
+    fn keys_are_their_own_hashes() {
+        let hasher = BuildHasherDefault::<IdentityHasher>::default();
+        assert_eq!(hasher.hash_one(77_u64), 77);
+        assert_eq!(hasher.hash_one([9_u8; 16]), u64::from_le_bytes([9; 8]));
+    }
+}

@@ -1,0 +1,212 @@
+//! Clean shutdown marker tests. No frame can be torn after a clean shutdown, so a log that ends anywhere else
+//! must fail to open.
+
+use std::path::PathBuf;
+
+use raft::disk::{Disk, SimDisk};
+use raft::log::{Error, Log, WriteMode};
+
+use crate::support::*;
+
+fn marker_path() -> PathBuf {
+    dir().join("closed")
+}
+
+fn has_marker(disk: &SimDisk) -> bool {
+    disk.files().contains(&marker_path())
+}
+
+async fn closed_log_disk() -> SimDisk {
+    let (disk, log) = several_segments().await;
+    assert!(!has_marker(&disk));
+    log.close().await;
+    assert!(has_marker(&disk));
+    disk
+}
+
+/// Durably overwrites part of a file.
+fn overwrite(disk: &SimDisk, path: &std::path::Path, offset: usize, bytes: &[u8]) {
+    let file = disk.open(path).unwrap();
+    file.write_at(offset as u64, bytes).unwrap();
+    file.sync().unwrap();
+}
+
+/// Returns the segment path, offset and length of the last frame.
+fn last_frame(disk: &SimDisk) -> (PathBuf, usize, usize) {
+    let used = segments(disk).into_iter().rfind(|segment| !frames(disk, segment).is_empty()).unwrap();
+    let (start, len) = *frames(disk, &used).last().unwrap();
+    (used, start, len)
+}
+
+fn open_error(disk: &SimDisk) -> Error {
+    open(disk, WriteMode::Caller).err().expect("corrupt log must not open")
+}
+
+async fn entry_count(log: &Log) -> usize {
+    all(&mut shard(log, 1)).await.len()
+}
+
+#[tokio::test]
+async fn marker_exists_only_between_clean_shutdown_and_reopen() {
+    for write_mode in [WriteMode::Threads, WriteMode::Caller] {
+        let disk = closed_log_disk().await;
+        let log = open(&disk, write_mode).unwrap();
+        assert_eq!(entry_count(&log).await, 40);
+        assert!(!has_marker(&disk));
+        append(&mut shard(&log, 1), entries(1, 40..41, 10)).await.unwrap();
+        disk.kill();
+        drop(log);
+        assert!(!has_marker(&disk), "a killed process must not leave a marker");
+        let log = open(&disk, write_mode).unwrap();
+        assert_eq!(entry_count(&log).await, 41);
+        log.close().await;
+        assert!(has_marker(&disk));
+        disk.crash(1);
+        assert!(has_marker(&disk), "marker must be durable");
+    }
+}
+
+#[tokio::test]
+async fn empty_log_writes_no_marker() {
+    let disk = SimDisk::new();
+    open(&disk, WriteMode::Caller).unwrap().close().await;
+    assert!(!has_marker(&disk));
+}
+
+#[tokio::test]
+async fn lost_page_in_last_frame_is_reported() {
+    let (segment, start, len) = last_frame(&closed_log_disk().await);
+    assert!(len > PAGE);
+    for page in (start..start + len).step_by(PAGE) {
+        let disk = closed_log_disk().await;
+        overwrite(&disk, &segment, page, &[0; PAGE]);
+        let error = open_error(&disk);
+        let Error::Corrupt { path, offset, reason } = &error else { panic!("{error}") };
+        assert_eq!((path, *offset), (&segment, start as u64), "{error}");
+        assert!(reason.contains("shut down cleanly after frame 40"), "{error}");
+        assert!(error.to_string().contains("flashsale restore"), "{error}");
+        assert!(has_marker(&disk), "marker must remain so that the next start also fails");
+        open_error(&disk);
+    }
+}
+
+#[tokio::test]
+async fn missing_last_segment_fails_open() {
+    let disk = closed_log_disk().await;
+    let (last, ..) = last_frame(&disk);
+    for segment in segments(&disk).into_iter().filter(|segment| *segment >= last) {
+        disk.remove(&segment).unwrap();
+    }
+    let before = segments(&disk).pop().unwrap();
+    let error = open_error(&disk);
+    assert!(matches!(&error, Error::Corrupt { path, .. } if *path == before), "{error}");
+    for segment in segments(&disk) {
+        disk.remove(&segment).unwrap();
+    }
+    let error = open_error(&disk);
+    assert!(matches!(&error, Error::Corrupt { path, .. } if *path == last), "{error}");
+}
+
+/// Simulates an older version that appends to the log without removing the marker.
+#[tokio::test]
+async fn frames_after_marker_fail_open() {
+    for torn in [false, true] {
+        let disk = closed_log_disk().await;
+        let (segment, start, len) = last_frame(&disk);
+        let marker_bytes = disk.bytes(&marker_path());
+        let log = open(&disk, WriteMode::Caller).unwrap();
+        append(&mut shard(&log, 1), entries(1, 40..41, 10)).await.unwrap();
+        disk.kill();
+        drop(log);
+        disk.create(&marker_path()).unwrap();
+        overwrite(&disk, &marker_path(), 0, &marker_bytes);
+        if torn {
+            let (segment, start, _) = last_frame(&disk);
+            disk.flip_bit(&segment, start + 100, 1);
+        }
+        let error = open_error(&disk);
+        let Error::Corrupt { path, offset, .. } = &error else { panic!("{error}") };
+        assert_eq!((path, *offset), (&segment, (start + len) as u64), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn corrupt_or_truncated_marker_is_detected() {
+    let disk = closed_log_disk().await;
+    let len = disk.bytes(&marker_path()).len();
+    for bit in 0..len * 8 {
+        disk.flip_bit(&marker_path(), bit / 8, u8::try_from(bit % 8).unwrap());
+        let error = open_error(&disk);
+        assert!(
+            matches!(&error, Error::CorruptMarker { path, .. } if *path == marker_path()),
+            "bit {bit}: {error}"
+        );
+        disk.flip_bit(&marker_path(), bit / 8, u8::try_from(bit % 8).unwrap());
+    }
+    disk.truncate(&marker_path(), len - 1);
+    assert!(matches!(open_error(&disk), Error::CorruptMarker { .. }));
+}
+
+#[tokio::test]
+async fn marker_write_is_crash_atomic() {
+    let (mut with_marker, mut without_marker) = (0, 0);
+    for operations in 0..8 {
+        for seed in 0..8 {
+            let (disk, log) = several_segments().await;
+            disk.cut_power_after(operations);
+            log.close().await;
+            disk.crash(seed);
+            if has_marker(&disk) {
+                with_marker += 1
+            } else {
+                without_marker += 1
+            }
+            let log = open(&disk, WriteMode::Caller)
+                .unwrap_or_else(|error| panic!("{operations} operations, seed {seed}: {error}"));
+            assert_eq!(entry_count(&log).await, 40, "{operations} operations, seed {seed}");
+        }
+    }
+    assert!(with_marker > 0 && without_marker > 0, "{with_marker} {without_marker}");
+}
+
+#[tokio::test]
+async fn crash_after_reopen_leaves_no_stale_marker() {
+    let mut written = 0;
+    for operations in 0..20 {
+        for seed in 0..8 {
+            let disk = closed_log_disk().await;
+            disk.cut_power_after(operations);
+            let mut expected = 40;
+            if let Ok(log) = open(&disk, WriteMode::Caller) {
+                for index in 40..42 {
+                    if append(&mut shard(&log, 1), entries(1, index..index + 1, 5000)).await.is_ok() {
+                        expected += 1;
+                        written += 1;
+                    }
+                }
+            }
+            disk.crash(seed);
+            let log = open(&disk, WriteMode::Caller)
+                .unwrap_or_else(|error| panic!("{operations} operations, seed {seed}: {error}"));
+            assert!(entry_count(&log).await >= expected, "{operations} operations, seed {seed}");
+        }
+    }
+    assert!(written > 0);
+}
+
+#[tokio::test]
+async fn discarded_torn_frame_does_not_fail_later_open() {
+    let (disk, log) = several_segments().await;
+    disk.kill();
+    drop(log);
+    let (segment, start, _) = last_frame(&disk);
+    disk.flip_bit(&segment, start + 100, 1);
+    open(&disk, WriteMode::Caller).unwrap().close().await;
+    assert!(!has_marker(&disk), "no marker may be written while the torn frame remains");
+    let log = open(&disk, WriteMode::Caller).unwrap();
+    assert_eq!(entry_count(&log).await, 39);
+    append(&mut shard(&log, 1), entries(2, 39..40, 10)).await.unwrap();
+    log.close().await;
+    assert!(has_marker(&disk));
+    assert_eq!(entry_count(&open(&disk, WriteMode::Caller).unwrap()).await, 40);
+}

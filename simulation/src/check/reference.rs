@@ -1,0 +1,204 @@
+//! The reference copy of a shard: every entry that any replica has applied, and the state that results.
+
+use std::collections::BTreeMap;
+
+use engine::view::ReservationStatus;
+use engine::{Batch, Event, EventPayload, OrderId, Outcome, ProductId, ReservationId, Shard, ShardId, Stock};
+use raft::types::LogId;
+
+use super::attempt;
+use super::buyer_limit::BuyerLimitCheck;
+use super::write_id::WriteId;
+
+/// A log entry as it was first applied by any replica.
+#[derive(Debug)]
+pub(crate) struct ReferenceEntry {
+    pub(crate) log_id: LogId,
+    /// Time of the first apply. Clients can observe the entry from then on.
+    pub(crate) applied_at: u64,
+    /// Expected state hash after this entry.
+    pub(crate) hash: u64,
+    batch: Option<Batch>,
+}
+
+/// The log index and outcome of a reservation attempt.
+#[derive(Clone, Debug)]
+pub(crate) struct AttemptRecord {
+    pub(crate) index: u64,
+    pub(crate) outcome: Outcome,
+}
+
+/// The successive values of something, each with the log index at which it took effect.
+pub(crate) type Versions<T> = Vec<(u64, T)>;
+
+/// The reference log and state of a shard, indexed for the history checks.
+pub(crate) struct ReferenceShard {
+    state: Shard,
+    entries: BTreeMap<u64, ReferenceEntry>,
+    /// Logged attempts by reservation id. An id has several if its request was sent more than once.
+    pub(crate) attempts: BTreeMap<ReservationId, Vec<AttemptRecord>>,
+    /// The log index of each write that can be acknowledged to a client.
+    pub(crate) writes: BTreeMap<WriteId, u64>,
+    pub(crate) stocks: BTreeMap<ProductId, Versions<Stock>>,
+    pub(crate) reservations: BTreeMap<ReservationId, Versions<ReservationStatus>>,
+    /// The log index at which each order was created.
+    pub(crate) orders: BTreeMap<OrderId, u64>,
+    /// Held and purchased units per buyer and product.
+    pub(crate) buyer_limits: BuyerLimitCheck,
+}
+
+/// The effects of a newly applied entry.
+pub(crate) struct EntryEffects<'a> {
+    pub(crate) leader: raft::types::LeaderId,
+    pub(crate) batch: &'a Batch,
+    pub(crate) outcomes: Vec<Outcome>,
+    pub(crate) events: Vec<Event>,
+    pub(crate) touched: Vec<engine::view::ProductView>,
+    /// Violations of the per-buyer limit.
+    pub(crate) limit_violations: Vec<String>,
+}
+
+/// A description of how an applied entry conflicts with the reference log.
+pub(crate) struct LogConflict(pub(crate) String);
+
+impl ReferenceShard {
+    pub(crate) fn new(shard: ShardId) -> ReferenceShard {
+        ReferenceShard {
+            state: Shard::new(shard),
+            entries: BTreeMap::new(),
+            attempts: BTreeMap::new(),
+            writes: BTreeMap::new(),
+            stocks: BTreeMap::new(),
+            reservations: BTreeMap::new(),
+            orders: BTreeMap::new(),
+            buyer_limits: BuyerLimitCheck::default(),
+        }
+    }
+
+    /// Returns the state that all replicas must reach.
+    pub(crate) fn state(&self) -> &Shard {
+        &self.state
+    }
+
+    /// Returns the highest index that any replica has applied, or 0 if there is none.
+    pub(crate) fn last_index(&self) -> u64 {
+        self.entries.last_key_value().map_or(0, |(index, _)| *index)
+    }
+
+    /// Returns the highest index that any replica had applied at `time`.
+    pub(crate) fn last_index_at(&self, time: u64) -> u64 {
+        let mut visible = self.entries.iter().rev().skip_while(|(_, entry)| entry.applied_at > time);
+        visible.next().map_or(0, |(index, _)| *index)
+    }
+
+    /// Returns the first index in `from..=to` at which the state machine refused the attempt.
+    pub(crate) fn first_refusal_index(&self, reservation: ReservationId, from: u64, to: u64) -> Option<u64> {
+        let attempts = self.attempts.get(&reservation)?.iter();
+        let mut refusals = attempts.filter(|attempt| matches!(attempt.outcome, Outcome::Refused(_)));
+        refusals.find(|attempt| (from..=to).contains(&attempt.index)).map(|attempt| attempt.index)
+    }
+
+    pub(crate) fn entry(&self, index: u64) -> Option<&ReferenceEntry> {
+        self.entries.get(&index)
+    }
+
+    /// Records that a replica applied an entry. Returns its effects if it has a batch and no replica applied
+    /// it before.
+    pub(crate) fn on_applied(
+        &mut self,
+        now: u64,
+        log_id: LogId,
+        batch: Option<&Batch>,
+    ) -> Result<Option<EntryEffects<'_>>, LogConflict> {
+        let index = log_id.index;
+        if let Some(existing) = self.entries.get(&index) {
+            let is_same = existing.log_id == log_id && existing.batch.as_ref() == batch;
+            return if is_same {
+                Ok(None)
+            } else {
+                Err(LogConflict(format!(
+                    "conflicting entries at one index: {} was applied first, then {log_id}",
+                    existing.log_id
+                )))
+            };
+        }
+        if let Some((last_index, _)) =
+            self.entries.last_key_value().filter(|(last_index, _)| **last_index + 1 != index)
+        {
+            return Err(LogConflict(format!(
+                "{log_id} was applied, but no replica has applied the entry after {last_index}"
+            )));
+        }
+        let (mut outcomes, mut events) = (Vec::new(), Vec::new());
+        if let Some(batch) = batch {
+            self.state.apply(batch, &mut outcomes, &mut events);
+            // The reference copy runs no payment tasks. Discard the updates so that they do not accumulate.
+            drop(self.state.take_changed_tasks());
+        }
+        let entry =
+            ReferenceEntry { log_id, applied_at: now, hash: self.state.hash(), batch: batch.cloned() };
+        self.entries.insert(index, entry);
+        let touched = self.state.take_changed_products();
+        self.record_effects(index, batch, &outcomes, &events, &touched);
+        let limit_violations = self.buyer_limits.violations(&touched);
+        let batch = self.entries.get(&index).and_then(|entry| entry.batch.as_ref());
+        let leader = log_id.leader_id;
+        Ok(batch.map(|batch| EntryEffects { leader, batch, outcomes, events, touched, limit_violations }))
+    }
+
+    fn record_effects(
+        &mut self,
+        index: u64,
+        batch: Option<&Batch>,
+        outcomes: &[Outcome],
+        events: &[Event],
+        touched: &[engine::view::ProductView],
+    ) {
+        let proposals = batch.into_iter().flat_map(|batch| &batch.proposals);
+        for (proposal, outcome) in proposals.zip(outcomes) {
+            if let Some(reserve) = attempt::from_command(&proposal.command) {
+                let record = AttemptRecord { index, outcome: outcome.clone() };
+                self.attempts.entry(reserve.reservation).or_default().push(record);
+            }
+            if let Outcome::Done(done) = outcome
+                && let Some(write) = WriteId::from_outcome(&proposal.command, done)
+            {
+                self.writes.entry(write).or_insert(index);
+            }
+        }
+        for view in touched {
+            push_version(self.stocks.entry(view.id.clone()).or_default(), index, view.stock);
+        }
+        for event in events {
+            match &event.payload {
+                EventPayload::Reservation(view) => {
+                    push_version(self.reservations.entry(view.id).or_default(), index, view.status);
+                }
+                EventPayload::Order(view) => {
+                    self.orders.entry(view.id).or_insert(index);
+                }
+                _ => {}
+            }
+            self.buyer_limits.on_event(index, event);
+        }
+    }
+}
+
+pub(super) fn push_version<T: PartialEq>(versions: &mut Versions<T>, index: u64, value: T) {
+    if versions.last().is_none_or(|(_, latest)| *latest != value) {
+        versions.push((index, value));
+    }
+}
+
+/// Returns the first index in `from..=to` at which the value satisfied `predicate`.
+pub(crate) fn first_matching_index<T>(
+    versions: &Versions<T>,
+    from: u64,
+    to: u64,
+    predicate: impl Fn(&T) -> bool,
+) -> Option<u64> {
+    let start = versions.partition_point(|(index, _)| *index <= from).saturating_sub(1);
+    let found =
+        versions.iter().skip(start).take_while(|(index, _)| *index <= to).find(|(_, value)| predicate(value));
+    found.map(|(index, _)| (*index).max(from))
+}

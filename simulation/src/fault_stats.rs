@@ -1,0 +1,74 @@
+//! Counts injected faults and how many of them take effect.
+//!
+//! Many have no effect: the node to kill is already down, a cut link carries no traffic, or a process exits
+//! before its scheduled fault.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// Injected and effective fault counts by fault name. Clones share the counts.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct FaultStats(Arc<Mutex<BTreeMap<&'static str, FaultCounts>>>);
+
+#[derive(Clone, Copy, Debug, Default)]
+struct FaultCounts {
+    injected: u64,
+    effective: u64,
+}
+
+impl FaultStats {
+    fn map(&self) -> MutexGuard<'_, BTreeMap<&'static str, FaultCounts>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts an injected fault and returns a handle for reporting its effect.
+    pub(crate) fn register(&self, name: &'static str) -> FaultHandle {
+        self.map().entry(name).or_default().injected += 1;
+        FaultHandle(Arc::new(InjectedFault {
+            name,
+            stats: self.clone(),
+            is_effective: AtomicBool::new(false),
+        }))
+    }
+
+    /// Returns whether any fault was injected, with or without effect.
+    pub(crate) fn has_injected(&self) -> bool {
+        self.map().values().any(|counts| counts.injected > 0)
+    }
+
+    /// Returns whether any fault took effect.
+    pub(crate) fn has_effective(&self) -> bool {
+        self.map().values().any(|counts| counts.effective > 0)
+    }
+
+    /// Returns the report's counters: `drawn: NAME` for injected faults and `struck: NAME` for effective
+    /// ones.
+    pub(crate) fn counts(&self) -> Vec<(String, u64)> {
+        let map = self.map();
+        let counters = map.iter().flat_map(|(name, counts)| {
+            [(format!("drawn: {name}"), counts.injected), (format!("struck: {name}"), counts.effective)]
+        });
+        counters.collect()
+    }
+}
+
+/// A handle to one injected fault. Clones refer to the same fault.
+#[derive(Clone, Debug)]
+pub(crate) struct FaultHandle(Arc<InjectedFault>);
+
+#[derive(Debug)]
+struct InjectedFault {
+    name: &'static str,
+    stats: FaultStats,
+    is_effective: AtomicBool,
+}
+
+impl FaultHandle {
+    /// Records that the fault took effect. Only the first call counts.
+    pub(crate) fn mark_effective(&self) {
+        if !self.0.is_effective.swap(true, Ordering::Relaxed) {
+            self.0.stats.map().entry(self.0.name).or_default().effective += 1;
+        }
+    }
+}

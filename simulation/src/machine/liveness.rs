@@ -1,0 +1,109 @@
+//! Tracks whether a process has crashed. Code that still runs after a crash cannot affect the disk or other
+//! machines.
+//!
+//! Seen from outside, all crashes between the same two effects are equivalent. Crashing just before the nth
+//! effect (a disk operation, network segment or response) therefore covers every possible crash.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use raft::disk::SimDisk;
+
+const CRASHED_AT_DISK: &str = "crashed before a write, sync or rename";
+const CRASHED_AT_SEND: &str = "crashed before sending a message or response";
+
+/// The kind of effect before which a scheduled crash occurred.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CrashPoint {
+    Disk,
+    Network,
+}
+
+/// The liveness of one process.
+pub(crate) struct Liveness {
+    disk: SimDisk,
+    /// Number of messages and responses that the process may send before it crashes.
+    sends_left: AtomicU64,
+    cause: Mutex<Option<String>>,
+}
+
+impl std::fmt::Debug for Liveness {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Liveness").field("cause", &*self.cause()).finish_non_exhaustive()
+    }
+}
+
+impl Liveness {
+    pub(crate) fn new(disk: SimDisk) -> Arc<Liveness> {
+        Arc::new(Liveness { disk, sends_left: AtomicU64::new(u64::MAX), cause: Mutex::default() })
+    }
+
+    fn cause(&self) -> MutexGuard<'_, Option<String>> {
+        self.cause.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether the process has not been terminated and its disk still has power.
+    pub(crate) fn is_alive(&self) -> bool {
+        self.cause().is_none() && !self.disk.is_powered_off()
+    }
+
+    /// Accounts for one outgoing message or response. Returns `false` if the process crashed before sending
+    /// it.
+    pub(crate) fn try_send(&self) -> bool {
+        if !self.is_alive() {
+            return false;
+        }
+        let left = self.sends_left.load(Ordering::Relaxed);
+        if left == 0 {
+            self.terminate(CRASHED_AT_SEND);
+            return false;
+        }
+        self.sends_left.store(left.saturating_sub(u64::from(left != u64::MAX)), Ordering::Relaxed);
+        true
+    }
+
+    /// Schedules a crash after `sends` more messages or responses.
+    pub(crate) fn crash_after_sends(&self, sends: u64) {
+        self.sends_left.store(sends, Ordering::Relaxed);
+    }
+
+    /// Terminates the process. None of its later operations reach the disk.
+    pub(crate) fn terminate(&self, cause: &str) {
+        let cause = if self.disk.is_powered_off() { CRASHED_AT_DISK } else { cause };
+        self.cause().get_or_insert_with(|| cause.to_owned());
+        self.disk.cut_power_after(0);
+    }
+
+    /// Returns why the process ended.
+    pub(crate) fn exit_cause(&self) -> String {
+        self.cause().clone().unwrap_or_else(|| CRASHED_AT_DISK.to_owned())
+    }
+
+    /// Returns where a scheduled crash hit the process, or `None` if it ended for another reason.
+    pub(crate) fn crash_point(&self) -> Option<CrashPoint> {
+        match self.exit_cause().as_str() {
+            CRASHED_AT_DISK => Some(CrashPoint::Disk),
+            CRASHED_AT_SEND => Some(CrashPoint::Network),
+            _ => None,
+        }
+    }
+}
+
+/// The liveness of each node's current process.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LiveProcesses(Arc<Mutex<BTreeMap<u64, Arc<Liveness>>>>);
+
+impl LiveProcesses {
+    fn map(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Liveness>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn register(&self, node: u64, liveness: Arc<Liveness>) {
+        self.map().insert(node, liveness);
+    }
+
+    pub(crate) fn get(&self, node: u64) -> Option<Arc<Liveness>> {
+        self.map().get(&node).filter(|liveness| liveness.is_alive()).cloned()
+    }
+}

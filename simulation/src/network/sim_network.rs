@@ -1,0 +1,203 @@
+//! Owns all connections between nodes and delivers their data.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use raft::peer::Stream;
+use tokio::sync::mpsc::UnboundedSender;
+
+use super::connection::{OneSidedReset, SimConnection};
+use super::link::{LinkConditions, Links};
+use super::pipe::Pipe;
+use crate::rng::SimRng;
+
+/// Ranges in milliseconds for a one-sided reset: how long the first side's data is held back, how late it
+/// then arrives, and how much later the other side sees the reset.
+const STALL_MS: (u64, u64) = (0, 400);
+const DELIVERY_DELAY_MS: (u64, u64) = (0, 1_500);
+const NOTICE_DELAY_MS: (u64, u64) = (20, 1_000);
+
+/// The simulated network. Clones share its state.
+#[derive(Clone, Debug)]
+pub(crate) struct SimNetwork(Arc<Mutex<Inner>>);
+
+/// The sender of a node's accept queue.
+pub(super) type AcceptSender = UnboundedSender<(Stream, SocketAddr)>;
+
+struct Inner {
+    now: u64,
+    links: Links,
+    rng: SimRng,
+    listeners: BTreeMap<u64, AcceptSender>,
+    connections: Vec<SimConnection>,
+}
+
+/// Data delivered through one pipe in one step.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SegmentDelivery {
+    pub(crate) from: u64,
+    pub(crate) to: u64,
+    pub(crate) bytes: usize,
+    /// Whether the data came over a half-open connection that a newer one had already replaced.
+    pub(crate) is_stale: bool,
+}
+
+impl std::fmt::Debug for Inner {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Inner").field("connections", &self.connections.len()).finish_non_exhaustive()
+    }
+}
+
+impl SimNetwork {
+    pub(crate) fn new(rng: SimRng) -> SimNetwork {
+        let (links, listeners, connections) = (Links::default(), BTreeMap::new(), Vec::new());
+        SimNetwork(Arc::new(Mutex::new(Inner { now: 0, links, rng, listeners, connections })))
+    }
+
+    fn inner(&self) -> MutexGuard<'_, Inner> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Advances to `now` and delivers the data that is due on links that are not cut.
+    pub(crate) fn advance(&self, now: u64) -> Vec<SegmentDelivery> {
+        let open = {
+            let mut inner = self.inner();
+            inner.now = now;
+            inner.connections.retain_mut(|connection| connection.advance(now));
+            let mut open = Vec::new();
+            for (index, connection) in inner.connections.iter().enumerate() {
+                let newer = &inner.connections[index + 1..];
+                let is_stale = connection.is_half_open()
+                    && newer
+                        .iter()
+                        .any(|newer| newer.endpoints() == connection.endpoints() && !newer.is_half_open());
+                for pipe in connection.pipes.iter().filter(|pipe| !connection.is_stalled(pipe)) {
+                    if !inner.links.is_cut(pipe.from, pipe.to) {
+                        open.push((Arc::clone(pipe), is_stale));
+                    } else if pipe.is_due(now) {
+                        inner.links.record_blocked(pipe.from, pipe.to);
+                    }
+                }
+            }
+            open
+        };
+        let delivered = open.iter().map(|(pipe, is_stale)| SegmentDelivery {
+            from: pipe.from,
+            to: pipe.to,
+            bytes: pipe.deliver(now),
+            is_stale: *is_stale,
+        });
+        delivered.filter(|delivered| delivered.bytes > 0).collect()
+    }
+
+    /// Returns the arrival time of a segment that is sent now.
+    pub(super) fn arrival_time(&self, from: u64, to: u64) -> u64 {
+        let inner = self.inner();
+        inner.now + inner.links.delay(from, to, &inner.rng)
+    }
+
+    /// Changes the conditions of one direction of a link.
+    pub(crate) fn update_link(&self, from: u64, to: u64, update_link: impl FnOnce(&mut LinkConditions)) {
+        self.inner().links.update(from, to, update_link);
+    }
+
+    /// Restores all links to health.
+    pub(crate) fn heal_links(&self) {
+        self.inner().links.clear();
+    }
+
+    /// Returns whether either direction between two nodes is cut, which blocks a handshake.
+    pub(super) fn is_cut(&self, from: u64, to: u64) -> bool {
+        let inner = self.inner();
+        let cut = [(from, to), (to, from)].into_iter().find(|&(from, to)| inner.links.is_cut(from, to));
+        cut.inspect(|&(from, to)| inner.links.record_blocked(from, to)).is_some()
+    }
+
+    /// Breaks all connections of `node` and returns whether there were any.
+    ///
+    /// About half reset for one side first. That side's recent data then reaches the peer late, interleaved
+    /// with or after the data of a newer connection.
+    pub(crate) fn break_connections(&self, node: u64) -> bool {
+        let mut inner = self.inner();
+        let Inner { now, rng, connections, .. } = &mut *inner;
+        let affected = connections
+            .iter_mut()
+            .filter(|connection| connection.involves(node) && !connection.is_half_open());
+        let mut has_any = false;
+        for connection in affected {
+            has_any = true;
+            if rng.percent(50) {
+                connection.reset();
+            } else {
+                let first_node = if rng.percent(50) { node } else { connection.peer_of(node) };
+                let until = *now + rng.in_range(STALL_MS.0..=STALL_MS.1);
+                connection.stall(until, random_reset(rng, first_node));
+            }
+        }
+        has_any
+    }
+
+    /// Breaks the connections of a killed process. About half reset for its side first.
+    pub(crate) fn on_process_killed(&self, node: u64) {
+        let mut inner = self.inner();
+        let Inner { now, rng, connections, .. } = &mut *inner;
+        let affected = connections
+            .iter_mut()
+            .filter(|connection| connection.involves(node) && !connection.is_half_open());
+        for connection in affected {
+            if rng.percent(50) {
+                connection.reset();
+            } else {
+                connection.reset_one_side(*now, random_reset(rng, node));
+            }
+        }
+    }
+
+    /// Resets all connections of `node` for both sides, except half-open ones, whose late data still arrives.
+    pub(crate) fn reset_connections(&self, node: u64) {
+        let mut inner = self.inner();
+        let affected = inner
+            .connections
+            .iter_mut()
+            .filter(|connection| connection.involves(node) && !connection.is_half_open());
+        affected.for_each(|connection| connection.reset());
+    }
+
+    /// Resets all stalled and half-open connections, discarding their late data.
+    pub(crate) fn reset_faulted_connections(&self) {
+        let mut inner = self.inner();
+        inner
+            .connections
+            .iter_mut()
+            .filter(|connection| connection.is_faulted())
+            .for_each(SimConnection::reset);
+    }
+
+    /// Registers the accept queue of `node`.
+    pub(super) fn listen(&self, node: u64, incoming: AcceptSender) {
+        self.inner().listeners.insert(node, incoming);
+    }
+
+    pub(crate) fn stop_listening(&self, node: u64) {
+        self.inner().listeners.remove(&node);
+    }
+
+    /// Returns the accept queue of `node` if it is listening.
+    pub(super) fn listener(&self, node: u64) -> Option<AcceptSender> {
+        self.inner().listeners.get(&node).cloned()
+    }
+
+    pub(super) fn add(&self, pipes: [Arc<Pipe>; 2]) {
+        self.inner().connections.push(SimConnection::new(pipes));
+    }
+}
+
+/// Returns a reset with random delays that `first_node` sees first.
+fn random_reset(rng: &SimRng, first_node: u64) -> OneSidedReset {
+    OneSidedReset {
+        first_node,
+        delivery_delay: rng.in_range(DELIVERY_DELAY_MS.0..=DELIVERY_DELAY_MS.1),
+        notice_delay: rng.in_range(NOTICE_DELAY_MS.0..=NOTICE_DELAY_MS.1),
+    }
+}

@@ -1,0 +1,48 @@
+//! The nodes' payment provider configuration.
+
+use std::time::Duration;
+
+use payment::config::{Account, AccountRateLimits, Accounts, BaseUrl, Config, Secret, Timeouts};
+
+/// Number of the merchant's accounts at the provider.
+const ACCOUNT_COUNT: u16 = 2;
+
+/// Returns the accounts in the simulator's format.
+pub(super) fn accounts() -> Vec<simulator::Account> {
+    (1..=ACCOUNT_COUNT).map(simulator::Account::numbered).collect()
+}
+
+/// Returns a node's payment configuration. With short timeouts, calls can time out while the provider is
+/// still processing them.
+pub(super) fn node_config(base_url: &str, has_short_timeouts: bool) -> Config {
+    let seconds = Duration::from_secs;
+    let timeouts = if has_short_timeouts {
+        Timeouts {
+            connect: seconds(1),
+            read: seconds(1),
+            create: seconds(1),
+            confirm: seconds(2),
+            settle: seconds(2),
+        }
+    } else {
+        Timeouts::default()
+    };
+    Config {
+        base_url: BaseUrl::new(base_url, false).expect("the base URL is a loopback address"),
+        accounts: Accounts::new(accounts().into_iter().map(node_account).collect())
+            .expect("accounts are unique"),
+        webhook_secrets: Vec::new(),
+        timeouts,
+        refund_recheck_interval: seconds(24 * 60 * 60),
+    }
+}
+
+fn node_account(account: simulator::Account) -> Account {
+    Account {
+        name: account.id.parse().expect("valid account name"),
+        secret_key: Secret::new(&account.secret_key).expect("valid secret key"),
+        publishable_key: account.publishable_key,
+        rates: AccountRateLimits::default(),
+        retired: false,
+    }
+}

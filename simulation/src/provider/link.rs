@@ -1,0 +1,132 @@
+//! The network link to the provider, which delays or drops requests and responses.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use http::{Request, Response};
+use payment::client::RetryReason;
+use tokio::sync::oneshot;
+
+use crate::delay_queue::DelayQueue;
+use crate::fault_stats::FaultHandle;
+use crate::rng::SimRng;
+
+/// The result of a call, as the caller sees it.
+pub(super) type CallResult = Result<Response<Bytes>, RetryReason>;
+pub(super) type ReplySender = oneshot::Sender<CallResult>;
+
+/// The current behavior of the link to the provider.
+#[derive(Clone, Debug)]
+pub(crate) struct ProviderConditions {
+    pub(crate) is_unreachable: bool,
+    /// Percentage of requests, and of responses, that are lost.
+    pub(crate) loss_percent: u64,
+    /// Minimum and maximum one-way latency in milliseconds.
+    pub(crate) latency: (u64, u64),
+    /// The fault that caused these conditions.
+    pub(crate) fault: Option<FaultHandle>,
+}
+
+impl ProviderConditions {
+    pub(crate) const HEALTHY: ProviderConditions =
+        ProviderConditions { is_unreachable: false, loss_percent: 0, latency: (5, 60), fault: None };
+
+    fn mark_fault_effective(&self) {
+        self.fault.iter().for_each(FaultHandle::mark_effective);
+    }
+}
+
+/// The link to the provider. Clones share its state.
+#[derive(Clone, Debug)]
+pub(crate) struct ProviderLink(Arc<Mutex<LinkState>>);
+
+#[derive(Debug)]
+struct LinkState {
+    now: u64,
+    rng: SimRng,
+    conditions: ProviderConditions,
+    requests: DelayQueue<(Request<Bytes>, ReplySender)>,
+    responses: DelayQueue<(CallResult, ReplySender)>,
+}
+
+impl LinkState {
+    fn arrival_time(&self) -> u64 {
+        let latency = self.rng.in_range(self.conditions.latency.0..=self.conditions.latency.1);
+        if latency > ProviderConditions::HEALTHY.latency.1 {
+            self.conditions.mark_fault_effective();
+        }
+        self.now + latency
+    }
+
+    fn should_drop(&self) -> bool {
+        let is_lost = self.rng.percent(self.conditions.loss_percent);
+        if is_lost {
+            self.conditions.mark_fault_effective();
+        }
+        is_lost
+    }
+
+    fn queue_response(&mut self, result: CallResult, reply: ReplySender) {
+        let arrives_at = self.arrival_time();
+        self.responses.push(arrives_at, (result, reply));
+    }
+}
+
+impl ProviderLink {
+    pub(super) fn new(rng: SimRng) -> ProviderLink {
+        let state = LinkState {
+            now: 0,
+            rng,
+            conditions: ProviderConditions::HEALTHY,
+            requests: DelayQueue::default(),
+            responses: DelayQueue::default(),
+        };
+        ProviderLink(Arc::new(Mutex::new(state)))
+    }
+
+    fn state(&self) -> MutexGuard<'_, LinkState> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set_conditions(&self, conditions: ProviderConditions) {
+        self.state().conditions = conditions;
+    }
+
+    /// Sends a request to the provider.
+    pub(super) fn send_request(&self, request: Request<Bytes>, reply: ReplySender) {
+        let mut state = self.state();
+        if state.conditions.is_unreachable {
+            state.conditions.mark_fault_effective();
+            return state.queue_response(Err(RetryReason::Unreachable), reply);
+        }
+        if state.should_drop() {
+            return state.queue_response(Err(RetryReason::Reset), reply);
+        }
+        let arrives_at = state.arrival_time();
+        state.requests.push(arrives_at, (request, reply));
+    }
+
+    /// Sends the provider's response to the caller. `None` resets the connection.
+    pub(super) fn send_response(&self, response: Option<Response<Bytes>>, reply: ReplySender) {
+        let mut state = self.state();
+        let is_lost = state.should_drop();
+        state.queue_response(response.filter(|_| !is_lost).ok_or(RetryReason::Reset), reply);
+    }
+
+    /// Advances to `now` and returns the requests that have reached the provider.
+    pub(super) fn take_due_requests(&self, now: u64) -> Vec<(Request<Bytes>, ReplySender)> {
+        let mut state = self.state();
+        state.now = now;
+        state.requests.take_due(now)
+    }
+
+    /// Delivers the responses that are due.
+    pub(super) fn deliver_responses(&self) {
+        let mut state = self.state();
+        let now = state.now;
+        for (result, reply) in state.responses.take_due(now) {
+            // The caller may have timed out.
+            drop(reply.send(result));
+        }
+    }
+}

@@ -1,0 +1,12 @@
+//! The payment provider simulator, run in this thread under virtual time, and the network link to it.
+
+mod config;
+mod fault_script;
+mod link;
+#[expect(clippy::module_inception, reason = "the module is named after its main type")]
+mod provider;
+mod transport;
+
+pub(crate) use fault_script::fault_script;
+pub(crate) use link::ProviderConditions;
+pub(crate) use provider::SimProvider;

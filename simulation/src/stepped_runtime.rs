@@ -1,0 +1,56 @@
+//! A current-thread tokio runtime whose time advances only when the simulation steps it.
+
+use std::future::Future;
+use std::time::Duration;
+
+use tokio::runtime::{Builder, Runtime};
+use tokio::task::LocalSet;
+use tokio::time::{Instant, advance, sleep_until};
+
+/// A runtime that advances one millisecond per step.
+pub(crate) struct SteppedRuntime {
+    // Declared before `runtime` so that its tasks are dropped first.
+    local: LocalSet,
+    runtime: Runtime,
+    started_at: Instant,
+    elapsed_ms: u64,
+}
+
+impl SteppedRuntime {
+    pub(crate) fn new() -> SteppedRuntime {
+        let runtime = Builder::new_current_thread()
+            .enable_time()
+            .start_paused(true)
+            .build()
+            .expect("a current-thread runtime without IO needs no system resources");
+        let started_at = runtime.block_on(async { Instant::now() });
+        SteppedRuntime { local: LocalSet::new(), runtime, started_at, elapsed_ms: 0 }
+    }
+
+    /// Spawns a task, which first runs in the next step.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + 'static) {
+        self.local.spawn_local(task);
+    }
+
+    /// Advances time by one millisecond and runs all tasks that are due.
+    pub(crate) fn step(&mut self) {
+        self.elapsed_ms += 1;
+        let until = self.started_at + Duration::from_millis(self.elapsed_ms);
+        self.runtime.block_on(self.local.run_until(async { sleep_until(until).await }));
+    }
+
+    /// Resumes after a pause of `millis`. Timers that expired during the pause fire late.
+    pub(crate) fn resume_after(&mut self, millis: u64) {
+        self.elapsed_ms += millis;
+        let skip_pause = async { advance(Duration::from_millis(millis)).await };
+        self.runtime.block_on(self.local.run_until(skip_pause));
+    }
+
+    /// Drops all tasks without running them further.
+    pub(crate) fn shutdown(self) {
+        let SteppedRuntime { local, runtime, .. } = self;
+        let in_runtime = runtime.enter();
+        drop(local);
+        drop(in_runtime);
+    }
+}

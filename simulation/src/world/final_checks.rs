@@ -1,0 +1,176 @@
+//! The last phase of a run. With all faults healed, service must recover, clients must finish and replicas
+//! must converge.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use engine::saga::{Task, TaskStep};
+use engine::{Outcome, ShardId};
+
+use super::world::World;
+use crate::check;
+
+/// I10: time after healing within which every node must serve every shard.
+const RECOVERY_TIMEOUT_MS: u64 = 5_000;
+/// Time for all clients to finish, given that each request may take five seconds.
+const CLIENTS_TIMEOUT_MS: u64 = 60_000;
+/// Time for all holds to end. Exceeds the longest hold plus its allowed lateness.
+const HOLDS_TIMEOUT_MS: u64 = 15_000;
+/// Time for all payments to settle. An abandoned payment expires after two minutes, and the retry backoff of
+/// its cancellation may have grown to a minute.
+const PAYMENTS_TIMEOUT_MS: u64 = 300_000;
+/// Time for all replicas to reach the same index.
+const CONVERGENCE_TIMEOUT_MS: u64 = 10_000;
+
+/// Waits for all activity to finish, then runs the final checks.
+pub(super) fn run(world: &mut World) {
+    let probes = world.clients.probe(world.plan.shards);
+    run_until(world, RECOVERY_TIMEOUT_MS, "I10: not every node served every shard", |_| probes.get() == 0);
+    // No more faults are injected, so holds must expire on time from now on.
+    let now = world.clock.now();
+    world.checker.borrow_mut().expiry.healthy_since.get_or_insert(now);
+    world.clients.close();
+    run_until(world, CLIENTS_TIMEOUT_MS, "I10: clients did not finish", |world| {
+        world.clients.active_count() == 0
+    });
+    if world.provider.is_some() {
+        run_until(world, PAYMENTS_TIMEOUT_MS, "I5, I6: payments did not settle", are_payments_settled);
+    }
+    run_until(world, HOLDS_TIMEOUT_MS, "I6: holds did not end", |world| {
+        world.checker.borrow().live_reservations().next().is_none()
+    });
+    run_until(
+        world,
+        CONVERGENCE_TIMEOUT_MS,
+        "I8: replicas did not reach the same index",
+        have_replicas_converged,
+    );
+    audit_replicas(world);
+    check_payments(world);
+    world.history.check();
+    // Lets a campaign report how many of its runs had no effective fault.
+    world
+        .timeline
+        .increment_by("worlds in which no fault struck", u64::from(!world.fault_stats.has_effective()));
+    let violation = check_not_vacuous(world);
+    violation.into_iter().for_each(|violation| world.checker.borrow_mut().report_violation(violation));
+}
+
+/// Returns a violation if no attempt was granted or no fault was injected, because such a run proves nothing.
+fn check_not_vacuous(world: &World) -> Option<String> {
+    let checker = world.checker.borrow();
+    let mut attempts = checker.references().flat_map(|(_, reference)| reference.attempts.values().flatten());
+    let has_grants = attempts.any(|attempt| matches!(attempt.outcome, Outcome::Done(_)));
+    let has_faults = world.fault_stats.has_injected();
+    (!has_grants || !has_faults)
+        .then(|| format!("vacuous run: attempts granted: {has_grants}, faults injected: {has_faults}"))
+}
+
+fn run_until(world: &mut World, timeout_ms: u64, failure: &str, is_done: impl Fn(&World) -> bool) {
+    if !world.is_passing() {
+        return;
+    }
+    let deadline = world.clock.now() + timeout_ms;
+    while !is_done(world) {
+        if world.clock.now() == deadline {
+            world.checker.borrow_mut().report_violation(format!("{failure} within {timeout_ms} ms"));
+            return;
+        }
+        world.tick();
+        if !world.is_passing() {
+            return;
+        }
+    }
+}
+
+/// Returns whether all payment tasks, webhooks and reservations have finished.
+fn are_payments_settled(world: &World) -> bool {
+    let checker = world.checker.borrow();
+    // Rechecks for returned refunds continue for thirty days, so do not wait for them.
+    let is_open = |task: &Task| !matches!(task.step, TaskStep::Recheck { .. });
+    let tasks = checker.references().flat_map(|(_, reference)| reference.state().tasks(None));
+    let has_open_tasks =
+        tasks.flat_map(|saga| saga.tasks).any(|task| is_open(&task) || task.pending_event.is_some());
+    let ledger = world.provider.as_ref().map(|provider| provider.ledger());
+    !has_open_tasks
+        && ledger.is_none_or(|ledger| check::is_settled(&ledger))
+        && world.clients.are_webhooks_delivered()
+        && checker.live_reservations().next().is_none()
+}
+
+/// Checks I5: the provider's ledger matches the orders.
+fn check_payments(world: &mut World) {
+    let Some(ledger) =
+        world.provider.as_ref().filter(|_| world.is_passing()).map(|provider| provider.ledger())
+    else {
+        return;
+    };
+    let captured = ledger.accounts.iter().map(|account| account.totals.captured_charges).sum();
+    world.timeline.increment_by("payments captured", captured);
+    let violations = world.checker.borrow().payments.violations(&ledger);
+    violations.into_iter().for_each(|violation| world.checker.borrow_mut().report_violation(violation));
+}
+
+fn have_replicas_converged(world: &World) -> bool {
+    let checker = world.checker.borrow();
+    world.slots.iter().all(|slot| {
+        checker.references().all(|(shard, reference)| {
+            let last_applied = checker.last_applied(slot.machine.node, shard);
+            last_applied.is_some_and(|last_applied| last_applied.index == reference.last_index())
+        })
+    })
+}
+
+/// Audits every replica's state and compares its hash with the reference.
+fn audit_replicas(world: &mut World) {
+    if !world.is_passing() {
+        return;
+    }
+    let (snapshots, pending) = (Rc::new(RefCell::new(Vec::new())), Rc::new(RefCell::new(0_usize)));
+    for slot in &world.slots {
+        let node_id = slot.machine.node;
+        for shard in (0..world.plan.shards).map(ShardId) {
+            let Some(process) = slot.machine.process() else {
+                world
+                    .checker
+                    .borrow_mut()
+                    .report_violation(format!("I10: node {node_id} is not running at the end"));
+                continue;
+            };
+            let (snapshots, pending) = (Rc::clone(&snapshots), Rc::clone(&pending));
+            *pending.borrow_mut() += 1;
+            let is_spawned = process.spawn_job(|node| async move {
+                let snapshot = node.state_snapshot(shard).await;
+                snapshots.borrow_mut().push((node_id, shard, snapshot));
+                *pending.borrow_mut() -= 1;
+            });
+            assert!(is_spawned, "a serving node accepts jobs");
+        }
+    }
+    let remaining = Rc::clone(&pending);
+    run_until(world, 1_000, "a replica did not return a state snapshot", move |_| *remaining.borrow() == 0);
+    for (node, shard, snapshot) in snapshots.take() {
+        let Some(snapshot) = snapshot else {
+            let violation = format!("I10: node {node}, shard {shard}: no state to audit");
+            world.checker.borrow_mut().report_violation(violation);
+            continue;
+        };
+        let expected = world.checker.borrow().reference(shard).state().hash();
+        let mut violations = Vec::new();
+        if snapshot.hash() != expected || snapshot.recomputed_hash() != expected {
+            violations.push(format!(
+                "I8: node {node}, shard {shard}: state hash is {:x} (recomputed: {:x}), expected {expected:x}",
+                snapshot.hash(),
+                snapshot.recomputed_hash()
+            ));
+        }
+        let audits = snapshot.audit(None);
+        violations.extend(
+            audits
+                .iter()
+                .filter(|audit| !audit.is_consistent())
+                .map(|audit| format!("I2: node {node}, shard {shard}: audit found a mismatch: {audit:?}")),
+        );
+        violations.into_iter().for_each(|violation| world.checker.borrow_mut().report_violation(violation));
+    }
+}

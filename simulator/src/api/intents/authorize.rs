@@ -1,0 +1,176 @@
+//! Card authorization: the card succeeds, declines or requires authentication.
+
+use super::confirm::ConfirmParams;
+use crate::card::{AUTHENTICATION_REQUIRED, CardBehavior, Decline, TestCard};
+use crate::faults::OutcomeOverride;
+use crate::id;
+use crate::object::charge::{Charge, ChargeStatus};
+use crate::object::error::{ApiError, ErrorType, PaymentErrorDetails};
+use crate::object::event::EventObject;
+use crate::object::intent::{CaptureMethod, Intent, IntentStatus, LastPaymentError, NextAction};
+use crate::render::Expand;
+use crate::store::Transaction;
+
+/// How long an uncaptured authorization stays valid.
+const HOLD_SECONDS: i64 = 7 * 24 * 60 * 60;
+
+/// Authorizes `intent` on `card`. The caller has checked that the intent can be confirmed.
+pub(super) fn authorize(
+    txn: &mut Transaction<'_>,
+    mut intent: Intent,
+    card: &TestCard,
+    confirmation: ConfirmParams,
+) -> Result<Intent, ApiError> {
+    if let Some(method) = confirmation.payment_method {
+        intent.payment_method = Some(method);
+    }
+    intent.action = None;
+    intent.failure = None;
+    if let Some(OutcomeOverride::HoldExpiry(seconds)) = txn.context.outcome_override {
+        intent.hold_seconds = Some(seconds);
+    }
+    if let Some(OutcomeOverride::Decline(decline)) = &txn.context.outcome_override {
+        let decline = *decline;
+        return Err(decline_with(txn, intent, decline));
+    }
+    let needs_authentication = match card.behavior {
+        CardBehavior::RequiresAuthentication | CardBehavior::DeclinesAfterAuthentication(_) => true,
+        CardBehavior::AuthenticationOptional => intent.request_three_d_secure != "automatic",
+        // A declining card declines before any authentication, even if a fault requests one.
+        CardBehavior::Declines(_) => false,
+        _ => txn.context.outcome_override == Some(OutcomeOverride::Authenticate),
+    };
+    match card.behavior {
+        _ if needs_authentication && confirmation.off_session => {
+            Err(decline_with(txn, intent, AUTHENTICATION_REQUIRED))
+        }
+        _ if needs_authentication && confirmation.error_on_requires_action => {
+            Err(fail_on_requires_action(txn, intent))
+        }
+        _ if needs_authentication => Ok(require_action(txn, intent, confirmation.return_url)),
+        CardBehavior::Declines(decline) => Err(decline_with(txn, intent, decline)),
+        _ => Ok(approve(txn, intent)),
+    }
+}
+
+/// Records a successful charge, and captures it unless the capture method is manual.
+pub(super) fn approve(txn: &mut Transaction<'_>, mut intent: Intent) -> Intent {
+    let manual = intent.capture_method == CaptureMethod::Manual;
+    let mut charge = new_charge(txn, &intent);
+    let now = txn.now_secs();
+    if manual {
+        charge.capture_before = Some(now.saturating_add(intent.hold_seconds.unwrap_or(HOLD_SECONDS)));
+        intent.status = IntentStatus::RequiresCapture;
+    } else {
+        charge.captured = true;
+        charge.amount_captured = charge.amount;
+        intent.amount_received = intent.amount;
+        intent.status = IntentStatus::Succeeded;
+    }
+    intent.latest_charge = Some(charge.id.clone());
+    intent.action = None;
+    intent.failure = None;
+    txn.put_intent(intent.clone());
+    txn.put_charge(charge.clone());
+    txn.emit("charge.succeeded", EventObject::Charge(Box::new(charge)));
+    let kind = if manual { "payment_intent.amount_capturable_updated" } else { "payment_intent.succeeded" };
+    txn.emit(kind, EventObject::Intent(Box::new(intent.clone())));
+    intent
+}
+
+/// Records a declined charge, fails the payment and returns the card error.
+pub(super) fn decline_with(txn: &mut Transaction<'_>, mut intent: Intent, decline: Decline) -> ApiError {
+    let mut charge = new_charge(txn, &intent);
+    charge.status = ChargeStatus::Failed;
+    charge.failure_code = Some(decline.code.to_owned());
+    charge.failure_message = Some(decline.message.to_owned());
+    charge.decline_code = Some(decline.decline_code.to_owned());
+    let failure = LastPaymentError {
+        card: true,
+        code: decline.code.to_owned(),
+        decline_code: Some(decline.decline_code.to_owned()),
+        message: decline.message.to_owned(),
+        charge: Some(charge.id.clone()),
+        payment_method: charge.payment_method.clone(),
+    };
+    intent.latest_charge = Some(charge.id.clone());
+    txn.put_charge(charge.clone());
+    txn.emit("charge.failed", EventObject::Charge(Box::new(charge)));
+    fail_payment(txn, intent, failure)
+}
+
+/// Moves the intent back to `requires_payment_method` and returns the error for the response.
+pub(super) fn fail_payment(
+    txn: &mut Transaction<'_>,
+    mut intent: Intent,
+    failure: LastPaymentError,
+) -> ApiError {
+    let kind = if failure.card { ErrorType::Card } else { ErrorType::InvalidRequest };
+    let error = ApiError::new(402, kind, &failure.message).code(&failure.code);
+    let mut details = PaymentErrorDetails {
+        decline_code: failure.decline_code.clone(),
+        charge: failure.charge.clone(),
+        payment_intent: None,
+        payment_method: Some(txn.renderer().method(&failure.payment_method)),
+    };
+    intent.status = IntentStatus::RequiresPaymentMethod;
+    intent.payment_method = None;
+    intent.action = None;
+    intent.failure = Some(failure);
+    txn.put_intent(intent.clone());
+    txn.emit("payment_intent.payment_failed", EventObject::Intent(Box::new(intent.clone())));
+    details.payment_intent = Some(txn.renderer().intent(&intent, &Expand::default()));
+    error.details(details)
+}
+
+fn require_action(txn: &mut Transaction<'_>, mut intent: Intent, return_url: Option<String>) -> Intent {
+    intent.status = IntentStatus::RequiresAction;
+    intent.action = Some(NextAction { token: id::secret(), return_url });
+    txn.put_intent(intent.clone());
+    txn.emit("payment_intent.requires_action", EventObject::Intent(Box::new(intent.clone())));
+    intent
+}
+
+fn fail_on_requires_action(txn: &mut Transaction<'_>, intent: Intent) -> ApiError {
+    let failure = LastPaymentError {
+        card: true,
+        code: "authentication_required".into(),
+        decline_code: None,
+        message: "This payment required an authentication action to complete, but `error_on_requires_action` was set. \
+                  When you're ready, you can upgrade your integration to handle actions at \
+                  https://stripe.com/docs/payments/payment-intents/upgrade-to-handle-actions."
+            .into(),
+        charge: None,
+        payment_method: intent.payment_method.clone().unwrap_or_default(),
+    };
+    fail_payment(txn, intent, failure)
+}
+
+fn new_charge(txn: &mut Transaction<'_>, intent: &Intent) -> Charge {
+    let (id, serial) = txn.next_id("ch");
+    Charge {
+        id,
+        serial,
+        intent: intent.id.clone(),
+        created: txn.now_secs(),
+        amount: intent.amount,
+        amount_captured: 0,
+        amount_refunded: 0,
+        currency: intent.currency.clone(),
+        status: ChargeStatus::Succeeded,
+        captured: false,
+        payment_method: intent.payment_method.clone().unwrap_or_default(),
+        capture_before: None,
+        expired: false,
+        failure_code: None,
+        failure_message: None,
+        decline_code: None,
+        description: intent.description.clone(),
+        receipt_email: intent.receipt_email.clone(),
+        statement_descriptor: intent.statement_descriptor.clone(),
+        statement_descriptor_suffix: intent.statement_descriptor_suffix.clone(),
+        transfer_group: intent.transfer_group.clone(),
+        metadata: intent.metadata.clone(),
+        refunds: Vec::new(),
+    }
+}

@@ -1,0 +1,144 @@
+//! Parameters shared by the calls that create, update, confirm or capture an intent.
+
+use crate::card::TestCard;
+use crate::currency;
+use crate::form::{Fields, merge_metadata};
+use crate::object::error::ApiError;
+use crate::object::intent::{CaptureMethod, Intent, Metadata};
+use crate::store::Transaction;
+
+const DESCRIPTION_MAX: usize = 1_000;
+const DESCRIPTOR_MAX: usize = 22;
+const EMAIL_MAX: usize = 512;
+
+/// Descriptive fields of an intent, which do not affect the payment.
+#[derive(Debug, Default)]
+pub(super) struct IntentDetails {
+    description: Option<String>,
+    receipt_email: Option<String>,
+    statement_descriptor: Option<String>,
+    statement_descriptor_suffix: Option<String>,
+    transfer_group: Option<String>,
+    metadata: Option<Metadata>,
+}
+
+impl IntentDetails {
+    pub(super) fn read(fields: &mut Fields) -> Result<IntentDetails, ApiError> {
+        let bounded = |fields: &mut Fields, name: &str, max: usize| match fields.text_or_unset(name)? {
+            Some(text) if text.len() > max => {
+                Err(ApiError::invalid(format!("Invalid {name}: it may be at most {max} long.")).param(name))
+            }
+            text => Ok(text),
+        };
+        Ok(IntentDetails {
+            description: bounded(fields, "description", DESCRIPTION_MAX)?,
+            receipt_email: bounded(fields, "receipt_email", EMAIL_MAX)?,
+            statement_descriptor: bounded(fields, "statement_descriptor", DESCRIPTOR_MAX)?,
+            statement_descriptor_suffix: bounded(fields, "statement_descriptor_suffix", DESCRIPTOR_MAX)?,
+            transfer_group: bounded(fields, "transfer_group", DESCRIPTION_MAX)?,
+            metadata: fields.metadata()?,
+        })
+    }
+
+    /// Reads `receipt_email`, the only one of these fields that the confirm call accepts.
+    pub(super) fn with_receipt_email(mut self, fields: &mut Fields) -> Result<IntentDetails, ApiError> {
+        self.receipt_email = fields.text_max("receipt_email", EMAIL_MAX)?;
+        Ok(self)
+    }
+
+    /// Reads the fields that the capture call accepts: metadata and statement descriptors.
+    pub(super) fn for_capture(fields: &mut Fields) -> Result<IntentDetails, ApiError> {
+        Ok(IntentDetails {
+            metadata: fields.metadata()?,
+            statement_descriptor: fields.text_max("statement_descriptor", DESCRIPTOR_MAX)?,
+            statement_descriptor_suffix: fields.text_max("statement_descriptor_suffix", DESCRIPTOR_MAX)?,
+            ..IntentDetails::default()
+        })
+    }
+
+    /// Applies the fields to an intent. An empty string unsets a field.
+    pub(super) fn apply(self, intent: &mut Intent) -> Result<(), ApiError> {
+        if let Some(metadata) = self.metadata {
+            merge_metadata(&mut intent.metadata, metadata)?;
+        }
+        for (slot, given) in [
+            (&mut intent.description, self.description),
+            (&mut intent.receipt_email, self.receipt_email),
+            (&mut intent.statement_descriptor, self.statement_descriptor),
+            (&mut intent.statement_descriptor_suffix, self.statement_descriptor_suffix),
+            (&mut intent.transfer_group, self.transfer_group),
+        ] {
+            if let Some(text) = given {
+                *slot = Some(text).filter(|text| !text.is_empty());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reads a supported currency and converts it to lowercase.
+pub(super) fn read_currency(fields: &mut Fields) -> Result<Option<String>, ApiError> {
+    let Some(given) = fields.text("currency")? else { return Ok(None) };
+    let currency = given.to_ascii_lowercase();
+    if currency::is_supported(&currency) {
+        return Ok(Some(currency));
+    }
+    Err(ApiError::invalid(format!(
+        "Invalid currency: {given}. It takes a three-letter ISO code in lower case."
+    ))
+    .param("currency"))
+}
+
+/// Rejects amounts that Stripe does not accept in this currency.
+pub(super) fn check_amount(amount: i64, currency: &str) -> Result<(), ApiError> {
+    let min = currency::amount_min(currency);
+    if amount < min {
+        return Err(ApiError::invalid(format!(
+            "Amount must be at least {}",
+            currency::format_amount(min, currency)
+        ))
+        .code("amount_too_small")
+        .param("amount"));
+    }
+    let max = currency::amount_max(currency);
+    if amount > max {
+        let max = currency::format_amount(max, currency);
+        return Err(ApiError::invalid(format!("Amount must be no more than {max}"))
+            .code("amount_too_large")
+            .param("amount"));
+    }
+    let increment = currency::amount_increment(currency);
+    if amount % increment != 0 {
+        return Err(ApiError::invalid(format!("Amounts in {currency} must be a multiple of {increment}"))
+            .param("amount"));
+    }
+    Ok(())
+}
+
+pub(super) fn read_capture_method(fields: &mut Fields) -> Result<Option<CaptureMethod>, ApiError> {
+    let value = fields.one_of("capture_method", &["automatic", "automatic_async", "manual"])?;
+    Ok(value.map(|value| match value.as_str() {
+        "manual" => CaptureMethod::Manual,
+        "automatic" => CaptureMethod::Automatic,
+        _ => CaptureMethod::AutomaticAsync,
+    }))
+}
+
+/// Reads `payment_method_options[card][request_three_d_secure]`.
+pub(super) fn read_three_d_secure(fields: &mut Fields) -> Result<Option<String>, ApiError> {
+    let Some(mut options) = fields.object("payment_method_options")? else { return Ok(None) };
+    let mut requested = None;
+    if let Some(mut card) = options.object("card")? {
+        requested = card.one_of("request_three_d_secure", &["any", "automatic", "challenge"])?;
+        card.finish()?;
+    }
+    options.finish()?;
+    Ok(requested)
+}
+
+/// Returns the test card behind a payment method of this account.
+pub(super) fn find_card(txn: &Transaction<'_>, method: &str) -> Result<&'static TestCard, ApiError> {
+    let stored = txn.store.methods.get(method);
+    TestCard::by_name(stored.map_or(method, |method| method.card.as_str()))
+        .ok_or_else(|| ApiError::resource_missing(400, "PaymentMethod", method, "payment_method"))
+}

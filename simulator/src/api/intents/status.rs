@@ -1,0 +1,37 @@
+//! Intent lookup and status checks.
+
+use crate::object::error::{ApiError, PaymentErrorDetails};
+use crate::object::intent::{Intent, IntentStatus};
+use crate::render::Expand;
+use crate::store::Transaction;
+
+/// Returns the intent with this id, or a 404 error.
+pub(super) fn find_intent(txn: &Transaction<'_>, id: &str) -> Result<Intent, ApiError> {
+    let intent = txn.store.intents.get(id).cloned();
+    intent.ok_or_else(|| ApiError::resource_missing(404, "payment_intent", id, "intent"))
+}
+
+/// Returns the error for a call that the intent's status does not allow. Like Stripe's, it embeds the intent.
+pub(super) fn unexpected_state_error(
+    txn: &Transaction<'_>,
+    intent: &Intent,
+    message: impl Into<String>,
+) -> ApiError {
+    with_intent(txn, intent, ApiError::invalid(message).code("payment_intent_unexpected_state"))
+}
+
+/// Embeds the intent in an error.
+pub(super) fn with_intent(txn: &Transaction<'_>, intent: &Intent, error: ApiError) -> ApiError {
+    let payment_intent = Some(txn.renderer().intent(intent, &Expand::default()));
+    error.details(PaymentErrorDetails { payment_intent, ..PaymentErrorDetails::default() })
+}
+
+/// Returns whether an intent in this status can still be confirmed.
+pub(super) fn is_confirmable(status: IntentStatus) -> bool {
+    matches!(
+        status,
+        IntentStatus::RequiresPaymentMethod
+            | IntentStatus::RequiresConfirmation
+            | IntentStatus::RequiresAction
+    )
+}

@@ -1,0 +1,81 @@
+//! Authenticates, routes, rate-limits and parses a request. A request that fails here is never executed.
+
+use http::Method;
+use tokio::time::Instant;
+
+use super::request::IncomingRequest;
+use crate::account::{ApiKeyKind, Caller, authenticate};
+use crate::api::{self, Operation, Route};
+use crate::form::{Fields, Form};
+use crate::idempotency::KEY_LENGTH_MAX;
+use crate::object::error::ApiError;
+use crate::provider::Provider;
+use crate::version::ApiVersion;
+
+/// An authenticated request with valid parameters.
+pub(super) struct ParsedRequest {
+    pub(super) caller: Caller,
+    pub(super) route: &'static Route,
+    pub(super) operation: Box<dyn Operation>,
+    /// The idempotency key. Only POST requests have one.
+    pub(super) idempotency_key: Option<String>,
+    /// Digest of the parameters.
+    pub(super) digest: String,
+}
+
+/// Parses a request, running the checks in the same order as Stripe.
+pub(super) fn parse_request(
+    provider: &Provider,
+    request: &IncomingRequest,
+    version: ApiVersion,
+) -> Result<ParsedRequest, ApiError> {
+    let caller = authenticate(&provider.accounts, &request.headers)?;
+    let (route, id) = api::find(&request.method, &request.path)?;
+    let parse = match caller.key_kind {
+        ApiKeyKind::Secret => route.parse,
+        ApiKeyKind::Publishable => route.parse_publishable.ok_or_else(ApiError::secret_key_required)?,
+    };
+    provider.lock().limits.admit(caller.account, route.name, Instant::now())?;
+    let idempotency_key = read_idempotency_key(request)?;
+    let form = decode_form(request)?;
+    let operation = parse(id, Fields::with_version(version, form.root))?;
+    Ok(ParsedRequest { caller, route, operation, idempotency_key, digest: form.digest })
+}
+
+/// Returns the version in the `Stripe-Version` header, or the account's default.
+pub(super) fn requested_version(request: &IncomingRequest) -> Result<ApiVersion, ApiError> {
+    match request.headers.get("stripe-version").map(|name| String::from_utf8_lossy(name.as_bytes())) {
+        Some(name) => ApiVersion::parse(&name),
+        None => Ok(ApiVersion::default()),
+    }
+}
+
+/// Returns the idempotency key of a POST request. Other methods are already idempotent and ignore the header.
+fn read_idempotency_key(request: &IncomingRequest) -> Result<Option<String>, ApiError> {
+    if request.method != Method::POST {
+        return Ok(None);
+    }
+    match request.headers.get("idempotency-key").map(|value| value.to_str()) {
+        None | Some(Ok("")) => Ok(None),
+        Some(Ok(key)) if key.len() <= KEY_LENGTH_MAX => Ok(Some(key.to_owned())),
+        Some(_) => Err(ApiError::invalid(format!(
+            "The Idempotency-Key header takes at most {KEY_LENGTH_MAX} visible ASCII characters."
+        ))),
+    }
+}
+
+fn decode_form(request: &IncomingRequest) -> Result<Form, ApiError> {
+    if request.method != Method::POST {
+        return Form::decode(request.query.as_bytes());
+    }
+    if !request.is_form() {
+        return Err(ApiError::invalid(
+            "Invalid request (check that your POST content type is application/x-www-form-urlencoded). If you have \
+             any questions, we can help at https://support.stripe.com/.",
+        ));
+    }
+    if !request.query.is_empty() {
+        return Err(ApiError::invalid("POST parameters must be sent in the body, not in the query string."));
+    }
+    Form::decode(&request.body)
+}

@@ -1,0 +1,102 @@
+//! The state of one account.
+
+use std::collections::{BTreeSet, HashMap};
+
+use super::change::Change;
+use super::delivery::PendingDelivery;
+use super::table::ObjectTable;
+use super::timer::Timer;
+use crate::idempotency::IdempotencyKeys;
+use crate::object::charge::Charge;
+use crate::object::endpoint::WebhookEndpoint;
+use crate::object::event::Event;
+use crate::object::intent::{Intent, IntentStatus};
+use crate::object::method::PaymentMethod;
+use crate::object::refund::Refund;
+
+/// The objects, idempotency keys and scheduled work of one account.
+#[derive(Debug, Default)]
+pub(crate) struct AccountStore {
+    pub(crate) id: String,
+    pub(crate) intents: ObjectTable<Intent>,
+    pub(crate) charges: ObjectTable<Charge>,
+    pub(crate) refunds: ObjectTable<Refund>,
+    pub(crate) events: ObjectTable<Event>,
+    pub(crate) endpoints: ObjectTable<WebhookEndpoint>,
+    pub(crate) methods: ObjectTable<PaymentMethod>,
+    pub(crate) keys: IdempotencyKeys,
+    pub(crate) deliveries: HashMap<u64, PendingDelivery>,
+    /// Number of pending deliveries per event id.
+    pending_by_event: HashMap<String, u64>,
+    /// Timers, ordered by due time. An entry is stale, and is ignored, if its object no longer has that due
+    /// time.
+    pub(crate) timers: BTreeSet<(i64, Timer)>,
+    /// Due time and serial number of each pending delivery that is not in flight. Entries can be stale, as in
+    /// `timers`.
+    pub(crate) delivery_queue: BTreeSet<(i64, u64)>,
+}
+
+impl AccountStore {
+    pub(crate) fn new(id: &str) -> AccountStore {
+        AccountStore { id: id.to_owned(), ..AccountStore::default() }
+    }
+
+    /// Applies a change, either from a transaction or from ledger replay.
+    pub(crate) fn apply(&mut self, change: Change) {
+        match change {
+            Change::Intent(intent) => {
+                self.intents.put(*intent);
+            }
+            Change::Charge(charge) => {
+                if let Some(before) = charge.capture_before.filter(|_| !charge.captured && !charge.expired) {
+                    self.timers
+                        .insert((before.saturating_mul(1_000), Timer::HoldExpiry(charge.intent.clone())));
+                }
+                self.charges.put(*charge);
+            }
+            Change::Refund(refund) => {
+                if let Some(transition) = refund.fate {
+                    self.timers.insert((transition.at, Timer::RefundTransition(refund.id.clone())));
+                }
+                self.refunds.put(*refund);
+            }
+            Change::Event(event) => self.events.put(*event),
+            Change::Endpoint(endpoint) => self.endpoints.put(*endpoint),
+            Change::Method(method) => self.methods.put(*method),
+            Change::Key(record) => self.keys.insert(*record),
+            Change::Delivery(delivery) => self.schedule_delivery(delivery),
+            Change::Delivered(serial) => self.remove_delivery(serial),
+        }
+    }
+
+    /// Returns the number of pending deliveries of an event.
+    pub(crate) fn pending_webhooks(&self, event: &str) -> u64 {
+        self.pending_by_event.get(event).copied().unwrap_or(0)
+    }
+
+    /// Returns when the intent's authorization expires, in milliseconds, if it is awaiting capture.
+    pub(crate) fn hold_expiry(&self, intent: &str) -> Option<i64> {
+        let intent =
+            self.intents.get(intent).filter(|intent| intent.status == IntentStatus::RequiresCapture)?;
+        let charge = self.charges.get(intent.latest_charge.as_deref()?)?;
+        Some(charge.capture_before?.saturating_mul(1_000))
+    }
+
+    fn schedule_delivery(&mut self, delivery: PendingDelivery) {
+        self.delivery_queue.insert((delivery.due, delivery.serial));
+        let event = delivery.event.clone();
+        if self.deliveries.insert(delivery.serial, delivery).is_none() {
+            *self.pending_by_event.entry(event).or_default() += 1;
+        }
+    }
+
+    fn remove_delivery(&mut self, serial: u64) {
+        let Some(delivery) = self.deliveries.remove(&serial) else { return };
+        if let Some(pending) = self.pending_by_event.get_mut(&delivery.event) {
+            *pending -= 1;
+            if *pending == 0 {
+                self.pending_by_event.remove(&delivery.event);
+            }
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! Timers: authorization expiry and scheduled refund status changes.
+
+use super::transaction::Transaction;
+use crate::object::event::EventObject;
+use crate::object::intent::IntentStatus;
+use crate::object::refund::RefundStatus;
+
+/// A scheduled change to an object.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Timer {
+    /// Expires the authorization of this intent.
+    HoldExpiry(String),
+    /// Applies the scheduled status change of this refund.
+    RefundTransition(String),
+}
+
+/// Fires a timer that was due at `at`. A stale timer has no effect.
+pub(crate) fn fire_timer(txn: &mut Transaction<'_>, at: i64, timer: &Timer) {
+    match timer {
+        Timer::HoldExpiry(intent) if txn.store.hold_expiry(intent) == Some(at) => expire_hold(txn, intent),
+        Timer::RefundTransition(refund) => transition_refund(txn, at, refund),
+        Timer::HoldExpiry(_) => {}
+    }
+}
+
+/// Expires the authorization and cancels the intent, as Stripe does.
+fn expire_hold(txn: &mut Transaction<'_>, id: &str) {
+    let Some(mut intent) = txn.store.intents.get(id).cloned() else { return };
+    let charge = intent.latest_charge.as_deref().and_then(|id| txn.store.charges.get(id)).cloned();
+    if let Some(mut charge) = charge {
+        charge.expired = true;
+        txn.put_charge(charge.clone());
+        txn.emit("charge.expired", EventObject::Charge(Box::new(charge)));
+    }
+    intent.status = IntentStatus::Canceled;
+    intent.canceled_at = Some(txn.now_secs());
+    intent.cancellation_reason = Some("expired".to_owned());
+    txn.put_intent(intent.clone());
+    txn.emit("payment_intent.canceled", EventObject::Intent(Box::new(intent)));
+}
+
+/// Moves a pending refund to succeeded or failed, or a succeeded refund to failed.
+fn transition_refund(txn: &mut Transaction<'_>, at: i64, id: &str) {
+    let Some(mut refund) = txn.store.refunds.get(id).cloned() else { return };
+    let Some(transition) = refund.fate.filter(|transition| transition.at == at) else { return };
+    refund.fate = None;
+    refund.status = transition.status;
+    let failed = transition.status == RefundStatus::Failed;
+    if failed {
+        refund.failure_reason = Some("expired_or_canceled_card".to_owned());
+        if let Some(mut charge) = txn.store.charges.get(&refund.charge).cloned() {
+            charge.amount_refunded -= refund.amount;
+            txn.put_charge(charge);
+        }
+    }
+    txn.put_refund(refund.clone());
+    let snapshot = || EventObject::Refund(Box::new(refund.clone()));
+    txn.emit("charge.refund.updated", snapshot());
+    txn.emit("refund.updated", snapshot());
+    if failed {
+        txn.emit("refund.failed", snapshot());
+    }
+}

@@ -1,0 +1,178 @@
+//! Transactions: the changes that one request or timer makes atomically.
+
+use super::account::AccountStore;
+use super::change::{Change, LedgerEntry};
+use super::delivery::PendingDelivery;
+use super::order_numbers::OrderNumbers;
+use crate::faults::{FaultInjector, OutcomeOverride, WebhookFault};
+use crate::id;
+use crate::object::charge::Charge;
+use crate::object::endpoint::WebhookEndpoint;
+use crate::object::event::{Event, EventObject};
+use crate::object::intent::Intent;
+use crate::object::method::PaymentMethod;
+use crate::object::refund::Refund;
+use crate::version::API_VERSION;
+
+/// Maximum number of pending deliveries per account. Beyond it, events are stored but not sent, so that an
+/// unresponsive endpoint cannot exhaust memory.
+const PENDING_DELIVERIES_MAX: usize = 100_000;
+
+/// Counters shared by all accounts.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Counters {
+    /// Last serial number issued.
+    pub(crate) serial: u64,
+    pub(crate) orders: OrderNumbers,
+}
+
+/// The inputs of a transaction: its time, originating request and injected fault.
+#[derive(Clone, Debug)]
+pub(crate) struct TransactionContext {
+    /// Milliseconds on the simulator's clock.
+    pub(crate) now: i64,
+    pub(crate) seed: u64,
+    /// Request id, if an API request started the transaction.
+    pub(crate) request_id: Option<String>,
+    pub(crate) idempotency_key: Option<String>,
+    /// Order number reserved for the intent that the request creates.
+    pub(crate) order: Option<u64>,
+    /// Outcome forced by a fault.
+    pub(crate) outcome_override: Option<OutcomeOverride>,
+    /// Prefix of the URLs that the simulator generates.
+    pub(crate) base_url: String,
+}
+
+/// An open transaction. Changes apply to the store immediately and are appended to the ledger on commit.
+pub(crate) struct Transaction<'a> {
+    pub(crate) store: &'a mut AccountStore,
+    pub(crate) context: &'a TransactionContext,
+    counters: &'a mut Counters,
+    faults: &'a mut FaultInjector,
+    changes: Vec<Change>,
+}
+
+impl<'a> Transaction<'a> {
+    pub(crate) fn new(
+        store: &'a mut AccountStore,
+        counters: &'a mut Counters,
+        faults: &'a mut FaultInjector,
+        context: &'a TransactionContext,
+    ) -> Transaction<'a> {
+        Transaction { store, context, counters, faults, changes: Vec::new() }
+    }
+
+    /// Returns the transaction's time in seconds since the Unix epoch.
+    pub(crate) fn now_secs(&self) -> i64 {
+        self.context.now.div_euclid(1_000)
+    }
+
+    /// Issues the next serial number and returns it with its object id.
+    pub(crate) fn next_id(&mut self, prefix: &str) -> (String, u64) {
+        self.counters.serial += 1;
+        (id::object(prefix, self.context.seed, self.counters.serial), self.counters.serial)
+    }
+
+    pub(crate) fn last_serial(&self) -> u64 {
+        self.counters.serial
+    }
+
+    /// Assigns and returns the order number reserved for the new intent.
+    pub(crate) fn assign_order(&mut self) -> u64 {
+        let number = self.context.order.expect("create request has a reserved order number");
+        self.counters.orders.assign(number);
+        number
+    }
+
+    pub(crate) fn put_intent(&mut self, intent: Intent) {
+        self.put(Change::Intent(Box::new(intent)));
+    }
+
+    pub(crate) fn put_charge(&mut self, charge: Charge) {
+        self.put(Change::Charge(Box::new(charge)));
+    }
+
+    pub(crate) fn put_refund(&mut self, refund: Refund) {
+        self.put(Change::Refund(Box::new(refund)));
+    }
+
+    pub(crate) fn put_endpoint(&mut self, endpoint: WebhookEndpoint) {
+        self.put(Change::Endpoint(Box::new(endpoint)));
+    }
+
+    pub(crate) fn put_method(&mut self, method: PaymentMethod) {
+        self.put(Change::Method(Box::new(method)));
+    }
+
+    pub(crate) fn put(&mut self, change: Change) {
+        self.changes.push(change.clone());
+        self.store.apply(change);
+    }
+
+    /// Creates an event and schedules its delivery to every subscribed endpoint.
+    pub(crate) fn emit(&mut self, kind: &str, object: EventObject) {
+        let order = self.order_of(&object);
+        let (id, serial) = self.next_id("evt");
+        let event = Event {
+            id: id.clone(),
+            serial,
+            created: self.now_secs(),
+            kind: kind.to_owned(),
+            api_version: API_VERSION.to_owned(),
+            request: self.context.request_id.clone(),
+            idempotency_key: self.context.idempotency_key.clone(),
+            object,
+        };
+        self.put(Change::Event(Box::new(event)));
+        let subscribed = self.store.endpoints.rows().iter().filter(|endpoint| endpoint.is_subscribed(kind));
+        let endpoints: Vec<String> = subscribed.map(|endpoint| endpoint.id.clone()).collect();
+        for endpoint in endpoints {
+            self.schedule_delivery(kind, &id, &endpoint, order);
+        }
+    }
+
+    fn schedule_delivery(&mut self, kind: &str, event: &str, endpoint: &str, order: u64) {
+        let (copies, delay) = match self.faults.webhook_fault(&self.store.id, kind, order) {
+            None => (1, 0),
+            Some(WebhookFault::Drop) => (0, 0),
+            Some(WebhookFault::Duplicate { copies }) => (copies, 0),
+            Some(WebhookFault::Delay { ms }) => (1, ms),
+        };
+        for _ in 0..copies {
+            if self.store.deliveries.len() >= PENDING_DELIVERIES_MAX {
+                tracing::warn!(event, endpoint, "too many pending webhook deliveries; dropping this one");
+                return;
+            }
+            self.counters.serial += 1;
+            let due = self.context.now.saturating_add(delay);
+            self.put(Change::Delivery(PendingDelivery {
+                serial: self.counters.serial,
+                event: event.to_owned(),
+                endpoint: endpoint.to_owned(),
+                failures: 0,
+                since: due,
+                due,
+            }));
+        }
+    }
+
+    fn order_of(&self, object: &EventObject) -> u64 {
+        let intent = match object {
+            EventObject::Intent(intent) => return intent.order,
+            EventObject::Charge(charge) => &charge.intent,
+            EventObject::Refund(refund) => &refund.intent,
+        };
+        self.store.intents.get(intent).map_or(0, |intent| intent.order)
+    }
+
+    /// Returns the entry to append to the ledger, or `None` if nothing changed.
+    pub(crate) fn commit(self) -> Option<LedgerEntry> {
+        (!self.changes.is_empty()).then(|| LedgerEntry {
+            account: self.store.id.clone(),
+            at: self.context.now,
+            serial: self.counters.serial,
+            orders: self.counters.orders.last(),
+            changes: self.changes,
+        })
+    }
+}

@@ -1,0 +1,104 @@
+//! The background task that fires timers and sends pending webhook deliveries.
+
+use std::sync::Arc;
+
+use tokio::task::JoinSet;
+
+use super::backoff;
+use super::client::WebhookClient;
+use super::send::WebhookRequest;
+use crate::provider::{Provider, ProviderState};
+use crate::store::{Change, PendingDelivery};
+
+/// Maximum number of concurrent deliveries. Because it exceeds 1, delivery order is not guaranteed.
+const IN_FLIGHT_MAX: usize = 16;
+
+/// Runs until the provider stops. Deliveries in flight at that point are sent again after a restart.
+pub(crate) async fn run(provider: Arc<Provider>, client: WebhookClient) {
+    let mut in_flight = JoinSet::new();
+    loop {
+        let (requests, wake_at) = collect_due(&provider, IN_FLIGHT_MAX - in_flight.len());
+        if !requests.is_empty() {
+            // Never send an event that a crash could still lose.
+            if provider.ledger.wait_durable(provider.ledger.last_appended()).await.is_err() {
+                return;
+            }
+            for request in requests {
+                in_flight.spawn(request.send(client.clone(), provider.webhooks.timeout));
+            }
+        }
+        tokio::select! {
+            () = provider.stop.cancelled() => return,
+            () = provider.wakeup.notified() => {}
+            () = provider.clock.sleep_until(wake_at) => {}
+            Some(done) = in_flight.join_next() => match done {
+                Ok((account, delivery, acknowledged)) => {
+                    record_attempt(&provider, account, delivery, acknowledged);
+                }
+                Err(error) => tracing::error!(%error, "webhook delivery task failed"),
+            },
+        }
+    }
+}
+
+/// Fires due timers and prepares up to `capacity` due deliveries. Also returns the next time to wake up.
+fn collect_due(provider: &Provider, capacity: usize) -> (Vec<WebhookRequest>, Option<i64>) {
+    let now = provider.clock.now_ms();
+    let mut state = provider.lock();
+    provider.fire_due_timers(&mut state, now);
+    let mut requests = Vec::new();
+    for account in 0..state.stores.len() {
+        while requests.len() < capacity {
+            let Some(delivery) = pop_due_delivery(&mut state, account, now) else { break };
+            let prepared = state.stores.get(account).and_then(|store| {
+                WebhookRequest::prepare(account, store, &provider.base_url, &delivery, now)
+            });
+            match prepared {
+                Some(request) => requests.push(request),
+                None => remove_delivery(provider, &mut state, account, delivery.serial, now),
+            }
+        }
+    }
+    // With every slot in use, wait for a delivery to finish instead of for a due time.
+    let wake_at = (requests.len() < capacity).then(|| next_due_time(&state)).flatten();
+    (requests, wake_at)
+}
+
+/// Removes and returns the next due delivery of an account, skipping stale queue entries.
+fn pop_due_delivery(state: &mut ProviderState, account: usize, now: i64) -> Option<PendingDelivery> {
+    let store = state.stores.get_mut(account)?;
+    while store.delivery_queue.first().is_some_and(|(at, _)| *at <= now) {
+        let (at, serial) = store.delivery_queue.pop_first()?;
+        if let Some(delivery) = store.deliveries.get(&serial).filter(|delivery| delivery.due == at) {
+            return Some(delivery.clone());
+        }
+    }
+    None
+}
+
+fn next_due_time(state: &ProviderState) -> Option<i64> {
+    let timers = state.stores.iter().filter_map(|store| store.timers.first().map(|(at, _)| *at));
+    let deliveries = state.stores.iter().filter_map(|store| store.delivery_queue.first().map(|(at, _)| *at));
+    timers.chain(deliveries).min()
+}
+
+fn record_attempt(provider: &Provider, account: usize, mut delivery: PendingDelivery, acknowledged: bool) {
+    let now = provider.clock.now_ms();
+    let mut state = provider.lock();
+    delivery.failures += 1;
+    let retry_at = backoff::next_attempt(&provider.webhooks, delivery.since, delivery.failures, now)
+        .filter(|_| !acknowledged);
+    match retry_at {
+        Some(at) => {
+            delivery.due = at;
+            let context = provider.internal_context(now);
+            provider.transact(&mut state, account, &context, |txn| txn.put(Change::Delivery(delivery)));
+        }
+        None => remove_delivery(provider, &mut state, account, delivery.serial, now),
+    }
+}
+
+fn remove_delivery(provider: &Provider, state: &mut ProviderState, account: usize, serial: u64, now: i64) {
+    let context = provider.internal_context(now);
+    provider.transact(state, account, &context, |txn| txn.put(Change::Delivered(serial)));
+}

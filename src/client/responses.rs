@@ -1,0 +1,188 @@
+//! Response bodies, limited to the fields that the CLI uses. Unknown fields are ignored.
+
+pub(crate) use catalog::product::{Product, Stock};
+use serde::Deserialize;
+
+/// A page of a list.
+#[derive(Debug, Deserialize)]
+pub(crate) struct List<T> {
+    pub(crate) data: Vec<T>,
+    pub(crate) has_more: bool,
+    pub(crate) next_cursor: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Order {
+    pub(crate) id: String,
+    pub(crate) reservation_id: String,
+    /// The payment's id in the system that processed it.
+    pub(crate) payment_id: Option<String>,
+    pub(crate) buyer_id: String,
+    pub(crate) quantity: u64,
+    pub(crate) amount: u64,
+    pub(crate) currency: String,
+    pub(crate) status: String,
+    pub(crate) capture: String,
+    pub(crate) refunded_amount: u64,
+    pub(crate) created_at: String,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Refund {
+    pub(crate) id: String,
+    pub(crate) order_id: String,
+    pub(crate) amount: u64,
+    pub(crate) currency: String,
+    pub(crate) status: String,
+}
+
+/// An adjustment of a product's stock.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Adjustment {
+    pub(crate) delta: i64,
+    pub(crate) reason: String,
+}
+
+/// The cluster's status as seen by one node.
+#[derive(Debug, Deserialize)]
+pub(crate) struct ClusterStatus {
+    pub(crate) name: String,
+    pub(crate) answered_by: u64,
+    pub(crate) nodes: Vec<Node>,
+    pub(crate) shards: Vec<Shard>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Node {
+    pub(crate) id: u64,
+    pub(crate) http: String,
+    pub(crate) peer: String,
+    pub(crate) reachable: bool,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Shard {
+    pub(crate) id: u16,
+    pub(crate) leader: Option<u64>,
+    pub(crate) term: u64,
+    pub(crate) members: Vec<Member>,
+    pub(crate) replicas: Vec<Replica>,
+}
+
+/// A member of a shard's Raft group.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Member {
+    pub(crate) node: u64,
+    pub(crate) role: String,
+}
+
+/// The progress of a node replacement.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Replacement {
+    pub(crate) done: bool,
+    pub(crate) shards: Vec<ReplacementShard>,
+    pub(crate) waiting: Option<String>,
+}
+
+/// One shard's progress in a node replacement.
+#[derive(Debug, Deserialize)]
+pub(crate) struct ReplacementShard {
+    pub(crate) id: u16,
+    pub(crate) stage: String,
+    pub(crate) behind: Option<u64>,
+    pub(crate) reason: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Replica {
+    pub(crate) node: u64,
+    pub(crate) applied_index: u64,
+    pub(crate) lag: u64,
+}
+
+/// The result of an audit.
+#[derive(Debug, Deserialize)]
+pub(crate) struct AuditReport {
+    pub(crate) ok: bool,
+    pub(crate) violations: Vec<String>,
+    pub(crate) reached: Vec<u64>,
+    pub(crate) not_reached: Vec<u64>,
+    pub(crate) products: Vec<ProductAudit>,
+    pub(crate) payments: PaymentAudit,
+}
+
+/// A product's counts on one replica.
+#[derive(Debug, Deserialize)]
+pub(crate) struct ProductAudit {
+    pub(crate) product_id: String,
+    pub(crate) node: u64,
+    pub(crate) total: u64,
+    pub(crate) available: u64,
+    pub(crate) held: u64,
+    pub(crate) sold: u64,
+    pub(crate) orders: u64,
+    pub(crate) payments: PaymentCounts,
+}
+
+/// Audit results for provider payments.
+#[derive(Debug, Default, Deserialize)]
+pub(crate) struct PaymentAudit {
+    #[serde(flatten)]
+    pub(crate) counts: PaymentCounts,
+    pub(crate) open_alarms: Vec<OpenAlarm>,
+}
+
+/// Counts of provider payments by state.
+#[derive(Debug, Default, Deserialize)]
+pub(crate) struct PaymentCounts {
+    pub(crate) orders: ChargedOrders,
+    pub(crate) paying: u64,
+    pub(crate) refunds: OpenRefunds,
+    pub(crate) takings: Vec<CurrencyTotals>,
+    pub(crate) alarms: Alarms,
+}
+
+/// Order counts by capture status.
+#[derive(Debug, Default, Deserialize)]
+pub(crate) struct ChargedOrders {
+    pub(crate) pending: u64,
+    pub(crate) captured: u64,
+    pub(crate) failed: u64,
+}
+
+/// Counts of refunds that have not succeeded.
+#[derive(Debug, Default, Deserialize)]
+pub(crate) struct OpenRefunds {
+    pub(crate) pending: u64,
+    pub(crate) failed: u64,
+}
+
+/// Totals for one currency, in minor units.
+#[derive(Debug, Deserialize)]
+pub(crate) struct CurrencyTotals {
+    pub(crate) currency: String,
+    pub(crate) pending: u64,
+    pub(crate) captured: u64,
+    pub(crate) refunded: u64,
+    pub(crate) refunding: u64,
+}
+
+/// Counts of open alarms by kind.
+#[derive(Debug, Default, Deserialize)]
+pub(crate) struct Alarms {
+    pub(crate) unsettled: u64,
+    pub(crate) compensating: u64,
+    pub(crate) capture_failed: u64,
+    pub(crate) refund_returned: u64,
+}
+
+/// A payment that needs an operator's attention.
+#[derive(Debug, Deserialize)]
+pub(crate) struct OpenAlarm {
+    pub(crate) alarm: String,
+    pub(crate) reservation_id: String,
+    pub(crate) product_id: String,
+    #[serde(rename = "try")]
+    pub(crate) attempt: u8,
+    pub(crate) payment_id: Option<String>,
+}

@@ -1,0 +1,52 @@
+//! The top-level error type and its exit codes.
+
+use std::process::ExitCode;
+
+/// An error from any command.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CliError {
+    #[error("cannot install signal handlers: {0}")]
+    Signals(std::io::Error),
+    #[error(transparent)]
+    Config(#[from] crate::config::Error),
+    #[error(transparent)]
+    Serve(#[from] crate::serve::Error),
+    #[error(transparent)]
+    Client(#[from] crate::client::Error),
+    #[error(transparent)]
+    Backup(#[from] crate::backup::Error),
+    #[error(transparent)]
+    Certs(#[from] crate::certs::Error),
+    #[error(transparent)]
+    Up(#[from] crate::up::Error),
+    #[error(transparent)]
+    Simulate(#[from] crate::simulate::Error),
+    #[error(transparent)]
+    Demo(#[from] crate::demo::Error),
+    #[error(transparent)]
+    Rehearse(#[from] crate::rehearse::Error),
+}
+
+/// Exit code for a runtime failure.
+pub(crate) const EXIT_FAILURE: u8 = 1;
+/// Exit code for invalid usage or configuration.
+pub(crate) const EXIT_USAGE: u8 = 2;
+
+impl CliError {
+    /// Returns 2 for invalid usage or configuration, and 1 for any other failure.
+    pub(crate) fn exit_code(&self) -> ExitCode {
+        let is_misuse = match self {
+            CliError::Signals(_) => false,
+            CliError::Config(_) => true,
+            CliError::Serve(error) => matches!(error, crate::serve::Error::Config(_)),
+            CliError::Client(error) => error.is_misuse(),
+            CliError::Backup(error) => error.is_misuse(),
+            CliError::Certs(error) => error.is_usage_error(),
+            CliError::Up(error) => error.is_misuse(),
+            CliError::Simulate(error) => error.is_misuse(),
+            CliError::Demo(error) => error.is_misuse(),
+            CliError::Rehearse(error) => error.is_misuse(),
+        };
+        ExitCode::from(if is_misuse { EXIT_USAGE } else { EXIT_FAILURE })
+    }
+}

@@ -1,0 +1,86 @@
+//! Sends a reservation attempt and records its result.
+
+use std::rc::Rc;
+use std::time::Instant;
+
+use super::buyer::Visit;
+use super::checkout;
+use super::connection::RawResponse;
+use super::failover::{RetryOutcome, RetryTimeout};
+use super::generator::LoadGenerator;
+use super::workload::BuyerBehavior;
+
+/// Spawns a task that sends the visit's reservation attempt.
+pub(crate) fn spawn_attempt(generator: &Rc<LoadGenerator>, visit: Visit) {
+    generator.task_started();
+    let generator = Rc::clone(generator);
+    tokio::task::spawn_local(async move {
+        let mut client = generator.attempt_pool.acquire().await;
+        let request = generator.requests.attempt(visit, &visit.id(&generator.workload));
+        let result = client.send(&request, generator.workload.behavior == BuyerBehavior::Realistic).await;
+        drop(client);
+        record_result(&generator, visit, &result);
+        generator.task_finished();
+    });
+}
+
+/// Records an attempt that the load generator dropped because its own queue was full.
+pub(crate) fn record_not_sent(generator: &LoadGenerator) {
+    generator.progress.attempts.add(1);
+    generator.stats.borrow_mut().attempts += 1;
+    on_refused(generator, "not_sent");
+}
+
+fn record_result(generator: &Rc<LoadGenerator>, visit: Visit, result: &RetryOutcome) {
+    let done_at = Instant::now();
+    generator.progress.attempts.add(1);
+    generator.stats.borrow_mut().record_attempt(
+        visit.scheduled_at.unwrap_or(result.first_sent_at),
+        done_at,
+        &generator.outage,
+    );
+    match &result.outcome {
+        Err(RetryTimeout::Unknown) => generator.stats.borrow_mut().unknown += 1,
+        Err(RetryTimeout::NotExecuted) => on_refused(generator, "unavailable"),
+        Ok(response) => {
+            generator.outage.record_response(result.last_sent_at, done_at);
+            match response.status {
+                201 => on_granted(generator, visit, response, done_at),
+                status => {
+                    let code =
+                        response.str_field("code").map_or_else(|| format!("http_{status}"), str::to_owned);
+                    on_refused(generator, &code);
+                    if code == "sold_out" && response.is_true("may_return") {
+                        join_waitlist(generator, visit);
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn on_granted(generator: &Rc<LoadGenerator>, visit: Visit, response: &RawResponse, done_at: Instant) {
+    generator.stats.borrow_mut().record_grant(done_at, &generator.outage);
+    generator.progress.granted.add(1);
+    generator.progress.held.add(1);
+    generator.task_started();
+    let reservation = response.str_field("id").unwrap_or_default().to_owned();
+    tokio::task::spawn_local(checkout::run(Rc::clone(generator), visit, reservation));
+}
+
+fn on_refused(generator: &LoadGenerator, code: &str) {
+    generator.progress.refused.add(1);
+    generator.stats.borrow_mut().record_refusal(code);
+}
+
+/// Adds the buyer to the waitlist, unless the list is full or the buyer has no returns left.
+fn join_waitlist(generator: &LoadGenerator, visit: Visit) {
+    let capacity = usize::try_from(generator.workload.stock).unwrap_or(usize::MAX).saturating_mul(4);
+    let mut waitlist = generator.waitlist.borrow_mut();
+    if generator.workload.behavior == BuyerBehavior::Realistic
+        && waitlist.len() < capacity.max(1_000)
+        && let Some(next) = visit.next_visit()
+    {
+        waitlist.push_back(next);
+    }
+}

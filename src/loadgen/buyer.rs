@@ -1,0 +1,121 @@
+//! Simulated buyers and what they do with a hold.
+
+use std::time::{Duration, Instant};
+
+use super::random::Random;
+use super::wallet::{Card, Wallet, random_wallet};
+use super::workload::{BuyerBehavior, Workload};
+
+/// One visit of a buyer, which makes one reservation attempt.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Visit {
+    /// The buyer's number.
+    pub(super) buyer: u64,
+    /// The number of earlier visits by this buyer.
+    pub(super) returns: u64,
+    /// The scheduled send time. If set, latency is measured from here instead of from the first send.
+    pub(super) scheduled_at: Option<Instant>,
+}
+
+/// The maximum number of times that a buyer returns.
+const RETURNS_MAX: u64 = 8;
+/// The percentage of `BuyerBehavior::Pay` buyers whose first card is declined.
+const DECLINED_PERCENT: u64 = 5;
+
+/// A buyer's action on a granted hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum HoldAction {
+    /// Lets the hold expire.
+    Abandon,
+    /// Cancels the hold after a delay.
+    Cancel { think_time: Duration },
+    /// Keeps the hold until all buyers have arrived, then cancels it.
+    CancelAtEnd,
+    /// Pays after `think_time`, and spends `auth_time` on the card authentication page if redirected there.
+    Pay { think_time: Duration, auth_time: Duration, wallet: Wallet },
+}
+
+impl Visit {
+    /// Creates a buyer's first visit.
+    pub(crate) fn first(buyer: u64) -> Visit {
+        Visit { buyer, returns: 0, scheduled_at: None }
+    }
+
+    /// Creates a visit that is scheduled for `scheduled_at`.
+    pub(crate) fn scheduled_at(buyer: u64, returns: u64, scheduled_at: Instant) -> Visit {
+        Visit { buyer, returns, scheduled_at: Some(scheduled_at) }
+    }
+
+    /// Returns the buyer's next visit, or `None` after `RETURNS_MAX` returns.
+    pub(super) fn next_visit(self) -> Option<Visit> {
+        (self.returns < RETURNS_MAX).then_some(Visit { returns: self.returns + 1, ..self })
+    }
+
+    /// Chooses the buyer's action on a hold, deterministically from `seed`.
+    pub(super) fn hold_action(self, behavior: BuyerBehavior, seed: u64) -> HoldAction {
+        let mut random = Random::new(seed, self.buyer);
+        let think_time = Duration::from_millis(random.below(60));
+        let auth_time = Duration::from_millis(40 + random.below(260));
+        let roll = random.below(100);
+        match behavior {
+            BuyerBehavior::HoldOnly => HoldAction::CancelAtEnd,
+            BuyerBehavior::Pay => {
+                let first = if roll < DECLINED_PERCENT { Card::Declined } else { Card::Good };
+                HoldAction::Pay { think_time, auth_time, wallet: [first, Card::Good, Card::Good] }
+            }
+            // A returning buyer always pays.
+            BuyerBehavior::Realistic => match roll {
+                0..15 if self.returns == 0 => HoldAction::Abandon,
+                15..25 if self.returns == 0 => HoldAction::Cancel { think_time },
+                _ => HoldAction::Pay { think_time, auth_time, wallet: random_wallet(&mut random) },
+            },
+        }
+    }
+
+    /// Returns the buyer's id.
+    pub(super) fn id(self, workload: &Workload) -> String {
+        format!("{}-{}", workload.buyer_prefix, self.buyer)
+    }
+
+    /// Returns the idempotency key of this visit's attempt.
+    pub(super) fn idempotency_key(self) -> String {
+        format!("visit-{}-{}", self.buyer, self.returns)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn same_seed_gives_same_actions() {
+        let action = |buyer, seed| Visit::first(buyer).hold_action(BuyerBehavior::Realistic, seed);
+        let actions = |seed| (0..1_000).map(|buyer| action(buyer, seed)).collect::<Vec<_>>();
+        assert_eq!(actions(7), actions(7));
+        assert_ne!(actions(7), actions(8));
+        let abandoned = actions(7).into_iter().filter(|action| *action == HoldAction::Abandon).count();
+        assert!((100..200).contains(&abandoned), "{abandoned}");
+    }
+
+    #[test]
+    fn returning_buyer_pays_and_returns_are_bounded() {
+        let mut visit = Visit::first(3);
+        let mut visits = 1;
+        while let Some(next) = visit.next_visit() {
+            assert!(matches!(next.hold_action(BuyerBehavior::Realistic, 7), HoldAction::Pay { .. }));
+            (visit, visits) = (next, visits + 1);
+        }
+        assert_eq!(visits, 9);
+    }
+
+    #[test]
+    fn paying_buyer_has_valid_second_card() {
+        let wallets = (0..1_000).map(|buyer| match Visit::first(buyer).hold_action(BuyerBehavior::Pay, 7) {
+            HoldAction::Pay { wallet, .. } => wallet,
+            action => panic!("{action:?}"),
+        });
+        let declined = wallets.inspect(|wallet| assert_eq!(wallet[1], Card::Good));
+        let declined = declined.filter(|wallet| wallet[0] == Card::Declined).count();
+        assert!((20..80).contains(&declined), "{declined}");
+    }
+}

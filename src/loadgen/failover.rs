@@ -1,0 +1,132 @@
+//! A client that retries a request across all nodes until its outcome is known.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use super::connection::{Connection, NoResponse, RawResponse};
+use super::request::RawRequest;
+use crate::client::Endpoint;
+
+/// How long a request is retried.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Delay before retrying on the next node.
+const RETRY_DELAY: Duration = Duration::from_millis(10);
+/// How long a node is skipped after a failed connection attempt.
+const CONNECT_BACKOFF: Duration = Duration::from_millis(100);
+
+/// The nodes and their connection backoff, shared by all clients.
+#[derive(Debug)]
+pub(super) struct TargetNodes(Vec<TargetNode>);
+
+#[derive(Debug)]
+struct TargetNode {
+    endpoint: Endpoint,
+    backoff_until: Cell<Option<Instant>>,
+}
+
+/// A client with one lazily opened connection per node.
+#[derive(Debug)]
+pub(super) struct FailoverClient {
+    nodes: Rc<TargetNodes>,
+    connections: Vec<Option<Connection>>,
+    home: usize,
+}
+
+/// The result of a request after all retries.
+#[derive(Debug)]
+pub(super) struct RetryOutcome {
+    pub(super) outcome: Result<RawResponse, RetryTimeout>,
+    /// The time of the first send.
+    pub(super) first_sent_at: Instant,
+    /// The time of the last send.
+    pub(super) last_sent_at: Instant,
+}
+
+/// The state of a request whose retries timed out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RetryTimeout {
+    /// No send took effect.
+    NotExecuted,
+    /// A send may have taken effect.
+    Unknown,
+}
+
+impl TargetNodes {
+    pub(super) fn new(endpoints: Vec<Endpoint>) -> TargetNodes {
+        let target = |endpoint| TargetNode { endpoint, backoff_until: Cell::new(None) };
+        TargetNodes(endpoints.into_iter().map(target).collect())
+    }
+
+    fn is_in_backoff(&self, node: usize) -> bool {
+        self.0[node].backoff_until.get().is_some_and(|until| Instant::now() < until)
+    }
+}
+
+impl FailoverClient {
+    /// Creates a client that sends to the node at index `home` first.
+    pub(super) fn new(nodes: Rc<TargetNodes>, home: usize) -> FailoverClient {
+        let connections = nodes.0.iter().map(|_| None).collect();
+        let home = home % nodes.0.len();
+        FailoverClient { nodes, connections, home }
+    }
+
+    /// Sends a request to the home node, then to the others in turn with the same idempotency key, until its
+    /// outcome is known. With `retry_rejected`, also retries on 429 and 503.
+    pub(super) async fn send(&mut self, request: &RawRequest, retry_rejected: bool) -> RetryOutcome {
+        let first_sent_at = Instant::now();
+        let (mut last_sent_at, mut node, mut failure) = (first_sent_at, self.home, RetryTimeout::NotExecuted);
+        loop {
+            while self.nodes.is_in_backoff(node) && !self.nodes.is_in_backoff(self.next_node(node)) {
+                node = self.next_node(node);
+            }
+            // A failed connect means that nothing was sent.
+            if let Ok(connection) = self.connection(node).await {
+                match connection.send(request).await {
+                    // After an unknown outcome, a 429 or 503 does not reveal whether the earlier send took
+                    // effect, so keep retrying.
+                    Ok(response)
+                        if !should_retry(
+                            response.status,
+                            retry_rejected || failure == RetryTimeout::Unknown,
+                        ) =>
+                    {
+                        return RetryOutcome { outcome: Ok(response), first_sent_at, last_sent_at };
+                    }
+                    Ok(response) if response.status != 504 => {}
+                    Ok(_) | Err(NoResponse) => failure = RetryTimeout::Unknown,
+                }
+            }
+            // Close the connection on failover, so that a client does not hold one to every node.
+            self.connections[node] = None;
+            if first_sent_at.elapsed() > RETRY_TIMEOUT {
+                return RetryOutcome { outcome: Err(failure), first_sent_at, last_sent_at };
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+            (node, last_sent_at) = (self.next_node(node), Instant::now());
+        }
+    }
+
+    async fn connection(&mut self, node: usize) -> Result<&mut Connection, NoResponse> {
+        if self.connections[node].is_none() {
+            self.connections[node] = Some(self.connect(node).await?);
+        }
+        self.connections[node].as_mut().ok_or(NoResponse)
+    }
+
+    async fn connect(&self, node: usize) -> Result<Connection, NoResponse> {
+        let target = &self.nodes.0[node];
+        let connected = Connection::open(&target.endpoint).await;
+        target.backoff_until.set(connected.is_err().then(|| Instant::now() + CONNECT_BACKOFF));
+        connected
+    }
+
+    fn next_node(&self, node: usize) -> usize {
+        (node + 1) % self.connections.len()
+    }
+}
+
+/// Returns whether to retry: always on 504 (unknown outcome), and on 429 and 503 if `retry_rejected` is set.
+fn should_retry(status: u16, retry_rejected: bool) -> bool {
+    status == 504 || (retry_rejected && matches!(status, 429 | 503))
+}

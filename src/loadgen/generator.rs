@@ -1,0 +1,130 @@
+//! The load generator's thread and the state shared by its tasks.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Instant;
+
+use tokio::sync::oneshot;
+use tokio::task::LocalSet;
+use tokio_util::sync::CancellationToken;
+
+use super::Error;
+use super::buyer::Visit;
+use super::failover::TargetNodes;
+use super::outage::Outage;
+use super::pool::ClientPool;
+use super::progress::LoadProgress;
+use super::request::RequestFactory;
+use super::stats::ClientStats;
+use super::workload::Workload;
+use crate::client::Endpoint;
+
+/// Maximum concurrent checkout requests (pay, poll, cancel), separate from the limit on attempts.
+const CHECKOUT_CONCURRENCY: usize = 48;
+/// Checkout queue length above which new arrivals are paused.
+const CHECKOUT_QUEUE_MAX: usize = 200;
+
+/// State shared by all simulated buyers.
+pub(crate) struct LoadGenerator {
+    pub(crate) workload: Workload,
+    pub(super) requests: RequestFactory,
+    /// Clients for reservation attempts.
+    pub(crate) attempt_pool: ClientPool,
+    /// Clients for paying, polling and cancelling holds.
+    pub(super) checkout_pool: ClientPool,
+    /// Client for the provider's card authentication pages.
+    pub(super) auth_client: reqwest::Client,
+    pub(crate) progress: Arc<LoadProgress>,
+    pub(crate) outage: Arc<Outage>,
+    /// Buyers who will try again if units become available.
+    pub(crate) waitlist: RefCell<VecDeque<Visit>>,
+    /// The number of unfinished attempts and holds.
+    in_flight: Cell<usize>,
+    /// Cancelled once all buyers have arrived.
+    pub(crate) arrivals_done: CancellationToken,
+    pub(crate) stats: RefCell<ClientStats>,
+}
+
+/// The inputs of a load generator run.
+#[derive(Debug)]
+pub(crate) struct LoadConfig {
+    pub(crate) workload: Workload,
+    pub(crate) nodes: Vec<Endpoint>,
+    pub(crate) progress: Arc<LoadProgress>,
+    pub(crate) outage: Arc<Outage>,
+}
+
+/// Starts the load generator on a dedicated thread, so that other work cannot delay it.
+///
+/// `drive` schedules the arrivals and returns when all buyers have finished. The returned future then yields
+/// the statistics.
+pub(crate) fn spawn<F>(
+    config: LoadConfig,
+    drive: F,
+) -> Result<impl Future<Output = Result<ClientStats, Error>>, Error>
+where
+    F: AsyncFnOnce(&Rc<LoadGenerator>) + Send + 'static,
+{
+    let (sender, stats) = oneshot::channel();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|source| Error::Runtime { source })?;
+    let thread = std::thread::Builder::new().name("crowd".to_owned());
+    let spawned = thread.spawn(move || {
+        let stats = LocalSet::new().block_on(&runtime, run(config, drive));
+        // The receiver is gone only if the command was interrupted.
+        let _ = sender.send(stats);
+    });
+    spawned.map_err(|source| Error::Runtime { source })?;
+    let exited_early = || Error::Thread { reason: "exited without a result".to_owned() };
+    Ok(async move { stats.await.unwrap_or_else(|_| Err(exited_early())) })
+}
+
+async fn run(config: LoadConfig, drive: impl AsyncFnOnce(&Rc<LoadGenerator>)) -> Result<ClientStats, Error> {
+    let LoadConfig { workload, nodes, progress, outage } = config;
+    let nodes = Rc::new(TargetNodes::new(nodes));
+    // The authentication page redirects to the shop's return URL, which does not exist.
+    let auth_client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).build();
+    let auth_client = auth_client.map_err(|error| Error::Thread { reason: error.to_string() })?;
+    let generator = Rc::new(LoadGenerator {
+        requests: RequestFactory::new(&workload),
+        attempt_pool: ClientPool::new(Rc::clone(&nodes), workload.concurrency),
+        checkout_pool: ClientPool::new(nodes, CHECKOUT_CONCURRENCY),
+        workload,
+        auth_client,
+        progress,
+        outage,
+        waitlist: RefCell::default(),
+        in_flight: Cell::new(0),
+        arrivals_done: CancellationToken::new(),
+        stats: RefCell::new(ClientStats::new()),
+    });
+    generator.stats.borrow_mut().started_at = Instant::now();
+    drive(&generator).await;
+    let mut stats = generator.stats.replace(ClientStats::new());
+    stats.finished_at = Instant::now();
+    Ok(stats)
+}
+
+impl LoadGenerator {
+    /// Counts an attempt or hold as in flight.
+    pub(super) fn task_started(&self) {
+        self.in_flight.set(self.in_flight.get() + 1);
+    }
+
+    /// Counts an attempt or hold as finished.
+    pub(super) fn task_finished(&self) {
+        self.in_flight.set(self.in_flight.get().saturating_sub(1));
+    }
+
+    /// Returns whether no attempt or hold is in flight.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.in_flight.get() == 0
+    }
+
+    /// Returns whether the checkout queue is so long that holds could expire in it.
+    pub(crate) fn is_backlogged(&self) -> bool {
+        self.checkout_pool.waiting() > CHECKOUT_QUEUE_MAX
+    }
+}

@@ -1,0 +1,208 @@
+//! The final report of a run. Its JSON field names are a stable interface.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use hdrhistogram::Histogram;
+use serde::Serialize;
+
+use super::display::per_second;
+use super::outage::Outage;
+use super::stats::ClientStats;
+use super::verification::VerificationReport;
+use super::workload::Workload;
+
+/// The results of a load generator run.
+#[derive(Debug, Serialize)]
+pub(crate) struct LoadReport {
+    /// Units available at the start.
+    stock: u64,
+    buyers: u64,
+    seed: u64,
+    attempts: u64,
+    granted: u64,
+    refused: BTreeMap<String, u64>,
+    unknown: u64,
+    sold: u64,
+    oversold: u64,
+    captured: u64,
+    refunded: u64,
+    /// The number of declined cards.
+    declined: u64,
+    provider_faults: Option<u64>,
+    leader_kills: u64,
+    /// The node that was killed and restarted.
+    killed_node: Option<u64>,
+    grants_before_kill: u64,
+    grants_after_kill: u64,
+    /// Time from the kill to the new leader's first definite response.
+    failover_ms: Option<u64>,
+    seconds: f64,
+    /// Throughput over the arrival phase, including the outage.
+    attempts_per_second: u64,
+    attempts_in_best_second: u64,
+    latency_ms: Latency,
+    /// Attempts included in the latencies.
+    measured: u64,
+    /// Attempts excluded from the latencies: those between the kill and one second after the new leader's
+    /// first response.
+    excluded: u64,
+    audit: VerificationReport,
+}
+
+/// Totals read from the cluster or the provider after a run.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct SalesTotals {
+    /// Units sold.
+    pub(crate) sold: u64,
+    /// Units sold or held in excess of the stock.
+    pub(crate) oversold: u64,
+    /// Captured charges.
+    pub(crate) captured: u64,
+    /// Successful refunds.
+    pub(crate) refunded: u64,
+}
+
+/// The conditions of a run.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RunConditions {
+    pub(crate) buyers: u64,
+    /// The number of faults injected at the provider, known only if it is the built-in simulator.
+    pub(crate) provider_faults: Option<u64>,
+    pub(crate) killed_node: Option<u64>,
+}
+
+/// Latencies in milliseconds, from an attempt's scheduled time or first send to its definite response.
+#[derive(Debug, Serialize)]
+struct Latency {
+    p50: f64,
+    p90: f64,
+    p99: f64,
+    p999: f64,
+    max: f64,
+}
+
+impl Latency {
+    fn from_histogram(micros: &Histogram<u64>) -> Latency {
+        let at = |quantile| millis(Duration::from_micros(micros.value_at_quantile(quantile)));
+        let max = millis(Duration::from_micros(micros.max()));
+        Latency { p50: at(0.5), p90: at(0.9), p99: at(0.99), p999: at(0.999), max }
+    }
+}
+
+impl LoadReport {
+    pub(crate) fn new(
+        workload: &Workload,
+        conditions: RunConditions,
+        stats: &ClientStats,
+        outage: &Outage,
+        totals: SalesTotals,
+        audit: VerificationReport,
+    ) -> LoadReport {
+        let (arrival_attempts, arrival_time) = stats.arrival_phase();
+        LoadReport {
+            stock: workload.stock,
+            buyers: conditions.buyers,
+            seed: workload.seed,
+            attempts: stats.attempts,
+            granted: stats.grants_before_kill + stats.grants_after_kill,
+            refused: stats.refused.clone(),
+            unknown: stats.unknown,
+            sold: totals.sold,
+            oversold: totals.oversold,
+            captured: totals.captured,
+            refunded: totals.refunded,
+            declined: stats.declined,
+            provider_faults: conditions.provider_faults,
+            leader_kills: u64::from(conditions.killed_node.is_some()),
+            killed_node: conditions.killed_node,
+            grants_before_kill: stats.grants_before_kill,
+            grants_after_kill: stats.grants_after_kill,
+            failover_ms: outage
+                .duration()
+                .map(|duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)),
+            seconds: (millis(stats.finished_at - stats.started_at) / 10.0).round() / 100.0,
+            attempts_per_second: per_second(
+                i64::try_from(arrival_attempts).unwrap_or(i64::MAX),
+                arrival_time,
+            ),
+            attempts_in_best_second: stats.peak_rate(),
+            latency_ms: Latency::from_histogram(&stats.latency),
+            measured: stats.latency.len(),
+            excluded: stats.excluded,
+            audit,
+        }
+    }
+
+    /// Returns the violated invariants, including overselling.
+    pub(crate) fn violations(&self) -> Vec<String> {
+        let mut violations = self.audit.violations.clone();
+        if self.oversold > 0 {
+            violations.push(format!("{} units were oversold", self.oversold));
+        }
+        violations
+    }
+
+    /// Returns whether units were granted both before and after the leader was killed.
+    pub(crate) fn has_grants_around_kill(&self) -> bool {
+        self.grants_before_kill > 0 && self.grants_after_kill > 0
+    }
+
+    fn write_outage(&self, f: &mut fmt::Formatter<'_>, node: u64) -> fmt::Result {
+        let LoadReport { grants_before_kill: before, grants_after_kill: after, excluded, .. } = self;
+        writeln!(f, "leader     node {node} was killed with SIGKILL and restarted")?;
+        writeln!(f, "           {before} granted before the kill, {after} after")?;
+        let failover = self.failover_ms.map_or("no new leader responded".to_owned(), |millis| {
+            format!("{millis} ms from the kill to the new leader's first response")
+        });
+        writeln!(f, "failover   {failover}; {excluded} overlapping attempts are excluded from the latencies")
+    }
+}
+
+impl fmt::Display for LoadReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Latency { p50, p90, p99, p999, max } = &self.latency_ms;
+        writeln!(
+            f,
+            "attempts   {} by {} buyers in {:.1} s, {} per second (peak {})",
+            self.attempts, self.buyers, self.seconds, self.attempts_per_second, self.attempts_in_best_second
+        )?;
+        write!(f, "granted    {}", self.granted)?;
+        match self.granted.saturating_sub(self.sold) {
+            // In a run without payments every hold is unpaid, so the count is omitted.
+            unpaid @ 1.. if self.sold > 0 => writeln!(f, ", {unpaid} of which were not paid")?,
+            _ => writeln!(f)?,
+        }
+        for (code, count) in &self.refused {
+            writeln!(f, "refused    {count} {code}")?;
+        }
+        writeln!(f, "unknown    {}", self.unknown)?;
+        writeln!(
+            f,
+            "sold       {} of {}, {} oversold, {} captured, {} refunded, {} cards declined",
+            self.sold, self.stock, self.oversold, self.captured, self.refunded, self.declined
+        )?;
+        if let Some(faults) = self.provider_faults {
+            writeln!(f, "provider   {faults} faults injected")?;
+        }
+        if let Some(node) = self.killed_node {
+            self.write_outage(f, node)?;
+        }
+        match self.measured {
+            0 => writeln!(f, "latency    not measured")?,
+            measured => writeln!(
+                f,
+                "latency    p50 {p50} ms, p90 {p90} ms, p99 {p99} ms, p99.9 {p999} ms, max {max} ms, of {measured} attempts"
+            )?,
+        }
+        let VerificationReport { nodes, holds, orders, .. } = &self.audit;
+        let result = if self.audit.ok { "passed" } else { "FAILED" };
+        write!(f, "audit      {result}: {nodes} nodes, {holds} acknowledged holds, {orders} orders")
+    }
+}
+
+/// Converts to milliseconds, rounded to two decimals.
+fn millis(duration: Duration) -> f64 {
+    (duration.as_secs_f64() * 100_000.0).round() / 100.0
+}

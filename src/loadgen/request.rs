@@ -1,0 +1,83 @@
+//! Prebuilt HTTP requests that can be resent unchanged.
+
+use super::buyer::Visit;
+use super::wallet::Card;
+use super::workload::Workload;
+
+/// A serialized HTTP/1.1 request without its `Host` header.
+#[derive(Clone, Debug)]
+pub(super) struct RawRequest {
+    request_line: String,
+    /// The remaining headers and the body.
+    rest: String,
+}
+
+impl RawRequest {
+    /// Appends the request to `buffer`, with the given `Host` header.
+    pub(super) fn write(&self, host: &str, buffer: &mut Vec<u8>) {
+        for part in [&self.request_line, "host: ", host, "\r\n", &self.rest] {
+            buffer.extend_from_slice(part.as_bytes());
+        }
+    }
+}
+
+/// Builds requests from the parts that are fixed for a workload.
+pub(super) struct RequestFactory {
+    reservations_path: String,
+    /// Header lines included in every request.
+    headers: String,
+}
+
+const JSON_CONTENT_TYPE: &str = "content-type: application/json\r\n";
+
+impl RequestFactory {
+    pub(super) fn new(workload: &Workload) -> RequestFactory {
+        let token = workload.token.as_ref();
+        let token = token.map(|token| format!("authorization: Bearer {}\r\n", token.expose()));
+        RequestFactory {
+            reservations_path: format!("/v1/products/{}/reservations", workload.product),
+            headers: token.unwrap_or_default(),
+        }
+    }
+
+    /// Builds a request. Each line of `headers` must end in CRLF.
+    fn build(&self, method: &str, path: &str, buyer: &str, headers: &str, body: &str) -> RawRequest {
+        let (shared_headers, length) = (&self.headers, body.len());
+        let request_line = format!("{method} {path} HTTP/1.1\r\n");
+        let rest =
+            format!("{shared_headers}buyer-id: {buyer}\r\n{headers}content-length: {length}\r\n\r\n{body}");
+        RawRequest { request_line, rest }
+    }
+
+    /// Builds a reservation attempt for one unit.
+    pub(super) fn attempt(&self, visit: Visit, buyer: &str) -> RawRequest {
+        let headers = format!("idempotency-key: {}\r\n{JSON_CONTENT_TYPE}", visit.idempotency_key());
+        self.build("POST", &self.reservations_path, buyer, &headers, "{\"quantity\":1}")
+    }
+
+    /// Builds a request that cancels a reservation.
+    pub(super) fn cancel(&self, buyer: &str, reservation: &str) -> RawRequest {
+        self.build("DELETE", &format!("/v1/reservations/{reservation}"), buyer, "", "")
+    }
+
+    /// Builds the `number`-th payment request for a reservation.
+    pub(super) fn pay(
+        &self,
+        visit: Visit,
+        buyer: &str,
+        reservation: &str,
+        number: u8,
+        card: Card,
+    ) -> RawRequest {
+        let headers =
+            format!("idempotency-key: pay-{}-{number}\r\n{JSON_CONTENT_TYPE}", visit.idempotency_key());
+        let method = card.method();
+        let body = format!("{{\"payment_method\":\"{method}\",\"return_url\":\"http://localhost/thanks\"}}");
+        self.build("POST", &format!("/v1/reservations/{reservation}/payment"), buyer, &headers, &body)
+    }
+
+    /// Builds a request that reads a reservation.
+    pub(super) fn get_reservation(&self, buyer: &str, reservation: &str) -> RawRequest {
+        self.build("GET", &format!("/v1/reservations/{reservation}"), buyer, "", "")
+    }
+}

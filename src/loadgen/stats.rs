@@ -1,0 +1,109 @@
+//! Results and latencies as observed by the clients.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use hdrhistogram::Histogram;
+
+use super::hold::HoldRecord;
+use super::outage::Outage;
+
+/// Upper bound of the latency histogram. Longer latencies are clamped to it.
+const LATENCY_MAX_MICROS: u64 = 60_000_000;
+
+/// The responses that the clients received during a run.
+#[derive(Debug)]
+pub(crate) struct ClientStats {
+    pub(super) attempts: u64,
+    pub(super) grants_before_kill: u64,
+    pub(super) grants_after_kill: u64,
+    /// Attempts completed in each second since the start.
+    attempts_by_second: Vec<u64>,
+    /// Refusal counts by problem code.
+    pub(super) refused: BTreeMap<String, u64>,
+    pub(super) unknown: u64,
+    /// Attempt latencies in microseconds.
+    pub(super) latency: Histogram<u64>,
+    pub(super) excluded: u64,
+    pub(super) holds: Vec<HoldRecord>,
+    /// The number of declined cards.
+    pub(super) declined: u64,
+    /// The start of the run.
+    pub(crate) started_at: Instant,
+    /// The attempt count and time at the end of the arrival phase.
+    pub(super) arrivals_end: Option<(u64, Instant)>,
+    /// The end of the run.
+    pub(super) finished_at: Instant,
+}
+
+impl ClientStats {
+    pub(super) fn new() -> ClientStats {
+        ClientStats {
+            attempts: 0,
+            grants_before_kill: 0,
+            grants_after_kill: 0,
+            attempts_by_second: Vec::new(),
+            refused: BTreeMap::new(),
+            unknown: 0,
+            latency: Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3)
+                .expect("the histogram bounds and precision are valid"),
+            excluded: 0,
+            holds: Vec::new(),
+            declined: 0,
+            started_at: Instant::now(),
+            arrivals_end: None,
+            finished_at: Instant::now(),
+        }
+    }
+
+    /// Counts a completed attempt, and records its latency unless it overlapped the outage.
+    pub(super) fn record_attempt(&mut self, sent_at: Instant, done_at: Instant, outage: &Outage) {
+        self.attempts += 1;
+        self.count_second(done_at);
+        if outage.overlaps(sent_at, done_at) {
+            self.excluded += 1;
+        } else {
+            let micros = u64::try_from((done_at - sent_at).as_micros()).unwrap_or(u64::MAX);
+            self.latency.saturating_record(micros);
+        }
+    }
+
+    fn count_second(&mut self, done_at: Instant) {
+        let second = usize::try_from((done_at - self.started_at).as_secs()).unwrap_or(usize::MAX);
+        while self.attempts_by_second.len() <= second {
+            self.attempts_by_second.push(0);
+        }
+        self.attempts_by_second[second] += 1;
+    }
+
+    /// Returns the highest number of attempts completed in one second.
+    pub(super) fn peak_rate(&self) -> u64 {
+        self.attempts_by_second.iter().copied().max().unwrap_or(0)
+    }
+
+    pub(super) fn record_grant(&mut self, done_at: Instant, outage: &Outage) {
+        match outage.started_before(done_at) {
+            true => self.grants_after_kill += 1,
+            false => self.grants_before_kill += 1,
+        }
+    }
+
+    pub(super) fn record_refusal(&mut self, code: &str) {
+        match self.refused.get_mut(code) {
+            Some(count) => *count += 1,
+            None => drop(self.refused.insert(code.to_owned(), 1)),
+        }
+    }
+
+    /// Marks the end of the arrival phase, in which new buyers arrive.
+    pub(crate) fn end_arrival_phase(&mut self) {
+        self.arrivals_end = Some((self.attempts, Instant::now()));
+    }
+
+    /// Returns the attempt count and duration of the arrival phase. Later attempts by returning buyers are
+    /// excluded.
+    pub(super) fn arrival_phase(&self) -> (u64, Duration) {
+        let (attempts, finished_at) = self.arrivals_end.unwrap_or((self.attempts, self.finished_at));
+        (attempts, finished_at - self.started_at)
+    }
+}

@@ -1,0 +1,198 @@
+//! Verifies the results acknowledged to the clients against the state of every node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinSet;
+
+use super::Error;
+use super::hold::{HoldOutcome, HoldRecord};
+use super::orders;
+use super::stats::ClientStats;
+use super::workload::Workload;
+use crate::client::{self, Api, AuditReport, Call, Order, Stock};
+
+/// How long a restarted node may take to catch up.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// The number of holds fetched concurrently.
+const HOLD_CHECK_CONCURRENCY: usize = 32;
+
+/// A node to verify.
+#[derive(Clone, Debug)]
+pub(crate) struct VerifiedNode {
+    /// The name used in messages.
+    pub(crate) name: String,
+    pub(crate) api: Arc<Api>,
+}
+
+/// The result of a verification.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct VerificationReport {
+    pub(crate) ok: bool,
+    /// Descriptions of the violations found.
+    pub(crate) violations: Vec<String>,
+    /// The number of nodes that responded.
+    pub(super) nodes: usize,
+    /// The error for each node that did not respond.
+    pub(crate) unheard: Vec<String>,
+    /// The number of acknowledged holds that were checked.
+    pub(super) holds: usize,
+    /// The number of orders placed by this run's buyers.
+    pub(super) orders: u64,
+}
+
+impl VerificationReport {
+    /// Returns the number of orders placed by this run's buyers.
+    pub(crate) fn orders(&self) -> u64 {
+        self.orders
+    }
+
+    /// Adds violations found by other checks.
+    pub(crate) fn with_violations(mut self, violations: &[String]) -> VerificationReport {
+        self.violations.extend(violations.iter().cloned());
+        self.ok = self.violations.is_empty();
+        self
+    }
+}
+
+/// Verifies every reachable node, giving lagging ones time to catch up. With `sold_out`, also requires one
+/// order per unit.
+pub(crate) async fn verify(
+    workload: &Workload,
+    nodes: &[VerifiedNode],
+    stats: &ClientStats,
+    sold_out: bool,
+) -> Result<VerificationReport, Error> {
+    let holds = &stats.holds;
+    let mut result = VerificationReport { holds: holds.len(), ..VerificationReport::default() };
+    let mut reachable = Vec::new();
+    for node in nodes {
+        match retry_check(CATCH_UP_TIMEOUT, async || audit(&node.api, workload).await).await {
+            Err(Error::Client(client::Error::NoResponse { tried })) => result.unheard.push(tried),
+            violations => {
+                let name = &node.name;
+                let violations = violations?.into_iter().map(|violation| format!("{name}: {violation}"));
+                result.violations.extend(violations);
+                reachable.push(node.clone());
+            }
+        }
+    }
+    if reachable.is_empty() {
+        return Err(client::Error::NoResponse { tried: result.unheard.join("; ") }.into());
+    }
+    result.nodes = reachable.len();
+    result.violations.extend(check_holds(&reachable, holds).await?);
+    for VerifiedNode { name, api } in &reachable {
+        let violations = retry_check(CATCH_UP_TIMEOUT, async || {
+            let mut orders = orders::list_all(api, &workload.product).await?;
+            orders.retain(|order| workload.has_buyer(&order.buyer_id));
+            result.orders = result.orders.max(orders.len() as u64);
+            Ok(check_orders(workload, &orders, holds, sold_out))
+        });
+        let violations = violations.await?;
+        result.violations.extend(violations.into_iter().map(|violation| format!("{name}: {violation}")));
+    }
+    result.ok = result.violations.is_empty();
+    Ok(result)
+}
+
+/// Fetches a product's current stock.
+pub(crate) async fn stock(api: &Api, product: &str) -> Result<Stock, Error> {
+    Ok(api.call(Call::get(format!("/v1/products/{product}/stock"))).await?.json()?)
+}
+
+/// Repeats `check` until it finds no violations or `timeout` elapses, because a node may be lagging.
+pub(crate) async fn retry_check(
+    timeout: Duration,
+    mut check: impl AsyncFnMut() -> Result<Vec<String>, Error>,
+) -> Result<Vec<String>, Error> {
+    let start = Instant::now();
+    loop {
+        let violations = check().await?;
+        if violations.is_empty() || start.elapsed() > timeout {
+            return Ok(violations);
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+}
+
+async fn audit(api: &Api, workload: &Workload) -> Result<Vec<String>, Error> {
+    let call = Call::get("/v1/audit").query("product_id", Some(workload.product.as_str()));
+    let report: AuditReport = api.call(call).await?.json()?;
+    match report.ok {
+        true => Ok(Vec::new()),
+        false if report.violations.is_empty() => {
+            Ok(vec!["the audit failed without listing a violation".to_owned()])
+        }
+        false => Ok(report.violations),
+    }
+}
+
+/// Checks that every acknowledged hold exists and has the outcome that its client saw. Each hold is fetched
+/// from one node.
+async fn check_holds(nodes: &[VerifiedNode], holds: &[HoldRecord]) -> Result<Vec<String>, Error> {
+    let mut violations = Vec::new();
+    for (index, chunk) in holds.chunks(HOLD_CHECK_CONCURRENCY).enumerate() {
+        let mut checks = JoinSet::new();
+        for hold in chunk {
+            let (api, hold) = (Arc::clone(&nodes[index % nodes.len()].api), hold.clone());
+            checks.spawn(async move { check_hold(&api, &hold).await });
+        }
+        for checked in checks.join_all().await {
+            violations.extend(checked?);
+        }
+    }
+    Ok(violations)
+}
+
+#[derive(Debug, Deserialize)]
+struct Reservation {
+    status: String,
+    order_id: Option<String>,
+}
+
+async fn check_hold(api: &Api, hold: &HoldRecord) -> Result<Option<String>, Error> {
+    let call = Call::get(format!("/v1/reservations/{}", hold.reservation)).header("Buyer-Id", &hold.buyer);
+    let actual: Reservation = match api.call(call).await {
+        Ok(reply) => reply.json()?,
+        Err(client::Error::Refused { status: 404, .. }) => {
+            return Ok(Some(format!("acknowledged hold {} of {} is missing", hold.reservation, hold.buyer)));
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let is_consistent = hold.outcome.is_consistent_with(&actual.status, actual.order_id.as_deref());
+    Ok((!is_consistent).then(|| {
+        let HoldRecord { reservation, buyer, outcome } = hold;
+        format!("hold {reservation} of {buyer} is {}, but its client saw {outcome:?}", actual.status)
+    }))
+}
+
+/// Checks that no acknowledged order is missing, no buyer exceeds the limit and, with `sold_out`, there is
+/// one order per unit.
+fn check_orders(workload: &Workload, orders: &[Order], holds: &[HoldRecord], sold_out: bool) -> Vec<String> {
+    let mut violations = Vec::new();
+    if sold_out && orders.len() as u64 != workload.stock {
+        violations.push(format!("{} orders for {} units", orders.len(), workload.stock));
+    }
+    let mut by_buyer: BTreeMap<&str, u64> = BTreeMap::new();
+    for order in orders {
+        *by_buyer.entry(&order.buyer_id).or_default() += order.quantity;
+    }
+    violations.extend(
+        by_buyer
+            .into_iter()
+            .filter(|(_, units)| *units > workload.per_buyer)
+            .map(|(buyer, units)| format!("{buyer} bought {units} units")),
+    );
+    let listed: BTreeSet<&str> = orders.iter().map(|order| order.id.as_str()).collect();
+    let acknowledged = holds.iter().filter_map(|hold| match &hold.outcome {
+        HoldOutcome::Paid { order } => Some(order.as_str()),
+        _ => None,
+    });
+    let missing = acknowledged.filter(|order| !listed.contains(order));
+    violations.extend(missing.map(|order| format!("acknowledged order {order} is missing from the list")));
+    violations
+}

@@ -1,0 +1,45 @@
+//! The workload of a load generator run.
+
+use std::time::Duration;
+
+use crate::config::Secret;
+
+/// The product under test and the behavior of its buyers.
+#[derive(Clone, Debug)]
+pub(crate) struct Workload {
+    pub(crate) product: String,
+    /// Units available at the start.
+    pub(crate) stock: u64,
+    /// The duration of a hold.
+    pub(crate) hold: Duration,
+    /// The limit on units per buyer.
+    pub(crate) per_buyer: u64,
+    pub(crate) behavior: BuyerBehavior,
+    /// The prefix that identifies this run's buyer ids.
+    pub(crate) buyer_prefix: String,
+    /// The service token, for clusters that require one to act for buyers.
+    pub(crate) token: Option<Secret>,
+    /// The seed for the buyers' random choices.
+    pub(crate) seed: u64,
+    /// Maximum attempts in flight across all nodes.
+    pub(crate) concurrency: usize,
+}
+
+impl Workload {
+    /// Returns whether a buyer id belongs to this run.
+    pub(crate) fn has_buyer(&self, buyer: &str) -> bool {
+        buyer.strip_prefix(&self.buyer_prefix).is_some_and(|rest| rest.starts_with('-'))
+    }
+}
+
+/// The behavior of simulated buyers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BuyerBehavior {
+    /// Some buyers abandon their hold, some cancel it, and some cards are declined. Buyers retry on 429 and
+    /// 503, and return if sold-out units may become available.
+    Realistic,
+    /// Buyers make one attempt and pay for any hold.
+    Pay,
+    /// Buyers make one attempt, keep any hold until all buyers have arrived, and then cancel it.
+    HoldOnly,
+}

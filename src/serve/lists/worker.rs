@@ -1,0 +1,129 @@
+//! The thread that builds, caches and pages a node's lists.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use engine::lists::{self, Filter, ListCursor, Page, ShardLists};
+use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
+use engine::{OrderId, ReservationId, Shard, ShardId};
+use futures_util::future::join_all;
+use raft::node::Node;
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+
+/// Maximum age of the state that a page shows.
+const MAX_STALENESS: Duration = Duration::from_millis(500);
+/// Idle time after which the lists are dropped, because they keep an old snapshot of the state in memory.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A request to the list worker.
+pub(super) enum ListRequest {
+    Reservations(PageRequest<ReservationStatus, ReservationId, ReservationView>),
+    Orders(PageRequest<OrderStatus, OrderId, OrderView>),
+}
+
+/// The parameters and reply channel of a page request.
+pub(super) struct PageRequest<S, I, T> {
+    pub(super) filter: Filter<S>,
+    pub(super) after: Option<I>,
+    pub(super) limit: usize,
+    pub(super) reply: oneshot::Sender<Page<T>>,
+}
+
+pub(super) struct ListWorker {
+    node: Weak<Node>,
+    runtime: Handle,
+    is_stale: Arc<AtomicBool>,
+    /// Lists for every shard, or empty if none are cached.
+    shards: Vec<ShardLists>,
+    refreshed_at: Instant,
+}
+
+impl ListWorker {
+    pub(super) fn new(node: Weak<Node>, runtime: Handle, is_stale: Arc<AtomicBool>) -> ListWorker {
+        ListWorker { node, runtime, is_stale, shards: Vec::new(), refreshed_at: Instant::now() }
+    }
+
+    /// Serves requests until all senders are dropped.
+    pub(super) fn run(mut self, requests: &Receiver<ListRequest>) {
+        loop {
+            match requests.recv_timeout(IDLE_TIMEOUT) {
+                // A panic fails only this request. The lists may be partly refreshed, so discard them.
+                Ok(request) => match catch_unwind(AssertUnwindSafe(|| self.handle(request))) {
+                    Ok(_replied) => {}
+                    Err(_panic) => self.shards = Vec::new(),
+                },
+                Err(RecvTimeoutError::Timeout) => self.shards = Vec::new(),
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
+        }
+    }
+
+    /// Serves one request. Returns `None`, dropping the reply channel, if the node is stopping or the client
+    /// has gone.
+    fn handle(&mut self, request: ListRequest) -> Option<()> {
+        match request {
+            ListRequest::Reservations(PageRequest { filter, after, limit, reply }) => {
+                self.refresh_for(&reply)?;
+                let cursor = self.resolve_cursor(after, |id| id.shard(), Shard::reservation_cursor)?;
+                reply.send(lists::reservations(&self.shards, &filter, cursor, limit)).ok()
+            }
+            ListRequest::Orders(PageRequest { filter, after, limit, reply }) => {
+                self.refresh_for(&reply)?;
+                let cursor = self.resolve_cursor(after, |id| id.shard(), Shard::order_cursor)?;
+                reply.send(lists::orders(&self.shards, &filter, cursor, limit)).ok()
+            }
+        }
+    }
+
+    /// Refreshes the lists if they are stale. Returns `None` without doing so if the client has gone.
+    fn refresh_for<T>(&mut self, reply: &oneshot::Sender<T>) -> Option<()> {
+        if reply.is_closed() {
+            return None;
+        }
+        let is_stale = self.is_stale.swap(false, Ordering::Acquire);
+        if !is_stale && !self.shards.is_empty() && self.refreshed_at.elapsed() < MAX_STALENESS {
+            return Some(());
+        }
+        let now = Instant::now();
+        let node = self.node.upgrade()?;
+        let snapshots = (0..node.config().shards).map(|shard| node.state_snapshot(ShardId(shard)));
+        let snapshots: Option<Vec<_>> = self.runtime.block_on(join_all(snapshots)).into_iter().collect();
+        drop(node);
+        let mut cached = std::mem::take(&mut self.shards).into_iter();
+        let mut shards = Vec::new();
+        for snapshot in snapshots? {
+            // Millions of records take seconds. The node can stop in the meantime, and then the work is
+            // abandoned.
+            if self.node.strong_count() == 0 {
+                return None;
+            }
+            shards.push(match cached.next() {
+                Some(mut lists) => {
+                    lists.update(snapshot);
+                    lists
+                }
+                None => ShardLists::new(snapshot),
+            });
+        }
+        (self.shards, self.refreshed_at) = (shards, now);
+        Some(())
+    }
+
+    /// Resolves the `after` id to a cursor. An id with a nonexistent shard is treated like any other unknown
+    /// id.
+    fn resolve_cursor<I: Copy + Send + 'static>(
+        &self,
+        after: Option<I>,
+        shard: fn(I) -> ShardId,
+        cursor_of: fn(&Shard, I) -> ListCursor,
+    ) -> Option<Option<ListCursor>> {
+        let Some(after) = after else { return Some(None) };
+        let node = self.node.upgrade()?;
+        let shard = ShardId(shard(after).0 % node.config().shards);
+        self.runtime.block_on(node.inspect(shard, move |engine| cursor_of(engine, after))).map(Some)
+    }
+}

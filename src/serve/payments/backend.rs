@@ -1,0 +1,101 @@
+//! The gateway's payments backend.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use cashier::ProviderHandle;
+use engine::command::ProviderEvent as NoticeCommand;
+use engine::{BuyerId, Command, CommandResult, Currency};
+use gateway::port::{
+    PaymentAccount, Payments, ProviderAmountLimits, ProviderWebhookError, ProviderWebhookOutcome,
+};
+use payment::webhook::{ProviderEventKind, VerifiedEvent};
+use raft::node::Node;
+use raft::shard::request::ShardOp;
+use tracing::{debug, warn};
+
+/// The [`Payments`] implementation backed by this node.
+pub(in crate::serve) struct NodePayments {
+    pub(super) node: Arc<Node>,
+    pub(super) provider_handle: Option<ProviderHandle>,
+}
+
+impl NodePayments {
+    /// Commits a provider event to the log of its reservation's shard.
+    async fn record_event(
+        &self,
+        event: VerifiedEvent,
+        deadline: Instant,
+    ) -> Result<ProviderWebhookOutcome, ProviderWebhookError> {
+        let Some(reservation) = event.reservation.filter(|id| id.shard().0 < self.node.config().shards)
+        else {
+            debug!(event = %event.event, "provider event does not reference a reservation of this cluster");
+            return Ok(ProviderWebhookOutcome::UnknownPayment);
+        };
+        let (intent, refund, kind) = (event.intent, event.operator_refund, event.kind);
+        let command =
+            Command::ProviderEvent(NoticeCommand { event: event.event, reservation, intent, refund });
+        let result =
+            self.node.request(reservation.shard(), ShardOp::Command(command, None), deadline.into()).await;
+        match result {
+            Ok(CommandResult::Done { .. }) => Ok(ProviderWebhookOutcome::Recorded),
+            Ok(CommandResult::Refused(refusal)) if kind == ProviderEventKind::Refund => {
+                warn!(%reservation, ?refusal, "a refund changed, but its payment is no longer stored; run `flashsale reconcile`");
+                Ok(ProviderWebhookOutcome::UnknownPayment)
+            }
+            Ok(CommandResult::Refused(refusal)) => {
+                debug!(%reservation, ?refusal, "provider event references a reservation that is no longer stored");
+                Ok(ProviderWebhookOutcome::UnknownPayment)
+            }
+            Err(_) => Err(ProviderWebhookError::Unavailable),
+        }
+    }
+}
+
+impl Payments for NodePayments {
+    fn is_configured(&self) -> bool {
+        self.provider_handle.is_some()
+    }
+
+    fn account_for(&self, buyer: &BuyerId) -> Option<PaymentAccount> {
+        let account = self.provider_handle.as_ref()?.provider().accounts().for_buyer(buyer);
+        let (name, publishable_key) = (account.name.clone(), account.publishable_key.clone());
+        Some(PaymentAccount { name, publishable_key })
+    }
+
+    fn amount_limits(&self, currency: Currency) -> Option<ProviderAmountLimits> {
+        let payment::AmountLimits { min: least, max: most, step } =
+            payment::AmountLimits::for_currency(currency)?;
+        Some(ProviderAmountLimits { min: least, max: most, step })
+    }
+
+    async fn receive_webhook(
+        &self,
+        signature: &str,
+        body: Bytes,
+        deadline: Instant,
+    ) -> Result<ProviderWebhookOutcome, ProviderWebhookError> {
+        let Some(provider_handle) = &self.provider_handle else {
+            return Err(ProviderWebhookError::NotConfigured);
+        };
+        let event =
+            provider_handle.verifier().verify(signature, &body, unix_now_secs()).map_err(|rejected| {
+                // Any client can send invalid events, so log them only at debug level. A metric counts them.
+                debug!("rejected a provider event: {rejected}");
+                ProviderWebhookError::Invalid { reason: rejected.to_string() }
+            })?;
+        match event.kind {
+            ProviderEventKind::Intent | ProviderEventKind::Refund => self.record_event(event, deadline).await,
+            ProviderEventKind::Dispute => {
+                warn!(event = %event.event, intent = ?event.intent, "a payment is disputed; review it at the provider");
+                Ok(ProviderWebhookOutcome::Ignored)
+            }
+            ProviderEventKind::Other => Ok(ProviderWebhookOutcome::Ignored),
+        }
+    }
+}
+
+fn unix_now_secs() -> u64 {
+    wall_clock::now().as_secs()
+}

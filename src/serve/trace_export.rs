@@ -1,0 +1,64 @@
+//! Exports traces to an OTLP collector.
+
+use std::time::Duration;
+
+use opentelemetry::{KeyValue, global};
+use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig, WithHttpConfig};
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::trace::SdkTracerProvider;
+
+use crate::config::{Config, TracesConfig};
+
+/// Timeout for flushing the remaining spans at shutdown.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Exports spans in batches from a dedicated thread. Spans are dropped if the collector is slow or down.
+pub(super) struct TraceExporter(SdkTracerProvider);
+
+/// Builds a blocking HTTP client that ignores proxy environment variables. It is built on another thread
+/// because it must not be created inside a runtime.
+fn http_client() -> reqwest::blocking::Client {
+    let client =
+        || reqwest::blocking::Client::builder().no_proxy().build().expect("a client without TLS builds");
+    std::thread::spawn(client).join().expect("the thread does not panic")
+}
+
+impl TraceExporter {
+    /// Starts tracing requests, if a collector is configured.
+    pub(super) fn start(config: &Config, node: u64) -> Result<Option<TraceExporter>, ExporterBuildError> {
+        config
+            .traces
+            .as_ref()
+            .map(|traces| TraceExporter::open(traces, &config.cluster.name, node))
+            .transpose()
+    }
+
+    fn open(traces: &TracesConfig, cluster: &str, node: u64) -> Result<TraceExporter, ExporterBuildError> {
+        let exporter = SpanExporter::builder()
+            .with_http()
+            .with_http_client(http_client())
+            .with_endpoint(&traces.endpoint);
+        let exporter = exporter.build()?;
+        let attributes = [
+            KeyValue::new("service.namespace", cluster.to_owned()),
+            KeyValue::new("service.instance.id", node.to_string()),
+            KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
+        ];
+        let resource =
+            Resource::builder_empty().with_service_name("flashsale").with_attributes(attributes).build();
+        let provider =
+            SdkTracerProvider::builder().with_batch_exporter(exporter).with_resource(resource).build();
+        global::set_tracer_provider(provider.clone());
+        traces::set_sample_interval(traces.one_in);
+        Ok(TraceExporter(provider))
+    }
+
+    /// Flushes the remaining spans and stops the exporter.
+    pub(super) async fn shutdown(self) {
+        traces::set_sample_interval(0);
+        let result = tokio::task::spawn_blocking(move || self.0.shutdown_with_timeout(FLUSH_TIMEOUT)).await;
+        if !matches!(result, Ok(Ok(()))) {
+            tracing::info!("could not flush the remaining spans to the trace collector");
+        }
+    }
+}

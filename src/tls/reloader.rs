@@ -1,0 +1,117 @@
+//! Reloads a value when its source files change.
+
+use std::fs::Metadata;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use tokio::sync::watch;
+
+use super::Error;
+
+/// Value loaded from files. If a reload fails, the error is logged once and the previous value stays in use.
+pub(super) struct Reloader<T> {
+    /// Description for log messages.
+    description: &'static str,
+    files: Vec<PathBuf>,
+    load: Box<dyn Fn() -> Result<T, Error> + Send>,
+    /// File stamps at the last load.
+    loaded_stamps: Vec<Option<FileStamp>>,
+    /// File stamps at the last poll.
+    polled_stamps: Vec<Option<FileStamp>>,
+    latest: watch::Sender<T>,
+}
+
+/// Inode, length and modification time (seconds and nanoseconds) of a file.
+type FileStamp = (u64, u64, i64, i64);
+
+impl<T: Send + Sync + 'static> Reloader<T> {
+    /// Loads the initial value. Blocks.
+    pub(super) fn open(
+        description: &'static str,
+        files: Vec<PathBuf>,
+        load: impl Fn() -> Result<T, Error> + Send + 'static,
+    ) -> Result<Reloader<T>, Error> {
+        let stamps = stamps(&files);
+        let latest = watch::Sender::new(load()?);
+        Ok(Reloader {
+            description,
+            files,
+            load: Box::new(load),
+            loaded_stamps: stamps.clone(),
+            polled_stamps: stamps,
+            latest,
+        })
+    }
+
+    /// Returns a receiver of the latest value.
+    pub(super) fn subscribe(&self) -> watch::Receiver<T> {
+        self.latest.subscribe()
+    }
+
+    /// Reloads if the files have changed and were stable since the previous poll. Waiting avoids reading a
+    /// partly copied file, or a new certificate with its old key. Blocks.
+    pub(super) fn poll(&mut self) {
+        let now = stamps(&self.files);
+        let is_stable = now == self.polled_stamps;
+        self.polled_stamps.clone_from(&now);
+        if now == self.loaded_stamps || !is_stable {
+            return;
+        }
+        self.loaded_stamps = now;
+        let description = self.description;
+        match (self.load)() {
+            Ok(new) => {
+                self.latest.send_replace(new);
+                tracing::info!("reloaded {description}");
+            }
+            Err(error) => {
+                tracing::error!("failed to reload {description}, keeping the previous version: {error}")
+            }
+        }
+    }
+}
+
+fn stamps(files: &[PathBuf]) -> Vec<Option<FileStamp>> {
+    files.iter().map(|file| stamp(file)).collect()
+}
+
+fn stamp(file: &Path) -> Option<FileStamp> {
+    let to_stamp = |file: Metadata| (file.ino(), file.len(), file.mtime(), file.mtime_nsec());
+    std::fs::metadata(file).ok().map(to_stamp)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reloads_stable_changes_and_keeps_value_on_error() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let file = dir.path().join("number");
+        let write = |text: &str| {
+            let temp_path = dir.path().join("aside");
+            std::fs::write(&temp_path, text)
+                .and_then(|()| std::fs::rename(&temp_path, &file))
+                .expect("written");
+        };
+        write("1");
+        let path = file.clone();
+        let load = move || {
+            let text = std::fs::read_to_string(&path).expect("file exists");
+            text.parse::<u32>().map_err(|_| Error::Missing { path: path.clone(), what: "number" })
+        };
+        let mut reloader = Reloader::open("a number", vec![file.clone()], load).expect("valid initial value");
+        let latest = reloader.subscribe();
+        let mut poll_and_get = || {
+            reloader.poll();
+            *latest.borrow()
+        };
+        assert_eq!(poll_and_get(), 1);
+        write("2");
+        assert_eq!([poll_and_get(), poll_and_get()], [1, 2], "a change is loaded on the second poll");
+        write("three");
+        assert_eq!([poll_and_get(), poll_and_get(), poll_and_get()], [2, 2, 2]);
+        write("4");
+        assert_eq!([poll_and_get(), poll_and_get()], [2, 4]);
+    }
+}

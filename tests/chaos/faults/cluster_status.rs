@@ -1,0 +1,35 @@
+//! Audit and cluster status while nodes are down: unreachable nodes are listed, and no leader is reported
+//! without a quorum.
+
+use std::time::Duration;
+
+use serde_json::json;
+
+use cluster::{Cluster, Settings, ShardState, until};
+
+const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[tokio::test]
+async fn status_lists_unreachable_nodes_and_no_leader_without_quorum() {
+    let mut cluster = Cluster::start(Settings::default()).await;
+    let api = cluster.api.clone();
+    let all_shards = async |predicate: fn(&ShardState) -> bool| {
+        api.shards(1).await.is_some_and(|shards| !shards.is_empty() && shards.iter().all(predicate))
+    };
+    let all_up = api.audit(1).await.expect("an audit");
+    assert_eq!((&all_up["ok"], &all_up["not_reached"]), (&json!(true), &json!([])), "{all_up}");
+
+    cluster.kill(&[3]);
+    let has_failed_over = || all_shards(|shard| shard.leader.is_some_and(|leader| leader != 3));
+    until("the others lead all shards", WAIT_TIMEOUT, has_failed_over).await;
+    let two_up = api.audit(1).await.expect("an audit");
+    assert_eq!(
+        (&two_up["ok"], &two_up["reached"], &two_up["not_reached"]),
+        (&json!(true), &json!([1, 2]), &json!([3]))
+    );
+
+    cluster.kill(&[2]);
+    until("no leader is reported", WAIT_TIMEOUT, || all_shards(|shard| shard.leader.is_none())).await;
+    let one_up = api.audit(1).await.expect("an audit");
+    assert_eq!((&one_up["ok"], &one_up["not_reached"]), (&json!(false), &json!([2, 3])), "{one_up}");
+}

@@ -1,0 +1,66 @@
+//! A request that waits unread on a paused node must not be granted after its retry was refused on another
+//! node.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use cluster::{ApiRequest, Cluster, Product, ReserveAttempt, Settings, let_time_pass};
+
+/// Time that the buyer waits before retrying on another node. Must be long enough for the node to detect the
+/// pause.
+const CLIENT_TIMEOUT: Duration = Duration::from_millis(300);
+
+#[tokio::test]
+async fn request_read_after_pause_is_not_granted_after_refusal() {
+    let mut cluster = Cluster::start(Settings::default()).await;
+    cluster.api.put_product(&Product::new("shoe", 1)).await;
+    let leader = cluster.leader_of("shoe").await;
+    let [paused, other] = cluster.others(leader);
+    let attempt =
+        ReserveAttempt { product: "shoe".to_owned(), buyer: "first".to_owned(), key: "first".to_owned() };
+    let held =
+        cluster.api.send_with_retry(leader, &attempt.request()).await.response.expect("definite response");
+
+    cluster.pause(paused);
+    let unread = send_attempt(cluster.ports.http(paused)).await;
+    let_time_pass(CLIENT_TIMEOUT).await;
+    let refused = read_response(send_attempt(cluster.ports.http(other)).await).await;
+    assert!(refused.starts_with("HTTP/1.1 409") && refused.contains("sold_out"), "{refused}");
+    let cancel = ApiRequest::new(reqwest::Method::DELETE, format!("/v1/reservations/{}", held.text("id")));
+    let cancelled = cluster
+        .api
+        .send_with_retry(leader, &cancel.buyer("first"))
+        .await
+        .response
+        .expect("definite response");
+    assert_eq!(cancelled.status, 200, "{cancelled:?}");
+    cluster.resume(paused);
+
+    let late = read_response(unread).await;
+    assert!(late.starts_with("HTTP/1.1 503") && late.contains("unavailable"), "{late}");
+    let stock = cluster.api.stock(leader, "shoe").await.expect("node responds");
+    assert_eq!(stock["held"], 0, "no unacknowledged hold may exist: {stock}");
+}
+
+/// Sends a reservation request with a fixed idempotency key. Returns once the kernel has accepted the bytes,
+/// even if the node is paused.
+async fn send_attempt(node: SocketAddr) -> TcpStream {
+    let body = r#"{"quantity":1}"#;
+    let request = format!(
+        "POST /v1/products/shoe/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: second\r\nIdempotency-Key: second\r\n\
+         Content-Type: application/json\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
+        body.len()
+    );
+    let mut stream = TcpStream::connect(node).await.expect("kernel accepts the connection");
+    stream.write_all(request.as_bytes()).await.expect("kernel buffers the request");
+    stream
+}
+
+async fn read_response(mut stream: TcpStream) -> String {
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.expect("response is readable");
+    response
+}

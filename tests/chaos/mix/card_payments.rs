@@ -1,0 +1,119 @@
+//! Card payments that run during the random mix, against a provider with its own faults.
+
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+
+use cluster::invariants::{assert_no_violations, charged_once, check_settled};
+use cluster::{
+    AttemptRecord, Card, Checkout, Cluster, Customer, HoldState, NODES, Product, ProviderSimulator, TestRng,
+    until,
+};
+
+/// Units for card payments in each round.
+const STOCK: u64 = 12;
+const CUSTOMERS: usize = 16;
+/// Number of concurrent customers.
+const CONCURRENCY: usize = 4;
+/// Time allowed for payment tasks to finish. Retry backoff doubles up to one minute.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Card sequences to choose from. Each ends with a card that passes authentication if challenged.
+const WALLETS: [&[Card]; 5] = [
+    &[Card::GOOD.passing_auth()],
+    &[Card::GOOD.passing_auth()],
+    &[Card::INSUFFICIENT_FUNDS, Card::GOOD.passing_auth()],
+    &[Card::AUTH_SUCCEEDS],
+    &[Card::AUTH_FAILS, Card::GOOD.passing_auth()],
+];
+
+/// Provider faults as (kind, options, probability per request or event).
+const PROVIDER_FAULTS: [(&str, &str, f64); 9] = [
+    ("reset_before", "", 0.03),
+    ("reset_after", "", 0.05),
+    ("conflict", "", 0.02),
+    ("rate_limit", "", 0.02),
+    ("error_before", "", 0.02),
+    ("error_after", "", 0.03),
+    ("delay_before", "milliseconds = 700", 0.03),
+    ("delay_after", "milliseconds = 700", 0.03),
+    ("webhook_drop", "event = \"*\"", 0.3),
+];
+
+/// The provider simulator and the results of all card payments.
+pub(crate) struct CardPayments {
+    provider: ProviderSimulator,
+    products: Vec<String>,
+    records: Vec<AttemptRecord>,
+}
+
+/// The card payments of a round in progress.
+pub(crate) type PendingPayments = BoxFuture<'static, Vec<AttemptRecord>>;
+
+impl CardPayments {
+    /// Starts the provider simulator. Call this before starting any node.
+    pub(crate) async fn prepare(cluster: &Cluster) -> CardPayments {
+        let rule = |(kind, options, probability): (&str, &str, f64)| {
+            format!(
+                "[[fault]]\nkind = \"{kind}\"\ntimes_per_order = 2\nprobability = {probability}\n{options}\n"
+            )
+        };
+        let script: String = PROVIDER_FAULTS.into_iter().map(rule).collect();
+        CardPayments {
+            provider: ProviderSimulator::start(cluster, &script).await,
+            products: Vec::new(),
+            records: Vec::new(),
+        }
+    }
+
+    /// Creates the round's product and starts its customers.
+    pub(crate) async fn start_round(&mut self, cluster: &Cluster, round: u64) -> PendingPayments {
+        let product = Product::new(format!("card-{round}"), STOCK).with_provider_payment();
+        cluster.api.put_product(&product).await;
+        let mut rng = TestRng::new(cluster.seed, (1 << 40) + round);
+        let number = usize::try_from(round).expect("few rounds") * CUSTOMERS;
+        let customers = (number..number + CUSTOMERS).map(|number| {
+            let customer = Customer::new(&product.id, number, rng.pick(&WALLETS));
+            if rng.below(2) == 0 { customer.single_request() } else { customer }
+        });
+        let customers = customers.collect();
+        self.products.push(product.id);
+        let task = tokio::spawn(Checkout::new(cluster).run_all(customers, CONCURRENCY));
+        Box::pin(async { task.await.expect("buyer task does not panic") })
+    }
+
+    /// Waits for the round's customers and for their payments to settle, then checks for duplicate charges.
+    /// All nodes must be running.
+    pub(crate) async fn finish_round(&mut self, cluster: &Cluster, pending: PendingPayments) {
+        let records = pending.await;
+        let unknown = records.iter().filter(|record| record.hold_state == HoldState::Unknown);
+        let mut violations: Vec<String> =
+            unknown.map(|record| format!("I10: no definite outcome: {record:?}")).collect();
+        self.records.extend(records);
+        self.provider.wait_until_settled().await;
+        until("no payment tasks remain", SETTLE_TIMEOUT, || async {
+            cluster.api.payment_tasks(&NODES).await == Some(0)
+        })
+        .await;
+        violations.extend(charged_once::violations(&self.provider.ledger()));
+        assert_no_violations(&self.provider, violations);
+    }
+
+    /// Checks the provider's ledger against every node's orders, for all rounds.
+    pub(crate) async fn check(&self, cluster: &Cluster) {
+        let products: Vec<&str> = self.products.iter().map(String::as_str).collect();
+        check_settled(cluster, &self.provider, &products, &self.records).await;
+        assert!(self.paid() > 0, "no payment succeeded");
+        assert!(self.provider.fault_counts().iter().sum::<u64>() > 0, "no provider fault fired");
+    }
+
+    /// Formats the totals so far.
+    pub(crate) fn summary(&self) -> String {
+        let faults: u64 = self.provider.fault_counts().iter().sum();
+        format!("{} of {} paid by card, {faults} provider faults", self.paid(), self.records.len())
+    }
+
+    fn paid(&self) -> usize {
+        self.records.iter().filter(|record| matches!(record.hold_state, HoldState::Paid { .. })).count()
+    }
+}

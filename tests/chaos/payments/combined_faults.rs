@@ -1,0 +1,251 @@
+//! Payments under all faults at once: failed, lost and stalled provider calls; dropped, duplicated, late and
+//! forged webhooks; slow or absent buyers; refunds; and node kills. Everything must settle, and the
+//! provider's ledger must show no duplicate, unmatched or late charge.
+//!
+//! For the long version, run `FLASHSALE_PAYMENTS=1000 FLASHSALE_SEED=7 cargo test --test chaos payments:: --
+//! --nocapture`. It adds buyers that abandon authentication, and more calls that outlast the client's
+//! timeout.
+
+use std::future::ready;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use tokio::sync::Semaphore;
+
+use super::buyers::{ProductIds, generate_customer};
+use super::coverage::{PAYMENTS_PER_KILL_CYCLE, ScenarioCoverage};
+use super::forger::EventForger;
+use super::provider_faults::ProviderFaults;
+use super::sale::{PRODUCT, SaleFixture};
+use super::session::{BuyerSession, SessionRunner};
+use super::settlement::{FinalState, SettlementReader};
+use cluster::invariants::{
+    Violations, assert_no_violations, check_settled, conservation, payment_deadlines, recovery,
+};
+use cluster::{
+    AvailabilityProbe, Cluster, Customer, HoldState, KillCycle, NODES, Product, ProductRotation,
+    ProviderSimulator, StockSampler, TestRng,
+};
+use cluster::{Settings, shard_of, until, until_empty};
+
+/// Default for `FLASHSALE_PAYMENTS`.
+const PAYMENTS: usize = 150;
+/// Number of payments from which a run counts as long.
+const LONG_RUN_MIN: usize = 500;
+/// Number of concurrent checkouts.
+const CONCURRENCY: usize = 32;
+/// Minimum number of payments in flight before a kill cycle starts.
+const IN_FLIGHT_MIN: u64 = 8;
+/// Hold duration of the product whose holds reach their expiry time during payment.
+const SHORT_HOLD_SECONDS: u64 = 5;
+/// Time allowed to reach the progress that the next kill waits for.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(120);
+/// Time allowed for a payment: the two-minute payment window, plus a cancellation whose responses are lost.
+const PAYMENT_TIMEOUT: Duration = Duration::from_secs(300);
+/// Interval for rechecking succeeded refunds. Short, so that a later failure is found during the test even if
+/// its webhook is dropped.
+const REFUND_RECHECK: &str = "5s";
+/// Time allowed for everything to settle after the last buyer. Stalled calls time out after 80 seconds, and
+/// retry backoff grows to 60.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(300);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn payments_settle_under_combined_faults() {
+    let payments =
+        std::env::var("FLASHSALE_PAYMENTS").map_or(PAYMENTS, |payments| payments.parse().expect("a number"));
+    let is_long = payments >= LONG_RUN_MIN;
+    let script = |seed| ProviderFaults::new(seed, is_long).script();
+    let settings = Settings { refund_recheck: Some(REFUND_RECHECK), ..Settings::with_provider() };
+    let SaleFixture { mut cluster, provider, checkout, sampler } =
+        SaleFixture::start_with(settings, payments as u64, script).await;
+    let started_at = Instant::now();
+    let (provider, provider_faults) = (Arc::new(provider), ProviderFaults::new(cluster.seed, is_long));
+    let (products, short_sampler) = create_short_hold_product(&cluster, payments).await;
+    let forger = EventForger::start(&cluster, Arc::clone(&provider));
+    let runner = SessionRunner {
+        api: cluster.api.clone(),
+        checkout: checkout.with_timeout(PAYMENT_TIMEOUT),
+        timeline: cluster.timeline.clone(),
+        seed: cluster.seed,
+    };
+    let customers = (0..payments).map(|number| generate_customer(cluster.seed, number, &products, is_long));
+    let customers: Vec<Customer> = customers.collect();
+    let completed = Arc::new(AtomicU64::new(0));
+    let buyers = tokio::spawn(run_sessions(runner.clone(), customers.clone(), Arc::clone(&completed)));
+    let kill_cycles = run_kill_cycles(&mut cluster, &runner, &products, payments, &completed).await;
+    let sessions = buyers.await.expect("buyer task does not panic");
+    cluster.wait_until_ready().await;
+    let forged = forger.stop().await;
+    cluster.timeline.record(format!(
+        "all buyers finished; provider faults: {:?}",
+        provider_faults.fire_counts(&provider)
+    ));
+
+    let mut samples = sampler.stop().await;
+    samples.extend(short_sampler.stop().await);
+    let outages: Vec<Duration> = kill_cycles.iter().map(|cycle| cycle.outage).collect();
+    let mut violations = Violations::default();
+    violations
+        .add(conservation::violations(&samples, payments as u64))
+        .add(recovery::violations(&outages))
+        .assert_none();
+    let final_state = wait_until_settled(&cluster, &provider, &products, &sessions).await;
+    check_settled(&cluster, &provider, &[&products.long, &products.short], &final_state.records).await;
+    check_alarms(&cluster, &final_state).await;
+    check_attempt_replays(&cluster, &customers, &final_state).await;
+    let mut violations = Violations::default();
+    violations
+        .add(payment_deadlines::violations(&final_state.timings))
+        .add(intent_count_violations(&provider, &provider_faults, &final_state))
+        .add(provider_faults.unfired(&provider));
+    let coverage = ScenarioCoverage::new(&sessions, &final_state, &kill_cycles, &forged);
+    violations.add(coverage.missing(is_long)).add(forged.violations).assert_none();
+    let fired = provider_faults
+        .fire_counts(&provider)
+        .into_iter()
+        .filter(|((kind, _), _)| !kind.starts_with("webhook"));
+    let fault_count: u64 = fired.map(|(_, times)| times).sum();
+    let (elapsed, longest_outage) = (started_at.elapsed(), outages.iter().max());
+    eprintln!(
+        "seed {}, {fault_count} faults in {elapsed:.1?}, longest outage {longest_outage:.1?}: {coverage:?}",
+        cluster.seed
+    );
+}
+
+/// Creates the short-hold product on a different shard and starts sampling its stock.
+async fn create_short_hold_product(cluster: &Cluster, payments: usize) -> (ProductIds, StockSampler) {
+    let other = (shard_of(PRODUCT) + 1) % 3;
+    let short = Product::on_shard(other, "dash", payments as u64)
+        .with_hold_seconds(SHORT_HOLD_SECONDS)
+        .with_provider_payment();
+    let products = ProductIds { long: PRODUCT.to_owned(), short: short.id.clone() };
+    let rotation = ProductRotation::start(cluster.api.clone(), short, false).await;
+    (products, StockSampler::start(cluster, rotation))
+}
+
+/// Runs all customers, `CONCURRENCY` at a time. Polling an abandoned payment does not hold a permit.
+async fn run_sessions(
+    runner: SessionRunner,
+    customers: Vec<Customer>,
+    completed: Arc<AtomicU64>,
+) -> Vec<BuyerSession> {
+    let semaphore = Arc::new(Semaphore::new(CONCURRENCY));
+    let sessions = customers.into_iter().enumerate().map(|(number, customer)| {
+        let (runner, semaphore, completed) = (runner.clone(), Arc::clone(&semaphore), Arc::clone(&completed));
+        tokio::spawn(async move {
+            let permit = semaphore.acquire_owned().await.expect("semaphore is never closed");
+            let session = runner.run(&customer, number).await;
+            drop(permit);
+            completed.fetch_add(1, Relaxed);
+            runner.poll_if_abandoned(session).await
+        })
+    });
+    let sessions: Vec<_> = sessions.collect();
+    join_all(sessions).await.into_iter().map(|session| session.expect("buyer task does not panic")).collect()
+}
+
+/// Runs kill cycles while payments are in flight. Each targets a random product's shard, and every other one
+/// always kills its leader.
+async fn run_kill_cycles(
+    cluster: &mut Cluster,
+    runner: &SessionRunner,
+    products: &ProductIds,
+    payments: usize,
+    completed: &AtomicU64,
+) -> Vec<KillCycle> {
+    let mut probe = AvailabilityProbe::start(&cluster.api).await;
+    let mut rng = TestRng::new(cluster.seed, u64::MAX);
+    let mut kill_cycles = Vec::new();
+    let count = (payments / PAYMENTS_PER_KILL_CYCLE).max(1);
+    for number in 1..=count {
+        let enough = (payments * number / (count + 2)) as u64;
+        until("enough checkouts are complete and others are in flight", PROGRESS_TIMEOUT, || {
+            ready(completed.load(Relaxed) >= enough && runner.checkout.in_flight() >= IN_FLIGHT_MIN)
+        })
+        .await;
+        let target = rng.pick(&[&products.long, &products.short]);
+        let cycle = match number % 2 {
+            1 => KillCycle::run_on_leader(cluster, &mut probe, &mut rng, target).await,
+            _ => KillCycle::run_random(cluster, &mut probe, &mut rng, target).await,
+        };
+        cluster.timeline.record(format!("{cycle:?}; {} checkouts complete", completed.load(Relaxed)));
+        kill_cycles.push(cycle);
+    }
+    kill_cycles
+}
+
+/// Waits until all payments have settled, and returns their final state.
+async fn wait_until_settled(
+    cluster: &Cluster,
+    provider: &ProviderSimulator,
+    products: &ProductIds,
+    sessions: &[BuyerSession],
+) -> FinalState {
+    let unknown = sessions.iter().filter(|session| session.record.hold_state == HoldState::Unknown);
+    let unknown = unknown.map(|session| format!("I10: no definite outcome: {session:?}")).collect();
+    assert_no_violations(provider, unknown);
+    let reader = SettlementReader { api: &cluster.api, provider, products };
+    until_empty("all payments have settled", SETTLE_TIMEOUT, || reader.unsettled()).await;
+    let mut final_state = reader.final_state(sessions).await;
+    assert_no_violations(provider, std::mem::take(&mut final_state.violations));
+    final_state
+}
+
+/// Checks that every node has exactly one alarm for each failed capture and each refund that failed after
+/// restocking, and no others.
+async fn check_alarms(cluster: &Cluster, final_state: &FinalState) {
+    let mut violations = Vec::new();
+    for node in NODES {
+        let expected = [
+            ("unsettled", 0),
+            ("compensating", 0),
+            ("capture_failed", final_state.failed_captures as u64),
+            ("refund_returned", final_state.returned_refunds as u64),
+        ];
+        for (kind, expected) in expected {
+            let label = format!("kind=\"{kind}\"");
+            let alarms = cluster.api.metric(node, "flashsale_payment_alarms", &label).await;
+            if alarms != Some(expected) {
+                violations.push(format!("I5: node {node} has {alarms:?} {kind} alarms, expected {expected}"));
+            }
+        }
+    }
+    Violations::default().add(violations).assert_none();
+}
+
+/// Checks I7: resending a granted attempt replays its result.
+async fn check_attempt_replays(cluster: &Cluster, customers: &[Customer], final_state: &FinalState) {
+    let mut violations = Vec::new();
+    for (customer, record) in customers.iter().zip(&final_state.records) {
+        let Some(reservation) = record.reservation() else { continue };
+        let result = cluster.api.send_with_retry(1, &customer.attempt()).await;
+        let is_replayed = result.response.as_ref().is_some_and(|response| {
+            response.is_success() && response.replayed && response.text("id") == reservation
+        });
+        if !is_replayed {
+            violations.push(format!("I7: granted as {record:?}, but the resend returned {result:?}"));
+        }
+    }
+    Violations::default().add(violations).assert_none();
+}
+
+/// Checks that retries created no extra intents. There may be one per payment attempt, plus one for each
+/// create call that took effect but returned an error.
+fn intent_count_violations(
+    provider: &ProviderSimulator,
+    provider_faults: &ProviderFaults,
+    final_state: &FinalState,
+) -> Vec<String> {
+    let failed_creates = provider_faults.fire_counts(provider)[&("error_after", "create")];
+    let intents = provider.ledger().len() as u64;
+    let is_within_bound = intents <= final_state.payment_attempts + failed_creates;
+    let violation = (!is_within_bound).then(|| {
+        format!(
+            "I4: {intents} intents for {} payment attempts and {failed_creates} failed creates",
+            final_state.payment_attempts
+        )
+    });
+    violation.into_iter().collect()
+}

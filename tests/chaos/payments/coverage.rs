@@ -1,0 +1,85 @@
+//! Checks that a run exercised every scenario often enough.
+
+use super::forger::ForgeryResults;
+use super::session::BuyerSession;
+use super::settlement::FinalState;
+use cluster::{HoldState, KillCycle};
+
+/// Number of payments per kill cycle.
+pub(crate) const PAYMENTS_PER_KILL_CYCLE: usize = 50;
+
+/// Number of times each scenario occurred.
+#[derive(Debug, Default)]
+pub(crate) struct ScenarioCoverage {
+    payments: usize,
+    orders: usize,
+    /// Orders authorized after the hold's expiry time.
+    late_orders: usize,
+    /// Orders cancelled because the capture failed.
+    failed_captures: usize,
+    refunds_requested: usize,
+    units_restocked: usize,
+    /// Refunds that failed after their units were restocked.
+    refunds_returned: usize,
+    still_held: usize,
+    expired: usize,
+    abandoned: usize,
+    forged_events_rejected: usize,
+    false_events_accepted: usize,
+    kill_cycles: usize,
+    leader_kills: usize,
+    kills: usize,
+}
+
+impl ScenarioCoverage {
+    pub(crate) fn new(
+        sessions: &[BuyerSession],
+        final_state: &FinalState,
+        kill_cycles: &[KillCycle],
+        forged: &ForgeryResults,
+    ) -> ScenarioCoverage {
+        let count_in_state = |predicate: fn(&HoldState) -> bool| {
+            final_state.records.iter().filter(|record| predicate(&record.hold_state)).count()
+        };
+        ScenarioCoverage {
+            payments: sessions.len(),
+            orders: final_state.records.iter().filter(|record| record.order().is_some()).count(),
+            late_orders: final_state.late_orders,
+            failed_captures: final_state.failed_captures,
+            refunds_requested: sessions.iter().filter(|session| session.refund.is_some()).count(),
+            refunds_returned: final_state.returned_refunds,
+            units_restocked: count_in_state(|hold_state| matches!(hold_state, HoldState::Reversed { .. })),
+            still_held: count_in_state(|hold_state| *hold_state == HoldState::Held),
+            expired: count_in_state(|hold_state| *hold_state == HoldState::Expired),
+            abandoned: sessions.iter().filter(|session| session.abandoned.is_some()).count(),
+            forged_events_rejected: forged.rejected,
+            false_events_accepted: forged.accepted,
+            kill_cycles: kill_cycles.len(),
+            leader_kills: kill_cycles.iter().filter(|cycle| cycle.killed_leader).count(),
+            kills: kill_cycles.iter().map(|cycle| cycle.victims.len()).sum(),
+        }
+    }
+
+    /// Reports the scenarios that occurred too rarely.
+    pub(crate) fn missing(&self, is_long: bool) -> Vec<String> {
+        let (one, half) = (1, self.payments / 2);
+        let required = [
+            ("orders", self.orders, half),
+            ("late orders", self.late_orders, one),
+            ("failed captures", self.failed_captures, one),
+            ("refunds", self.refunds_requested, self.payments / 10),
+            ("restocked units", self.units_restocked, one),
+            ("refunds returned", self.refunds_returned, usize::from(is_long)),
+            ("holds that outlasted their payment", self.still_held, one),
+            ("expired holds", self.expired, one),
+            ("abandoned payments", self.abandoned, if is_long { self.payments / 50 } else { 0 }),
+            ("forged events", self.forged_events_rejected, one),
+            ("false events", self.false_events_accepted, one),
+            ("kill cycles", self.kill_cycles, self.payments / PAYMENTS_PER_KILL_CYCLE),
+            ("leader kills", self.leader_kills, self.kill_cycles.div_ceil(2)),
+            ("kills", self.kills, self.kill_cycles),
+        ];
+        let missing = required.into_iter().filter(|(_, count, min)| count < min);
+        missing.map(|(scenario, count, min)| format!("{count} {scenario}, expected at least {min}")).collect()
+    }
+}

@@ -1,0 +1,152 @@
+//! Fault script for the provider simulator.
+//!
+//! Each request fault hits each payment step once on a request chosen by the seed, and then at random.
+
+use std::collections::BTreeMap;
+
+use cluster::{ProviderSimulator, TestRng};
+
+/// Provider calls that change state. The number of `READ_STEPS` calls is unspecified, so those get only
+/// random faults.
+const WRITE_STEPS: [&str; 5] = ["create", "confirm", "capture", "cancel", "refund"];
+const READ_STEPS: [&str; 3] = ["retrieve", "list_refunds", "retrieve_refund"];
+
+/// Request faults as (kind, options, probability).
+const REQUEST_FAULTS: [(&str, &str, f64); 11] = [
+    ("reset_before", "", 0.02),
+    ("reset_after", "", 0.03),
+    ("conflict", "", 0.02),
+    ("lock_timeout", "", 0.02),
+    ("rate_limit", "", 0.01),
+    ("error_before", "", 0.02),
+    ("error_after", "", 0.03),
+    ("delay_before", "milliseconds = 700", 0.02),
+    ("delay_after", "milliseconds = 700", 0.02),
+    ("stall_before", "milliseconds = 1500", 0.01),
+    ("stall_after", "milliseconds = 1500", 0.01),
+];
+/// A stall in milliseconds that exceeds the client's timeout for the step.
+const SHORT_STALL: (&str, u64) = ("create", 21_000);
+const LONG_STALLS: [(&str, u64); 5] =
+    [("create", 21_000), ("confirm", 61_000), ("capture", 81_000), ("cancel", 81_000), ("refund", 81_000)];
+
+/// Faults that change the result of a call, as (kind, options, probability).
+const OUTCOME_FAULTS: [(&str, &str, f64); 5] = [
+    ("decline", "", 0.03),
+    ("authenticate", "", 0.03),
+    ("refund_pends", "seconds = 3", 0.05),
+    ("refund_pends_then_fails", "seconds = 3", 0.05),
+    ("refund_pends", "seconds = 432000", 0.03),
+];
+
+/// Webhook faults. Many events are dropped permanently, so the nodes must discover those changes by polling.
+const WEBHOOK_FAULTS: [(&str, &str, f64); 5] = [
+    ("webhook_drop", "event = \"refund.*\"", 0.5),
+    ("webhook_drop", "event = \"payment_intent.*\"", 0.2),
+    ("webhook_drop", "event = \"charge.*\"", 0.2),
+    ("webhook_duplicate", "copies = 3", 0.2),
+    ("webhook_delay", "seconds = 4", 0.2),
+];
+
+/// Each guaranteed fault hits one of this many first requests of its step. Less than the number of refunds in
+/// the smallest run.
+const FIRST_REQUESTS: u64 = 10;
+/// Every nth order has its authorization expire before the capture.
+const EXPIRE_AUTH_EVERY: u64 = 11;
+
+/// One rule of the fault script.
+struct ScriptRule {
+    kind: &'static str,
+    step: &'static str,
+    options: String,
+}
+
+/// The provider faults of a run.
+pub(crate) struct ProviderFaults {
+    rules: Vec<ScriptRule>,
+}
+
+impl ProviderFaults {
+    /// Generates the faults for a seed. A long run adds stalls beyond the client's timeout for every write
+    /// step.
+    pub(crate) fn new(seed: u64, is_long: bool) -> ProviderFaults {
+        let mut faults = ProviderFaults { rules: Vec::new() };
+        faults.add_expired_authorizations();
+        faults.add_stalls(is_long);
+        let mut rng = TestRng::new(seed, u64::MAX - 1);
+        for (kind, options, _) in REQUEST_FAULTS {
+            for step in WRITE_STEPS {
+                let nth = 1 + rng.below(FIRST_REQUESTS);
+                faults.add(kind, step, format!("nth = {nth}\n{options}"));
+            }
+        }
+        for (kind, options, probability) in OUTCOME_FAULTS {
+            let nth = 1 + rng.below(FIRST_REQUESTS);
+            faults.add(kind, "", format!("nth = {nth}\n{options}"));
+            faults.add(kind, "", format!("times_per_order = 1\nprobability = {probability}\n{options}"));
+        }
+        for (kind, options, probability) in REQUEST_FAULTS {
+            for step in WRITE_STEPS.into_iter().chain(READ_STEPS) {
+                let random_options = format!("times_per_order = 1\nprobability = {probability}\n{options}");
+                faults.add(kind, step, random_options);
+            }
+        }
+        for (kind, options, probability) in WEBHOOK_FAULTS {
+            faults.add(kind, "", format!("probability = {probability}\n{options}"));
+        }
+        faults
+    }
+
+    /// Makes some authorizations expire after one second and delays their captures by three.
+    fn add_expired_authorizations(&mut self) {
+        let every = format!("every_order = {EXPIRE_AUTH_EVERY}\ntimes_per_order = 1\n");
+        self.add("hold_ends", "confirm", format!("{every}seconds = 1"));
+        self.add("delay_before", "capture", format!("{every}milliseconds = 3000"));
+    }
+
+    fn add_stalls(&mut self, is_long: bool) {
+        let stalls: &[(&str, u64)] = if is_long { &LONG_STALLS } else { &[SHORT_STALL] };
+        for &(step, ms) in stalls {
+            for kind in ["stall_before", "stall_after"] {
+                self.add(kind, step, format!("times = 2\nprobability = 0.02\nmilliseconds = {ms}"));
+            }
+        }
+    }
+
+    fn add(&mut self, kind: &'static str, step: &'static str, options: String) {
+        self.rules.push(ScriptRule { kind, step, options });
+    }
+
+    /// Renders the rules as a simulator fault script.
+    pub(crate) fn script(&self) -> String {
+        let rule = |rule: &ScriptRule| {
+            let ScriptRule { kind, step, options } = rule;
+            let step = if step.is_empty() { String::new() } else { format!("step = \"{step}\"\n") };
+            format!("[[fault]]\nkind = \"{kind}\"\n{step}{options}\n")
+        };
+        self.rules.iter().map(rule).collect()
+    }
+
+    /// Returns how many times each fault kind has fired on each step.
+    pub(crate) fn fire_counts(
+        &self,
+        provider: &ProviderSimulator,
+    ) -> BTreeMap<(&'static str, &'static str), u64> {
+        let mut all = BTreeMap::new();
+        for (rule, count) in self.rules.iter().zip(provider.fault_counts()) {
+            *all.entry((rule.kind, rule.step)).or_default() += count;
+        }
+        all
+    }
+
+    /// Reports the required faults that never fired.
+    pub(crate) fn unfired(&self, provider: &ProviderSimulator) -> Vec<String> {
+        let fire_counts = self.fire_counts(provider);
+        let request_faults =
+            REQUEST_FAULTS.iter().flat_map(|(kind, _, _)| WRITE_STEPS.map(|step| (*kind, step)));
+        let others = OUTCOME_FAULTS.iter().chain(&WEBHOOK_FAULTS).map(|(kind, _, _)| (*kind, ""));
+        let all = request_faults.chain(others).chain([("hold_ends", "confirm")]);
+        let missing = all.filter(|key| fire_counts.get(key).is_none_or(|times| *times == 0));
+        missing.map(|key| format!("fault never fired: {key:?}")).collect()
+    }
+}

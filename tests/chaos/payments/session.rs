@@ -1,0 +1,157 @@
+//! One buyer's session: a payment with an optional refund, or an abandoned payment that is polled until it
+//! ends.
+
+use std::time::{Duration, SystemTime};
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use cluster::{
+    ADMIN_TOKEN, Api, ApiRequest, AttemptRecord, Card, Checkout, Customer, HoldState, NODES, PRICE, TestRng,
+    Timeline, timestamp,
+};
+
+/// Percentage of orders that are fully or partly refunded.
+const REFUND_PERCENT: u64 = 30;
+/// Interval at which an abandoned payment is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Time allowed for an abandoned payment to end: the two-minute payment window, plus a cancellation whose
+/// responses are lost.
+const ABANDONED_TIMEOUT: Duration = Duration::from_secs(420);
+
+/// Result of a buyer's session.
+#[derive(Clone, Debug)]
+pub(crate) struct BuyerSession {
+    pub(crate) record: AttemptRecord,
+    pub(crate) refund: Option<RequestedRefund>,
+    pub(crate) abandoned: Option<AbandonedPayment>,
+}
+
+/// A refund that the cluster accepted.
+#[derive(Clone, Debug)]
+pub(crate) struct RequestedRefund {
+    pub(crate) id: String,
+    /// Whether the units are restocked if the refund succeeds.
+    pub(crate) restock: bool,
+}
+
+impl BuyerSession {
+    /// Returns whether a refund with restocking was requested.
+    pub(crate) fn restocks(&self) -> bool {
+        self.refund.as_ref().is_some_and(|refund| refund.restock)
+    }
+}
+
+/// Observations of an abandoned payment.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AbandonedPayment {
+    /// Start of the last poll that found the payment authorizable. `last_paying` is the same for the `paying`
+    /// status.
+    pub(crate) last_payable: SystemTime,
+    pub(crate) last_paying: SystemTime,
+}
+
+/// Runs buyer sessions against a cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct SessionRunner {
+    pub(crate) api: Api,
+    pub(crate) checkout: Checkout,
+    pub(crate) timeline: Timeline,
+    pub(crate) seed: u64,
+}
+
+impl SessionRunner {
+    /// Runs a customer's checkout and randomly refunds the order.
+    pub(crate) async fn run(&self, customer: &Customer, number: usize) -> BuyerSession {
+        let mut rng = TestRng::new(self.seed, (2 << 32) + number as u64);
+        let record = self.checkout.run(customer, number as u64).await;
+        let refund = match &record.hold_state {
+            // Always refund these rare cards, so that the run includes a refund that fails after restocking.
+            HoldState::Paid { order } if pays_with(customer, Card::REFUND_FAILS) => {
+                self.request_refund(order, rng.pick(&NODES), None, true).await
+            }
+            HoldState::Paid { order } if rng.below(100) < REFUND_PERCENT => {
+                let (amount, restock) = match rng.below(4) {
+                    0 => (Some(PRICE / 4), false),
+                    1 => (None, false),
+                    _ => (None, true),
+                };
+                self.request_refund(order, rng.pick(&NODES), amount, restock).await
+            }
+            _ => None,
+        };
+        BuyerSession { record, refund, abandoned: None }
+    }
+
+    /// Requests a refund through `node`, in full unless `amount` is given. Returns `None` if it is refused
+    /// with 409.
+    async fn request_refund(
+        &self,
+        order: &str,
+        node: u64,
+        amount: Option<u64>,
+        restock: bool,
+    ) -> Option<RequestedRefund> {
+        let request = ApiRequest::new(Method::POST, format!("/v1/orders/{order}/refunds")).token(ADMIN_TOKEN);
+        let request = request.key(format!("back-{order}"));
+        let request = request.body(json!({ "amount": amount, "restock": restock }));
+        let result = self.api.send_with_retry(node, &request).await;
+        let response = result.response.unwrap_or_else(|| {
+            panic!("no definite response to the refund of {order}: {:?}", result.failures)
+        });
+        if response.status == 409 {
+            self.timeline.record(format!("cannot refund {order}: {response:?}"));
+            return None;
+        }
+        assert_eq!(response.status, 202, "{response:?}");
+        Some(RequestedRefund { id: response.text("id").to_owned(), restock })
+    }
+
+    /// Polls the session's payment until it ends, if it was abandoned.
+    pub(crate) async fn poll_if_abandoned(&self, mut session: BuyerSession) -> BuyerSession {
+        let (HoldState::Paying, Some(reservation)) =
+            (&session.record.hold_state, session.record.reservation())
+        else {
+            return session;
+        };
+        let poll_request = ApiRequest::new(Method::GET, format!("/v1/reservations/{reservation}"))
+            .buyer(&session.record.buyer);
+        let started_at = SystemTime::now();
+        let mut observed = AbandonedPayment { last_payable: started_at, last_paying: started_at };
+        for node in NODES.into_iter().cycle() {
+            let now = SystemTime::now();
+            let Some(response) = self.api.send_with_retry(node, &poll_request).await.response else {
+                continue;
+            };
+            if response.text("status") != "paying" {
+                break;
+            }
+            let waited = now.duration_since(started_at).unwrap_or_default();
+            assert!(waited < ABANDONED_TIMEOUT, "abandoned payment did not end: {response:?}");
+            observed.last_paying = now;
+            if is_payable(&response.body) {
+                observed.last_payable = now;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        session.abandoned = Some(observed);
+        session
+    }
+}
+
+/// Returns whether the customer's last card has the same payment method as `card`.
+fn pays_with(customer: &Customer, card: Card) -> bool {
+    customer.cards.last().is_some_and(|last| last.method == card.method)
+}
+
+/// Returns whether an authorization would still create an order.
+fn is_payable(reservation: &Value) -> bool {
+    let status = reservation["payment"]["status"].as_str();
+    status.is_some_and(|status| matches!(status, "queued" | "processing" | "requires_action"))
+}
+
+/// Returns a reservation's authorization deadline and the deadline for releasing its units.
+pub(crate) fn deadlines(reservation: &Value) -> Option<(SystemTime, SystemTime)> {
+    const GRACE: Duration = Duration::from_secs(15 * 60);
+    Some((timestamp(&reservation["payment"], "pay_by")?, timestamp(reservation, "expires_at")? + GRACE))
+}

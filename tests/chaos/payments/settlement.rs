@@ -1,0 +1,208 @@
+//! Determines which payments are unsettled after the last buyer has finished, and the final state of each.
+
+use std::collections::{HashMap, HashSet};
+use std::time::{Duration, SystemTime};
+
+use reqwest::Method;
+use serde_json::Value;
+
+use super::buyers::ProductIds;
+use super::session::{BuyerSession, deadlines};
+use cluster::invariants::order_charges;
+use cluster::invariants::payment_deadlines::PaymentTiming;
+use cluster::{
+    ADMIN_TOKEN, Api, ApiRequest, AttemptRecord, HoldState, NODES, Order, ProviderSimulator, list_orders,
+    timestamp,
+};
+
+/// Reads payment state from the cluster and the provider.
+pub(crate) struct SettlementReader<'a> {
+    pub(crate) api: &'a Api,
+    pub(crate) provider: &'a ProviderSimulator,
+    pub(crate) products: &'a ProductIds,
+}
+
+/// Final state of all payments.
+#[derive(Debug, Default)]
+pub(crate) struct FinalState {
+    /// Attempt records, updated to the final hold state.
+    pub(crate) records: Vec<AttemptRecord>,
+    pub(crate) timings: Vec<PaymentTiming>,
+    /// Total payment attempts across all reservations.
+    pub(crate) payment_attempts: u64,
+    /// Number of orders cancelled because the capture failed.
+    pub(crate) failed_captures: usize,
+    /// Number of orders whose units were restocked by a refund that later failed.
+    pub(crate) returned_refunds: usize,
+    /// Number of orders authorized after the hold's expiry time.
+    pub(crate) late_orders: usize,
+    pub(crate) violations: Vec<String>,
+}
+
+impl SettlementReader<'_> {
+    /// Lists everything unsettled: uncaptured authorizations, pending refunds, payment tasks, and orders that
+    /// differ from the ledger. Ignores refunds that take days and the tasks that poll them.
+    pub(crate) async fn unsettled(&self) -> Vec<String> {
+        let ledger = self.provider.ledger();
+        let uncaptured = ledger.iter().filter(|intent| intent.is_uncaptured());
+        let mut pending: Vec<String> =
+            uncaptured.map(|intent| format!("uncaptured authorization: {intent:?}")).collect();
+        let tomorrow = SystemTime::now() + Duration::from_secs(86_400);
+        let transitions = ledger.iter().flat_map(|intent| &intent.refund_transitions).copied();
+        let (long_running, soon): (Vec<SystemTime>, Vec<SystemTime>) =
+            transitions.partition(|at| *at > tomorrow);
+        let long_running = long_running.len() as u64;
+        if !soon.is_empty() {
+            pending.push(format!("refunds will change status at {soon:?}"));
+        }
+        let tasks = self.api.payment_tasks(&NODES).await;
+        if tasks != Some(long_running) {
+            pending
+                .push(format!("{tasks:?} tasks remain, expected {long_running} for refunds that take days"));
+        }
+        if !pending.is_empty() {
+            return pending;
+        }
+        for node in NODES {
+            match self.orders(node).await {
+                Some(orders) => pending.extend(order_charges::violations(&ledger, &orders)),
+                None => pending.push(format!("node {node} does not list its orders")),
+            }
+        }
+        pending
+    }
+
+    async fn orders(&self, node: u64) -> Option<Vec<Order>> {
+        let mut all = list_orders(self.api, node, &self.products.long).await?;
+        all.extend(list_orders(self.api, node, &self.products.short).await?);
+        Some(all)
+    }
+
+    /// Collects the final state of all payments. Call this once nothing is unsettled.
+    pub(crate) async fn final_state(&self, sessions: &[BuyerSession]) -> FinalState {
+        let orders = self.orders(NODES[0]).await.expect("node lists its orders");
+        let orders: HashMap<&str, &Order> = orders.iter().map(|order| (order.id.as_str(), order)).collect();
+        let mut intent_created_at: HashMap<String, SystemTime> = HashMap::new();
+        for intent in self.provider.ledger() {
+            let last = intent_created_at.entry(intent.reservation).or_insert(intent.created);
+            *last = intent.created.max(*last);
+        }
+        let returned = self.returned_refunds().await;
+        let mut state = FinalState { returned_refunds: returned.len(), ..FinalState::default() };
+        let has_alarm =
+            |session: &&BuyerSession| session.record.reservation().is_some_and(|id| returned.contains(id));
+        let (restocking, alarm_count) =
+            (sessions.iter().filter(has_alarm).filter(|session| session.restocks()).count(), returned.len());
+        if restocking != alarm_count {
+            state.violations.push(format!(
+                "I5: {alarm_count} refund_returned alarms, but only {restocking} are for restocking refunds"
+            ));
+        }
+        for session in sessions {
+            let mut record = session.record.clone();
+            if let Some(reservation) = session.record.reservation() {
+                let path = format!("/v1/reservations/{reservation}");
+                let reservation_json = self.read(path, Some(&record.buyer)).await;
+                state.payment_attempts += reservation_json["payment"]["try"].as_u64().unwrap_or(0);
+                let order = record.order().and_then(|order| orders.get(order)).copied();
+                state.failed_captures += usize::from(order.is_some_and(|order| order.status == "cancelled"));
+                match self.final_hold_state(session, order, &reservation_json, &returned).await {
+                    Some(hold_state) => record.hold_state = hold_state,
+                    None => state.violations.push(format!("I6: {record:?} ended as {reservation_json}")),
+                }
+                state.add_timing(
+                    session,
+                    order,
+                    &reservation_json,
+                    intent_created_at.get(reservation).copied(),
+                );
+            }
+            state.records.push(record);
+        }
+        state
+    }
+
+    async fn read(&self, path: String, buyer: Option<&str>) -> Value {
+        let request = ApiRequest::new(Method::GET, path);
+        let request = match buyer {
+            Some(buyer) => request.buyer(buyer),
+            None => request.token(ADMIN_TOKEN),
+        };
+        self.api.send_with_retry(NODES[0], &request).await.response.expect("definite response").body
+    }
+
+    /// Returns the final hold state, or `None` if it is inconsistent with what the buyer observed.
+    async fn final_hold_state(
+        &self,
+        session: &BuyerSession,
+        order: Option<&Order>,
+        reservation_json: &Value,
+        returned: &HashSet<String>,
+    ) -> Option<HoldState> {
+        let is_past_expiry =
+            timestamp(reservation_json, "expires_at").is_some_and(|end| SystemTime::now() > end);
+        match (&session.record.hold_state, reservation_json["status"].as_str()?) {
+            (HoldState::Paid { order: id }, "paid") => {
+                let is_returned = returned.contains(&order?.reservation);
+                let is_reversed =
+                    order?.status == "cancelled" || is_returned || self.is_restocked(session).await;
+                let order = id.clone();
+                Some(if is_reversed { HoldState::Reversed { order } } else { HoldState::Paid { order } })
+            }
+            (HoldState::Paying, _) if reservation_json["payment"]["error"]["code"] != "payment_timed_out" => {
+                None
+            }
+            (HoldState::Held | HoldState::Paying, "held") if !is_past_expiry => Some(HoldState::Held),
+            (HoldState::Held | HoldState::Paying | HoldState::Expired, "expired") if is_past_expiry => {
+                Some(HoldState::Expired)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the ids of reservations whose units were restocked by a refund that later failed.
+    async fn returned_refunds(&self) -> HashSet<String> {
+        let audit = self.api.audit(NODES[0]).await.expect("node responds");
+        let alarms = audit["payments"]["open_alarms"].as_array().cloned().unwrap_or_default();
+        let returned = alarms.iter().filter(|alarm| alarm["alarm"] == "refund_returned");
+        returned.filter_map(|alarm| Some(alarm["reservation_id"].as_str()?.to_owned())).collect()
+    }
+
+    /// Returns whether a successful refund restocked the session's units.
+    async fn is_restocked(&self, session: &BuyerSession) -> bool {
+        let Some(requested) = session.refund.as_ref().filter(|requested| requested.restock) else {
+            return false;
+        };
+        self.read(format!("/v1/refunds/{}", requested.id), None).await["status"] == "succeeded"
+    }
+}
+
+impl FinalState {
+    fn add_timing(
+        &mut self,
+        session: &BuyerSession,
+        order: Option<&Order>,
+        reservation_json: &Value,
+        intent_created_at: Option<SystemTime>,
+    ) {
+        let Some((pay_by, release_by)) = deadlines(reservation_json) else {
+            if !reservation_json["payment"].is_null() {
+                self.violations.push(format!("I6: payment has no deadlines: {reservation_json}"));
+            }
+            return;
+        };
+        let is_late = |order: &Order| {
+            timestamp(reservation_json, "expires_at").is_some_and(|end| order.created_at > end)
+        };
+        self.late_orders += usize::from(order.is_some_and(is_late));
+        self.timings.push(PaymentTiming {
+            reservation: session.record.reservation().unwrap_or_default().to_owned(),
+            pay_by,
+            release_by,
+            intent_created_at,
+            ordered_at: order.map(|order| order.created_at),
+            last_payable: session.abandoned.map(|abandoned| abandoned.last_payable),
+            last_paying: session.abandoned.map(|abandoned| abandoned.last_paying),
+        });
+    }
+}

@@ -1,0 +1,290 @@
+//! Simulated customers that pay by card through the payment provider.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant, SystemTime};
+
+use reqwest::Method;
+use reqwest::redirect::Policy;
+use serde_json::{Value, json};
+
+use crate::api::Api;
+use crate::attempt;
+use crate::client::ApiRequest;
+use crate::local::Cluster;
+use crate::order::timestamp;
+use crate::record::{AttemptRecord, HoldState};
+use crate::rng::TestRng;
+use crate::timeline::Timeline;
+
+/// Default time allowed for a payment, including faults and elections.
+const PAYMENT_TIMEOUT: Duration = Duration::from_secs(90);
+/// Interval at which a customer polls the payment status.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Return URL for 3-D Secure redirects. It is never requested.
+const RETURN_URL: &str = "http://127.0.0.1:9/back";
+
+/// A test card and its holder's response to a 3-D Secure challenge.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Card {
+    pub method: &'static str,
+    /// Challenge outcome to submit, or `None` to abandon the payment.
+    pub challenge_outcome: Option<&'static str>,
+    /// Whether the holder responds only after the hold's expiry time.
+    pub responds_late: bool,
+}
+
+impl Card {
+    /// Succeeds.
+    pub const GOOD: Card = Card::new("pm_card_visa", None);
+    /// Is declined for insufficient funds.
+    pub const INSUFFICIENT_FUNDS: Card = Card::new("pm_card_visa_chargeDeclinedInsufficientFunds", None);
+    /// Requires authentication, which succeeds.
+    pub const AUTH_SUCCEEDS: Card = Card::new("pm_card_authenticationRequired", Some("succeed"));
+    /// Requires authentication, which fails.
+    pub const AUTH_FAILS: Card = Card::new("pm_card_authenticationRequired", Some("fail"));
+    /// Requires authentication, which the holder abandons.
+    pub const AUTH_ABANDONED: Card = Card::new("pm_card_authenticationRequired", None);
+    /// Passes authentication and is then declined.
+    pub const DECLINED_AFTER_AUTH: Card =
+        Card::new("pm_card_threeDSecureRequiredChargeDeclined", Some("succeed"));
+
+    /// Succeeds. Its refunds report success and fail five seconds later.
+    pub const REFUND_FAILS: Card = Card::new("pm_card_refundFail", None);
+    /// Succeeds. Its refunds stay pending for five seconds.
+    pub const REFUND_PENDS: Card = Card::new("pm_card_pendingRefund", None);
+
+    /// Creates a card from a payment method id and a challenge outcome.
+    pub const fn new(method: &'static str, challenge_outcome: Option<&'static str>) -> Card {
+        Card { method, challenge_outcome, responds_late: false }
+    }
+
+    /// Makes the holder pass a challenge, even if the card does not normally require one.
+    pub const fn passing_auth(self) -> Card {
+        Card { challenge_outcome: Some("succeed"), ..self }
+    }
+
+    /// Makes the holder respond to the challenge only after the hold's expiry time.
+    pub const fn responding_late(self) -> Card {
+        Card { responds_late: true, ..self }
+    }
+
+    fn to_json(self) -> Value {
+        json!({ "payment_method": self.method, "return_url": RETURN_URL })
+    }
+}
+
+/// A buyer and the cards that they try, in order.
+#[derive(Clone, Debug)]
+pub struct Customer {
+    pub product: String,
+    pub buyer: String,
+    /// Whether the customer reserves and pays in one request instead of two.
+    pub single_request: bool,
+    pub cards: Vec<Card>,
+}
+
+impl Customer {
+    /// Creates a customer that reserves and pays in separate requests.
+    pub fn new(product: &str, number: usize, cards: &[Card]) -> Customer {
+        let (product, buyer) = (product.to_owned(), format!("customer-{number}"));
+        Customer { product, buyer, single_request: false, cards: cards.to_vec() }
+    }
+
+    /// Makes the customer reserve and pay in one request.
+    pub fn single_request(self) -> Customer {
+        Customer { single_request: true, ..self }
+    }
+
+    fn key(&self) -> String {
+        format!("attempt-{}", self.buyer)
+    }
+
+    /// Builds the customer's reservation or purchase request.
+    pub fn attempt(&self) -> ApiRequest {
+        let (route, mut body) = match self.cards.first().filter(|_| self.single_request) {
+            Some(card) => ("purchases", card.to_json()),
+            None => ("reservations", json!({})),
+        };
+        body["quantity"] = json!(1);
+        let path = format!("/v1/products/{}/{route}", self.product);
+        ApiRequest::new(Method::POST, path).buyer(&self.buyer).key(self.key()).body(body)
+    }
+
+    fn payment_request(&self, reservation: &str, number: usize, card: Card) -> ApiRequest {
+        let path = format!("/v1/reservations/{reservation}/payment");
+        let key = format!("pay-{}-{number}", self.buyer);
+        ApiRequest::new(Method::POST, path).buyer(&self.buyer).key(key).body(card.to_json())
+    }
+}
+
+/// Result of paying with one card.
+enum PaymentResult {
+    Paid(String),
+    Declined,
+    /// The hold expired.
+    Expired,
+    /// The customer abandoned the 3-D Secure challenge.
+    Abandoned,
+    Unknown,
+}
+
+/// Runs customers through reservation and payment. Clones share counters.
+#[derive(Clone, Debug)]
+pub struct Checkout {
+    api: Api,
+    timeline: Timeline,
+    seed: u64,
+    timeout: Duration,
+    browser: reqwest::Client,
+    in_flight: Arc<AtomicU64>,
+    paid: Arc<AtomicU64>,
+}
+
+impl Checkout {
+    /// Creates a checkout for `cluster`.
+    pub fn new(cluster: &Cluster) -> Checkout {
+        let browser = reqwest::Client::builder().no_proxy().redirect(Policy::none()).build();
+        Checkout {
+            api: cluster.api.clone(),
+            timeline: cluster.timeline.clone(),
+            seed: cluster.seed,
+            timeout: PAYMENT_TIMEOUT,
+            browser: browser.expect("HTTP client builds"),
+            in_flight: Arc::default(),
+            paid: Arc::default(),
+        }
+    }
+
+    /// Sets the time allowed for each payment.
+    pub fn with_timeout(self, timeout: Duration) -> Checkout {
+        Checkout { timeout, ..self }
+    }
+
+    /// Returns the number of successful payments.
+    pub fn paid(&self) -> u64 {
+        self.paid.load(Relaxed)
+    }
+
+    /// Returns the number of payments whose result is still being polled.
+    pub fn in_flight(&self) -> u64 {
+        self.in_flight.load(Relaxed)
+    }
+
+    /// Runs all customers, `concurrency` at a time, until each has finished or abandoned its payment.
+    pub async fn run_all(self, customers: Vec<Customer>, concurrency: usize) -> Vec<AttemptRecord> {
+        use futures_util::StreamExt;
+        let runs = customers.into_iter().enumerate().map(|(number, customer)| {
+            let checkout = self.clone();
+            async move { checkout.run(&customer, number as u64).await }
+        });
+        futures_util::stream::iter(runs).buffer_unordered(concurrency).collect().await
+    }
+
+    /// Runs one customer. `number` selects the customer's random stream.
+    pub async fn run(&self, customer: &Customer, number: u64) -> AttemptRecord {
+        let mut rng = TestRng::new(self.seed, number);
+        let result =
+            self.api.send_with_retry(rng.pick(&self.api.client.members()), &customer.attempt()).await;
+        let mut record = AttemptRecord {
+            product: customer.product.clone(),
+            buyer: customer.buyer.clone(),
+            key: customer.key(),
+            started_at: result.started_at,
+            finished_at: result.finished_at,
+            sends: result.sends,
+            is_ambiguous: result.is_ambiguous,
+            outcome: attempt::outcome(&result),
+            hold_state: HoldState::Held,
+        };
+        if let Some(reservation) = record.reservation().map(str::to_owned) {
+            record.hold_state = self.pay(customer, &reservation, &mut rng).await;
+        }
+        record
+    }
+
+    /// Tries the customer's cards in order until one is not declined.
+    async fn pay(&self, customer: &Customer, reservation: &str, rng: &mut TestRng) -> HoldState {
+        for (number, &card) in customer.cards.iter().enumerate() {
+            if number > 0 || !customer.single_request {
+                let request = customer.payment_request(reservation, number, card);
+                let result = self.api.send_with_retry(rng.pick(&self.api.client.members()), &request).await;
+                let status = result.response.as_ref().map(|response| response.status);
+                if status == Some(410) {
+                    return HoldState::Expired;
+                }
+                if status != Some(202) {
+                    self.timeline.record(format!("{reservation} cannot be paid: {result:?}"));
+                    return HoldState::Unknown;
+                }
+            }
+            self.in_flight.fetch_add(1, Relaxed);
+            let payment = self.poll_payment(customer, reservation, card, rng).await;
+            self.in_flight.fetch_sub(1, Relaxed);
+            match payment {
+                PaymentResult::Paid(order) => {
+                    self.paid.fetch_add(1, Relaxed);
+                    return HoldState::Paid { order };
+                }
+                PaymentResult::Declined => {}
+                PaymentResult::Expired => return HoldState::Expired,
+                PaymentResult::Abandoned => return HoldState::Paying,
+                PaymentResult::Unknown => return HoldState::Unknown,
+            }
+        }
+        HoldState::Held
+    }
+
+    /// Polls a payment until it has a result, responding to a 3-D Secure challenge if there is one.
+    async fn poll_payment(
+        &self,
+        customer: &Customer,
+        reservation: &str,
+        card: Card,
+        rng: &mut TestRng,
+    ) -> PaymentResult {
+        let (started_at, mut is_submitted) = (Instant::now(), false);
+        let path = format!("/v1/reservations/{reservation}");
+        let poll_request = ApiRequest::new(Method::GET, path).buyer(&customer.buyer);
+        let mut last_body = Value::Null;
+        while started_at.elapsed() < self.timeout {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let result = self.api.send_with_retry(rng.pick(&self.api.client.members()), &poll_request).await;
+            let Some(response) = result.response else { continue };
+            let action = &response.body["payment"]["next_action"]["redirect_to_url"]["url"];
+            match (response.text("status"), action.as_str()) {
+                ("paid", _) => return PaymentResult::Paid(response.text("order_id").to_owned()),
+                ("held", _) if response.body["payment"]["status"] == "declined" => {
+                    return PaymentResult::Declined;
+                }
+                ("expired", _) => return PaymentResult::Expired,
+                ("paying", Some(_)) if card.responds_late && !is_past_expiry(&response.body) => {}
+                ("paying", Some(url)) if !is_submitted => {
+                    let Some(outcome) = card.challenge_outcome else { return PaymentResult::Abandoned };
+                    is_submitted = self.submit_challenge(url, outcome).await;
+                }
+                ("paying", _) => {}
+                _ => {
+                    self.timeline.record(format!("{reservation} is neither paid nor declined: {response:?}"));
+                    return PaymentResult::Unknown;
+                }
+            }
+            last_body = response.body;
+        }
+        self.timeline.record(format!("{reservation} is not paid within {:?}: {last_body}", self.timeout));
+        PaymentResult::Unknown
+    }
+
+    /// Submits the outcome of a 3-D Secure challenge. Returns whether it was accepted.
+    async fn submit_challenge(&self, url: &str, outcome: &str) -> bool {
+        let form = format!("outcome={outcome}");
+        let request = self.browser.post(url).header("Content-Type", "application/x-www-form-urlencoded");
+        let response = request.body(form).send().await;
+        response.is_ok_and(|response| response.status().is_success() || response.status().is_redirection())
+    }
+}
+
+/// Returns whether a reservation's `expires_at` has passed.
+fn is_past_expiry(reservation: &Value) -> bool {
+    timestamp(reservation, "expires_at").is_some_and(|end| SystemTime::now() > end)
+}

@@ -1,0 +1,242 @@
+//! HTTP client that sends a request to one node, or retries it across nodes until the response is definite.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use reqwest::Method;
+use serde_json::Value;
+
+/// Default request timeout. A node waits at most five seconds for a shard.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
+/// Delay before retrying on the next node.
+const RETRY_DELAY: Duration = Duration::from_millis(20);
+
+/// An HTTP request that can be resent unchanged.
+#[derive(Clone, Debug)]
+pub struct ApiRequest {
+    pub method: Method,
+    pub path: String,
+    pub buyer: Option<String>,
+    pub key: Option<String>,
+    pub token: Option<&'static str>,
+    pub body: Option<Value>,
+}
+
+/// An HTTP response from a node.
+#[derive(Clone, Debug)]
+pub struct ApiResponse {
+    pub node: u64,
+    pub status: u16,
+    pub replayed: bool,
+    pub body: Value,
+}
+
+/// A request that received no response.
+#[derive(Clone, Debug)]
+pub struct RequestFailure {
+    /// Whether the request may have reached the node.
+    pub may_have_executed: bool,
+    pub reason: String,
+}
+
+/// Result of retrying a request until a definite response or the deadline.
+#[derive(Clone, Debug)]
+pub struct RetryResult {
+    /// The definite response, or `None` if the deadline passed.
+    pub response: Option<ApiResponse>,
+    /// Whether any send had an unknown outcome.
+    pub is_ambiguous: bool,
+    pub sends: u32,
+    pub started_at: Instant,
+    pub finished_at: Instant,
+    /// Time of the first 503 or 504 response.
+    pub first_unavailable_at: Option<Instant>,
+    /// Descriptions of the failed sends.
+    pub failures: Vec<String>,
+}
+
+/// HTTP client for the nodes of a cluster.
+#[derive(Clone, Debug)]
+pub struct ClusterClient {
+    nodes: Vec<(u64, SocketAddr)>,
+    /// Ids of the current members, shared between clones.
+    members: Arc<Mutex<Vec<u64>>>,
+    http: reqwest::Client,
+}
+
+impl ApiRequest {
+    /// Creates an anonymous request without a body.
+    pub fn new(method: Method, path: impl Into<String>) -> ApiRequest {
+        ApiRequest { method, path: path.into(), buyer: None, key: None, token: None, body: None }
+    }
+
+    /// Sets the `Buyer-Id` header.
+    pub fn buyer(mut self, buyer: impl Into<String>) -> ApiRequest {
+        self.buyer = Some(buyer.into());
+        self
+    }
+
+    /// Sets the `Idempotency-Key` header.
+    pub fn key(mut self, key: impl Into<String>) -> ApiRequest {
+        self.key = Some(key.into());
+        self
+    }
+
+    /// Sets the bearer token.
+    pub fn token(mut self, token: &'static str) -> ApiRequest {
+        self.token = Some(token);
+        self
+    }
+
+    /// Sets the JSON body.
+    pub fn body(mut self, body: Value) -> ApiRequest {
+        self.body = Some(body);
+        self
+    }
+}
+
+impl ApiResponse {
+    /// Returns a string field of the body, or an empty string if it is missing.
+    pub fn text(&self, field: &str) -> &str {
+        self.body[field].as_str().unwrap_or_default()
+    }
+
+    /// Returns whether the status is 2xx.
+    pub fn is_success(&self) -> bool {
+        (200..300).contains(&self.status)
+    }
+
+    /// Returns whether the response is final. A 503 means that nothing happened, and a 504 that the outcome
+    /// is unknown.
+    pub fn is_definite(&self) -> bool {
+        !matches!(self.status, 503 | 504)
+    }
+}
+
+impl ClusterClient {
+    /// Creates a client. All `nodes` are members until [`ClusterClient::set_members`] is called.
+    pub fn new(nodes: Vec<(u64, SocketAddr)>) -> ClusterClient {
+        let members = Arc::new(Mutex::new(nodes.iter().map(|&(node, _)| node).collect()));
+        let http = reqwest::Client::builder()
+            .no_proxy()
+            .timeout(REQUEST_TIMEOUT)
+            .build()
+            .expect("HTTP client builds");
+        ClusterClient { nodes, members, http }
+    }
+
+    /// Returns a client for the same nodes with a different request timeout.
+    pub fn with_timeout(&self, timeout: Duration) -> ClusterClient {
+        let http =
+            reqwest::Client::builder().no_proxy().timeout(timeout).build().expect("HTTP client builds");
+        ClusterClient { nodes: self.nodes.clone(), members: Arc::clone(&self.members), http }
+    }
+
+    /// Returns the ids of the current members.
+    pub fn members(&self) -> Vec<u64> {
+        self.members.lock().expect("lock is not poisoned").clone()
+    }
+
+    /// Sets which nodes are members of the cluster.
+    pub fn set_members(&self, nodes: impl IntoIterator<Item = u64>) {
+        *self.members.lock().expect("lock is not poisoned") = nodes.into_iter().collect();
+    }
+
+    /// Replaces `old` with `new` in the member list.
+    pub fn replace_member(&self, old: u64, new: u64) {
+        let mut members = self.members.lock().expect("lock is not poisoned");
+        *members.iter_mut().find(|node| **node == old).expect("node is in the cluster") = new;
+        members.sort_unstable();
+    }
+
+    /// Sends a request to a node once.
+    pub async fn send(&self, node: u64, request: &ApiRequest) -> Result<ApiResponse, RequestFailure> {
+        let response = self
+            .build_request(self.address(node), request)
+            .send()
+            .await
+            .map_err(|error| to_failure(&error))?;
+        let status = response.status().as_u16();
+        let replayed = response.headers().get("idempotent-replayed").is_some_and(|value| value == "true");
+        let body = response.bytes().await.map_err(|error| to_failure(&error))?;
+        let body = serde_json::from_slice(&body).unwrap_or(Value::Null);
+        Ok(ApiResponse { node, status, replayed, body })
+    }
+
+    /// Sends a request once and returns the raw body, or `None` unless the status is 2xx.
+    pub async fn send_for_text(&self, node: u64, request: &ApiRequest) -> Option<String> {
+        let response = self.build_request(self.address(node), request).send().await.ok()?;
+        if response.status().is_success() { response.text().await.ok() } else { None }
+    }
+
+    /// Sends a request to each node in turn, starting at `first`, until the response is definite or `timeout`
+    /// has passed.
+    pub async fn send_with_retry(&self, first: u64, request: &ApiRequest, timeout: Duration) -> RetryResult {
+        let started_at = Instant::now();
+        let mut result = RetryResult {
+            response: None,
+            is_ambiguous: false,
+            sends: 0,
+            started_at,
+            finished_at: started_at,
+            first_unavailable_at: None,
+            failures: Vec::new(),
+        };
+        let start = self.nodes.iter().position(|(id, _)| *id == first).unwrap_or(0);
+        for (node, _) in self.nodes.iter().cycle().skip(start) {
+            result.sends += 1;
+            match self.send(*node, request).await {
+                Ok(response) if response.is_definite() => {
+                    result.response = Some(response);
+                    break;
+                }
+                Ok(response) => {
+                    result.is_ambiguous |= response.status == 504;
+                    result.first_unavailable_at.get_or_insert_with(Instant::now);
+                    result.failures.push(format!("{node}: {}", response.status));
+                }
+                Err(failure) => {
+                    result.is_ambiguous |= failure.may_have_executed;
+                    result.failures.push(format!("{node}: {}", failure.reason));
+                }
+            }
+            if started_at.elapsed() > timeout {
+                break;
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        result.finished_at = Instant::now();
+        result
+    }
+
+    fn address(&self, node: u64) -> SocketAddr {
+        self.nodes.iter().find(|(id, _)| *id == node).expect("node is in the cluster").1
+    }
+
+    fn build_request(&self, address: SocketAddr, request: &ApiRequest) -> reqwest::RequestBuilder {
+        let mut builder =
+            self.http.request(request.method.clone(), format!("http://{address}{}", request.path));
+        if let Some(buyer) = &request.buyer {
+            builder = builder.header("Buyer-Id", buyer);
+        }
+        if let Some(key) = &request.key {
+            builder = builder.header("Idempotency-Key", key);
+        }
+        if let Some(token) = request.token {
+            builder = builder.bearer_auth(token);
+        }
+        match &request.body {
+            Some(body) => builder.json(body),
+            None => builder,
+        }
+    }
+}
+
+fn to_failure(error: &reqwest::Error) -> RequestFailure {
+    let mut cause: &dyn std::error::Error = error;
+    while let Some(source) = cause.source() {
+        cause = source;
+    }
+    RequestFailure { may_have_executed: !error.is_connect(), reason: cause.to_string() }
+}

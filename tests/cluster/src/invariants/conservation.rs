@@ -1,0 +1,73 @@
+//! I1 and I2: in every observed sample, the product is not oversold and its units add up to the total.
+
+use std::collections::HashMap;
+
+use serde_json::Value;
+
+/// A product's stock as reported by one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StockSample {
+    pub node: u64,
+    pub product: String,
+    pub version: u64,
+    pub total: u64,
+    pub available: u64,
+    pub held: u64,
+    pub sold: u64,
+}
+
+impl StockSample {
+    /// Parses a stock response. A missing field becomes an impossibly large value, so that the check fails.
+    pub fn from_json(node: u64, product: &str, stock: &Value) -> StockSample {
+        let number = |field: &str| stock[field].as_u64().unwrap_or(u64::MAX >> 8);
+        StockSample {
+            node,
+            product: product.to_owned(),
+            version: number("version"),
+            total: number("total"),
+            available: number("available"),
+            held: number("held"),
+            sold: number("sold"),
+        }
+    }
+
+    fn units(&self) -> [u64; 4] {
+        [self.total, self.available, self.held, self.sold]
+    }
+}
+
+/// Checks `samples` of products that have `stock` units each.
+pub fn violations(samples: &[StockSample], stock: u64) -> Vec<String> {
+    let mut violations = Vec::new();
+    let mut by_version: HashMap<(&str, u64), &StockSample> = HashMap::new();
+    for sample in samples {
+        if sample.held + sample.sold > stock {
+            violations.push(format!("I1: oversold: {sample:?}"));
+        }
+        if sample.available + sample.held + sample.sold != stock || sample.total != stock {
+            violations.push(format!("I2: units do not add up to {stock}: {sample:?}"));
+        }
+        let first = by_version.entry((&sample.product, sample.version)).or_insert(sample);
+        if first.units() != sample.units() {
+            violations.push(format!("I8: stock differs at the same version: {first:?} and {sample:?}"));
+        }
+    }
+    violations
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sample(version: u64, available: u64, held: u64, sold: u64) -> StockSample {
+        StockSample { node: 1, product: "shoe".to_owned(), version, total: 10, available, held, sold }
+    }
+
+    #[test]
+    fn detects_extra_or_missing_unit() {
+        assert!(violations(&[sample(1, 10, 0, 0), sample(2, 3, 4, 3)], 10).is_empty());
+        assert!(violations(&[sample(1, 0, 6, 5)], 10)[0].starts_with("I1"));
+        assert!(violations(&[sample(1, 2, 4, 3)], 10)[0].starts_with("I2"));
+        assert!(violations(&[sample(1, 4, 3, 3), sample(1, 3, 4, 3)], 10)[0].starts_with("I8"));
+    }
+}

@@ -1,0 +1,118 @@
+//! I3: every acknowledged write is visible on every node.
+
+use crate::api::Api;
+use crate::record::AttemptRecord;
+use crate::wait::until_some;
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use futures_util::StreamExt;
+
+/// Time allowed for a read, including elections.
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum number of reservations for which every node is queried.
+const READ_EVERYWHERE_MAX: usize = 1_000;
+/// Number of concurrent reads.
+const CONCURRENCY: usize = 16;
+
+/// Result of reading a reservation from one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReservationLookup {
+    /// HTTP status code.
+    pub http_status: u16,
+    pub status: String,
+    pub order: String,
+}
+
+/// Read results by reservation id and node.
+pub type ReservationLookups = HashMap<(String, u64), ReservationLookup>;
+
+/// Reads every granted reservation from every node, or from one node each if there are more than
+/// `READ_EVERYWHERE_MAX`.
+pub async fn read_all(api: &Api, records: &[AttemptRecord]) -> ReservationLookups {
+    let granted: Vec<_> = records
+        .iter()
+        .filter_map(|record| Some((record.reservation()?.to_owned(), record.buyer.clone())))
+        .collect();
+    let members = api.client.members();
+    let nodes_per_read = if granted.len() > READ_EVERYWHERE_MAX { 1 } else { members.len() };
+    let reads = granted.into_iter().enumerate().flat_map(|(index, (id, buyer))| {
+        let nodes = members.clone().into_iter().cycle().skip(index % members.len()).take(nodes_per_read);
+        nodes.map(move |node| (id.clone(), buyer.clone(), node)).collect::<Vec<_>>()
+    });
+    let lookups = futures_util::stream::iter(reads).map(|(id, buyer, node)| async move {
+        let lookup = read(api, &id, &buyer, node).await;
+        ((id, node), lookup)
+    });
+    lookups.buffer_unordered(CONCURRENCY).collect().await
+}
+
+async fn read(api: &Api, id: &str, buyer: &str, node: u64) -> ReservationLookup {
+    until_some("a node responds to a read", READ_TIMEOUT, || async move {
+        let response =
+            api.reservation(node, id, buyer).await.ok().filter(|response| response.is_definite())?;
+        let (status, order) = (response.text("status").to_owned(), response.text("order_id").to_owned());
+        Some(ReservationLookup { http_status: response.status, status, order })
+    })
+    .await
+}
+
+/// Reports reservations whose state differs from the acknowledged one. Assumes that holds outlast the test.
+pub fn violations(records: &[AttemptRecord], lookups: &ReservationLookups) -> Vec<String> {
+    let nodes: BTreeSet<u64> = lookups.keys().map(|(_, node)| *node).collect();
+    let mut violations = Vec::new();
+    for record in records {
+        let Some(reservation) = record.reservation() else { continue };
+        let per_node =
+            nodes.iter().filter_map(|&node| Some((node, lookups.get(&(reservation.to_owned(), node))?)));
+        if per_node.clone().next().is_none() {
+            violations.push(format!("I3: {reservation} was never read"));
+        }
+        for (node, lookup) in per_node {
+            let status_matches = lookup.http_status == 200
+                && record.expected_status().is_none_or(|status| status == lookup.status);
+            let order_matches =
+                record.order().is_none_or(|order| *order == lookup.order && !order.is_empty());
+            if !status_matches || !order_matches {
+                violations.push(format!("I3: acknowledged {record:?}, but node {node} has {lookup:?}"));
+            }
+        }
+    }
+    violations
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::local::NODES;
+    use crate::record::{HoldState, granted, test_record};
+
+    fn at_all_nodes(status: &str, order: &str) -> ReservationLookups {
+        let lookup =
+            ReservationLookup { http_status: 200, status: status.to_owned(), order: order.to_owned() };
+        NODES.map(|node| (("r".to_owned(), node), lookup.clone())).into()
+    }
+
+    #[test]
+    fn detects_lost_acknowledged_write() {
+        let paid = || HoldState::Paid { order: "o".to_owned() };
+        let violation_count = |hold_state: HoldState, lookups: &ReservationLookups| {
+            violations(&[test_record("b", granted("r"), hold_state)], lookups).len()
+        };
+        assert_eq!(violation_count(HoldState::Held, &at_all_nodes("held", "")), 0);
+        assert_eq!(violation_count(paid(), &at_all_nodes("paid", "o")), 0);
+        assert_eq!(violation_count(HoldState::Unknown, &at_all_nodes("paid", "o")), 0);
+        assert_eq!(violation_count(HoldState::Held, &at_all_nodes("cancelled", "")), 3);
+        assert_eq!(violation_count(HoldState::Cancelled, &at_all_nodes("held", "")), 3);
+        assert_eq!(violation_count(paid(), &at_all_nodes("held", "")), 3);
+        assert_eq!(violation_count(paid(), &at_all_nodes("paid", "another")), 3);
+        assert_eq!(violation_count(HoldState::Held, &ReservationLookups::new()), 1);
+        let mut missing = at_all_nodes("held", "");
+        missing.insert(
+            ("r".to_owned(), 2),
+            ReservationLookup { http_status: 404, status: String::new(), order: String::new() },
+        );
+        assert_eq!(violation_count(HoldState::Held, &missing), 1);
+    }
+}

@@ -1,0 +1,41 @@
+//! The externally visible part of I9 and I11: if units are never released, no attempt that starts after a
+//! `sold_out` response is granted.
+
+use std::collections::HashMap;
+use std::time::Instant;
+
+use crate::record::{AttemptOutcome, AttemptRecord};
+
+/// Reports grants that follow a `sold_out` response. Assumes one unit per attempt and no released units.
+pub fn violations(records: &[AttemptRecord]) -> Vec<String> {
+    let mut first_sold_out: HashMap<&str, Instant> = HashMap::new();
+    for record in
+        records.iter().filter(|record| record.outcome == AttemptOutcome::Refused("sold_out".to_owned()))
+    {
+        let first = first_sold_out.entry(&record.product).or_insert(record.finished_at);
+        *first = record.finished_at.min(*first);
+    }
+    let late = records.iter().filter(|record| record.reservation().is_some()).filter(|record| {
+        first_sold_out.get(record.product.as_str()).is_some_and(|sold_out| record.started_at > *sold_out)
+    });
+    late.map(|record| format!("I9: granted after sold_out: {record:?}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::record::{HoldState, granted, test_record};
+
+    #[test]
+    fn detects_grant_after_sold_out() {
+        let refused = test_record("a", AttemptOutcome::Refused("sold_out".to_owned()), HoldState::Held);
+        let mut late = test_record("b", granted("r"), HoldState::Held);
+        late.started_at = refused.finished_at + Duration::from_millis(1);
+        let mut overlapping = late.clone();
+        overlapping.started_at = refused.finished_at;
+        assert!(violations(&[refused.clone(), overlapping]).is_empty());
+        assert_eq!(violations(&[refused, late]).len(), 1);
+    }
+}

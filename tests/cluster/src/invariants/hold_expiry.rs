@@ -1,0 +1,69 @@
+//! I6: measured in real time, a hold expires at most 0.1% of its length early, and at most one second late
+//! while its shard is available.
+
+use std::time::{Duration, Instant};
+
+/// Maximum expiry delay.
+const LATENESS_MAX: Duration = Duration::from_secs(1);
+
+/// Observations of one hold's expiry. Each timestamp is taken at the end of the request (start or finish)
+/// that favors the cluster.
+#[derive(Clone, Copy, Debug)]
+pub struct ExpiryObservation {
+    pub length: Duration,
+    /// Start of the reservation request. The hold was granted between this and `granted_at`.
+    pub requested_at: Instant,
+    pub granted_at: Instant,
+    /// Start of the last poll that returned `held`.
+    pub last_held: Instant,
+    /// Finish of the first poll that returned `expired`.
+    pub first_expired: Instant,
+    /// Time at which the shard became available again, if there was a fault.
+    pub recovered_at: Option<Instant>,
+}
+
+/// Reports holds that expired early or late.
+pub fn violations(observations: &[ExpiryObservation]) -> Vec<String> {
+    let mut violations = Vec::new();
+    for observation in observations {
+        let earliest = observation.requested_at + observation.length - observation.length / 1_000;
+        let due = observation.granted_at + observation.length + observation.length / 1_000;
+        let latest =
+            observation.recovered_at.map_or(due, |recovered_at| due.max(recovered_at)) + LATENESS_MAX;
+        if observation.first_expired < earliest {
+            violations
+                .push(format!("I6: early by {:?}: {observation:?}", earliest - observation.first_expired));
+        }
+        if observation.last_held > latest {
+            violations.push(format!(
+                "I6: late by {:?}: {observation:?}",
+                observation.last_held - latest + LATENESS_MAX
+            ));
+        }
+    }
+    violations
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn detects_early_or_late_expiry() {
+        let start = Instant::now();
+        let at = |ms: u64| start + Duration::from_millis(ms);
+        let observation = |last_held: u64, first_expired: u64, recovered_at: Option<u64>| ExpiryObservation {
+            length: Duration::from_secs(3),
+            requested_at: at(0),
+            granted_at: at(10),
+            last_held: at(last_held),
+            first_expired: at(first_expired),
+            recovered_at: recovered_at.map(at),
+        };
+        assert!(violations(&[observation(2_990, 3_040, None)]).is_empty());
+        assert!(violations(&[observation(4_900, 4_950, Some(4_000))]).is_empty());
+        assert!(violations(&[observation(2_900, 2_996, None)])[0].contains("early by 1ms"));
+        assert!(violations(&[observation(4_100, 4_150, None)])[0].contains("late by 1.087s"));
+        assert_eq!(violations(&[observation(5_100, 5_150, Some(4_000))]).len(), 1);
+    }
+}

@@ -1,0 +1,128 @@
+//! I7: an idempotency key has one result. A grant is always replayed, and a delayed duplicate is never
+//! granted after a refusal.
+
+use std::collections::HashMap;
+
+use crate::api::{Api, ReserveAttempt};
+use crate::client::ApiResponse;
+use crate::record::{AttemptOutcome, AttemptRecord};
+
+use futures_util::StreamExt;
+
+/// Number of concurrent resends.
+const CONCURRENCY: usize = 8;
+/// Maximum number of grants to resend. Resending all would double the duration of a long test.
+const GRANTS_MAX: usize = 200;
+
+/// An attempt that was resent after the run, and its response.
+#[derive(Clone, Debug)]
+pub struct ResentAttempt {
+    pub record: AttemptRecord,
+    pub response: Option<ApiResponse>,
+}
+
+/// Resends attempts with their original keys: every refused attempt that had an ambiguous send, and up to
+/// `GRANTS_MAX` granted ones.
+pub async fn resend(api: &Api, records: &[AttemptRecord]) -> Vec<ResentAttempt> {
+    let ambiguous_refusals = records
+        .iter()
+        .filter(|record| record.is_ambiguous && matches!(record.outcome, AttemptOutcome::Refused(_)));
+    let granted = records.iter().rev().filter(|record| record.reservation().is_some());
+    let ambiguous_first = granted
+        .clone()
+        .filter(|record| record.is_ambiguous)
+        .chain(granted.filter(|record| !record.is_ambiguous));
+    let selected = ambiguous_refusals.chain(ambiguous_first.take(GRANTS_MAX)).cloned();
+    let sends = selected.zip(api.client.members().into_iter().cycle()).map(|(record, node)| async move {
+        let attempt = ReserveAttempt {
+            product: record.product.clone(),
+            buyer: record.buyer.clone(),
+            key: record.key.clone(),
+        };
+        let result = api.send_with_retry(node, &attempt.request()).await;
+        ResentAttempt { record, response: result.response }
+    });
+    futures_util::stream::iter(sends.collect::<Vec<_>>()).buffer_unordered(CONCURRENCY).collect().await
+}
+
+/// Checks the responses to resent attempts.
+///
+/// Resending a refused attempt is a new attempt and may be granted. The `Idempotent-Replayed` header
+/// distinguishes that from an earlier grant.
+pub fn violations(resent: &[ResentAttempt]) -> Vec<String> {
+    let mut violations = Vec::new();
+    for ResentAttempt { record, response } in resent {
+        let Some(response) = response else {
+            violations.push(format!("I7: no definite response to {record:?}"));
+            continue;
+        };
+        let replayed = response.replayed && response.is_success();
+        match &record.outcome {
+            AttemptOutcome::Granted { reservation, .. }
+                if !replayed || response.text("id") != reservation =>
+            {
+                violations.push(format!("I7: granted as {record:?}, but the resend returned {response:?}"));
+            }
+            AttemptOutcome::Refused(_) if replayed => {
+                violations.push(format!(
+                    "I7: delayed duplicate: refused as {record:?}, but the resend returned {response:?}"
+                ));
+            }
+            _ => {}
+        }
+    }
+    violations
+}
+
+/// Reports reservations that were granted to more than one attempt.
+pub fn shared_reservations(records: &[AttemptRecord]) -> Vec<String> {
+    let mut owners: HashMap<&str, &AttemptRecord> = HashMap::new();
+    let mut violations = Vec::new();
+    for record in records {
+        let Some(reservation) = record.reservation() else { continue };
+        if let Some(other) = owners.insert(reservation, record) {
+            violations.push(format!("I7: two attempts share a reservation: {other:?} and {record:?}"));
+        }
+    }
+    violations
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::record::{HoldState, granted, test_record};
+
+    fn violation_count(outcome: AttemptOutcome, status: u16, id: &str, replayed: bool) -> usize {
+        let response = ApiResponse { node: 1, status, replayed, body: json!({"id": id}) };
+        violations(&[ResentAttempt {
+            record: test_record("b", outcome, HoldState::Held),
+            response: Some(response),
+        }])
+        .len()
+    }
+
+    #[test]
+    fn detects_changed_response_and_delayed_duplicate() {
+        let refused = || AttemptOutcome::Refused("sold_out".to_owned());
+        assert_eq!(violation_count(granted("r"), 201, "r", true), 0);
+        assert_eq!(violation_count(refused(), 409, "", false), 0);
+        assert_eq!(violation_count(refused(), 201, "new", false), 0, "new attempt");
+        assert_eq!(violation_count(granted("r"), 201, "other", true), 1);
+        assert_eq!(violation_count(granted("r"), 201, "r", false), 1);
+        assert_eq!(violation_count(granted("r"), 409, "", false), 1);
+        assert_eq!(violation_count(refused(), 201, "r", true), 1, "delayed duplicate");
+        let unanswered =
+            ResentAttempt { record: test_record("b", refused(), HoldState::Held), response: None };
+        assert_eq!(violations(&[unanswered]).len(), 1);
+    }
+
+    #[test]
+    fn detects_shared_reservation() {
+        let record =
+            |buyer: &str, reservation: &str| test_record(buyer, granted(reservation), HoldState::Held);
+        assert!(shared_reservations(&[record("a", "r1"), record("b", "r2")]).is_empty());
+        assert_eq!(shared_reservations(&[record("a", "r1"), record("b", "r1")]).len(), 1);
+    }
+}

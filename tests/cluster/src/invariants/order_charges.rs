@@ -1,0 +1,92 @@
+//! I5: charges match orders once all payments have settled.
+//!
+//! - Every captured charge has an order or was fully refunded.
+//! - Every order has one captured charge for its amount, or is cancelled with no net charge.
+//! - No authorization remains uncaptured.
+
+use std::collections::HashMap;
+
+use crate::intent::Intent;
+use crate::order::Order;
+
+/// Compares the provider's ledger with the orders.
+pub fn violations(ledger: &[Intent], orders: &[Order]) -> Vec<String> {
+    let by_payment: HashMap<&str, &Order> =
+        orders.iter().map(|order| (order.payment.as_str(), order)).collect();
+    let by_id: HashMap<&str, &Intent> = ledger.iter().map(|intent| (intent.id.as_str(), intent)).collect();
+    let mut violations = Vec::new();
+    if by_payment.len() != orders.len() {
+        violations.push("I5: two orders share a charge".to_owned());
+    }
+    for intent in ledger {
+        if intent.is_uncaptured() {
+            violations.push(format!("I5: uncaptured authorization: {intent:?}"));
+        }
+        if intent.net() > 0 && !by_payment.contains_key(intent.id.as_str()) {
+            violations.push(format!("I5: charge without an order: {intent:?}"));
+        }
+    }
+    for order in orders {
+        let intent = by_id.get(order.payment.as_str());
+        if !intent.is_some_and(|intent| is_paid_by(order, intent)) {
+            violations.push(format!("I5: order does not match its charge: {order:?}, {intent:?}"));
+        }
+    }
+    violations
+}
+
+fn is_paid_by(order: &Order, intent: &Intent) -> bool {
+    if order.status == "cancelled" {
+        return order.capture == "failed" && order.reservation == intent.reservation && intent.net() == 0;
+    }
+    let status = match order.refunded {
+        0 => "confirmed",
+        refunded if refunded < order.amount => "partially_refunded",
+        _ => "refunded",
+    };
+    order.reservation == intent.reservation
+        && (order.capture.as_str(), order.status.as_str()) == ("captured", status)
+        && (order.amount, order.refunded) == (intent.captured, intent.refunded)
+}
+
+#[cfg(test)]
+mod tests {
+    use simulator::IntentStatus::{Canceled, RequiresCapture, Succeeded};
+
+    use super::*;
+    use crate::intent::test_intent;
+
+    fn order(reservation: &str, refunded: i64, status: &str, capture: &str) -> Order {
+        Order {
+            id: format!("order-{reservation}"),
+            reservation: reservation.to_owned(),
+            payment: format!("pi-{reservation}"),
+            amount: 10,
+            refunded,
+            status: status.to_owned(),
+            capture: capture.to_owned(),
+            created_at: std::time::SystemTime::UNIX_EPOCH,
+        }
+    }
+
+    #[test]
+    fn detects_unmatched_charges_and_orders() {
+        let (paid, confirmed) =
+            ([test_intent("r", Succeeded, 10, 0)], [order("r", 0, "confirmed", "captured")]);
+        let count = |ledger: &[Intent], orders: &[Order]| violations(ledger, orders).len();
+        assert_eq!(count(&paid, &confirmed), 0);
+        assert_eq!(count(&[test_intent("r", Succeeded, 10, 10)], &[]), 0, "fully refunded");
+        assert_eq!(count(&[test_intent("q", Canceled, 0, 0)], &[]), 0);
+        assert_eq!(count(&paid, &[]), 1);
+        assert_eq!(count(&[], &confirmed), 1);
+        assert_eq!(count(&paid, &[order("r", 0, "confirmed", "pending")]), 1);
+        assert_eq!(count(&[test_intent("r", Succeeded, 9, 0)], &confirmed), 1, "different amount");
+        assert_eq!(count(&[test_intent("r", Succeeded, 10, 3)], &confirmed), 1, "unrecorded refund");
+        assert_eq!(count(&[test_intent("r", Succeeded, 10, 3)], &[order("r", 3, "refunded", "captured")]), 1);
+        assert_eq!(count(&paid, &confirmed.clone().into_iter().chain(confirmed).collect::<Vec<_>>()), 1);
+        let cancelled = [order("r", 0, "cancelled", "failed")];
+        assert_eq!(count(&[test_intent("r", Canceled, 0, 0)], &cancelled), 0);
+        assert_eq!(count(&paid, &cancelled), 1, "cancelled order was charged");
+        assert_eq!(count(&[test_intent("q", RequiresCapture, 0, 0)], &[]), 1, "uncaptured authorization");
+    }
+}

@@ -1,0 +1,43 @@
+//! I6 for payments: no reservation stays in `paying` unless its buyer abandoned the payment.
+
+use crate::record::{AttemptRecord, HoldState};
+
+use super::durability::ReservationLookups;
+
+/// Reports reservations that are still `paying` after all payments have settled.
+pub fn violations(records: &[AttemptRecord], lookups: &ReservationLookups) -> Vec<String> {
+    let abandoned: Vec<&str> = records
+        .iter()
+        .filter(|record| record.hold_state == HoldState::Paying)
+        .filter_map(AttemptRecord::reservation)
+        .collect();
+    let paying = lookups.iter().filter(|(_, lookup)| lookup.status == "paying");
+    let stuck = paying.filter(|((reservation, _), _)| !abandoned.contains(&reservation.as_str()));
+    stuck
+        .map(|((reservation, node), _)| format!("I6: at node {node}, {reservation} is still paying"))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::invariants::durability::ReservationLookup;
+    use crate::record::{granted, test_record};
+
+    #[test]
+    fn detects_stuck_payment() {
+        let lookup = |status: &str| ReservationLookup {
+            http_status: 200,
+            status: status.to_owned(),
+            order: String::new(),
+        };
+        let lookups = |status: &str| ReservationLookups::from([(("r".to_owned(), 1), lookup(status))]);
+        let record = |hold_state: HoldState| [test_record("b", granted("r"), hold_state)];
+        assert!(violations(&record(HoldState::Unknown), &lookups("held")).is_empty());
+        assert!(
+            violations(&record(HoldState::Paying), &lookups("paying")).is_empty(),
+            "the buyer abandoned the payment"
+        );
+        assert_eq!(violations(&record(HoldState::Unknown), &lookups("paying")).len(), 1);
+    }
+}

@@ -1,0 +1,86 @@
+//! I6 for payments: every order was authorized before its deadline, and abandoned payments end on time.
+//!
+//! Test and cluster timestamps are comparable because all processes share one machine.
+
+use std::time::{Duration, SystemTime};
+
+use super::recovery::RECOVERY_TIME_MAX;
+
+/// Allowed delay before a change is visible: the maximum recovery time plus one second.
+const VISIBILITY_DELAY_MAX: Duration = RECOVERY_TIME_MAX.saturating_add(Duration::from_secs(1));
+
+/// Time allowed for a payment, from its first request.
+const PAYMENT_WINDOW: Duration = Duration::from_secs(120);
+
+/// Deadlines and observed timestamps of one payment.
+#[derive(Clone, Debug)]
+pub struct PaymentTiming {
+    pub reservation: String,
+    /// Authorization deadline. `release_by` is the deadline for releasing the units.
+    pub pay_by: SystemTime,
+    pub release_by: SystemTime,
+    /// Creation time of the latest payment intent, in whole seconds.
+    pub intent_created_at: Option<SystemTime>,
+    /// Creation time of the order.
+    pub ordered_at: Option<SystemTime>,
+    /// Start of the last poll that found the payment authorizable. `last_paying` is the same for the `paying`
+    /// status.
+    pub last_payable: Option<SystemTime>,
+    pub last_paying: Option<SystemTime>,
+}
+
+/// Reports payments that missed a deadline or were given too long.
+pub fn violations(timings: &[PaymentTiming]) -> Vec<String> {
+    let mut violations = Vec::new();
+    for timing in timings {
+        let is_after = |time: Option<SystemTime>, end: SystemTime| time.is_some_and(|at| at > end);
+        if timing.intent_created_at.is_some_and(|intent_created_at| {
+            timing.pay_by > intent_created_at + PAYMENT_WINDOW + Duration::from_secs(1)
+        }) {
+            violations.push(format!("I6: payment deadline exceeds the payment window: {timing:?}"));
+        }
+        if is_after(timing.ordered_at, timing.pay_by) {
+            violations.push(format!("I6: order created after the payment deadline: {timing:?}"));
+        }
+        if is_after(timing.last_payable, timing.pay_by + VISIBILITY_DELAY_MAX) {
+            violations.push(format!("I6: still payable after the payment deadline: {timing:?}"));
+        }
+        if is_after(timing.last_paying, timing.release_by + VISIBILITY_DELAY_MAX) {
+            violations.push(format!("I6: still paying after the release deadline: {timing:?}"));
+        }
+    }
+    violations
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn detects_missed_payment_deadline() {
+        let at = |seconds: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+        let valid = PaymentTiming {
+            reservation: "r".to_owned(),
+            pay_by: at(130),
+            release_by: at(200),
+            intent_created_at: Some(at(10)),
+            ordered_at: Some(at(130)),
+            last_payable: Some(at(136)),
+            last_paying: Some(at(206)),
+        };
+        let count = |timing: PaymentTiming| violations(&[timing]).len();
+        assert_eq!(count(valid.clone()), 0);
+        let unobserved = PaymentTiming {
+            intent_created_at: None,
+            ordered_at: None,
+            last_payable: None,
+            last_paying: None,
+            ..valid.clone()
+        };
+        assert_eq!(count(unobserved), 0);
+        assert_eq!(count(PaymentTiming { intent_created_at: Some(at(8)), ..valid.clone() }), 1);
+        assert_eq!(count(PaymentTiming { ordered_at: Some(at(131)), ..valid.clone() }), 1);
+        assert_eq!(count(PaymentTiming { last_payable: Some(at(137)), ..valid.clone() }), 1);
+        assert_eq!(count(PaymentTiming { last_paying: Some(at(207)), ..valid }), 1);
+    }
+}

@@ -1,0 +1,44 @@
+//! I8: replicas have the same state hash at the same log index.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+/// Checks that the audit compared `replicas` replicas of each of `shards` shards and that their hashes match.
+pub fn violations(audit: &Value, shards: usize, replicas: usize) -> Vec<String> {
+    let compared = audit["shards"].as_array().cloned().unwrap_or_default();
+    let mut violations = Vec::new();
+    if compared.len() != shards {
+        violations.push(format!("I8: expected {shards} shards, but {} were compared", compared.len()));
+    }
+    for shard in &compared {
+        let hashes: Vec<&Value> = shard["hashes"].as_array().into_iter().flatten().collect();
+        let distinct: BTreeSet<&str> = hashes.iter().filter_map(|hash| hash["hash"].as_str()).collect();
+        if shard["index"].is_null() || hashes.len() < replicas {
+            violations.push(format!("I8: fewer than {replicas} replicas were compared: {shard}"));
+        } else if distinct.len() != 1 {
+            violations.push(format!("I8: replicas differ: {shard}"));
+        }
+    }
+    violations
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn detects_differing_or_missing_replicas() {
+        let audit = |index: Value, hashes: [&str; 3]| {
+            let hashes = hashes.map(|hash| json!({"node": 1, "hash": hash}));
+            json!({"shards": [{"shard": 0, "index": index, "hashes": hashes}]})
+        };
+        assert!(violations(&audit(json!(7), ["a", "a", "a"]), 1, 3).is_empty());
+        assert!(!violations(&audit(json!(7), ["a", "b", "a"]), 1, 3).is_empty());
+        assert!(!violations(&audit(Value::Null, ["a", "a", "a"]), 1, 3).is_empty());
+        assert!(!violations(&audit(json!(7), ["a", "a", "a"]), 1, 4).is_empty());
+        assert!(!violations(&audit(json!(7), ["a", "a", "a"]), 2, 3).is_empty());
+    }
+}

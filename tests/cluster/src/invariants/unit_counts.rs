@@ -1,0 +1,101 @@
+//! I3 and I7 by count: once every attempt has a definite response, the held and sold units equal the
+//! acknowledged ones. More would mean a delayed duplicate or a double grant, and fewer a lost hold.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use reqwest::Method;
+
+use crate::api::Api;
+use crate::client::ApiRequest;
+use crate::record::{AttemptRecord, HoldState};
+use crate::settings::ADMIN_TOKEN;
+
+/// Units held and sold.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Units {
+    pub held: u64,
+    pub sold: u64,
+}
+
+/// Compares each product's final `stock` with `records`, which must cover all of its attempts, of one unit
+/// each.
+pub fn violations(records: &[AttemptRecord], stock: &BTreeMap<String, Units>) -> Vec<String> {
+    let mut violations = Vec::new();
+    for (product, units) in stock {
+        let (mut min, mut max) = (Units::default(), Units::default());
+        for record in records.iter().filter(|record| record.product == *product) {
+            let (certain, possible) = unit_bounds(record);
+            min = Units { held: min.held + certain.held, sold: min.sold + certain.sold };
+            max = Units { held: max.held + possible.held, sold: max.sold + possible.sold };
+        }
+        let is_in_range =
+            (min.held..=max.held).contains(&units.held) && (min.sold..=max.sold).contains(&units.sold);
+        if !is_in_range {
+            violations.push(format!(
+                "I3/I7: {product}: acknowledged between {min:?} and {max:?}, but the cluster has \
+                 {units:?}"
+            ));
+        }
+    }
+    violations
+}
+
+/// Describes the reservations of `product` on `node` that match no record, each with its buyer's record.
+/// Reads only the first 100 reservations.
+pub async fn unacknowledged_reservations(
+    api: &Api,
+    node: u64,
+    product: &str,
+    records: &[AttemptRecord],
+) -> Vec<String> {
+    let path = format!("/v1/products/{product}/reservations?limit=100");
+    let listed = api.client.send(node, &ApiRequest::new(Method::GET, path).token(ADMIN_TOKEN)).await;
+    let Ok(page) = listed else { return Vec::new() };
+    let known: BTreeSet<&str> = records.iter().filter_map(AttemptRecord::reservation).collect();
+    let listed = page.body["data"].as_array().cloned().unwrap_or_default();
+    let unknown = listed.iter().filter(|listed| listed["id"].as_str().is_some_and(|id| !known.contains(id)));
+    unknown
+        .map(|listed| {
+            let record = records.iter().find(|record| listed["buyer_id"] == *record.buyer);
+            format!("unacknowledged reservation {listed}; its buyer's record: {record:?}")
+        })
+        .collect()
+}
+
+/// Returns the minimum and maximum units that a record can account for.
+fn unit_bounds(record: &AttemptRecord) -> (Units, Units) {
+    let units = |held, sold| Units { held, sold };
+    match (record.reservation().is_some(), &record.hold_state) {
+        (true, HoldState::Held | HoldState::Paying) => (units(1, 0), units(1, 0)),
+        (true, HoldState::Cancelled | HoldState::Expired | HoldState::Reversed { .. }) => {
+            (units(0, 0), units(0, 0))
+        }
+        (true, HoldState::Paid { .. }) => (units(0, 1), units(0, 1)),
+        (true, HoldState::Unknown) => (units(0, 0), units(1, 1)),
+        (false, _) if record.outcome == crate::record::AttemptOutcome::Unknown => (units(0, 0), units(1, 0)),
+        (false, _) => (units(0, 0), units(0, 0)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::{AttemptOutcome, granted, test_record};
+
+    #[test]
+    fn detects_extra_and_lost_units() {
+        let refused = AttemptOutcome::Refused("sold_out".to_owned());
+        let records = [
+            test_record("a", granted("r1"), HoldState::Held),
+            test_record("b", granted("r2"), HoldState::Paid { order: "o".to_owned() }),
+            test_record("c", refused, HoldState::Held),
+        ];
+        let stock = |held, sold| BTreeMap::from([("shoe".to_owned(), Units { held, sold })]);
+        assert!(violations(&records, &stock(1, 1)).is_empty());
+        assert_eq!(violations(&records, &stock(2, 1)).len(), 1, "delayed duplicate");
+        assert_eq!(violations(&records, &stock(0, 1)).len(), 1, "lost hold");
+        assert_eq!(violations(&records, &stock(1, 0)).len(), 1, "lost sale");
+        let unknown = test_record("d", AttemptOutcome::Unknown, HoldState::Held);
+        assert!(violations(&[unknown], &stock(1, 0)).is_empty());
+    }
+}

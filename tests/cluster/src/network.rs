@@ -1,0 +1,242 @@
+//! Network fault injection. Each ordered pair of nodes has its own TCP proxy, so each link can be
+//! disconnected, blocked, delayed or made lossy independently.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{mpsc, watch};
+use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::Instant;
+
+use crate::local::NODES;
+use crate::rng::TestRng;
+use crate::settings::Ports;
+
+/// Maximum size of a forwarded chunk.
+const CHUNK_BYTES: usize = 16 << 10;
+/// Chunks buffered per connection and direction. A full buffer applies backpressure to the sender.
+const BUFFERED_CHUNKS: usize = 256;
+/// Minimum extra delay of a lost chunk, to which jitter is added. This models TCP retransmission, so later
+/// chunks wait too.
+const RETRANSMIT_MS_MIN: u64 = 40;
+const RETRANSMIT_JITTER_MS: u64 = 160;
+
+/// Simulated condition of a link.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LinkState {
+    /// Data is forwarded immediately.
+    #[default]
+    Healthy,
+    /// Existing and new connections are closed.
+    Disconnected,
+    /// Connections stay open but no data flows. Buffered data is delivered when the link heals.
+    Blackhole,
+    /// Data from the connecting node is forwarded, but responses are blocked.
+    OneWay,
+    /// Data is forwarded after a fixed delay.
+    Delayed(Duration),
+    /// Each chunk is retransmitted late with probability `lost_percent` / 100, or closes the connection with
+    /// probability `reset_permille` / 1000.
+    Lossy { lost_percent: u64, reset_permille: u64 },
+}
+
+/// Direction of data within a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Direction {
+    /// From the connecting node.
+    Forward,
+    /// To the connecting node.
+    Reverse,
+}
+
+impl LinkState {
+    fn allows(self, direction: Direction) -> bool {
+        match self {
+            LinkState::Disconnected | LinkState::Blackhole => false,
+            LinkState::OneWay => direction == Direction::Forward,
+            LinkState::Healthy | LinkState::Delayed(_) | LinkState::Lossy { .. } => true,
+        }
+    }
+}
+
+/// The proxies of all links in a cluster.
+#[derive(Debug)]
+pub(crate) struct ProxyNetwork {
+    links: Vec<LinkProxy>,
+    fault_counts: Arc<LinkFaultCounts>,
+}
+
+/// Counts of the faults injected by lossy links.
+#[derive(Debug, Default)]
+struct LinkFaultCounts {
+    delayed: AtomicU64,
+    resets: AtomicU64,
+}
+
+/// The proxy through which `from` connects to `to`.
+#[derive(Debug)]
+struct LinkProxy {
+    from: u64,
+    to: u64,
+    address: SocketAddr,
+    state: watch::Sender<LinkState>,
+    task: JoinHandle<()>,
+}
+
+impl ProxyNetwork {
+    /// Starts a healthy proxy for each ordered pair of nodes.
+    pub(crate) async fn start(ports: Ports, seed: u64) -> ProxyNetwork {
+        let (mut links, fault_counts) = (Vec::new(), Arc::<LinkFaultCounts>::default());
+        for from in NODES {
+            for to in NODES.into_iter().filter(|&to| to != from) {
+                let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
+                let address = listener.local_addr().expect("listener is bound");
+                let state = watch::Sender::new(LinkState::Healthy);
+                let rng = TestRng::new(seed, 100 * from + to);
+                let shaper =
+                    TrafficShaper { state: state.subscribe(), rng, fault_counts: Arc::clone(&fault_counts) };
+                let run = run(listener, ports.peer(to), shaper);
+                links.push(LinkProxy { from, to, address, state, task: tokio::spawn(run) });
+            }
+        }
+        ProxyNetwork { links, fault_counts }
+    }
+
+    /// Returns the environment variables that make `node` connect to its peers through the proxies.
+    pub(crate) fn environment(&self, node: u64) -> Vec<(String, String)> {
+        let outgoing = self.links.iter().filter(|link| link.from == node);
+        outgoing
+            .map(|link| (format!("FLASHSALE__NODE__{}__PEER__ADVERTISE", link.to), link.address.to_string()))
+            .collect()
+    }
+
+    /// Returns the numbers of chunks delayed by simulated loss and of connections reset.
+    pub(crate) fn fault_counts(&self) -> (u64, u64) {
+        (self.fault_counts.delayed.load(Relaxed), self.fault_counts.resets.load(Relaxed))
+    }
+
+    /// Sets the state of the link from `from` to `to`.
+    pub(crate) fn set(&self, from: u64, to: u64, state: LinkState) {
+        let link = self.links.iter().find(|link| (link.from, link.to) == (from, to)).expect("link exists");
+        link.state.send_replace(state);
+    }
+}
+
+impl Drop for ProxyNetwork {
+    fn drop(&mut self) {
+        self.links.iter().for_each(|link| link.task.abort());
+    }
+}
+
+/// Applies a link's state to its traffic.
+#[derive(Clone, Debug)]
+struct TrafficShaper {
+    state: watch::Receiver<LinkState>,
+    rng: TestRng,
+    fault_counts: Arc<LinkFaultCounts>,
+}
+
+impl TrafficShaper {
+    /// Returns a copy with its own random stream.
+    fn fork(&mut self) -> TrafficShaper {
+        let rng = TestRng::new(self.rng.below(u64::MAX), 0);
+        TrafficShaper { rng, ..self.clone() }
+    }
+
+    async fn wait_until_disconnected(&mut self) {
+        // An error means that the network was dropped at the end of the test, which also counts as
+        // disconnected.
+        drop(self.state.wait_for(|state| *state == LinkState::Disconnected).await);
+    }
+
+    /// Waits until data may flow in `direction` or the link is disconnected. Returns false if the network was
+    /// dropped.
+    async fn wait_until_allowed(&mut self, direction: Direction) -> bool {
+        self.state
+            .wait_for(|state| state.allows(direction) || *state == LinkState::Disconnected)
+            .await
+            .is_ok()
+    }
+
+    /// Returns when the next chunk should be delivered, or `None` to reset the connection.
+    fn delivery_time(&mut self) -> Option<Instant> {
+        let (now, state) = (Instant::now(), *self.state.borrow());
+        match state {
+            LinkState::Delayed(delay) => Some(now + delay),
+            LinkState::Lossy { reset_permille, .. } if self.rng.below(1_000) < reset_permille => {
+                self.fault_counts.resets.fetch_add(1, Relaxed);
+                None
+            }
+            LinkState::Lossy { lost_percent, .. } if self.rng.below(100) < lost_percent => {
+                self.fault_counts.delayed.fetch_add(1, Relaxed);
+                Some(now + Duration::from_millis(RETRANSMIT_MS_MIN + self.rng.below(RETRANSMIT_JITTER_MS)))
+            }
+            _ => Some(now),
+        }
+    }
+}
+
+/// Accepts connections. Aborting this task also aborts them.
+async fn run(listener: TcpListener, to: SocketAddr, mut shaper: TrafficShaper) {
+    let mut connections = JoinSet::new();
+    loop {
+        while connections.try_join_next().is_some() {}
+        let Ok((client, _)) = listener.accept().await else { continue };
+        if *shaper.state.borrow() != LinkState::Disconnected {
+            connections.spawn(proxy_connection(client, to, shaper.fork()));
+        }
+    }
+}
+
+async fn proxy_connection(client: TcpStream, to: SocketAddr, mut shaper: TrafficShaper) {
+    let Ok(upstream) = TcpStream::connect(to).await else { return };
+    if client.set_nodelay(true).is_err() || upstream.set_nodelay(true).is_err() {
+        return;
+    }
+    let (client_read, client_write) = client.into_split();
+    let (upstream_read, upstream_write) = upstream.into_split();
+    let forward = relay(client_read, upstream_write, Direction::Forward, shaper.fork());
+    let reverse = relay(upstream_read, client_write, Direction::Reverse, shaper.fork());
+    tokio::select! {
+        () = forward => {}
+        () = reverse => {}
+        () = shaper.wait_until_disconnected() => {}
+    }
+}
+
+/// Forwards one direction of a connection until it closes.
+async fn relay(
+    mut from: OwnedReadHalf,
+    mut to: OwnedWriteHalf,
+    direction: Direction,
+    mut shaper: TrafficShaper,
+) {
+    let (sender, mut chunks) = mpsc::channel::<(Instant, Vec<u8>)>(BUFFERED_CHUNKS);
+    let mut write_shaper = shaper.clone();
+    let read = async {
+        let mut buffer = vec![0; CHUNK_BYTES];
+        while let Ok(bytes) = from.read(&mut buffer).await {
+            let Some(deliver_at) = shaper.delivery_time().filter(|_| bytes > 0) else { return };
+            if sender.send((deliver_at, buffer[..bytes].to_vec())).await.is_err() {
+                return;
+            }
+        }
+    };
+    let write = async {
+        while let Some((deliver_at, bytes)) = chunks.recv().await {
+            tokio::time::sleep_until(deliver_at).await;
+            if !write_shaper.wait_until_allowed(direction).await || to.write_all(&bytes).await.is_err() {
+                return;
+            }
+        }
+    };
+    tokio::select! {
+        () = read => {}
+        () = write => {}
+    }
+}

@@ -1,0 +1,151 @@
+//! The payment provider simulator. It runs in the test process, so it survives node faults and the test can
+//! read its ledger.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::future::ready;
+use std::time::Duration;
+
+use simulator::{
+    Account, AuditedKey, FaultScript, IntentStatus, Options, RunningSimulator, Simulator, WebhookOptions,
+};
+
+use crate::intent::Intent;
+use crate::local::Cluster;
+use crate::settings::{PROVIDER_WEBHOOK_PATH, Ports};
+use crate::wait::until;
+
+/// Number of provider accounts.
+const ACCOUNTS: u16 = 4;
+/// Time allowed for authorizations and pending refunds to resolve. Retry backoff doubles up to one minute.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum number of intents printed on failure.
+const PRINTED_INTENTS_MAX: usize = 12;
+
+/// A running provider simulator. If dropped during a panic, it prints its fault counts and unresolved
+/// intents.
+pub struct ProviderSimulator {
+    simulator: RunningSimulator,
+    secrets: BTreeMap<String, String>,
+}
+
+impl ProviderSimulator {
+    /// Starts the simulator with a fault script and the cluster's seed. Call this before starting any node.
+    pub async fn start(cluster: &Cluster, faults: &str) -> ProviderSimulator {
+        let faults =
+            FaultScript::parse(&format!("seed = {}\n{faults}", cluster.seed)).expect("valid fault script");
+        let options = Options {
+            listen: cluster.ports.provider(),
+            accounts: (1..=ACCOUNTS).map(Account::numbered).collect(),
+            faults,
+            // Retry quickly, so that a restarted node soon receives the webhooks it missed.
+            webhooks: WebhookOptions { first_retry: Duration::from_secs(1), ..WebhookOptions::default() },
+            ..Options::new(cluster.file("bank"))
+        };
+        let simulator = Simulator::start(options).await.expect("simulator port is free");
+        let (members, mut secrets) = (cluster.api.client.members(), BTreeMap::new());
+        for (number, account) in (1..).zip(simulator.accounts()) {
+            let node = members[usize::from(number - 1) % members.len()];
+            let url = format!("http://{}{PROVIDER_WEBHOOK_PATH}", cluster.ports.http(node));
+            let secret = simulator.subscribe(account, url).expect("account belongs to the simulator");
+            std::fs::write(cluster.file(&secret_file(number)), &secret).expect("file is written");
+            secrets.insert(account.id.clone(), secret);
+        }
+        ProviderSimulator { simulator, secrets }
+    }
+
+    /// Returns the intents of all accounts.
+    pub fn ledger(&self) -> Vec<Intent> {
+        self.simulator.audit().accounts.iter().flat_map(Intent::from_account).collect()
+    }
+
+    /// Returns the webhook signing secret of an account.
+    pub fn secret(&self, account: &str) -> &str {
+        &self.secrets[account]
+    }
+
+    /// Returns the violations found by the simulator's own audit.
+    pub fn violations(&self) -> Vec<String> {
+        self.simulator.audit().accounts.into_iter().flat_map(|account| account.totals.violations).collect()
+    }
+
+    /// Returns how many times each rule of the fault script has fired.
+    pub fn fault_counts(&self) -> Vec<u64> {
+        self.simulator.fault_counts()
+    }
+
+    /// Waits until no authorization is uncaptured and no refund is pending.
+    pub async fn wait_until_settled(&self) {
+        until("no uncaptured authorizations or pending refunds remain", SETTLE_TIMEOUT, || {
+            let is_pending = |intent: &Intent| intent.is_uncaptured() || intent.refunding > 0;
+            ready(!self.ledger().iter().any(is_pending))
+        })
+        .await;
+    }
+
+    /// Formats the ledger entries of the reservations mentioned in `violations`.
+    pub fn describe_violations(&self, violations: &[String]) -> String {
+        let is_mentioned =
+            |reservation: &String| violations.iter().any(|violation| violation.contains(reservation));
+        self.format_intents(|intent| intent.metadata.get("reservation").is_some_and(is_mentioned))
+    }
+
+    fn format_intents(&self, is_shown: impl Fn(&simulator::AuditedIntent) -> bool) -> String {
+        let mut text = String::new();
+        let accounts = self.simulator.audit().accounts;
+        let intents =
+            accounts.iter().flat_map(|account| account.intents.iter().map(move |intent| (account, intent)));
+        let shown = intents.filter(|(_, intent)| is_shown(intent));
+        for (account, intent) in shown.clone().take(PRINTED_INTENTS_MAX) {
+            writeln!(text, "{}: {intent:?}", account.account).expect("writing to a String cannot fail");
+            let is_related =
+                |key: &&AuditedKey| intent.metadata.get("reservation").is_some_and(|id| key.key.contains(id));
+            for key in account.keys.iter().filter(is_related) {
+                writeln!(text, "    {key:?}").expect("writing to a String cannot fail");
+            }
+        }
+        let count = shown.count();
+        if count > PRINTED_INTENTS_MAX {
+            writeln!(text, "and {} more", count - PRINTED_INTENTS_MAX)
+                .expect("writing to a String cannot fail");
+        }
+        text
+    }
+}
+
+impl Drop for ProviderSimulator {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            return;
+        }
+        eprintln!("--- provider simulator; fault counts {:?}; unresolved intents:", self.fault_counts());
+        eprintln!("{}", self.format_intents(|intent| is_open(intent.status)));
+    }
+}
+
+/// Returns whether an intent is still expected to change. Unconfirmed intents are excluded: if the response
+/// to the create call was lost, no node knows their id.
+fn is_open(status: IntentStatus) -> bool {
+    !matches!(status, IntentStatus::Succeeded | IntentStatus::Canceled | IntentStatus::RequiresConfirmation)
+}
+
+/// Returns the `[payment]` configuration section that points the nodes at the simulator.
+pub(super) fn config_section(ports: Ports, recheck: Option<&str>) -> String {
+    let mut text = format!("\n[payment]\nbase_url = \"http://{}\"\n", ports.provider());
+    text.extend(recheck.map(|interval| format!("refund_recheck = \"{interval}\"\n")));
+    for number in 1..=ACCOUNTS {
+        let account = Account::numbered(number);
+        let (secret, public, file) = (account.secret_key, account.publishable_key, secret_file(number));
+        write!(
+            text,
+            "\n[[payment.account]]\nname = \"account-{number}\"\nsecret_key = \"{secret}\"\n\
+             publishable_key = \"{public}\"\nwebhook_secrets = [\"file:{file}\"]\n"
+        )
+        .expect("writing to a String cannot fail");
+    }
+    text
+}
+
+fn secret_file(account: u16) -> String {
+    format!("webhook-{account}.secret")
+}

@@ -1,0 +1,104 @@
+//! Client-side history: each buyer's attempt, its outcome, and what happened to the hold.
+
+use std::time::Instant;
+
+/// A buyer's attempt, from the first request to the last response about it.
+#[derive(Clone, Debug)]
+pub struct AttemptRecord {
+    pub product: String,
+    pub buyer: String,
+    pub key: String,
+    /// Start of the first request. `finished_at` is when the definite response arrived or retrying stopped.
+    pub started_at: Instant,
+    pub finished_at: Instant,
+    pub sends: u32,
+    /// Whether any send had an unknown outcome.
+    pub is_ambiguous: bool,
+    pub outcome: AttemptOutcome,
+    pub hold_state: HoldState,
+}
+
+/// Outcome of an attempt as seen by the buyer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AttemptOutcome {
+    /// Units were reserved.
+    Granted { reservation: String, replayed: bool },
+    /// A definite refusal, with its error code.
+    Refused(String),
+    /// No definite response arrived before the deadline.
+    Unknown,
+}
+
+/// Last acknowledged state of a granted hold.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HoldState {
+    /// Still held.
+    Held,
+    Cancelled,
+    Paid {
+        order: String,
+    },
+    /// Paid, but the units were restocked after a failed capture or a refund.
+    Reversed {
+        order: String,
+    },
+    /// The buyer abandoned a payment in progress.
+    Paying,
+    /// Expired before it was paid.
+    Expired,
+    /// A cancellation or payment was requested, with no definite result.
+    Unknown,
+}
+
+impl AttemptRecord {
+    /// Returns the reservation id, if the attempt was granted.
+    pub fn reservation(&self) -> Option<&str> {
+        match &self.outcome {
+            AttemptOutcome::Granted { reservation, .. } => Some(reservation),
+            _ => None,
+        }
+    }
+
+    /// Returns the order id, if the hold was paid.
+    pub fn order(&self) -> Option<&str> {
+        match &self.hold_state {
+            HoldState::Paid { order } | HoldState::Reversed { order } => Some(order),
+            _ => None,
+        }
+    }
+
+    /// Returns the status that the reservation must have while its hold lasts, if known.
+    pub fn expected_status(&self) -> Option<&'static str> {
+        match self.hold_state {
+            HoldState::Held => Some("held"),
+            HoldState::Cancelled => Some("cancelled"),
+            HoldState::Paid { .. } | HoldState::Reversed { .. } => Some("paid"),
+            HoldState::Expired => Some("expired"),
+            HoldState::Paying => Some("paying"),
+            HoldState::Unknown => None,
+        }
+    }
+}
+
+/// Builds a record for unit tests of the invariants.
+#[cfg(test)]
+pub(crate) fn test_record(buyer: &str, outcome: AttemptOutcome, hold_state: HoldState) -> AttemptRecord {
+    let now = Instant::now();
+    AttemptRecord {
+        product: "shoe".to_owned(),
+        buyer: buyer.to_owned(),
+        key: format!("key-{buyer}"),
+        started_at: now,
+        finished_at: now,
+        sends: 1,
+        is_ambiguous: false,
+        outcome,
+        hold_state,
+    }
+}
+
+/// Builds a granted outcome for unit tests of the invariants.
+#[cfg(test)]
+pub(crate) fn granted(reservation: &str) -> AttemptOutcome {
+    AttemptOutcome::Granted { reservation: reservation.to_owned(), replayed: false }
+}

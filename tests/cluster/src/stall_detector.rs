@@ -1,0 +1,104 @@
+//! Detects stalls of the whole machine, so that they are not counted as cluster downtime.
+//!
+//! A thread periodically writes and syncs one page on the disk that the nodes use. It does nothing else, so a
+//! late tick means that the machine stalled.
+
+use std::fs::File;
+use std::io::{Seek, Write};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use crate::build_paths;
+
+/// Delay between ticks.
+const TICK_INTERVAL: Duration = Duration::from_millis(50);
+/// Lateness above which a tick counts as a stall. Shorter waits for CPU or disk are normal under load.
+const STALL_MIN: Duration = Duration::from_millis(250);
+
+/// A stall detector. Its thread stops on drop.
+#[derive(Debug)]
+pub(crate) struct StallDetector {
+    ticker: Arc<Ticker>,
+    thread: Option<JoinHandle<()>>,
+}
+
+#[derive(Debug)]
+struct Ticker {
+    stopped: AtomicBool,
+    // Time of the last tick, and the start and end of each earlier stall.
+    history: Mutex<(Instant, Vec<(Instant, Instant)>)>,
+}
+
+impl StallDetector {
+    /// Starts the detector thread.
+    pub(crate) fn start() -> StallDetector {
+        let file = tempfile::tempfile_in(build_paths::scratch_dir()).expect("a file");
+        let history = Mutex::new((Instant::now(), Vec::new()));
+        let ticker = Arc::new(Ticker { stopped: AtomicBool::new(false), history });
+        let thread = std::thread::spawn({
+            let ticker = Arc::clone(&ticker);
+            move || ticker.run(file)
+        });
+        StallDetector { ticker, thread: Some(thread) }
+    }
+
+    /// Returns how long the machine was stalled between `from` and `to`.
+    pub(crate) fn stalled_between(&self, from: Instant, to: Instant) -> Duration {
+        let history = self.ticker.history.lock().expect("lock is not poisoned");
+        let ongoing = (history.0, to);
+        let stalls = history.1.iter().copied().chain([ongoing]).filter(|stall| is_stall(*stall));
+        stalls.map(|(start, end)| end.min(to).saturating_duration_since(start.max(from))).sum()
+    }
+}
+
+impl Drop for StallDetector {
+    fn drop(&mut self) {
+        self.ticker.stopped.store(true, Relaxed);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+    }
+}
+
+impl Ticker {
+    fn run(&self, mut file: File) {
+        while !self.stopped.load(Relaxed) {
+            std::thread::sleep(TICK_INTERVAL);
+            let written =
+                file.rewind().and_then(|()| file.write_all(&[0; 4096])).and_then(|()| file.sync_data());
+            written.expect("scratch disk is writable");
+            let mut history = self.history.lock().expect("lock is not poisoned");
+            let tick = (history.0, Instant::now());
+            history.0 = tick.1;
+            if is_stall(tick) {
+                history.1.push(tick);
+            }
+        }
+    }
+}
+
+fn is_stall((start, end): (Instant, Instant)) -> bool {
+    end.saturating_duration_since(start) > TICK_INTERVAL + STALL_MIN
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_only_stall_time_within_range() {
+        let start = Instant::now();
+        let at = |ms: u64| start + Duration::from_millis(ms);
+        let stalls = vec![(at(100), at(1_100)), (at(5_000), at(6_000))];
+        let history = Mutex::new((at(7_000), stalls));
+        let ticker = Arc::new(Ticker { stopped: AtomicBool::new(false), history });
+        let detector = StallDetector { ticker, thread: None };
+        let stalled = |from: u64, to: u64| detector.stalled_between(at(from), at(to)).as_millis();
+        assert_eq!(stalled(1_100, 5_000), 0);
+        assert_eq!(stalled(600, 5_500), 1_000);
+        assert_eq!(stalled(0, 7_100), 2_000, "the last tick is recent");
+        assert_eq!(stalled(6_000, 8_000), 1_000, "the next tick is overdue");
+    }
+}

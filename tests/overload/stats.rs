@@ -1,0 +1,61 @@
+//! Throughput and latency statistics of a load phase.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::AddAssign;
+use std::time::Duration;
+
+/// The responses that buyers received over a period.
+#[derive(Default)]
+pub(crate) struct LoadStats {
+    pub(crate) elapsed: Duration,
+    /// Attempts refused as `overloaded`.
+    pub(crate) shed: u64,
+    /// Counts of all other responses and connection errors.
+    pub(crate) other: BTreeMap<String, u64>,
+    /// The latency of each granted attempt.
+    latencies: Vec<Duration>,
+}
+
+impl LoadStats {
+    pub(crate) fn record_grant(&mut self, latency: Duration) {
+        self.latencies.push(latency);
+    }
+
+    pub(crate) fn granted(&self) -> u64 {
+        self.latencies.len() as u64
+    }
+
+    /// Returns the granted attempts per second.
+    #[expect(clippy::cast_precision_loss, reason = "the counts are far below 2^52")]
+    pub(crate) fn goodput(&self) -> f64 {
+        self.granted() as f64 / self.elapsed.as_secs_f64()
+    }
+
+    /// Returns the highest latency of granted attempts, ignoring the slowest `tail_permille` per thousand.
+    pub(crate) fn tail_latency(&self, tail_permille: usize) -> Duration {
+        let mut latencies = self.latencies.clone();
+        latencies.sort_unstable();
+        let rank = latencies.len() - latencies.len() * tail_permille / 1_000;
+        latencies.get(rank.saturating_sub(1)).copied().unwrap_or_default()
+    }
+}
+
+impl AddAssign for LoadStats {
+    fn add_assign(&mut self, LoadStats { elapsed, shed, other, latencies }: LoadStats) {
+        self.elapsed += elapsed;
+        self.shed += shed;
+        self.latencies.extend(latencies);
+        for (outcome, count) in other {
+            *self.other.entry(outcome).or_default() += count;
+        }
+    }
+}
+
+impl fmt::Display for LoadStats {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (median, p99) = (self.tail_latency(500), self.tail_latency(10));
+        write!(f, "{:.0} granted per second, median {median:.0?}, p99 {p99:.0?}; ", self.goodput())?;
+        write!(f, "{} granted, {} shed, {:?} other", self.granted(), self.shed, self.other)
+    }
+}
