@@ -18,9 +18,8 @@
 
 mod baselines;
 
-use clap::Parser;
-
 use baselines::{Baseline, ServeOptions};
+use clap::Parser;
 use harness::{BenchTarget, CompareOptions, ProfileOptions, Server, binary_under_test, response_len};
 
 #[derive(Parser)]

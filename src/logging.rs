@@ -73,7 +73,7 @@ where
         event: &Event<'_>,
     ) -> fmt::Result {
         let request = RequestId::current().map(|request| ("request_id", request.to_string()));
-        let trace = traces::TraceParent::current().map(|trace| ("trace_id", trace.trace_id()));
+        let trace = telemetry::traces::TraceParent::current().map(|trace| ("trace_id", trace.trace_id()));
         if request.is_none() && trace.is_none() {
             return self.inner.format_event(context, writer, event);
         }

@@ -5,10 +5,9 @@
 
 use std::panic::AssertUnwindSafe;
 
-use futures_util::FutureExt;
-
 use cluster::invariants::check_state;
 use cluster::{BuyerLoad, Cluster, LoadProfile, NODES, Product, Settings};
+use futures_util::FutureExt;
 
 #[tokio::test]
 async fn double_release_of_units_is_detected() {

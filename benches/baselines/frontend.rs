@@ -3,12 +3,12 @@
 use std::io::Write;
 use std::time::Duration;
 
-use axum::Router;
 use axum::extract::{FromRequest, Request};
 use axum::handler::Handler;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::{Json, routing::post};
+use axum::routing::post;
+use axum::{Json, Router};
 use serde::Deserialize;
 use uuid::Uuid;
 

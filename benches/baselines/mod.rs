@@ -9,7 +9,6 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-
 use harness::Server;
 
 /// An alternative implementation of the reservation endpoint.

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::Router;
+use harness::Database;
 use tokio_postgres::{Config, NoTls, Statement};
 
 use super::frontend::{self, Attempt};
-use harness::Database;
 
 /// Debian's installation directory, which is not on `PATH`.
 const DEBIAN_DIR: &str = "/usr/lib/postgresql";

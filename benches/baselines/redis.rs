@@ -5,10 +5,10 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use axum::Router;
+use harness::Database;
 use redis::{AsyncConnectionConfig, Client, Script};
 
 use super::frontend::{self, Attempt};
-use harness::Database;
 
 const SOCKET: &str = "redis.sock";
 /// More stock than a run can hold.

@@ -14,9 +14,8 @@ use std::time::Duration;
 
 use clap::Parser;
 use cluster::{Cluster, Product, Settings};
-use serde_json::{Value, json};
-
 use probe::OutageProbe;
+use serde_json::{Value, json};
 
 /// Benchmark options.
 #[derive(Parser)]

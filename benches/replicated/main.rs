@@ -22,7 +22,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Parser;
-
 use harness::{
     AfterHold, CompareOptions, PeerClient, Profile, ProfileOptions, RunOptions, Server, binary_under_test,
     cpu_time, read_counters,

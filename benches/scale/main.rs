@@ -21,7 +21,6 @@ mod dimension;
 mod row;
 
 use clap::{Parser, ValueEnum};
-
 use dimension::Dimension;
 use harness::RunOptions;
 use row::Row;

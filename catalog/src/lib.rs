@@ -20,7 +20,6 @@ pub mod time;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-
 pub use layout::Layout;
 pub use plan::{ChargeLimits, Cluster};
 pub use report::{Action, Error, Issue, Plan, Report, Step};

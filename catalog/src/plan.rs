@@ -111,8 +111,8 @@ impl<'a> Planner<'a> {
 
     /// Counts a product, and returns the number of products on its shard.
     fn add_to_shard(&mut self, id: &str) -> usize {
-        let Ok(id) = id.parse() else { return 0 };
-        let count = self.per_shard.entry(ShardId::of_product(&id, self.cluster.shards.get())).or_default();
+        let Ok(id) = id.parse::<engine::ProductId>() else { return 0 };
+        let count = self.per_shard.entry(id.shard(self.cluster.shards.get())).or_default();
         *count += 1;
         *count
     }

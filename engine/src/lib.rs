@@ -4,9 +4,6 @@
 //! Nothing that is applied, hashed or encoded depends on a clock, randomness, IO, threads or hash map order,
 //! so the same batches produce the same state on every replica. `engine/clippy.toml` enforces this.
 
-pub mod codec;
-#[cfg(feature = "planted")]
-pub mod injected_bugs;
 pub mod lanes;
 pub mod lists;
 mod shard;
@@ -15,9 +12,11 @@ mod state;
 pub mod types;
 
 pub use codec::Extension;
+pub use primitives::codec;
+#[cfg(feature = "injected-bugs")]
+pub use primitives::injected_bugs;
 pub use shard::{Availability, Claim, OutboxReadError, PREFETCH_WINDOW, Shard};
 pub use snapshot::{Loader, PaymentAudit, PaymentTotals, ProductAudit, StateSnapshot};
-
 pub use types::batch::{Batch, INITIAL_RULES, Proposal, RULES};
 pub use types::command::Command;
 pub use types::event::{Event, EventPayload};
@@ -37,4 +36,4 @@ pub use types::text::{
     ReturnUrl, Sku,
 };
 pub use types::time::{LogDuration, LogTime};
-pub use types::{command, lane, limits, saga, view};
+pub use types::{command, lane, limits, policy, saga, view};

@@ -10,17 +10,16 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
-use axum::Router;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request};
-use axum::http;
 use axum::http::header::LOCATION;
 use axum::response::{IntoResponse, Response};
+use axum::{Router, http};
 use futures_util::FutureExt;
 use futures_util::future::{Either, ready};
 use prometheus_client::metrics::gauge::Gauge;
+use telemetry::traces::Span;
 use tower::{Service, ServiceExt};
-use traces::Span;
 
 use crate::body::{RequestBody, UnreadBody};
 use crate::config::ConnectionConfig;
@@ -216,7 +215,9 @@ impl App {
             let mut response = match span(&request, is_trusted) {
                 None => self.with_load_shedding(client, request).await,
                 // Boxed so that it does not enlarge the future of untraced requests.
-                span => Box::pin(traces::in_span(span, self.with_load_shedding(client, request))).await,
+                span => {
+                    Box::pin(telemetry::traces::in_span(span, self.with_load_shedding(client, request))).await
+                }
             };
             if let Some(quota) = quota {
                 quota.append_headers(response.headers_mut());

@@ -77,7 +77,7 @@ impl<P> Deref for Context<P> {
 impl<P: Ports> Context<P> {
     /// Returns the shard that owns `product`.
     pub(crate) fn shard_of(&self, product: &ProductId) -> ShardId {
-        ShardId::of_product(product, self.ports.sale().shards())
+        product.shard(self.ports.sale().shards())
     }
 
     /// Checks that a shard number taken from an id exists. Returns `not_found` otherwise.

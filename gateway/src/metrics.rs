@@ -7,18 +7,18 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use meters::{Histogram, Scale};
+use outcomes::{OutcomeCounters, OutcomeLabel};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Registry, Unit};
-use traces::Span;
+use telemetry::metrics::{Histogram, Scale};
+use telemetry::traces::Span;
 
 use crate::problem::Code;
 use crate::streams::StreamMetrics;
-use outcomes::{OutcomeCounters, OutcomeLabel};
 
 /// The gateway's metrics. All label values come from fixed sets, which bounds cardinality.
 #[derive(Clone, Debug)]

@@ -10,7 +10,7 @@ const RFC3339_MAX: LogTime = LogTime(253_402_300_799_999);
 /// Returns this node's wall-clock time, for uses such as ids and `Retry-After`. Sales and hold expiry use log
 /// time instead.
 pub(crate) fn now() -> LogTime {
-    LogTime(u64::try_from(wall_clock::now().as_millis()).unwrap_or(u64::MAX))
+    LogTime(u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX))
 }
 
 /// Parses an RFC 3339 time with any offset.

@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use engine::types::text::AccountName;
-use meters::{Histogram, HistogramSnapshot, Scale};
+use telemetry::metrics::{Histogram, HistogramSnapshot, Scale};
 
 use crate::client::{CallOutcome, Endpoint, IntentStatus, Object};
 use crate::saga::PaymentPhase;

@@ -15,9 +15,7 @@ impl From<BlockingError> for std::io::Error {
 ///
 /// # Errors
 /// Fails if `work` panics or the runtime is shutting down.
-pub(crate) async fn run<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, BlockingError> {
+pub async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, BlockingError> {
     #[cfg(feature = "simulation")]
     if let Some(delay) = crate::simulation::blocking_delay() {
         tokio::time::sleep(delay).await;

@@ -1,9 +1,8 @@
 //! A node's data directory: locking, ownership checks and marker files.
 
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fmt, io};
 
 use bincode::{Decode, Encode};
 use uuid::Uuid;

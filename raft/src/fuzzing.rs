@@ -1,38 +1,30 @@
-//! Fuzz targets for peer and disk input, used by `raft/fuzz` and the tests below.
-//!
-//! Decoders must never panic, and must use memory proportional to the input size.
+//! Entry points to the private decoders, for the fuzz targets in the `node` crate.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::codec;
 use futures_util::FutureExt;
+use primitives::codec;
 
-use crate::node::{
-    MembershipChangeRequest, PageRequest, PeerStatus, ReplaceStage, ReportRequest, ReportResponse,
-    StatusRequest,
-};
+use crate::log;
 use crate::peer::stream::{FrameReader, Hello, HelloRejection};
 use crate::peer::{Counters, Options, Refusal, wire};
-use crate::replacement_history::ReplacementUpdate;
-use crate::route::{ForwardRequest, ForwardResponse};
-use crate::{entry, log};
 
-/// Splits `bytes` into peer frames and tries every decoder on each. Returns the number of successful decodes.
-pub fn stream(bytes: &[u8]) -> usize {
+/// Splits `bytes` into peer frames and tries every decoder on each. `count_calls` does that for the caller's RPCs.
+/// Returns the number of successful decodes.
+pub fn stream(bytes: &[u8], count_calls: impl Fn(&[u8]) -> usize) -> usize {
     let bytes_max = Options::new("fuzzed", 1).frame_bytes_max;
     let mut reader = FrameReader::new(bytes, bytes_max, Arc::new(Counters::default()));
     let mut messages = 0;
     // Reading from a slice is always ready.
     while let Some(Ok(Some(frame))) = reader.next().now_or_never() {
-        messages += count_decodings(&frame.body);
+        messages += count_decodings(&frame.body) + count_calls(&frame.body);
     }
     messages
 }
 
 /// Returns the number of message types that `body` decodes as.
 fn count_decodings(body: &Bytes) -> usize {
-    let call_body = body.get(1..).unwrap_or_default();
     let results = [
         wire::decode_append(body.clone(), 1).is_ok(),
         wire::decode_chunk(body.clone()).is_ok(),
@@ -46,98 +38,11 @@ fn count_decodings(body: &Bytes) -> usize {
         codec::decode::<Refusal>(body).is_ok(),
         codec::decode::<Hello>(body).is_ok(),
         codec::decode::<HelloRejection>(body).is_ok(),
-        codec::decode::<ForwardRequest>(call_body).is_ok(),
-        codec::decode::<ForwardResponse>(call_body).is_ok(),
-        codec::decode::<ReportRequest>(call_body).is_ok(),
-        codec::decode::<ReportResponse>(call_body).is_ok(),
-        codec::decode::<PageRequest>(call_body).is_ok(),
-        codec::decode::<StatusRequest>(call_body).is_ok(),
-        codec::decode::<PeerStatus>(body).is_ok(),
-        codec::decode::<MembershipChangeRequest>(call_body).is_ok(),
-        codec::decode::<ReplaceStage>(body).is_ok(),
-        codec::decode::<ReplacementUpdate>(call_body).is_ok(),
-        codec::decode::<Option<String>>(body).is_ok(),
     ];
     results.into_iter().filter(|is_ok| *is_ok).count()
 }
 
-/// Returns whether `bytes` decode as a log entry or as the body of a log record.
-pub fn logged(bytes: &[u8]) -> bool {
-    let is_entry = entry::decode(bytes).is_ok();
-    log::is_record_body(&Bytes::copy_from_slice(bytes)) || is_entry
-}
-
-#[cfg(test)]
-#[path = "../tests/peer/support/random.rs"]
-#[allow(dead_code, unreachable_pub, reason = "the peer tests use the remaining items")]
-mod random;
-
-#[cfg(test)]
-mod tests {
-    use allocation_counter::measure;
-    use engine::command::InitShard;
-    use engine::{Batch, Command, LogTime, Proposal, RULES};
-
-    use super::random::SeededRng;
-    use super::*;
-    use crate::samples;
-
-    /// Peak memory allowed per input byte; see `codec::decode`.
-    const MEMORY_PER_INPUT_BYTE: usize = 128;
-    /// Peak memory allowed regardless of input size, mostly for a connection's read buffer.
-    const MEMORY_BASE: usize = 256 << 10;
-    const CASES: u64 = 30_000;
-
-    /// Returns a random sample with zero to three random mutations.
-    fn mutate(random: &mut SeededRng, samples: &[Vec<u8>]) -> Vec<u8> {
-        let mut bytes = samples[random.below(samples.len())].clone();
-        for _ in 0..random.below(4) {
-            let at = random.below(bytes.len());
-            match random.below(5) {
-                0 => bytes.truncate(at),
-                1 => bytes.extend_from_within(at..),
-                2 => bytes.insert(at, random.next().to_le_bytes()[0]),
-                // Length fields are near the start.
-                3 if !bytes.is_empty() => bytes[at.min(40)] = random.next().to_le_bytes()[0],
-                _ if !bytes.is_empty() => bytes[at] ^= 1 << random.below(8),
-                _ => {}
-            }
-        }
-        bytes
-    }
-
-    /// Decodes mutated samples, checking the memory bound and that some but not all of them are rejected.
-    fn run(samples: &[Vec<u8>], decodes: impl Fn(&[u8]) -> bool) {
-        samples.iter().for_each(|sample| assert!(decodes(sample), "unmodified sample must decode"));
-        let mut rejected = 0;
-        for seed in 0..CASES {
-            let bytes = mutate(&mut SeededRng(seed), samples);
-            let mut is_valid = false;
-            let used = measure(|| is_valid = decodes(&bytes)).bytes_max;
-            let limit = (MEMORY_BASE + MEMORY_PER_INPUT_BYTE * bytes.len()) as u64;
-            assert!(
-                used <= limit,
-                "seed {seed}: decoding {} bytes allocated {used}: {bytes:02x?}",
-                bytes.len()
-            );
-            rejected += u64::from(!is_valid);
-        }
-        assert!((CASES / 100..CASES).contains(&rejected), "{rejected} of {CASES} inputs were rejected");
-    }
-
-    #[test]
-    fn mutated_frames_decode_safely() {
-        let samples: Vec<Vec<u8>> = samples::frames().into_iter().filter(|frame| stream(frame) > 0).collect();
-        assert!(samples.len() > 20, "{} samples", samples.len());
-        run(&samples, |bytes| stream(bytes) > 0);
-    }
-
-    #[test]
-    fn mutated_entries_decode_safely() {
-        let batch = |proposals| Batch { now: LogTime(1_795_737_600_000), rules: RULES, proposals };
-        let init = Proposal::new(Command::InitShard(InitShard { secret: [5; 16] }));
-        let entries = [batch(Vec::new()), batch(vec![init.clone()]), batch(vec![init; 20])];
-        let entries: Vec<Vec<u8>> = entries.iter().map(|batch| entry::encode(7, batch).to_vec()).collect();
-        run(&entries, logged);
-    }
+/// Returns whether `bytes` decode as the body of a log record.
+pub fn is_log_record(bytes: &[u8]) -> bool {
+    log::is_record_body(&Bytes::copy_from_slice(bytes))
 }

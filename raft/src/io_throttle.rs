@@ -3,7 +3,8 @@
 //! Otherwise a snapshot would saturate the disk, and every log sync would queue behind one of its writes.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -19,15 +20,15 @@ const PAUSE_MAX: Duration = Duration::from_millis(5);
 
 /// Switch that disables throttling while a caller is waiting for the work. Clones share state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ThrottleBypass(Arc<AtomicUsize>);
+pub struct ThrottleBypass(Arc<AtomicUsize>);
 
 /// Guard that keeps throttling disabled until dropped.
 #[must_use]
-pub(crate) struct BypassGuard(ThrottleBypass);
+pub struct BypassGuard(ThrottleBypass);
 
 impl ThrottleBypass {
     /// Disables throttling until the returned guard is dropped.
-    pub(crate) fn engage(&self) -> BypassGuard {
+    pub fn engage(&self) -> BypassGuard {
         self.0.fetch_add(1, Relaxed);
         BypassGuard(self.clone())
     }
@@ -41,19 +42,20 @@ impl Drop for BypassGuard {
 
 /// Duty-cycle throttle for work on a blocking thread.
 #[derive(Debug)]
-pub(crate) struct IoThrottle {
+pub struct IoThrottle {
     bypass: ThrottleBypass,
     /// End of the last pause.
     resumed_at: Instant,
 }
 
 impl IoThrottle {
-    pub(crate) fn new(bypass: &ThrottleBypass) -> IoThrottle {
+    /// Creates a throttle that `bypass` can disable.
+    pub fn new(bypass: &ThrottleBypass) -> IoThrottle {
         IoThrottle { bypass: bypass.clone(), resumed_at: Instant::now() }
     }
 
     /// Sleeps in proportion to the preceding work, unless bypassed. Call this between units of work.
-    pub(crate) fn pause(&mut self) {
+    pub fn pause(&mut self) {
         // The simulation runs on virtual time.
         #[cfg(feature = "simulation")]
         if crate::simulation::blocking_delay().is_some() {
@@ -66,7 +68,7 @@ impl IoThrottle {
     }
 
     /// Returns whether throttling is in effect, that is, not bypassed.
-    pub(crate) fn is_active(&self) -> bool {
+    pub fn is_active(&self) -> bool {
         self.bypass.0.load(Relaxed) == 0
     }
 

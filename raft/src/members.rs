@@ -25,7 +25,7 @@ impl Members {
     }
 
     /// Converts the log's membership. Returns `None` if the log has none yet.
-    pub(crate) fn from_log(stored: &StoredMembership) -> Option<Members> {
+    pub fn from_log(stored: &StoredMembership) -> Option<Members> {
         let log_index = stored.log_id().as_ref()?.index;
         let membership = stored.membership();
         Some(Members {
@@ -47,7 +47,7 @@ impl Members {
 
     /// Returns the voters other than `leader`, in failover order. The order is rotated per shard, so that a
     /// failed leader's shards move to different nodes.
-    pub(crate) fn failover_order(&self, leader: NodeId, shard: u16) -> Vec<NodeId> {
+    pub fn failover_order(&self, leader: NodeId, shard: u16) -> Vec<NodeId> {
         let mut candidates: Vec<NodeId> =
             self.all_voters().into_iter().filter(|&node| node != leader).collect();
         let first = usize::from(shard) % candidates.len().max(1);
@@ -87,7 +87,7 @@ impl Members {
 }
 
 /// Returns whether `nodes` include a majority of each set in `voters`.
-pub(crate) fn is_quorum(voters: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
+pub fn is_quorum(voters: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
     let has_majority = |set: &BTreeSet<NodeId>| set.intersection(nodes).count() * 2 > set.len();
     !voters.is_empty() && voters.iter().all(has_majority)
 }
@@ -108,12 +108,12 @@ impl SharedMembership {
     }
 
     /// Returns the current [failover order](Members::failover_order).
-    pub(crate) fn failover_order(&self, leader: NodeId, shard: u16) -> Vec<NodeId> {
+    pub fn failover_order(&self, leader: NodeId, shard: u16) -> Vec<NodeId> {
         self.0.borrow().failover_order(leader, shard)
     }
 
     /// Stores `members` and returns whether they changed.
-    pub(crate) fn set(&self, members: Members) -> bool {
+    pub fn set(&self, members: Members) -> bool {
         self.0.send_if_modified(|current| {
             let changed = *current != members;
             *current = members;

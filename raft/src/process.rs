@@ -28,7 +28,7 @@ pub(crate) fn abort() -> ! {
 
 /// Runs `task` and aborts the process if it panics, because peers would still count a partly running node as
 /// healthy. The panic hook has already reported the panic.
-pub(crate) async fn abort_on_panic(task: impl Future<Output = ()>) {
+pub async fn abort_on_panic(task: impl Future<Output = ()>) {
     if AssertUnwindSafe(task).catch_unwind().await.is_err() {
         abort();
     }

@@ -4,11 +4,11 @@
 //! acknowledged since.
 
 /// Advice for missing files.
-pub(crate) const MISSING: &str = "if the files were only moved, put them back (never an older copy); otherwise replace this node with a \
+pub const MISSING: &str = "if the files were only moved, put them back (never an older copy); otherwise replace this node with a \
      new one; the other nodes continue without it (on a single node, use `flashsale restore`)";
 /// Advice for corrupt files.
 pub(crate) const DAMAGED: &str = "do not restore an older copy; replace this node with a new one; the other nodes continue without it \
      (on a single node, use `flashsale restore`)";
 /// Advice for a configured node count that differs from the cluster's.
-pub(crate) const RESIZE: &str =
+pub const RESIZE: &str =
     "to change the number of nodes, run `flashsale backup`, then `flashsale restore` into a new cluster";

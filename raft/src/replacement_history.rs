@@ -12,7 +12,7 @@ use crate::types::NodeId;
 
 /// Started or completed node replacements, and retired node ids.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct ReplacementHistory {
+pub struct ReplacementHistory {
     /// Replacements as `(old, new)`.
     pairs: BTreeSet<(NodeId, NodeId)>,
     /// Nodes that have been replaced in every shard. Their ids are never accepted again.
@@ -21,16 +21,17 @@ pub(crate) struct ReplacementHistory {
 
 /// Request to merge replacement history into a node's copy.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct ReplacementUpdate {
+pub struct ReplacementUpdate {
     /// The history to merge and persist.
-    pub(crate) history: ReplacementHistory,
+    pub history: ReplacementHistory,
     /// The `(old, new)` replacement that this update starts, if any.
-    pub(crate) starts: Option<(NodeId, NodeId)>,
+    pub starts: Option<(NodeId, NodeId)>,
 }
 
 /// Conflict between a requested replacement and an ongoing or completed one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum ReplacementConflict {
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum ReplacementConflict {
     #[error("node {new} was already replaced, and its id cannot be reused: give the new node an unused id")]
     NewIsRetired { new: NodeId },
     #[error("node {new} is itself being replaced by node {by}: continue with `--old {new} --new {by}`")]
@@ -53,24 +54,24 @@ pub(crate) enum ReplacementConflict {
 
 impl ReplacementHistory {
     /// Creates a history in which `new` replaces `old`.
-    pub(crate) fn from_pair(old: NodeId, new: NodeId) -> ReplacementHistory {
+    pub fn from_pair(old: NodeId, new: NodeId) -> ReplacementHistory {
         ReplacementHistory { pairs: [(old, new)].into(), retired: BTreeSet::new() }
     }
 
     /// Creates a history in which `nodes` are retired.
-    pub(crate) fn from_retired(nodes: BTreeSet<NodeId>) -> ReplacementHistory {
+    pub fn from_retired(nodes: BTreeSet<NodeId>) -> ReplacementHistory {
         ReplacementHistory { pairs: BTreeSet::new(), retired: nodes }
     }
 
     /// Returns the union of both histories.
-    pub(crate) fn merge(mut self, other: &ReplacementHistory) -> ReplacementHistory {
+    pub fn merge(mut self, other: &ReplacementHistory) -> ReplacementHistory {
         self.pairs.extend(&other.pairs);
         self.retired.extend(&other.retired);
         self
     }
 
     /// Returns whether this history includes all of `other`.
-    pub(crate) fn is_superset(&self, other: &ReplacementHistory) -> bool {
+    pub fn is_superset(&self, other: &ReplacementHistory) -> bool {
         self.pairs.is_superset(&other.pairs) && self.retired.is_superset(&other.retired)
     }
 
@@ -79,17 +80,18 @@ impl ReplacementHistory {
         self.pairs.len() + self.retired.len()
     }
 
-    pub(crate) fn retired(&self) -> &BTreeSet<NodeId> {
+    /// Returns the ids that are never accepted again.
+    pub fn retired(&self) -> &BTreeSet<NodeId> {
         &self.retired
     }
 
     /// Returns whether `old` and `new` are distinct nodes of the same lineage.
-    pub(crate) fn same_lineage(&self, old: NodeId, new: NodeId) -> bool {
+    pub fn same_lineage(&self, old: NodeId, new: NodeId) -> bool {
         old != new && self.lineage(old).contains(&new)
     }
 
     /// Returns whether `node` has replaced, or is replacing, another node.
-    pub(crate) fn is_replacement(&self, node: NodeId) -> bool {
+    pub fn is_replacement(&self, node: NodeId) -> bool {
         self.pairs.iter().any(|&(_, new)| new == node)
     }
 
@@ -97,11 +99,7 @@ impl ReplacementHistory {
     ///
     /// # Errors
     /// Fails if the request conflicts with an ongoing or completed replacement.
-    pub(crate) fn nodes_to_remove(
-        &self,
-        old: NodeId,
-        new: NodeId,
-    ) -> Result<BTreeSet<NodeId>, ReplacementConflict> {
+    pub fn nodes_to_remove(&self, old: NodeId, new: NodeId) -> Result<BTreeSet<NodeId>, ReplacementConflict> {
         if self.retired.contains(&new) {
             return Err(ReplacementConflict::NewIsRetired { new });
         }

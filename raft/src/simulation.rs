@@ -1,27 +1,12 @@
-//! Hooks for running a whole cluster on one thread under virtual time. Not part of release builds.
-//!
-//! Disk and network are injected through [`crate::node::Env`]. These hooks replace the ambient
-//! dependencies: the clock, blocking threads and process exit. They also report replica activity to the
-//! simulation's checkers.
+//! Hooks that replace blocking threads, disk latency and process exit, so that a whole cluster can run on one
+//! thread under virtual time. Not part of release builds.
 
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use engine::ShardId;
-
-use crate::shard::clock::ClockReading;
-use crate::shard::hash_history::HashHistory;
-use crate::shard::message::CommittedEntry;
-use crate::shard::reply::ReplyTo;
-use crate::shard::request::Request;
-use crate::types::LogId;
-
 /// The simulated machine that a node runs on.
 pub trait Host {
-    /// Reads the machine's clocks.
-    fn now(&self) -> ClockReading;
-
     /// Returns the duration of the next blocking task.
     fn blocking_delay(&self) -> Duration;
 
@@ -30,18 +15,6 @@ pub trait Host {
 
     /// Terminates the node's process. Anything that it does afterwards has no effect.
     fn terminate(&self);
-
-    /// Called when a replica receives `requests`, in order.
-    fn on_requests(&self, shard: ShardId, requests: &[(Request, ReplyTo)]);
-
-    /// Called after a replica applies `entry`, with the resulting state hash.
-    fn on_applied(&self, shard: ShardId, entry: &CommittedEntry, hash: u64);
-
-    /// Called when a replica starts from its own snapshot, which ends at `applied`.
-    fn on_restored(&self, shard: ShardId, applied: LogId, hash: u64);
-
-    /// Called after a replica installs a snapshot that ends at `applied`.
-    fn on_installed(&self, shard: ShardId, applied: LogId, hash: u64);
 }
 
 thread_local! {
@@ -76,41 +49,4 @@ pub(crate) fn blocking_delay() -> Option<Duration> {
 
 pub(crate) fn sync_delay() -> Option<Duration> {
     host().map(|host| host.sync_delay())
-}
-
-pub(crate) fn on_requests(shard: ShardId, requests: &[(Request, ReplyTo)]) {
-    if let Some(host) = host() {
-        host.on_requests(shard, requests);
-    }
-}
-
-pub(crate) fn on_restored(shard: ShardId, applied: LogId, hash: u64) {
-    if let Some(host) = host() {
-        host.on_restored(shard, applied, hash);
-    }
-}
-
-pub(crate) fn on_installed(shard: ShardId, applied: LogId, hash: u64) {
-    if let Some(host) = host() {
-        host.on_installed(shard, applied, hash);
-    }
-}
-
-/// Copy of the entries being applied, kept to report them to the host afterwards.
-pub(crate) struct ObservedEntries(Vec<CommittedEntry>);
-
-impl ObservedEntries {
-    /// Copies `entries`, or returns `None` outside a simulation.
-    pub(crate) fn capture(entries: &[CommittedEntry]) -> Option<ObservedEntries> {
-        host().map(|_| ObservedEntries(entries.to_vec()))
-    }
-
-    /// Reports each applied entry to the host with its state hash.
-    pub(crate) fn report_applied(self, shard: ShardId, hashes: &HashHistory) {
-        let Some(host) = host() else { return };
-        for entry in &self.0 {
-            let hash = hashes.get(entry.log_id.index).expect("the newest hashes cover what was just applied");
-            host.on_applied(shard, entry, hash);
-        }
-    }
 }

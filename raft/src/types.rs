@@ -1,11 +1,10 @@
 //! Type configuration for openraft.
 
+use std::any::Any;
 use std::fmt;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-
-use crate::entry::{self, NumberedBatch};
 
 /// Node id, tied to the node's data: a wiped node must rejoin under a new id.
 pub type NodeId = u64;
@@ -17,13 +16,13 @@ openraft::declare_raft_types!(
         R = (),
         NodeId = NodeId,
         Node = openraft::BasicNode,
-        LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, NodeId>,
+        LeaderId = LeaderId,
 );
 
 /// `(term, node, index)` of a log entry.
 pub type LogId = openraft::alias::LogIdOf<Types>;
 /// `(term, node)` of a leader.
-pub type LeaderId = openraft::alias::LeaderIdOf<Types>;
+pub type LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, NodeId>;
 /// A vote: a leader id, and whether a quorum granted it.
 pub type Vote = openraft::alias::VoteOf<Types>;
 /// A log entry.
@@ -33,36 +32,30 @@ pub type StoredMembership = openraft::alias::StoredMembershipOf<Types>;
 /// Snapshot metadata.
 pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<Types>;
 
-/// Payload of a log entry: one batch, encoded once by the leader and shared by the log and the transport.
+/// Payload of a log entry, encoded once by the leader and shared by the log and the transport.
 #[derive(Clone)]
 pub struct Payload {
-    /// The encoded batch.
+    /// The encoded value.
     pub bytes: Bytes,
-    /// The decoded batch, available on the proposer while the batch is in flight.
-    batch: Weak<NumberedBatch>,
+    /// The value itself, available on the proposer while the entry is in flight.
+    decoded: Weak<dyn Any + Send + Sync>,
 }
 
 impl Payload {
-    /// Encodes a batch that this node proposes.
-    pub fn new(batch: &Arc<NumberedBatch>) -> Payload {
-        Payload { bytes: entry::encode(batch.nonce, &batch.batch), batch: Arc::downgrade(batch) }
+    /// Creates the payload for `bytes`, the encoding of `value`.
+    pub fn new<T: Any + Send + Sync>(bytes: Bytes, value: &Arc<T>) -> Payload {
+        Payload { bytes, decoded: Arc::<T>::downgrade(value) }
     }
 
-    /// Returns the batch, decoding it unless this node still has it in flight.
-    ///
-    /// # Errors
-    /// Fails if the bytes are not a valid batch.
-    pub fn batch(&self) -> Result<Arc<NumberedBatch>, entry::Error> {
-        match self.batch.upgrade() {
-            Some(batch) => Ok(batch),
-            None => entry::decode(&self.bytes).map(Arc::new),
-        }
+    /// Returns the value if this node proposed it and still holds it, which saves decoding the bytes.
+    pub fn decoded<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
+        self.decoded.upgrade()?.downcast().ok()
     }
 }
 
 impl From<Bytes> for Payload {
     fn from(bytes: Bytes) -> Payload {
-        Payload { bytes, batch: Weak::new() }
+        Payload { bytes, decoded: Weak::<()>::new() }
     }
 }
 
@@ -76,32 +69,12 @@ impl Eq for Payload {}
 
 impl fmt::Debug for Payload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "batch of {} bytes", self.bytes.len())
+        write!(f, "payload of {} bytes", self.bytes.len())
     }
 }
 
 impl fmt::Display for Payload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(self, f)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use engine::{Batch, Command, LogTime, Proposal};
-
-    use super::*;
-
-    #[test]
-    fn inflight_batch_is_not_decoded() {
-        let subscribe = Command::Subscribe("shop".parse().expect("valid name"));
-        let batch = Batch { now: LogTime(7), rules: 1, proposals: vec![Proposal::new(subscribe)] };
-        let proposed = Arc::new(NumberedBatch { nonce: 3, batch });
-        let payload = Payload::new(&proposed);
-        assert!(Arc::ptr_eq(&payload.batch().expect("batch is in flight"), &proposed));
-        let original = Arc::unwrap_or_clone(proposed);
-        let decoded = payload.batch().expect("valid encoding");
-        assert_eq!((decoded.nonce, &decoded.batch), (original.nonce, &original.batch));
-        assert_eq!(payload, Payload::from(payload.bytes.clone()));
     }
 }

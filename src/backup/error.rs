@@ -20,7 +20,7 @@ pub(crate) enum Error {
     #[error("{path} does not match the manifest: {reason}", path = .path.display())]
     Mismatch { path: PathBuf, reason: String },
     #[error(transparent)]
-    Files(#[from] raft::restore::Error),
+    Files(#[from] node::restore::Error),
     #[error(transparent)]
     Config(#[from] Box<crate::config::Error>),
     #[error(

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use engine::ShardId;
-use raft::restore;
+use node::restore;
 use serde::{Deserialize, Serialize};
 
 use super::{Error, private};

@@ -57,7 +57,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     for node in &nodes {
         let owner =
             Owner { cluster: config.cluster.name.clone(), node: node.id, shards: config.cluster.shards };
-        raft::restore::restore(&node.data, &owner, &members, &files)?;
+        node::restore::restore(&node.data, &owner, &members, &files)?;
         if !args.json {
             output::line(format!("node {}: {}", node.id, node.data.display()));
         }

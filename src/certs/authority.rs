@@ -81,7 +81,7 @@ impl CertificateAuthority {
     ) -> Result<CertificateAuthority, Error> {
         let ca_error = |source| Error::Ca { path: files.key.clone(), source };
         let mut params = CertificateParams::default();
-        let today = humantime::format_rfc3339_seconds(UNIX_EPOCH + wall_clock::now()).to_string();
+        let today = humantime::format_rfc3339_seconds(UNIX_EPOCH + telemetry::wall_clock::now()).to_string();
         params.distinguished_name = common_name(&format!("CA of the flashsale cluster {cluster}, {today}"));
         (params.not_before, params.not_after) = validity_period(LIFETIME);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -144,6 +144,6 @@ pub(super) fn common_name(name: &str) -> DistinguishedName {
 }
 
 fn validity_period(lifetime: Duration) -> (OffsetDateTime, OffsetDateTime) {
-    let now = OffsetDateTime::UNIX_EPOCH + wall_clock::now();
+    let now = OffsetDateTime::UNIX_EPOCH + telemetry::wall_clock::now();
     (now - BACKDATE, now + lifetime)
 }

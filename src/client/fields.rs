@@ -142,7 +142,7 @@ pub(super) fn time(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, cat
 }
 
 pub(super) fn now() -> Timestamp {
-    Timestamp::UNIX_EPOCH + wall_clock::now()
+    Timestamp::UNIX_EPOCH + telemetry::wall_clock::now()
 }
 
 /// Builds an object from the members that are neither null nor an empty object.

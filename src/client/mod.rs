@@ -21,9 +21,8 @@ mod table;
 
 use std::path::PathBuf;
 
-use clap::Subcommand;
-
 pub(crate) use api::{Api, Call};
+use clap::Subcommand;
 pub(crate) use endpoint::{Endpoint, Stream};
 pub(crate) use error::Error;
 pub(crate) use path::product_path;

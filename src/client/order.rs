@@ -6,6 +6,7 @@ mod sheet;
 
 use catalog::money::display;
 use clap::Subcommand;
+use query::{Filter, OrderDetails, Pages};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -13,7 +14,6 @@ use super::responses::{List, Refund};
 use super::table::{self, Table};
 use super::{Call, Error, Target, path};
 use crate::output;
-use query::{Filter, OrderDetails, Pages};
 
 /// Subcommands of `flashsale order`.
 #[derive(Debug, Subcommand)]

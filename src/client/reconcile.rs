@@ -11,9 +11,8 @@ use jiff::tz::TimeZone;
 use payment::Provider;
 use payment::client::{Call, CallOutcome, Object};
 use payment::reconcile::{Difference, Period, ReconcileError};
-use tokio_util::sync::CancellationToken;
-
 use records::unix_secs;
+use tokio_util::sync::CancellationToken;
 
 use super::{Error, Target};
 use crate::config::Config;

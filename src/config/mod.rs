@@ -23,7 +23,6 @@ mod values;
 mod warnings;
 mod webhook;
 
-pub(crate) use self::traces::TracesConfig;
 pub(crate) use error::Error;
 pub(crate) use jwt::JwtConfig;
 pub(crate) use model::{BuyerAuthConfig, CaptchaConfig, Config, NodeSection, StorageConfig, Topology};
@@ -33,3 +32,5 @@ pub(crate) use tls::{CertKeyPaths, TlsConfig, TlsPaths};
 pub(crate) use validate::CLUSTER_SIZES;
 pub(crate) use warnings::NO_FAILOVER;
 pub(crate) use webhook::WebhookConfig;
+
+pub(crate) use self::traces::TracesConfig;

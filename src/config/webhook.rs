@@ -2,7 +2,7 @@
 
 use gateway::EventType;
 use http::Uri;
-use webhooks::{Endpoint, SigningKey};
+use node::webhooks::{Endpoint, SigningKey};
 
 use super::schema::WEBHOOKS;
 use super::settings::Settings;

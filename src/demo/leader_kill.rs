@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use engine::{ProductId, ShardId};
+use engine::ProductId;
 
 use super::Error;
 use super::plan::DemoPlan;
@@ -70,7 +70,7 @@ async fn leader(api: &Api) -> Result<Option<u64>, Error> {
     let status: ClusterStatus = api.call(Call::get("/v1/cluster")).await?.json()?;
     let product = ProductId::new(DemoPlan::PRODUCT).expect("the product id is valid");
     let shards = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
-    let shard = ShardId::of_product(&product, shards);
+    let shard = product.shard(shards);
     Ok(status
         .shards
         .into_iter()

@@ -7,11 +7,10 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
-use super::Error;
 use super::hold::{HoldOutcome, HoldRecord};
-use super::orders;
 use super::stats::ClientStats;
 use super::workload::Workload;
+use super::{Error, orders};
 use crate::client::{self, Api, AuditReport, Call, Order, Stock};
 
 /// How long a restarted node may take to catch up.

@@ -7,9 +7,9 @@ mod error;
 mod run;
 mod schedule;
 
-use crate::client::Target;
-
 pub(crate) use error::Error;
+
+use crate::client::Target;
 
 /// Load-tests a product on a running cluster and prints a report.
 ///

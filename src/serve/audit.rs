@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::ShardId;
 use engine::snapshot::ProductAudit as EngineAudit;
 use gateway::port::{AuditReport, PaymentCounts, ProductAudit, ReplicaHash, ShardAudit};
-use raft::node::{AuditResult, ReplicaReport};
+use node::{AuditResult, ReplicaReport};
 
 /// Returns the highest log index for which every report has a state hash.
 pub(super) fn common_index(reports: &[ReplicaReport]) -> Option<u64> {

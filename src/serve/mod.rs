@@ -32,27 +32,26 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cashier::{PaymentWorker, ProviderHandle};
+pub(crate) use error::Error;
+use events::EventFeed;
 use gateway::{Backend, Gateway};
+use lists::NodeLists;
+use node::payments::{PaymentWorker, ProviderHandle};
+use node::shard::payment_admission::{AdmitAll, SharedPaymentAdmission};
+use node::{Env, Node};
 use prometheus_client::registry::Registry;
-use raft::node::{Env, Node};
-use raft::shard::payment_admission::{AdmitAll, SharedPaymentAdmission};
 use tokio::net::TcpListener;
 use tokio::runtime::{self, Handle, LocalOptions};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use trace_export::TraceExporter;
 use tracing::info;
+use verifier::SiteVerify;
+use workers::Workers;
 
 use crate::config::{self, Config, NodeSection as NodeSettings};
 use crate::tls::NodeCertificates;
-use trace_export::TraceExporter;
-
-pub(crate) use error::Error;
-use events::EventFeed;
-use lists::NodeLists;
-use verifier::SiteVerify;
-use workers::Workers;
 
 /// Interval between checks that the list worker has released the node.
 const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(5);

@@ -1,6 +1,6 @@
 //! Maps the configuration file to the Raft node's settings.
 
-use raft::node::{Config as NodeConfig, Timing};
+use node::{Config as NodeConfig, Timing};
 
 use crate::config::{Config, NodeSection};
 

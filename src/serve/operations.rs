@@ -10,8 +10,8 @@ use gateway::port::{
     AuditReport, ClusterStatus, MemberRole, MemberStatus, NodeStatus, Operations, Replacement,
     ReplacementError, ReplacementStatus, ReplicaStatus, ShardSnapshot, ShardStatus, SnapshotExportError,
 };
+use node::{Node, ReplicaReport};
 use raft::members::Members;
-use raft::node::{Node, ReplicaReport};
 use tokio::sync::Semaphore;
 
 use super::{audit, replacement, snapshots};
@@ -97,7 +97,7 @@ impl Operations for NodeOperations {
         let product = product.as_ref();
         let count = self.node.config().shards;
         let shards: BTreeSet<ShardId> = match product {
-            Some(product) => [ShardId::of_product(product, count)].into(),
+            Some(product) => [product.shard(count)].into(),
             None => self.shards().collect(),
         };
         let requests =

@@ -1,7 +1,7 @@
 //! Maps node replacement between the gateway's types and the Raft node's.
 
 use gateway::port::{Replacement, ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus};
-use raft::node::{Node, ReplaceError, ReplaceStage, Replacement as NodeReplacement};
+use node::{Node, ReplaceError, ReplaceStage, Replacement as NodeReplacement};
 
 /// Advances a replacement and returns its progress.
 pub(super) async fn advance(

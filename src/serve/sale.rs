@@ -6,9 +6,8 @@ use std::time::{Duration, Instant};
 use engine::view::ProductView;
 use engine::{CommandResult, ProductFilter, ProductId, Query, Refusal, ShardId, ShardResponse, SubmitError};
 use gateway::port::{EventPage, EventPosition, ReadEventsError, Sale, StateChanges, Submission};
-use raft::changes;
-use raft::node::Node;
-use raft::shard::request::ShardOp;
+use node::shard::request::ShardOp;
+use node::{Node, changes};
 
 use super::lists::NodeLists;
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use engine::ShardId;
 use futures_util::stream::{StreamExt, try_unfold};
 use gateway::port::{ShardSnapshot, SnapshotExportError};
-use raft::node::{BackupSnapshotError, Node};
+use node::{BackupSnapshotError, Node};
 use raft::snapshot::SnapshotFile;
 
 const CHUNK_BYTES: usize = 1 << 20;

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft::node::{Config, Node, Timing};
-use raft::shard::payment_admission::AdmitAll;
+use node::shard::payment_admission::AdmitAll;
+use node::{Config, Node, Timing};
 use tokio::net::TcpListener;
 
 /// Starts node `id` of a single-shard cluster.

@@ -49,13 +49,13 @@ impl TraceExporter {
         let provider =
             SdkTracerProvider::builder().with_batch_exporter(exporter).with_resource(resource).build();
         global::set_tracer_provider(provider.clone());
-        traces::set_sample_interval(traces.one_in);
+        telemetry::traces::set_sample_interval(traces.one_in);
         Ok(TraceExporter(provider))
     }
 
     /// Flushes the remaining spans and stops the exporter.
     pub(super) async fn shutdown(self) {
-        traces::set_sample_interval(0);
+        telemetry::traces::set_sample_interval(0);
         let result = tokio::task::spawn_blocking(move || self.0.shutdown_with_timeout(FLUSH_TIMEOUT)).await;
         if !matches!(result, Ok(Ok(()))) {
             tracing::info!("could not flush the remaining spans to the trace collector");

@@ -66,7 +66,7 @@ impl CertificateInfo {
 
     /// Returns the number of whole days until expiry, or `None` if the certificate has expired.
     pub(crate) fn days_left(&self) -> Option<u64> {
-        Some(self.not_after.checked_sub(wall_clock::now())?.as_secs() / 86_400)
+        Some(self.not_after.checked_sub(telemetry::wall_clock::now())?.as_secs() / 86_400)
     }
 }
 

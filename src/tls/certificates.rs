@@ -136,7 +136,7 @@ impl ExpiryMetric {
 
     /// Logs certificates that have expired or expire soon.
     fn warn(&self) {
-        let now = i64::try_from(wall_clock::now().as_secs()).unwrap_or(0);
+        let now = i64::try_from(telemetry::wall_clock::now().as_secs()).unwrap_or(0);
         for to in ["nodes", "clients"] {
             let Some(expires_at) = self.0.get(&ExpiryLabel { to }).map(|expires_at| expires_at.get()) else {
                 continue;

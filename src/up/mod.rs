@@ -18,16 +18,15 @@ mod webhook;
 
 use std::path::PathBuf;
 
-use http::Uri;
-
-use crate::config::CLUSTER_SIZES;
-
 pub(crate) use cluster::{LocalCluster, LocalClusterOptions};
 pub(crate) use directory::ClusterDir;
 pub(crate) use error::Error;
+use http::Uri;
 pub(crate) use ports::Ports;
 pub(crate) use provider::{LocalProvider, SimulatorOptions};
 pub(crate) use signals::Signals;
+
+use crate::config::CLUSTER_SIZES;
 
 /// The size of a new local cluster, unless `--nodes` is given.
 pub(crate) const DEFAULT_NODES: u64 = 3;

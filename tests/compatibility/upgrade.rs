@@ -117,7 +117,7 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
     cluster.kill(&[3]);
     for shard in SHARDS {
         let behind = replica(api, 1, shard).await.expect("a status").last_log_index;
-        let needed = behind + 2 * raft::node::Config::RETAINED_ENTRIES;
+        let needed = behind + 2 * node::Config::RETAINED_ENTRIES;
         until("the log grows", TIMEOUT, || async {
             replica(api, 1, shard).await.is_some_and(|replica| replica.applied_index > needed)
         })

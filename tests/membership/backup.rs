@@ -5,9 +5,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-use crate::operator::{CommandOutput, spawn, spawn_command};
 use cluster::invariants::{check_replays, check_state};
 use cluster::{BuyerLoad, Cluster, LoadProfile, Product, Settings, binary};
+
+use crate::operator::{CommandOutput, spawn, spawn_command};
 
 const STOCK: u64 = 80;
 

@@ -4,11 +4,12 @@
 
 use std::future::ready;
 
+use cluster::invariants::{assert_no_violations, charged_once, check_state, order_charges};
+use cluster::{Intent, ProviderApi, until};
+
 use crate::cluster_loss::{
     COMPLETED, ClusterLoss, IN_FLIGHT, LOST_HELD, LOST_PAID, NEW, PAID_AFTER_BACKUP, PAYMENT_TIMEOUT, pay,
 };
-use cluster::invariants::{assert_no_violations, charged_once, check_state, order_charges};
-use cluster::{Intent, ProviderApi, until};
 
 /// Delay before the restore, in milliseconds. It exceeds every hold duration and payment deadline.
 const LATE_RESTORE_MS: i64 = 3 * 3_600_000;

@@ -6,16 +6,15 @@ use std::future::ready;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use cluster::{
+    ADMIN_TOKEN, ApiRequest, AttemptRecord, Card, Checkout, Cluster, Customer, HoldState, Intent, Order,
+    Product, ProviderSimulator, Settings, list_orders, until, until_some,
+};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 use crate::operator::spawn;
-use cluster::{
-    ADMIN_TOKEN, ApiRequest, AttemptRecord, Card, Cluster, Customer, HoldState, Intent, Order, Product,
-    ProviderSimulator,
-};
-use cluster::{Checkout, Settings, list_orders, until, until_some};
 
 const PRODUCT: &str = "shoe";
 const STOCK: u64 = 60;

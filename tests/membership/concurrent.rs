@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
-use crate::operator::{roles, spawn_replace, try_replace, wait_until_up};
 use cluster::invariants::check_all;
 use cluster::{BuyerLoad, Cluster, LoadProfile, Product, Settings, StockSampler, until};
+
+use crate::operator::{roles, spawn_replace, try_replace, wait_until_up};
 
 const STOCK: u64 = 300;
 const TIMEOUT: Duration = Duration::from_secs(20);

@@ -4,11 +4,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::operator::{roles, try_replace, wait_until_up};
 use cluster::invariants::check_all;
 use cluster::{
     ADMIN_TOKEN, ApiRequest, BuyerLoad, Cluster, LoadProfile, Product, Settings, StockSampler, until,
 };
+
+use crate::operator::{roles, try_replace, wait_until_up};
 
 const STOCK: u64 = 300;
 const TIMEOUT: Duration = Duration::from_secs(20);

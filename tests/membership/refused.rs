@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use crate::operator::{replace, roles, try_replace, wait_until_up};
 use cluster::{Cluster, Settings, until};
+
+use crate::operator::{replace, roles, try_replace, wait_until_up};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 

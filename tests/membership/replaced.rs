@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use crate::operator::{replace, roles, spawn, wait_until_up};
 use cluster::invariants::{check_all, recovery};
 use cluster::{AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, Product, Settings, StockSampler, until};
+
+use crate::operator::{replace, roles, spawn, wait_until_up};
 
 const STOCK: u64 = 300;
 const TIMEOUT: Duration = Duration::from_secs(20);

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
+use cluster::{
+    ADMIN_TOKEN, ApiRequest, Card, Checkout, Cluster, Customer, PRICE, Product, ProviderSimulator, Settings,
+    until, until_some,
+};
 use reqwest::Method;
 use serde_json::json;
 
 use crate::exposition::{self, Metric};
 use crate::reference;
-use cluster::{
-    ADMIN_TOKEN, ApiRequest, Card, Checkout, Cluster, Customer, PRICE, Product, ProviderSimulator, Settings,
-    until, until_some,
-};
 
 const PRODUCT: &str = "shoe";
 const STOCK: u64 = 20;

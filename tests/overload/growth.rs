@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use cluster::{Cluster, NODES, Product, Settings};
+
 use crate::buyer::PRODUCT;
 use crate::buyer_pool::BuyerPool;
 use crate::stats::LoadStats;
-use cluster::{Cluster, NODES, Product, Settings};
 
 /// The memory that node 1 prefaults.
 const PREFAULT_BYTES: u64 = 256 << 20;

@@ -1,12 +1,12 @@
 //! Polls the cluster status during the load, as an operator would.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use tokio::task::JoinHandle;
-
 use cluster::{Api, NODES};
+use tokio::task::JoinHandle;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 

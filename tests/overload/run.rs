@@ -6,11 +6,12 @@
 
 use std::time::Duration;
 
+use cluster::{Cluster, NODES, Product, Settings};
+
 use crate::buyer::PRODUCT;
 use crate::buyer_pool::BuyerPool;
 use crate::operator::{PollStats, StatusPoller};
 use crate::stats::LoadStats;
-use cluster::{Cluster, NODES, Product, Settings};
 
 /// The ratio of overload buyers to baseline buyers.
 const OVERLOAD_FACTOR: usize = 10;

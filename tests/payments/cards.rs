@@ -3,13 +3,13 @@
 use std::future::ready;
 use std::time::Duration;
 
+use cluster::invariants::{Violations, check_payments, conservation};
+use cluster::{ApiRequest, AttemptRecord, Card, Cluster, Customer, HoldState, ProviderSimulator, until};
 use reqwest::Method;
 use serde_json::json;
 use simulator::IntentStatus;
 
 use crate::sale::{PRODUCT, SaleFixture};
-use cluster::invariants::{Violations, check_payments, conservation};
-use cluster::{ApiRequest, AttemptRecord, Card, Cluster, Customer, HoldState, ProviderSimulator, until};
 
 const STOCK: u64 = 100;
 /// Buyers per scenario. One reserves and pays in two calls, and the others use one call.

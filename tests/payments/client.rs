@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use cluster::{ADMIN_TOKEN, ApiRequest, ApiResponse, Cluster, until_some};
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::sale::PRODUCT;
-use cluster::{ADMIN_TOKEN, ApiRequest, ApiResponse, Cluster, until_some};
 
 /// Time limit for a payment without injected faults.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);

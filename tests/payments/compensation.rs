@@ -4,12 +4,13 @@
 
 use std::time::Duration;
 
-use crate::sale::{PRODUCT, SaleFixture};
 use cluster::invariants::{Violations, charged_once, clean_audit, conservation, order_charges};
 use cluster::{
     Api, Card, Cluster, Customer, HoldState, Intent, NODES, PRICE, ProviderApi, ProviderSimulator, Settings,
+    until, until_some,
 };
-use cluster::{until, until_some};
+
+use crate::sale::{PRODUCT, SaleFixture};
 
 const STOCK: u64 = 5;
 const TIMEOUT: Duration = Duration::from_secs(60);

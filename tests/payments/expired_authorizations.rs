@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use cluster::invariants::{Violations, charged_once, clean_audit, conservation, order_charges};
+use cluster::{Card, Cluster, Customer, HoldState, Intent, NODES, list_orders, until};
 use serde_json::json;
 
 use crate::sale::{PRODUCT, SaleFixture};
-use cluster::invariants::{Violations, charged_once, clean_audit, conservation, order_charges};
-use cluster::{Card, Cluster, Customer, HoldState, Intent, NODES, list_orders, until};
 
 const STOCK: u64 = 20;
 const BUYERS: usize = 12;

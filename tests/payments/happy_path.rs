@@ -1,8 +1,9 @@
 //! With valid cards and no faults, every granted reservation is paid and captured.
 
-use crate::sale::{PRODUCT, SaleFixture};
 use cluster::invariants::{Violations, check_payments, conservation};
 use cluster::{Card, Customer, HoldState};
+
+use crate::sale::{PRODUCT, SaleFixture};
 
 const STOCK: u64 = 80;
 const BUYERS: usize = 100;

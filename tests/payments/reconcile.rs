@@ -2,16 +2,16 @@
 
 use std::time::{Duration, SystemTime};
 
+use cluster::{
+    ADMIN_TOKEN, ApiRequest, Card, Cluster, Customer, Intent, NODES, Order, ProviderApi, list_orders, until,
+    until_some,
+};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
 use crate::client::{ShopClient, TIMEOUT};
 use crate::sale::{PRODUCT, SaleFixture};
-use cluster::{
-    ADMIN_TOKEN, ApiRequest, Card, Cluster, Customer, Intent, NODES, Order, ProviderApi, list_orders, until,
-    until_some,
-};
 
 const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 

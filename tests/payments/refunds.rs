@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
+use cluster::invariants::{Violations, charged_once, clean_audit, conservation, order_charges};
+use cluster::{
+    ADMIN_TOKEN, ApiRequest, ApiResponse, AttemptRecord, Card, Cluster, Customer, HoldState, NODES, PRICE,
+    Settings, list_orders, until,
+};
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::sale::{PRODUCT, SaleFixture};
-use cluster::invariants::{Violations, charged_once, clean_audit, conservation, order_charges};
-use cluster::{
-    ADMIN_TOKEN, ApiRequest, ApiResponse, AttemptRecord, Card, Cluster, Customer, HoldState, NODES, PRICE,
-};
-use cluster::{Settings, list_orders, until};
 
 const STOCK: u64 = 10;
 const TIMEOUT: Duration = Duration::from_secs(30);

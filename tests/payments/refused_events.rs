@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
+use cluster::{
+    ADMIN_TOKEN, ApiRequest, Card, Cluster, PROVIDER_WEBHOOK_PATH, ProviderSimulator, event, signature,
+};
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::client::ShopClient;
 use crate::sale::{PRODUCT, SaleFixture};
-use cluster::{
-    ADMIN_TOKEN, ApiRequest, Card, Cluster, PROVIDER_WEBHOOK_PATH, ProviderSimulator, event, signature,
-};
 
 /// A well-formed id of a reservation that does not exist.
 const UNKNOWN_RESERVATION: &str = "0193a0c0-7000-7a3b-8000-3f0c5a1d2e4f";

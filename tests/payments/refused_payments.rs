@@ -1,12 +1,12 @@
 //! Tests payments that the cluster or the provider refuses. Each returns its error code and has no other
 //! effect.
 
+use cluster::{ApiRequest, Card, NODES, Product, ProviderSimulator, until};
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::client::{ShopClient, TIMEOUT, assert_refused, payment_request};
 use crate::sale::{PRODUCT, SaleFixture};
-use cluster::{ApiRequest, Card, NODES, Product, ProviderSimulator, until};
 
 /// The provider refuses the first payment as too small after currency conversion, and the second for an
 /// unsupported currency.

@@ -1,12 +1,12 @@
 //! Tests that a product is refused if its price is outside the range that the provider can charge.
 
+use cluster::{ADMIN_TOKEN, ApiRequest, ApiResponse, Card, Cluster, ProviderApi};
 use payment::AmountLimits;
 use reqwest::Method;
 use serde_json::json;
 
 use crate::client::{ShopClient, assert_refused};
 use crate::sale::SaleFixture;
-use cluster::{ADMIN_TOKEN, ApiRequest, ApiResponse, Card, Cluster, ProviderApi};
 
 /// Currencies that cover each kind of amount rule: with and without a minimum, in multiples of 10 or 100, and
 /// with a twelve-digit maximum.

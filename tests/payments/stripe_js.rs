@@ -3,17 +3,17 @@
 
 use std::time::Duration;
 
+use cluster::{ADMIN_TOKEN, ApiRequest, ApiResponse, Cluster, NODES, ProviderApi, Settings, until_some};
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::sale::{PRODUCT, SaleFixture};
-use cluster::{ADMIN_TOKEN, ApiRequest, ApiResponse, Cluster, NODES, ProviderApi, Settings, until_some};
 
 const BUYER: &str = "alice";
 const CARD: &str = "pm_card_authenticationRequired";
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The most verbose log filter for flashsale's own crates.
-const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,engine=trace,raft=debug";
+const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,engine=trace,node=debug,raft=debug";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stripe_js_completes_authentication_in_page() {

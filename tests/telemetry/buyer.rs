@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
+use cluster::{Cluster, until_some};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
-
-use cluster::{Cluster, until_some};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -1,13 +1,13 @@
 //! Tests that request log lines carry the request id, and that no secret is logged at any level.
 
+use cluster::{ADMIN_TOKEN, Card, Cluster, NODES, Product, ProviderSimulator, Settings};
 use reqwest::Method;
 use simulator::Account;
 
 use crate::buyer::Buyer;
-use cluster::{ADMIN_TOKEN, Card, Cluster, NODES, Product, ProviderSimulator, Settings};
 
 /// The most verbose log filter for every crate that handles a payment.
-const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,cashier=trace,raft=debug,hyper=trace,\
+const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,node::payments=trace,node=debug,raft=debug,hyper=trace,\
     hyper_util=trace,hyper_rustls=trace,reqwest=trace,rustls=trace";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

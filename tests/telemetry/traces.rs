@@ -3,12 +3,12 @@
 use std::future::ready;
 use std::time::Duration;
 
+use cluster::{ADMIN_TOKEN, Card, Cluster, NODES, Product, ProviderSimulator, Settings, shard_of, until};
 use engine::ReservationId;
 use reqwest::Method;
 
 use crate::buyer::Buyer;
 use crate::collector::FakeCollector;
-use cluster::{ADMIN_TOKEN, Card, Cluster, NODES, Product, ProviderSimulator, Settings, shard_of, until};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const TRACE: u128 = 0x4bf9_2f35_77b3_4da6_a3ce_929d_0e0e_4736;

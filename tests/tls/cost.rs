@@ -8,11 +8,10 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use cluster::{Cluster, NODES, Product, Settings, tls_connector};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{MissedTickBehavior, interval};
-
-use cluster::{Cluster, NODES, Product, Settings, tls_connector};
 
 /// Number of connections. Each sends `ATTEMPTS` attempts, one per `INTERVAL`, for a total of 4,000 per
 /// second.

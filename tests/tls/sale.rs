@@ -4,15 +4,14 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::time::timeout;
-
 use cluster::invariants::{check_all, recovery};
 use cluster::{
     AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, NODES, Product, Settings, StockSampler, run_certs,
     tls_connector,
 };
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 const STOCK: u64 = 400;
 const TIMEOUT: Duration = Duration::from_secs(20);

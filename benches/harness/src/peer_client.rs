@@ -12,11 +12,11 @@ use engine::{
     Command, Fingerprint, IdempotencyScope, LogTime, OrderId, ProductId, ReservationId, ShardId, codec,
 };
 use hdrhistogram::Histogram;
-use raft::call;
+use node::call;
+use node::route::{ForwardRequest, ForwardResponse};
+use node::shard::leader_info::LeaderInfoResponse;
+use node::shard::request::{Reply, Request, ShardOp};
 use raft::peer::{self, Peers};
-use raft::route::{ForwardRequest, ForwardResponse};
-use raft::shard::leader_info::LeaderInfoResponse;
-use raft::shard::request::{Reply, Request, ShardOp};
 use tokio::runtime::Runtime;
 use tokio::task::{JoinSet, LocalSet};
 
@@ -82,11 +82,8 @@ impl PeerClient {
         };
         let mut by_shard = BTreeMap::<ShardId, Vec<_>>::new();
         for id in products {
-            let product = id.parse().unwrap();
-            by_shard
-                .entry(ShardId::of_product(&product, shards))
-                .or_default()
-                .push((product, scope_template(id).into()));
+            let product = id.parse::<engine::ProductId>().unwrap();
+            by_shard.entry(product.shard(shards)).or_default().push((product, scope_template(id).into()));
         }
         let callers = by_shard.into_iter().map(|(shard, products)| {
             let leader_info = Cell::new(runtime.block_on(find_leader(&peers, shard)));

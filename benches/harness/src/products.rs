@@ -1,6 +1,6 @@
 //! Creates products in addition to a new cluster's sample product.
 
-use engine::{ProductId, ShardId};
+use engine::ProductId;
 use serde_json::json;
 
 use crate::server::Server;
@@ -11,7 +11,7 @@ const CONCURRENCY: usize = 16;
 /// Returns a product id that contains `number` and hashes to `shard`.
 pub fn product_id_on_shard(shard: u16, shards: u16, number: usize) -> String {
     let ids = (0_u32..).map(|suffix| format!("product-{number}-{suffix}"));
-    let is_on_shard = |id: &String| ShardId::of_product(&ProductId::new(id).unwrap(), shards).0 == shard;
+    let is_on_shard = |id: &String| ProductId::new(id).unwrap().shard(shards).0 == shard;
     ids.into_iter().find(is_on_shard).unwrap()
 }
 

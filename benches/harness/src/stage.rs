@@ -3,12 +3,12 @@
 /// Stages with the path prefixes of their functions. The first match wins.
 const STAGES: [(&str, &[&str]); 11] = [
     ("HTTP", &["hyper", "http", "axum", "matchit", "tower"]),
-    ("gateway", &["gateway", "flashsale", "serde", "meters", "sha2", "uuid", "humantime"]),
-    ("route", &["raft::route", "engine::types::idempotency"]),
-    ("peers", &["raft::peer", "raft::node"]),
+    ("gateway", &["gateway", "flashsale", "serde", "telemetry", "sha2", "uuid", "humantime"]),
+    ("route", &["node::route", "engine::types::idempotency"]),
+    ("peers", &["raft::peer", "node::handler"]),
     ("disk", &["raft::log", "raft::disk", "raft::snapshot", "engine::snapshot", "crc32c"]),
-    ("actor", &["raft", "actix"]),
-    ("codec", &["bincode", "engine::codec", "engine::types", "smol_str"]),
+    ("actor", &["node", "raft", "actix"]),
+    ("codec", &["bincode", "primitives::codec", "engine::types", "smol_str"]),
     ("engine", &["engine"]),
     ("openraft", &["openraft"]),
     ("runtime", &["tokio", "mio", "futures", "core::future"]),
@@ -34,7 +34,7 @@ mod tests {
             ("<hyper::proto::h1::role::Server as hyper::proto::h1::Http1Transaction>::parse", "HTTP"),
             ("core::ptr::drop_in_place<bincode::error::DecodeError>", "codec"),
             ("raft::peer::stream::write::write_frames::{{closure}}", "peers"),
-            ("raft::shard::claims::PendingClaims::acquire", "actor"),
+            ("node::shard::claims::PendingClaims::acquire", "actor"),
             ("openraft::core::raft_core::RaftCore<C,NF,LS,SM>::handle_notification", "openraft"),
             ("core::str::converts::from_utf8", "other"),
         ] {

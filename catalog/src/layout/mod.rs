@@ -5,17 +5,16 @@ mod shops;
 
 use std::collections::HashMap;
 
+use columns::Columns;
+pub(crate) use columns::detect;
 use jiff::Timestamp;
 use serde::Serialize;
-
-pub(crate) use columns::detect;
 
 use crate::item::Item;
 use crate::number::{self, Separator};
 use crate::report::FieldError;
 use crate::sheet::{Kind, Row, Sheet};
 use crate::{EXPANDED_BYTES_MAX, Error, Issue, Options, Report, money};
-use columns::Columns;
 
 /// The set of columns and conventions that a file uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]

@@ -5,12 +5,16 @@ use super::availability::Availability;
 use super::commands::attempt;
 use crate::state::Slot;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
-use crate::types::command::Attempt;
+use crate::types::command::{Attempt, Command};
 use crate::types::idempotency::Fingerprint;
-use crate::types::limits::KEYS_PER_BUYER;
+use crate::types::limits::{KEYS_PER_BUYER, PROVIDER_GRACE};
 use crate::types::outcome::Done;
+use crate::types::policy::{PaymentStart, Target};
+use crate::types::query::{Query, ShardResponse};
 use crate::types::refusal::Refusal;
-use crate::types::time::LogTime;
+use crate::types::text::AccountName;
+use crate::types::time::{LogDuration, LogTime};
+use crate::types::view::ReservationStatus;
 
 impl Shard {
     /// Looks up an idempotency key. Returns the original result, or [`Refusal::KeyReused`] if the key was
@@ -87,6 +91,44 @@ impl Shard {
                 self.idempotency.stored_result(record.subject).cloned().unwrap_or(Done::Internal)
             }
         }
+    }
+
+    /// Returns whether the [target](crate::policy::Policy::target) of `command` does not exist.
+    pub fn is_target_missing(&self, command: &Command) -> bool {
+        let query = match command.policy().target {
+            Some(Target::Reservation(id)) => Query::Reservation(id, None),
+            Some(Target::Order(id)) => Query::Order(id, None),
+            None => return false,
+        };
+        matches!(self.query(&query), Err(Refusal::NotFound))
+    }
+
+    /// Returns the account of the payment that `command` would start, and the time left to complete it.
+    ///
+    /// Returns `None` for other commands, for purchases that would be refused and for reservations that are not
+    /// held. The leader refuses those without reserving provider capacity or asking the client to retry.
+    pub fn payment_window<'c>(
+        &self,
+        command: &'c Command,
+        has_key: bool,
+        now: LogTime,
+    ) -> Option<(&'c AccountName, LogDuration)> {
+        let payment = command.policy().payment?;
+        let remaining = match payment {
+            PaymentStart::Pay(pay) => {
+                let query = Query::Reservation(pay.reservation, pay.buyer.clone());
+                let Ok(ShardResponse::Reservation(reservation)) = self.query(&query) else { return None };
+                let is_payable =
+                    reservation.status == ReservationStatus::Held && now < reservation.expires_at;
+                is_payable.then(|| reservation.expires_at.after(PROVIDER_GRACE))?.since(now)
+            }
+            PaymentStart::Purchase(purchase) => {
+                self.check_attempt(command.attempt()?, has_key).ok()?;
+                let hold = self.product(&purchase.reserve.product)?.description.hold;
+                LogDuration(hold.0.saturating_add(PROVIDER_GRACE.0))
+            }
+        };
+        Some((payment.account(), remaining))
     }
 }
 

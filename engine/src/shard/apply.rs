@@ -1,9 +1,8 @@
 //! Applying a batch.
 
-use super::Shard;
-use super::commands;
 use super::context::ApplyContext;
 use super::prefetch::PREFETCH_WINDOW;
+use super::{Shard, commands};
 use crate::types::batch::{Batch, Proposal};
 use crate::types::command::Command;
 use crate::types::event::Event;

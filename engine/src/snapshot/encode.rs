@@ -166,7 +166,7 @@ fn sparse_sections<T, Row>(
 
 /// Returns `true` unless the bug that omits these records is injected.
 fn includes_idempotency_records() -> bool {
-    #[cfg(feature = "planted")]
+    #[cfg(feature = "injected-bugs")]
     if crate::injected_bugs::is_active(crate::injected_bugs::Bug::KeysNotInSnapshot) {
         return false;
     }

@@ -1,10 +1,9 @@
 //! The sagas of a shard, indexed by reservation, with their alarm counts.
 
-use super::Slot;
 use super::hash_index::HashIndex;
-use super::hashing;
 use super::pages::{Pages, PagesSnapshot};
 use super::saga::Saga;
+use super::{Slot, hashing};
 use crate::types::id::ReservationId;
 use crate::types::view::Alarms;
 

@@ -81,54 +81,6 @@ pub enum Command {
     ChangeStock(Box<ChangeStock>),
 }
 
-impl Command {
-    /// Returns the rules version that this command requires. It must not be proposed or sent to another node
-    /// until that version is active.
-    pub fn rules(&self) -> u16 {
-        match self {
-            Command::Reserve(reserve) => reserve.rules(),
-            Command::Purchase(purchase) => purchase.reserve.rules(),
-            Command::Cancel(Cancel { buyer, .. })
-            | Command::Checkout(Checkout { buyer, .. })
-            | Command::Confirm(Confirm { buyer, .. })
-            | Command::Release(Release { buyer, .. }) => rules_for_id(buyer.as_deref()),
-            Command::Pay(pay) => rules_for_id(pay.buyer.as_deref()),
-            Command::SaveProduct(_)
-            | Command::ChangeStatus(_)
-            | Command::ChangeGroup(_)
-            | Command::ChangeStock(_) => 2,
-            Command::InitShard(_)
-            | Command::ActivateRules(_)
-            | Command::PutProduct(_)
-            | Command::PauseProduct(_)
-            | Command::ResumeProduct(_)
-            | Command::ArchiveProduct(_)
-            | Command::AdjustStock(_)
-            | Command::Refund(_)
-            | Command::Report(_)
-            | Command::ProviderEvent(_)
-            | Command::PutLane(_)
-            | Command::SendUnits(_)
-            | Command::ReceiveUnits(_)
-            | Command::SettleUnits(_)
-            | Command::Subscribe(_)
-            | Command::Acknowledge(_)
-            | Command::Unsubscribe(_) => 1,
-        }
-    }
-
-    /// Returns the command's reservation attempt, if any, for the leader to check before proposing.
-    pub fn attempt(&self) -> Option<Attempt<'_>> {
-        match self {
-            Command::Reserve(reserve) => Some(Attempt::from(reserve)),
-            Command::Purchase(purchase) => {
-                Some(Attempt { reserve: &purchase.reserve, has_payment_params: true })
-            }
-            _ => None,
-        }
-    }
-}
-
 /// A reservation attempt, standalone or as the first half of a purchase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attempt<'a> {
@@ -302,7 +254,7 @@ pub struct Reserve {
 }
 
 impl Reserve {
-    fn rules(&self) -> u16 {
+    pub(super) fn rules(&self) -> u16 {
         if !self.metadata.is_empty() {
             return 2;
         }

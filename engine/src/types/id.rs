@@ -8,32 +8,20 @@ use std::fmt;
 use std::str::FromStr;
 
 use bincode::{Decode, Encode};
+pub use primitives::ShardId;
 use uuid::Uuid;
 
 use super::text::ProductId;
 
-/// A shard's number. At most 4,096 shards, since an id has 12 bits for it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
-pub struct ShardId(pub u16);
-
-impl ShardId {
-    /// The maximum number of shards in a cluster.
-    pub const COUNT_MAX: u16 = 4_096;
-
-    /// Returns the shard that owns `product` in a cluster of `shards` shards: 64-bit FNV-1a of the product's
-    /// group, modulo the count. The count is fixed at bootstrap, and this function must never change.
-    pub fn of_product(product: &ProductId, shards: u16) -> ShardId {
-        let hash = product.group().bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+impl ProductId {
+    /// Returns the shard that owns this product in a cluster of `shards` shards: 64-bit FNV-1a of its group,
+    /// modulo the count. The count is fixed at bootstrap, and this function must never change.
+    pub fn shard(&self, shards: u16) -> ShardId {
+        let hash = self.group().bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
         });
         let shard = (hash >> 16) % u64::from(shards.max(1));
         ShardId(u16::try_from(shard).expect("a remainder of a u16 divisor fits in u16"))
-    }
-}
-
-impl fmt::Display for ShardId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }
 
@@ -135,7 +123,7 @@ mod tests {
 
     #[test]
     fn products_of_a_group_share_a_shard_and_groups_spread() {
-        let shard = |id: &str| ShardId::of_product(&ProductId::new(id).expect("valid id"), 3);
+        let shard = |id: &str| ProductId::new(id).expect("valid id").shard(3);
         assert_eq!(shard("sneaker.42"), shard("sneaker.43"));
         let mut counts = [0; 3];
         (0..300).for_each(|n| counts[usize::from(shard(&format!("product-{n}")).0)] += 1);

@@ -6,8 +6,6 @@ use bincode::{Decode, Encode};
 use siphasher::sip128::{Hasher128, SipHasher24};
 
 use super::command::Command;
-use super::id::{AdjustmentId, OrderId, RefundId, ReservationId};
-use super::text::AccountName;
 
 /// An idempotency key with its namespace. Equal keys of different principals or routes are unrelated.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -41,7 +39,7 @@ impl Fingerprint {
         }
         let scope = hash(secret, &bytes);
         bytes.clear();
-        crate::codec::encode_into(&normalize(command), &mut bytes);
+        crate::codec::encode_into(&command.normalized(), &mut bytes);
         Fingerprint { scope, request: hash(secret, &bytes) }
     }
 }
@@ -52,43 +50,11 @@ fn hash(secret: &[u8; 16], bytes: &[u8]) -> [u8; 16] {
     hasher.finish128().as_bytes()
 }
 
-/// Clears the gateway-supplied fields that may differ between retries of one request: generated ids, and the
-/// payment account, which can change when an account is added to the configuration.
-fn normalize(command: &Command) -> Command {
-    let mut command = command.clone();
-    match &mut command {
-        Command::Reserve(reserve) => {
-            reserve.reservation = ReservationId::default();
-            reserve.order = OrderId::default();
-        }
-        Command::Confirm(confirm) => confirm.order = OrderId::default(),
-        Command::AdjustStock(adjust) => adjust.id = AdjustmentId::default(),
-        Command::ChangeStock(change) => change.id = AdjustmentId::default(),
-        Command::Refund(refund) => refund.id = RefundId::default(),
-        Command::Pay(pay) => {
-            pay.order = OrderId::default();
-            pay.params.account = placeholder_account();
-        }
-        Command::Purchase(purchase) => {
-            purchase.params.account = placeholder_account();
-            purchase.reserve.reservation = ReservationId::default();
-            purchase.reserve.order = OrderId::default();
-        }
-        _ => {}
-    }
-    command
-}
-
-/// Returns the account name used in every fingerprint. The value is arbitrary but must never change.
-fn placeholder_account() -> AccountName {
-    AccountName::new("main").expect("valid account name")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::types::command::{Pay, Reserve};
-    use crate::types::id::ShardId;
+    use crate::types::id::{OrderId, ReservationId, ShardId};
     use crate::types::saga::PaymentParams;
 
     fn scope(key: &str) -> IdempotencyScope {

@@ -10,6 +10,7 @@ pub mod limits;
 pub mod metadata;
 pub mod money;
 pub mod outcome;
+pub mod policy;
 pub mod product;
 pub mod query;
 pub mod refusal;

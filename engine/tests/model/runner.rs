@@ -2,8 +2,8 @@
 
 use std::cell::RefCell;
 
-use engine::command::{ActivateRules, InitShard, PutProduct, Reserve};
-use engine::{Command, Done, IdempotencyScope, LogDuration, LogTime, Outcome, command::Cancel};
+use engine::command::{ActivateRules, Cancel, InitShard, PutProduct, Reserve};
+use engine::{Command, Done, IdempotencyScope, LogDuration, LogTime, Outcome};
 
 use super::compare::{self, PreviousViews};
 use super::coverage::Coverage;

@@ -7,12 +7,10 @@ use engine::command::{
 use engine::saga::PaymentParams;
 use engine::{Command, Details, IdempotencyScope, LogTime, PaymentMode, ProductId, Proposal, Query};
 
-use super::lanes;
-use super::names;
 use super::step::{Request, Step};
 use super::words::Words;
 use super::world::World;
-use super::{catalog, provider};
+use super::{catalog, lanes, names, provider};
 
 /// Parses one step. `world` supplies the current product descriptions, because a `put` lists only the changed
 /// fields.

@@ -16,7 +16,6 @@ mod replacement;
 mod schedule;
 mod unread;
 
-pub(crate) use self::bytes::{BodyLimits, expect_json, read};
 pub(crate) use adjustment::AdjustmentForm;
 pub(crate) use attempt::{PurchaseForm, ReservationForm};
 pub(crate) use card::{Card, CardForm};
@@ -28,3 +27,5 @@ pub(crate) use product_patch::ProductPatch;
 pub(crate) use replacement::ReplacementForm;
 pub(crate) use schedule::ScheduleForm;
 pub(crate) use unread::{RequestBody, UnreadBody};
+
+pub(crate) use self::bytes::{BodyLimits, expect_json, read};

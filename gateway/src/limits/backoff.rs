@@ -1,6 +1,7 @@
 //! Adaptive `Retry-After` for rejected requests.
 
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use super::periodic::PeriodicTimer;

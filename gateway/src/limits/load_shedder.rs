@@ -1,6 +1,7 @@
 //! Sheds new attempts when a shard's queue delay stays above a target.
 
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use engine::ShardId;

@@ -1,6 +1,7 @@
 //! Lock-free timer for periodic work shared by many threads.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 /// Timer that fires for exactly one polling thread per period.

@@ -13,10 +13,9 @@ mod sale;
 mod snapshot;
 mod verifier;
 
-pub use engine::{CommandResult, SubmitError};
-
 pub use audit::{AuditReport, ProductAudit, ReplicaHash, ShardAudit};
 pub use changes::StateChanges;
+pub use engine::{CommandResult, SubmitError};
 pub use events::{EventPage, EventPosition, ReadEventsError};
 pub use lists::{Filter, Lists, ListsUnavailable, Page};
 pub use operations::{

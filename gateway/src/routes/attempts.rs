@@ -10,7 +10,7 @@ use engine::view::ReservationStatus;
 use engine::{BuyerId, Command, Extension, Metadata, ProductId, Reference, ReservationId, ShardId};
 use futures_util::FutureExt;
 use futures_util::future::{Either, ready};
-use traces::Span;
+use telemetry::traces::Span;
 
 use crate::backend::Ports;
 use crate::context::{CommandOutput, Context};

@@ -30,13 +30,13 @@ mod webhooks;
 use axum::Router;
 use axum::http::Method;
 use engine::view::{OrderView, ReservationView};
-
-use crate::backend::Ports;
-use crate::context::Context;
 pub(crate) use fast_path::{BoxResponseFuture, FastPath, match_fast_path};
 pub(crate) use payments::ConfigJson;
 use table::RouteTable;
 pub(crate) use webhooks::{CONCURRENT_WEBHOOKS_MAX, PROVIDER_WEBHOOK_PATH};
+
+use crate::backend::Ports;
+use crate::context::Context;
 
 /// The routes that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

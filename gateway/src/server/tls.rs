@@ -1,9 +1,8 @@
 //! TLS handshake for client connections.
 
-use std::fmt;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
 use rustls::crypto::ring::{self, Ticketer};
 use rustls::server::{ClientHello, ResolvesServerCert};

@@ -101,7 +101,7 @@ impl TicketKeys {
     fn mac(&self, subject: TicketSubject<'_>, head: &[u8]) -> Option<Hmac<Sha256>> {
         Some(match subject {
             TicketSubject::Stock(id) => {
-                let shard = ShardId::of_product(id, u16::try_from(self.0.len()).unwrap_or(u16::MAX));
+                let shard = id.shard(u16::try_from(self.0.len()).unwrap_or(u16::MAX));
                 self.key(shard)?.clone().chain_update(head).chain_update("stock ").chain_update(&**id)
             }
             TicketSubject::Reservation(id) => {

@@ -14,21 +14,20 @@ mod reservation;
 use std::cell::Cell;
 use std::fmt;
 
+pub(crate) use adjustment::AdjustmentJson;
+pub(crate) use api_enum::ApiEnum;
+pub(crate) use audience::Audience;
 use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use bytes::Bytes;
 use engine::{LogTime, Metadata};
-use serde::ser::{Serialize, Serializer};
-
-pub(crate) use adjustment::AdjustmentJson;
-pub(crate) use api_enum::ApiEnum;
-pub(crate) use audience::Audience;
 pub(crate) use event::EventJson;
 pub(crate) use order::OrderJson;
 pub(crate) use product::{GroupJson, ProductJson, StockJson};
 pub(crate) use refund::RefundJson;
 pub(crate) use reservation::ReservationJson;
+use serde::ser::{Serialize, Serializer};
 
 /// Serializes a value as a string, using its `Display` implementation.
 pub(crate) struct AsString<'a, T>(pub(crate) &'a T);

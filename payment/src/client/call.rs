@@ -43,7 +43,7 @@ impl Call {
             .with(&["metadata", "product"], &task.product)
             .with(&["metadata", "try"], task.attempt)
             .with(&["metadata", "body"], BODY_VERSION);
-        #[cfg(feature = "planted")]
+        #[cfg(feature = "injected-bugs")]
         let form = inject_form_bug(task, method, form);
         Call::post(task, Endpoint::CreateIntent, "/v1/payment_intents".to_owned(), form).with_key(
             task,
@@ -203,13 +203,13 @@ impl Call {
 /// uses the same keys in the same order.
 fn key(task: &Task, step: &str, discriminator: impl Display, exhausted_keys: u32) -> String {
     let key = format!("{}:{}:{step}:{discriminator}", task.account, task.reservation);
-    #[cfg(feature = "planted")]
+    #[cfg(feature = "injected-bugs")]
     let key = inject_key_bug(key);
     if exhausted_keys == 0 { key } else { format!("{key}:{exhausted_keys}") }
 }
 
 /// Replaces manual capture with automatic capture if that bug is injected.
-#[cfg(feature = "planted")]
+#[cfg(feature = "injected-bugs")]
 fn inject_form_bug(task: &Task, method: &PaymentMethod, form: Form) -> Form {
     if !engine::injected_bugs::is_active(engine::injected_bugs::Bug::ChargedAtOnce) {
         return form;
@@ -225,7 +225,7 @@ fn inject_form_bug(task: &Task, method: &PaymentMethod, form: Form) -> Form {
 }
 
 /// Makes the key unique to each call if an injected bug requires it.
-#[cfg(feature = "planted")]
+#[cfg(feature = "injected-bugs")]
 fn inject_key_bug(key: String) -> String {
     use std::sync::atomic::{AtomicU64, Ordering};
     static CALLS: AtomicU64 = AtomicU64::new(0);

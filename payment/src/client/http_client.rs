@@ -8,11 +8,10 @@ use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, USER_AGENT}
 use tokio::time::timeout;
 
 use super::call::Call;
-use super::connect;
 use super::error::ClientBuildError;
 use super::outcome::{CallOutcome, RetryReason};
-use super::response;
 use super::transport::Transport;
+use super::{connect, response};
 use crate::config::{Accounts, BaseUrl, Config, Timeouts};
 
 /// Provider API version sent with every request. Versions up to 2026-08-26.dahlia accept the bodies of
@@ -78,7 +77,7 @@ impl Client {
             .header(AUTHORIZATION, bearer)
             .header(USER_AGENT, AGENT)
             .header("stripe-version", API_VERSION);
-        if let Some(trace) = traces::TraceParent::current() {
+        if let Some(trace) = telemetry::traces::TraceParent::current() {
             request = request.header("traceparent", trace.to_header());
         }
         if let Some(key) = call.key() {

@@ -7,10 +7,9 @@ mod timeouts;
 
 use std::time::Duration;
 
-use engine::types::text::AccountName;
-
 pub use accounts::{Account, AccountRateLimits, Accounts, AccountsError};
 pub use base_url::{BaseUrl, BaseUrlError};
+use engine::types::text::AccountName;
 pub use secret::{InvalidSecret, Secret};
 pub use timeouts::Timeouts;
 

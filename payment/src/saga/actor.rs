@@ -209,8 +209,9 @@ impl<J: Journal> Actor<J> {
                     let provider = Arc::clone(&self.provider);
                     let send = |cancel| async move {
                         // No request triggers this call directly, so its span joins the reservation's trace.
-                        let span = traces::Span::for_entity(op_id.reservation().0, call.endpoint.name());
-                        traces::in_span(span, provider.call(&call, deadline, &cancel)).await
+                        let span =
+                            telemetry::traces::Span::for_entity(op_id.reservation().0, call.endpoint.name());
+                        telemetry::traces::in_span(span, provider.call(&call, deadline, &cancel)).await
                     };
                     self.inflight.call(op_id, send);
                 }

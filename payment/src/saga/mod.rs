@@ -25,9 +25,10 @@ mod sanitize;
 mod scenarios;
 mod task_table;
 
-pub use self::core::{Action, OperationId, SagaCore};
 pub use actor::{SagaExecutor, ShardClock};
 pub use alarm::{Alarm, AlarmCause};
 pub use journal::{Journal, ReportError, ReportStatus};
 pub use phase::PaymentPhase;
 pub use retry_policy::RetryPolicy;
+
+pub use self::core::{Action, OperationId, SagaCore};

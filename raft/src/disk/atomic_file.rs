@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use engine::codec;
+use primitives::codec;
 
 use super::Disk;
 

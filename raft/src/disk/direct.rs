@@ -4,10 +4,9 @@
 //! from the page cache (ADR 2).
 
 use std::cell::RefCell;
-use std::fs;
-use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::{fs, io};
 
 use rustix::fs::OFlags;
 use rustix::io::{pwrite, retry_on_intr};

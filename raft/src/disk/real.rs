@@ -1,10 +1,9 @@
 //! [`Disk`] implementation backed by the operating system.
 
-use std::fs;
-use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::Path;
 use std::sync::Arc;
+use std::{fs, io};
 
 use super::direct::DirectFile;
 use super::{Disk, File, Lock};

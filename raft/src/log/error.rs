@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use engine::ShardId;
+use primitives::ShardId;
 
 use crate::disk::is_out_of_space;
 use crate::remedy;

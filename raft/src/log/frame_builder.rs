@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use engine::ShardId;
+use primitives::ShardId;
 
 use super::frame;
 use super::queue::Waiter;

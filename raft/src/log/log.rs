@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
 
-use engine::ShardId;
+use primitives::ShardId;
 use tokio::sync::watch;
 
 use super::allocator::SegmentAllocator;

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::ShardId;
+use primitives::ShardId;
 
 use super::record::Record;
 use super::shard::{EntrySource, Location};

@@ -5,8 +5,8 @@
 //! reading its frame.
 
 use bytes::Bytes;
-use engine::{ShardId, codec};
 use openraft::EntryPayload;
+use primitives::{ShardId, codec};
 
 use super::checkpoint::Checkpoint;
 use crate::types::{Entry, LeaderId, LogId, Payload, Vote};
@@ -133,7 +133,7 @@ fn decode_body(kind: u8, mut body: Bytes) -> Result<Record, String> {
 }
 
 /// Returns `true` if `bytes` is a kind byte followed by a valid record body of that kind.
-#[cfg(any(test, feature = "fuzzing"))]
+#[cfg(feature = "fuzzing")]
 pub(crate) fn is_body(bytes: &Bytes) -> bool {
     bytes.first().is_some_and(|&kind| decode_body(kind, bytes.slice(1..)).is_ok())
 }

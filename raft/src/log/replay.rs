@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::ShardId;
+use primitives::ShardId;
 
 use super::error::Error;
 use super::frame;

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use engine::ShardId;
 use openraft::EntryPayload;
+use primitives::ShardId;
 
 use super::extent::Extent;
 use super::lock::lock;

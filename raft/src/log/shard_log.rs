@@ -129,8 +129,8 @@ impl RaftLogStorage<Types> for ShardLog {
 
     /// Returns once the vote is synced.
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        #[cfg(feature = "planted")]
-        if engine::injected_bugs::is_active(engine::injected_bugs::Bug::VoteForgotten) {
+        #[cfg(feature = "injected-bugs")]
+        if primitives::injected_bugs::is_active(primitives::injected_bugs::Bug::VoteForgotten) {
             self.shard.state().vote = Some(*vote);
             return Ok(());
         }

@@ -1,9 +1,10 @@
 //! Write-ahead log statistics.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use meters::{Histogram, HistogramSnapshot, Scale};
+use telemetry::metrics::{Histogram, HistogramSnapshot, Scale};
 
 /// Histogram buckets for sync latency, from a fraction of a millisecond on a healthy disk to seconds on a
 /// failing one.

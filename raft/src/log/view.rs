@@ -143,9 +143,10 @@ impl ShardView {
 
 #[cfg(test)]
 mod tests {
+    use openraft::EntryPayload;
+
     use super::*;
     use crate::types::{Entry, LeaderId};
-    use openraft::EntryPayload;
 
     fn entry(index: u64) -> Entry {
         let log_id = LogId { leader_id: LeaderId { term: 1, node_id: 1 }, index };

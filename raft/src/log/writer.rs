@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
-use engine::ShardId;
+use primitives::ShardId;
 
 use super::error::Error;
 use super::frame;
@@ -252,8 +252,8 @@ impl Writer {
 
 /// Returns `true` unless the injected bug that acknowledges before syncing is enabled.
 fn must_sync() -> bool {
-    #[cfg(feature = "planted")]
-    if engine::injected_bugs::is_active(engine::injected_bugs::Bug::AckBeforeSync) {
+    #[cfg(feature = "injected-bugs")]
+    if primitives::injected_bugs::is_active(primitives::injected_bugs::Bug::AckBeforeSync) {
         return false;
     }
     true

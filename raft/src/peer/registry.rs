@@ -80,14 +80,16 @@ impl RegisterError {
 
 /// Error recording a replacement update.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum RecordError {
+pub enum RecordError {
     /// The replacement conflicts with the recorded history.
     #[error(transparent)]
     Conflict(#[from] ReplacementConflict),
+    /// The history is full.
     #[error("the limit of {} node replacements is reached; back up the cluster and restore it into a new one", HISTORY_MAX / 2)]
     TooMany,
+    /// The history could not be persisted.
     #[error("cannot write the peer registry: {0}")]
-    Write(atomic_file::Error),
+    Write(Box<dyn std::error::Error + Send + Sync>),
 }
 
 /// Error reading the peer registry from the data directory.
@@ -133,7 +135,7 @@ impl PeerRegistry {
     }
 
     /// Marks this node as evicted, because it was replaced or is registered with a different data directory.
-    pub(crate) fn evict(&self, reason: &str) {
+    pub fn evict(&self, reason: &str) {
         self.0.eviction.send_replace(Some(reason.to_owned()));
     }
 
@@ -169,7 +171,7 @@ impl PeerRegistry {
     /// # Errors
     /// Fails without changing anything if the replacement being started conflicts with the recorded history,
     /// or if the update cannot be stored.
-    pub(crate) async fn record(&self, update: ReplacementUpdate) -> Result<(), RecordError> {
+    pub async fn record(&self, update: ReplacementUpdate) -> Result<(), RecordError> {
         let this = self.clone();
         let result = blocking::run(move || this.record_blocking(&update)).await;
         result.expect("the recording task does not panic and is not cancelled")
@@ -191,11 +193,11 @@ impl PeerRegistry {
             return Err(RecordError::TooMany);
         }
         data.replacements = replacements;
-        self.persist(data).map_err(RecordError::Write)
+        self.persist(data).map_err(|error| RecordError::Write(error.into()))
     }
 
     /// Returns the replacement history.
-    pub(crate) fn replacements(&self) -> ReplacementHistory {
+    pub fn replacements(&self) -> ReplacementHistory {
         self.0.data.borrow().replacements.clone()
     }
 

@@ -1,8 +1,7 @@
 //! Byte streams between nodes: TCP or a simulated network.
 
-use std::fmt;
-use std::io;
 use std::net::SocketAddr;
+use std::{fmt, io};
 
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};

@@ -1,18 +1,20 @@
 //! A sample frame and the message that it encodes.
 
 use std::fmt::Debug;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use engine::codec;
+use primitives::codec;
 use smallvec::smallvec;
 
-use crate::peer::stream::{Body, Frame, FrameKind, Header, OutgoingFrame};
+use crate::peer::stream::{Body, FrameKind, FrameReader, Header, OutgoingFrame};
 use crate::peer::{CallKind, wire};
 
 /// A named sample frame.
-pub(super) struct Sample {
-    pub(super) name: &'static str,
+pub struct Sample {
+    /// The key in the golden file.
+    pub name: &'static str,
     pub(super) header: Header,
     /// The body produced by the current encoder.
     pub(super) body: Bytes,
@@ -35,7 +37,7 @@ impl Sample {
     }
 
     /// Creates a sample that uses the standard codec.
-    pub(super) fn with_codec<M>(kind: FrameKind, name: &'static str, message: M) -> Sample
+    pub fn with_codec<M>(kind: FrameKind, name: &'static str, message: M) -> Sample
     where
         M: bincode::Encode + bincode::Decode<()> + PartialEq + Debug + 'static,
     {
@@ -44,7 +46,7 @@ impl Sample {
     }
 
     /// Creates a sample RPC request, whose body starts with the call kind.
-    pub(super) fn call<M>(call: CallKind, name: &'static str, message: M) -> Sample
+    pub fn call<M>(call: CallKind, name: &'static str, message: M) -> Sample
     where
         M: bincode::Encode + bincode::Decode<()> + PartialEq + Debug + 'static,
     {
@@ -58,18 +60,26 @@ impl Sample {
     }
 
     /// Creates a sample whose body is only `prefix`.
-    pub(super) fn raw(kind: FrameKind, name: &'static str, prefix: &'static [u8]) -> Sample {
+    pub fn raw(kind: FrameKind, name: &'static str, prefix: &'static [u8]) -> Sample {
         Sample::new(kind, name, Bytes::from_static(prefix), |body| smallvec![body.clone()], Bytes::clone)
     }
 
     /// Encodes the whole frame with the current encoder.
-    pub(super) fn bytes(&self) -> Vec<u8> {
+    pub fn bytes(&self) -> Vec<u8> {
         let (head, body) = OutgoingFrame::new(self.header, smallvec![self.body.clone()]).into_parts();
         head.into_iter().chain(body.into_iter().flatten()).collect()
     }
 
-    /// Asserts that a decoded frame matches this sample.
-    pub(super) fn assert_matches(&self, frame: &Frame) {
+    /// Returns the kind of the frame.
+    pub fn kind(&self) -> FrameKind {
+        self.header.kind
+    }
+
+    /// Asserts that `bytes` are exactly one frame, which decodes to this sample.
+    pub async fn assert_decodes(&self, bytes: &[u8]) {
+        let mut reader = FrameReader::new(bytes, 1 << 20, Arc::default());
+        let frame = reader.next().await.unwrap().unwrap();
+        assert_eq!(reader.next().await.unwrap(), None);
         assert_eq!(frame.header, self.header, "{}", self.name);
         (self.check)(&frame.body);
     }

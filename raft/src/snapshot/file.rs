@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use engine::ShardId;
+use primitives::ShardId;
 
 use super::error::Error;
 use super::layout::{self, CHECKSUM_BYTES, CHUNK_BYTES, FOOTER_BYTES, LayoutError, PREFIX_BYTES};

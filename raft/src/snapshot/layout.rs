@@ -7,7 +7,7 @@
 //! The header checksum seeds all other checksums, and a chunk's checksum also covers its number, so a
 //! misplaced chunk fails verification.
 
-use engine::{ShardId, codec};
+use primitives::{ShardId, codec};
 
 use crate::types::SnapshotMeta;
 use crate::wire_types;

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use engine::ShardId;
+use primitives::ShardId;
 
 use super::directory::Directory;
 use super::error::Error;
@@ -38,7 +38,7 @@ impl SnapshotStore {
     }
 
     /// Returns the handle that disables write throttling while a snapshot is needed urgently.
-    pub(crate) fn throttle_bypass(&self) -> &ThrottleBypass {
+    pub fn throttle_bypass(&self) -> &ThrottleBypass {
         &self.throttle_bypass
     }
 

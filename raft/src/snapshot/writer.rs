@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use engine::ShardId;
+use primitives::ShardId;
 
 use super::directory::Directory;
 use super::error::Error;

@@ -6,8 +6,7 @@
 //! and stale data never reappears.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
+use std::{fmt, io};
 
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use raft::disk::SimDisk;

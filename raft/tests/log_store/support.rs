@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use engine::ShardId;
 use openraft::EntryPayload;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::OneshotReceiverOf;
+use primitives::ShardId;
 use raft::disk::SimDisk;
 use raft::log::{Error, Log, OnFatal, Options, ShardLog, WriteMode};
 use raft::types::{Entry, LeaderId, LogId, Payload, Types, Vote};

@@ -2,10 +2,6 @@
 
 use std::time::Duration;
 
-use crate::support::handler::SHARD;
-use crate::support::pair::{FOLLOWER, LEADER, Pair, append, appends, entry, log_id, rpc_option};
-use crate::support::state_machine::MemorySnapshot;
-use crate::support::{TEST_TIMEOUT, wait_until};
 use futures_util::{StreamExt, stream};
 use openraft::BasicNode;
 use openraft::errors::RPCError;
@@ -15,6 +11,11 @@ use raft::members::{Members, SharedMembership};
 use raft::peer::{FrameKind, NetworkFactory};
 use raft::types::Types;
 use tokio::time::{Instant, timeout};
+
+use crate::support::handler::SHARD;
+use crate::support::pair::{FOLLOWER, LEADER, Pair, append, appends, entry, log_id, rpc_option};
+use crate::support::state_machine::MemorySnapshot;
+use crate::support::{TEST_TIMEOUT, wait_until};
 
 #[tokio::test]
 async fn appends_are_pipelined_up_to_limit_and_acknowledged_in_order() {

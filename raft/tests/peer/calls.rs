@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use crate::support::handler::{ECHO, INLINE, OVERSIZED, PANIC, SLEEP};
-use crate::support::node::{ANY_PORT, listen, peers_for, start_server};
-use crate::support::{TEST_TIMEOUT, deadline_in_ms, options, wait_until};
 use bytes::Bytes;
 use raft::peer::{CallKind, Direction, Error, FrameKind, Options, Peers, Refusal};
 use tokio::time::{Instant, timeout};
+
+use crate::support::handler::{ECHO, INLINE, OVERSIZED, PANIC, SLEEP};
+use crate::support::node::{ANY_PORT, listen, peers_for, start_server};
+use crate::support::{TEST_TIMEOUT, deadline_in_ms, options, wait_until};
 
 const CALL_TIMEOUT_MS: u64 = 5_000;
 

@@ -2,10 +2,6 @@
 
 use std::time::Duration;
 
-use crate::support::handler::SHARD;
-use crate::support::node::{Cluster, QUIET_PERIOD};
-use crate::support::state_machine::MemorySnapshot;
-use crate::support::wait_until;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use openraft::Vote;
@@ -16,6 +12,11 @@ use raft::members::SharedMembership;
 use raft::peer::{Direction, FrameKind, NetworkFactory};
 use raft::types::{NodeId, Payload};
 use tokio::time::{Instant, sleep};
+
+use crate::support::handler::SHARD;
+use crate::support::node::{Cluster, QUIET_PERIOD};
+use crate::support::state_machine::MemorySnapshot;
+use crate::support::wait_until;
 
 fn payload(text: &str) -> Payload {
     Payload::from(Bytes::copy_from_slice(text.as_bytes()))

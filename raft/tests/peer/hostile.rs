@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use crate::support::handler::{ECHO, SHARD, SLEEP};
-use crate::support::node::{ANY_PORT, Disk, Node, listen, peers_for, start_server};
-use crate::support::random::SeededRng;
-use crate::support::raw::{frame, read_frame, recorded_hello, write_until_closed};
-use crate::support::{TEST_TIMEOUT, deadline_in_ms, options, wait_until};
 use bytes::Bytes;
 use raft::peer::{Error, FrameKind, Options, ServerHandle};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
+
+use crate::support::handler::{ECHO, SHARD, SLEEP};
+use crate::support::node::{ANY_PORT, Disk, Node, listen, peers_for, start_server};
+use crate::support::random::SeededRng;
+use crate::support::raw::{frame, read_frame, recorded_hello, write_until_closed};
+use crate::support::{TEST_TIMEOUT, deadline_in_ms, options, wait_until};
 
 async fn connect(server: &ServerHandle) -> TcpStream {
     TcpStream::connect(server.address()).await.unwrap()

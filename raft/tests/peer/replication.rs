@@ -4,11 +4,6 @@ use std::future::pending;
 use std::io;
 use std::time::Duration;
 
-use crate::support::handler::SHARD;
-use crate::support::node::Node;
-use crate::support::pair::{FOLLOWER, LEADER, Pair, TERM, append, log_id, rpc_option, vote};
-use crate::support::state_machine::MemorySnapshot;
-use crate::support::wait_until;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use openraft::BasicNode;
@@ -22,6 +17,12 @@ use raft::members::SharedMembership;
 use raft::peer::{FrameKind, Network, NetworkFactory, SnapshotSource};
 use raft::types::{SnapshotMeta, Vote};
 use tokio::time::Instant;
+
+use crate::support::handler::SHARD;
+use crate::support::node::Node;
+use crate::support::pair::{FOLLOWER, LEADER, Pair, TERM, append, log_id, rpc_option, vote};
+use crate::support::state_machine::MemorySnapshot;
+use crate::support::wait_until;
 
 #[tokio::test]
 async fn raft_rpcs_return_openraft_responses() {

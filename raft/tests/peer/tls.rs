@@ -4,18 +4,19 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::support::authority::TestCa;
-use crate::support::handler::ECHO;
-use crate::support::node::{ANY_PORT, listen, peers_for, start_server};
-use crate::support::raw::{recorded_hello, write_until_closed};
-use crate::support::tls_probe::{probe_as_client, probe_as_server};
-use crate::support::{deadline_in_ms, options, wait_until};
 use bytes::Bytes;
 use raft::peer::{Credentials, Options, Peers, Tls, tls};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio::time::Instant;
+
+use crate::support::authority::TestCa;
+use crate::support::handler::ECHO;
+use crate::support::node::{ANY_PORT, listen, peers_for, start_server};
+use crate::support::raw::{recorded_hello, write_until_closed};
+use crate::support::tls_probe::{probe_as_client, probe_as_server};
+use crate::support::{deadline_in_ms, options, wait_until};
 
 const CALL_TIMEOUT_MS: u64 = 5_000;
 /// Bytes that every hello contains.

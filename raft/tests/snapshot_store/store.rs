@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use engine::ShardId;
+use primitives::ShardId;
 use raft::disk::{Disk, RealDisk, SimDisk};
 use raft::snapshot::SnapshotStore;
 use raft::types::SnapshotMeta;

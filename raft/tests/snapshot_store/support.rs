@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use engine::ShardId;
 use openraft::{BasicNode, Membership};
+use primitives::ShardId;
 use raft::disk::SimDisk;
 use raft::snapshot::{Error, SnapshotFile, SnapshotStore};
 use raft::types::{LeaderId, LogId, SnapshotMeta, StoredMembership};

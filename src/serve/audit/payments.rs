@@ -3,7 +3,7 @@
 
 use engine::snapshot::{CappedList, Mismatch, MismatchKind, OpenAlarms, PaymentStats};
 use gateway::port::PaymentAudit;
-use raft::node::{AuditResult, ReplicaReport};
+use node::{AuditResult, ReplicaReport};
 
 /// Payment counts and alarms summed over shards.
 #[derive(Default)]

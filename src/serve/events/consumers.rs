@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use engine::limits::CONSUMERS_MAX;
 use engine::{Command, CommandResult, ConsumerName, ShardId, SubmitError};
-use raft::node::Node;
-use raft::shard::request::ShardOp;
+use node::Node;
+use node::shard::request::ShardOp;
 use tokio::time::Instant;
 use tracing::{info, warn};
 

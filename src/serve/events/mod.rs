@@ -5,19 +5,19 @@ mod outbox;
 
 use std::sync::Arc;
 
+use consumers::ConsumerSync;
 use engine::ConsumerName;
+use node::Node;
+use node::webhooks::{DeliveryPolicy, Dispatcher, Metrics};
+use outbox::NodeOutbox;
 use prometheus_client::registry::Registry;
-use raft::node::Node;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use webhooks::{DeliveryPolicy, Dispatcher, Metrics};
 
 use super::Error;
 use crate::config::{Config, WebhookConfig};
 use crate::https::{self, Client};
-use consumers::ConsumerSync;
-use outbox::NodeOutbox;
 
 /// The consumer that retains events for readers of `/v1/events`, which never acknowledge them.
 const READERS: &str = "readers";

@@ -7,8 +7,8 @@ use std::time::Duration;
 use engine::command::Acknowledge;
 use engine::{Command, ConsumerName, Event, ShardId};
 use gateway::EventType;
-use raft::node::Node;
-use webhooks::{EventBatch, Outbox};
+use node::Node;
+use node::webhooks::{EventBatch, Outbox};
 
 use super::consumers::propose;
 

@@ -9,11 +9,10 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{OrderId, ReservationId};
 use gateway::port::{Filter, Lists, ListsUnavailable, Page};
-use raft::node::Node;
+use node::Node;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_blocking};
-
 use worker::{ListRequest, ListWorker, PageRequest};
 
 /// Maximum queued page requests. A page takes tens of microseconds, plus a shard lookup if it has a cursor.
@@ -84,7 +83,7 @@ mod tests {
 
     use engine::command::{PutProduct, Reserve};
     use engine::{Command, CommandResult, Description, LogDuration, LogTime, Money, PaymentMode, ShardId};
-    use raft::shard::request;
+    use node::shard::request;
     use tokio::net::TcpListener;
     use tokio::time::Instant;
 

@@ -10,7 +10,7 @@ use engine::lists::{self, Filter, ListCursor, Page, ShardLists};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{OrderId, ReservationId, Shard, ShardId};
 use futures_util::future::join_all;
-use raft::node::Node;
+use node::Node;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 

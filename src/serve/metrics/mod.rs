@@ -11,13 +11,12 @@ mod writer;
 
 use std::sync::{Arc, Weak};
 
+use node::Node;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
-use raft::node::Node;
 use tokio::runtime::{Handle, RuntimeMetrics};
-
 use writer::{MetricWriter, WriteResult};
 
 /// Registers the node's metrics. Must be called on the node's main thread.
@@ -50,7 +49,7 @@ mod tests {
     use std::time::Duration;
 
     use engine::{Command, ShardId};
-    use raft::shard::request::ShardOp;
+    use node::shard::request::ShardOp;
     use tokio::net::TcpListener;
     use tokio::time::Instant;
 

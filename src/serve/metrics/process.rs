@@ -63,7 +63,8 @@ impl ProcessUsage {
             threads: stat.num_threads,
             open_fds: process.fd_count()?,
             fds_max,
-            started_at: wall_clock::now().as_secs_f64() - (uptime() - stat.starttime as f64 / ticks),
+            started_at: telemetry::wall_clock::now().as_secs_f64()
+                - (uptime() - stat.starttime as f64 / ticks),
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use raft::node::Node;
+use node::Node;
 
 use super::shards::shard_label;
 use super::writer::{MetricWriter, WriteResult};

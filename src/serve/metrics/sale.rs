@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use engine::view::{OrderStatus, ProductView, ReservationStatus};
 use engine::{ProductId, ProductStatus, Revenue, SalesStats, ShardId, Stock};
-use raft::node::Node;
-use raft::product_cache::ProductCache;
+use node::Node;
+use node::product_cache::ProductCache;
 
 use super::writer::{MetricWriter, WriteResult};
 
@@ -100,7 +100,7 @@ fn products(cache: &ProductCache, led: &BTreeSet<ShardId>, shards: u16) -> Vec<A
         let page = cache.products(after.as_ref(), PAGE_SIZE);
         let Some(last) = page.last() else { return products };
         after = Some(last.id.clone());
-        products.extend(page.into_iter().filter(|view| led.contains(&ShardId::of_product(&view.id, shards))));
+        products.extend(page.into_iter().filter(|view| led.contains(&view.id.shard(shards))));
     }
 }
 

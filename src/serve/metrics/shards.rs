@@ -2,9 +2,9 @@
 
 use engine::ShardId;
 use engine::view::Alarms;
-use meters::Histogram;
-use raft::node::Node;
-use raft::shard::stats::ShardStats;
+use node::Node;
+use node::shard::stats::ShardStats;
+use telemetry::metrics::Histogram;
 
 use super::writer::{MetricWriter, WriteResult};
 

@@ -1,6 +1,6 @@
 //! Write-ahead log and disk space metrics.
 
-use raft::node::Node;
+use node::Node;
 
 use super::writer::{MetricWriter, WriteResult};
 

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use meters::HistogramSnapshot;
 use prometheus_client::encoding::{
     DescriptorEncoder, EncodeCounterValue, EncodeGaugeValue, EncodeLabelSet, EncodeMetric, MetricEncoder,
     NoLabelSet,
 };
 use prometheus_client::metrics::MetricType;
+use telemetry::metrics::HistogramSnapshot;
 
 pub(super) type WriteResult = fmt::Result;
 

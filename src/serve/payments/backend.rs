@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use cashier::ProviderHandle;
 use engine::command::ProviderEvent as NoticeCommand;
 use engine::{BuyerId, Command, CommandResult, Currency};
 use gateway::port::{
     PaymentAccount, Payments, ProviderAmountLimits, ProviderWebhookError, ProviderWebhookOutcome,
 };
+use node::Node;
+use node::payments::ProviderHandle;
+use node::shard::request::ShardOp;
 use payment::webhook::{ProviderEventKind, VerifiedEvent};
-use raft::node::Node;
-use raft::shard::request::ShardOp;
 use tracing::{debug, warn};
 
 /// The [`Payments`] implementation backed by this node.
@@ -97,5 +97,5 @@ impl Payments for NodePayments {
 }
 
 fn unix_now_secs() -> u64 {
-    wall_clock::now().as_secs()
+    telemetry::wall_clock::now().as_secs()
 }

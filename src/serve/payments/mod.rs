@@ -4,10 +4,9 @@ mod backend;
 
 use std::sync::Arc;
 
-use cashier::PaymentWorker;
-use raft::node::Node;
-
 pub(super) use backend::NodePayments;
+use node::Node;
+use node::payments::PaymentWorker;
 
 /// Builds the gateway's payments backend. Without a payment worker, provider payments are disabled.
 pub(super) fn backend(node: &Arc<Node>, payment_worker: Option<&PaymentWorker>) -> NodePayments {

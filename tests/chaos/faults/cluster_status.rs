@@ -3,9 +3,8 @@
 
 use std::time::Duration;
 
-use serde_json::json;
-
 use cluster::{Cluster, Settings, ShardState, until};
+use serde_json::json;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 

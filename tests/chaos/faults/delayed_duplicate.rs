@@ -4,10 +4,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use cluster::{ApiRequest, Cluster, Product, ReserveAttempt, Settings, let_time_pass};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-
-use cluster::{ApiRequest, Cluster, Product, ReserveAttempt, Settings, let_time_pass};
 
 /// Time that the buyer waits before retrying on another node. Must be long enough for the node to detect the
 /// pause.

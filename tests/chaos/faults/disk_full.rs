@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use reqwest::Method;
-
 use cluster::invariants::check_state;
 use cluster::{
     ApiRequest, ApiResponse, BuyerLoad, Cluster, LoadProfile, Product, ReserveAttempt, Settings, SmallDisk,
     until,
 };
+use reqwest::Method;
 
 /// The shard whose preferred leader is node 1.
 const SHARD: u16 = 0;

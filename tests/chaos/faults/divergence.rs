@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use super::log_tampering;
 use cluster::{BuyerLoad, Cluster, LoadProfile, Product, Settings, until};
+
+use super::log_tampering;
 
 /// The shard whose preferred leader is node 1.
 const SHARD: u16 = 0;

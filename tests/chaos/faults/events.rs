@@ -9,13 +9,12 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::post;
 use axum::{Json, Router};
-use engine::{EventId, ShardId};
-use reqwest::Method;
-use serde_json::Value;
-
 use cluster::{
     ADMIN_TOKEN, ApiRequest, BuyerLoad, Cluster, LoadProfile, Product, Settings, until, until_some,
 };
+use engine::{EventId, ShardId};
+use reqwest::Method;
+use serde_json::Value;
 
 const KILLS: usize = 3;
 /// The endpoint fails every nth delivery.

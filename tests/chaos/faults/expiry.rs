@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::holds::{poll_until_expired, reserve_all};
 use cluster::invariants::hold_expiry::violations;
 use cluster::invariants::{Violations, recovery, wait_until_caught_up};
 use cluster::{AvailabilityProbe, Cluster, LinkState, NODES, Product, Settings, until};
+
+use super::holds::{poll_until_expired, reserve_all};
 
 const HOLD_DURATION: Duration = Duration::from_secs(4);
 const HOLDS: u64 = 40;

@@ -5,7 +5,6 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::damage::files_with_suffix;
 use engine::{Command, ShardId};
 use openraft::EntryPayload;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
@@ -13,6 +12,8 @@ use openraft::type_config::TypeConfigExt;
 use raft::disk::RealDisk;
 use raft::log::{Log, Options};
 use raft::types::{Entry, Payload, Types};
+
+use super::damage::files_with_suffix;
 
 /// Adds one unit to the stock in the shard's last `PutProduct` command. The log in `directory` must not be in
 /// use.
@@ -62,13 +63,13 @@ pub(crate) async fn append_torn_frame(directory: &Path, shard: u16, segment_byte
 
 fn with_extra_unit(entry: &Entry) -> Option<Entry> {
     let EntryPayload::Normal(payload) = &entry.payload else { return None };
-    let mut numbered = raft::entry::decode(&payload.bytes).expect("valid entry");
+    let mut numbered = node::entry::decode(&payload.bytes).expect("valid entry");
     let mut commands = numbered.batch.proposals.iter_mut().map(|proposal| &mut proposal.command);
     let put = commands.find_map(|command| match command {
         Command::PutProduct(put) => Some(put),
         _ => None,
     })?;
     put.description.stock += 1;
-    let payload = Payload::from(raft::entry::encode(numbered.nonce, &numbered.batch));
+    let payload = Payload::from(node::entry::encode(numbered.nonce, &numbered.batch));
     Some(Entry { log_id: entry.log_id, payload: EntryPayload::Normal(payload) })
 }

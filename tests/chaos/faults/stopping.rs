@@ -4,10 +4,9 @@
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
+use cluster::{ApiRequest, Cluster, Settings, until};
 use reqwest::Method;
 use rustix::process::Signal;
-
-use cluster::{ApiRequest, Cluster, Settings, until};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Message logged when leadership is returned to a shard's preferred leader.

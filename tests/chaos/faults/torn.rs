@@ -1,8 +1,9 @@
 //! A node is killed during a log write, and only the start of the frame reaches the disk.
 
-use super::log_tampering;
 use cluster::invariants::check_state;
 use cluster::{BuyerLoad, Cluster, LoadProfile, Product, Settings};
+
+use super::log_tampering;
 
 const SHARD: u16 = 0;
 

@@ -3,13 +3,13 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
+use cluster::invariants::hold_expiry::{ExpiryObservation, violations};
+use cluster::invariants::{Violations, recovery, wait_until_caught_up};
+use cluster::{AvailabilityProbe, Cluster, NODES, NodeClock, Product, Settings, until, until_some};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::holds::{GrantedHold, poll_until_expired, reserve_all};
-use cluster::invariants::hold_expiry::{ExpiryObservation, violations};
-use cluster::invariants::{Violations, recovery, wait_until_caught_up};
-use cluster::{AvailabilityProbe, Cluster, NODES, NodeClock, Product, Settings, until, until_some};
 
 /// The node with the skewed clock.
 const SKEWED_NODE: u64 = 2;

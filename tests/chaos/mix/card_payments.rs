@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
-
 use cluster::invariants::{assert_no_violations, charged_once, check_settled};
 use cluster::{
     AttemptRecord, Card, Checkout, Cluster, Customer, HoldState, NODES, Product, ProviderSimulator, TestRng,
     until,
 };
+use futures_util::future::BoxFuture;
 
 /// Units for card payments in each round.
 const STOCK: u64 = 12;

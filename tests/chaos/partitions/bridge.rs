@@ -1,7 +1,8 @@
 //! Bridge partition: two nodes cannot reach each other, but both can reach the third.
 
-use super::sale::PartitionSale;
 use cluster::LinkState;
+
+use super::sale::PartitionSale;
 
 #[tokio::test]
 async fn cluster_stays_available_in_bridge_partition() {

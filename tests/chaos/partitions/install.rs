@@ -7,7 +7,7 @@ use cluster::invariants::check_state;
 use cluster::{BuyerLoad, Cluster, LinkState, LoadProfile, Product, Settings, ShardState, shard_of, until};
 
 /// Number of entries that the log retains behind its snapshot.
-const RETAINED_ENTRIES: u64 = raft::node::Config::RETAINED_ENTRIES;
+const RETAINED_ENTRIES: u64 = node::Config::RETAINED_ENTRIES;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 const KILLS: usize = 3;
 

@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use cluster::{Cluster, LinkState, Settings, let_time_pass};
+
 use super::pinned_buyers::PinnedBuyers;
 use super::sale::PartitionSale;
-use cluster::{Cluster, LinkState, Settings, let_time_pass};
 
 /// Duration of a follower's isolation. Spans several election timeouts.
 const ISOLATION_TIME: Duration = Duration::from_millis(1_500);

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use super::sale::PartitionSale;
 use cluster::{LinkState, until};
+
+use super::sale::PartitionSale;
 
 /// Heartbeats alone produce thousands of chunks in this time.
 const FAULT_TIMEOUT: Duration = Duration::from_secs(60);

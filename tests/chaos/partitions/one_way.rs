@@ -1,7 +1,8 @@
 //! Asymmetric partitions, in which a node cannot send requests or cannot receive responses.
 
-use super::sale::PartitionSale;
 use cluster::LinkState;
+
+use super::sale::PartitionSale;
 
 #[tokio::test]
 async fn leader_with_broken_outgoing_links_is_replaced() {

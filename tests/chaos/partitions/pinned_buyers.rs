@@ -3,11 +3,10 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use tokio::task::JoinSet;
-
 use cluster::{
     Api, AttemptRecord, Cluster, ClusterClient, LoadProfile, ReserveAttempt, TestRng, run_attempt,
 };
+use tokio::task::JoinSet;
 
 const BUYERS: u64 = 8;
 

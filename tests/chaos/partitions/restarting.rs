@@ -1,8 +1,9 @@
 //! Restarts combined with network faults: one follower restarts while the other is isolated, and leaders
 //! restart on slow links.
 
-use super::sale::PartitionSale;
 use cluster::LinkState;
+
+use super::sale::PartitionSale;
 
 #[tokio::test]
 async fn acknowledged_writes_survive_partition_with_restart() {

@@ -8,9 +8,17 @@
 
 use std::future::ready;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use cluster::invariants::{
+    Violations, assert_no_violations, check_settled, conservation, payment_deadlines, recovery,
+};
+use cluster::{
+    AvailabilityProbe, Cluster, Customer, HoldState, KillCycle, NODES, Product, ProductRotation,
+    ProviderSimulator, Settings, StockSampler, TestRng, shard_of, until, until_empty,
+};
 use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 
@@ -21,14 +29,6 @@ use super::provider_faults::ProviderFaults;
 use super::sale::{PRODUCT, SaleFixture};
 use super::session::{BuyerSession, SessionRunner};
 use super::settlement::{FinalState, SettlementReader};
-use cluster::invariants::{
-    Violations, assert_no_violations, check_settled, conservation, payment_deadlines, recovery,
-};
-use cluster::{
-    AvailabilityProbe, Cluster, Customer, HoldState, KillCycle, NODES, Product, ProductRotation,
-    ProviderSimulator, StockSampler, TestRng,
-};
-use cluster::{Settings, shard_of, until, until_empty};
 
 /// Default for `FLASHSALE_PAYMENTS`.
 const PAYMENTS: usize = 150;

@@ -1,9 +1,10 @@
 //! Checks that a run exercised every scenario often enough.
 
+use cluster::{HoldState, KillCycle};
+
 use super::forger::ForgeryResults;
 use super::session::BuyerSession;
 use super::settlement::FinalState;
-use cluster::{HoldState, KillCycle};
 
 /// Number of payments per kill cycle.
 pub(crate) const PAYMENTS_PER_KILL_CYCLE: usize = 50;

@@ -5,13 +5,13 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use cluster::{self, Cluster, Intent, NODES, PROVIDER_WEBHOOK_PATH, ProviderSimulator, TestRng};
 use serde_json::json;
 use tokio::task::JoinHandle;
-
-use cluster::{self, Cluster, Intent, NODES, PROVIDER_WEBHOOK_PATH, ProviderSimulator, TestRng};
 
 /// Delay between events. Shorter than a payment takes.
 const SEND_INTERVAL: Duration = Duration::from_millis(100);

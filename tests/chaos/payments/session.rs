@@ -3,13 +3,12 @@
 
 use std::time::{Duration, SystemTime};
 
-use reqwest::Method;
-use serde_json::{Value, json};
-
 use cluster::{
     ADMIN_TOKEN, Api, ApiRequest, AttemptRecord, Card, Checkout, Customer, HoldState, NODES, PRICE, TestRng,
     Timeline, timestamp,
 };
+use reqwest::Method;
+use serde_json::{Value, json};
 
 /// Percentage of orders that are fully or partly refunded.
 const REFUND_PERCENT: u64 = 30;

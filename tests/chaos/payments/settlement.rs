@@ -3,17 +3,17 @@
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, SystemTime};
 
-use reqwest::Method;
-use serde_json::Value;
-
-use super::buyers::ProductIds;
-use super::session::{BuyerSession, deadlines};
 use cluster::invariants::order_charges;
 use cluster::invariants::payment_deadlines::PaymentTiming;
 use cluster::{
     ADMIN_TOKEN, Api, ApiRequest, AttemptRecord, HoldState, NODES, Order, ProviderSimulator, list_orders,
     timestamp,
 };
+use reqwest::Method;
+use serde_json::Value;
+
+use super::buyers::ProductIds;
+use super::session::{BuyerSession, deadlines};
 
 /// Reads payment state from the cluster and the provider.
 pub(crate) struct SettlementReader<'a> {

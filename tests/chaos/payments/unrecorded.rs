@@ -4,16 +4,16 @@
 use std::future::ready;
 use std::time::{Duration, Instant};
 
+use cluster::invariants::{Violations, check_payments, conservation};
+use cluster::{
+    ADMIN_TOKEN, ApiRequest, AttemptRecord, Card, Cluster, Customer, HoldState, Intent, NODES, ProviderApi,
+    until, until_some,
+};
 use reqwest::Method;
 use serde_json::json;
 use simulator::IntentStatus;
 
 use super::sale::{PRODUCT, SaleFixture};
-use cluster::invariants::{Violations, check_payments, conservation};
-use cluster::{
-    ADMIN_TOKEN, ApiRequest, AttemptRecord, Card, Cluster, Customer, HoldState, Intent, NODES, ProviderApi,
-};
-use cluster::{until, until_some};
 
 const STOCK: u64 = 10;
 /// Delay of the provider's response, which leaves time to inject the fault.

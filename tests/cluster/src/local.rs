@@ -7,18 +7,16 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use crate::api::Api;
-use crate::build_paths;
 use crate::certificates::{TLS_DIRECTORY, run_certs};
 use crate::client::ClusterClient;
-use crate::last_panic;
 use crate::network::ProxyNetwork;
 use crate::node::Node;
-use crate::rng;
 use crate::settings::{Ports, Settings};
 use crate::slot::ClusterSlot;
 use crate::timeline::Timeline;
 use crate::tls_proxy::TlsProxy;
 use crate::wait::until;
+use crate::{build_paths, last_panic, rng};
 
 /// Node ids of a cluster of the default size.
 pub const NODES: [u64; 3] = [1, 2, 3];

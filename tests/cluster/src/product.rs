@@ -1,9 +1,10 @@
 //! Test products, and the rotation that replaces a product when it sells out.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 
-use engine::{ProductId, ShardId};
+use engine::ProductId;
 use serde_json::{Value, json};
 
 use crate::api::Api;
@@ -13,7 +14,7 @@ pub(crate) const SHARDS: u16 = 3;
 
 /// Returns the shard of a product.
 pub fn shard_of(product: &str) -> u16 {
-    ShardId::of_product(&ProductId::new(product).expect("a well-formed id"), SHARDS).0
+    ProductId::new(product).expect("a well-formed id").shard(SHARDS).0
 }
 
 /// Definition of a test product.

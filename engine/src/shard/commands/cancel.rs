@@ -21,7 +21,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Cancel) -> HandlerResult
         }
     }
     let freed = ctx.check_hold(slot).and_then(|()| ctx.free_units(slot));
-    #[cfg(feature = "planted")]
+    #[cfg(feature = "injected-bugs")]
     if crate::injected_bugs::is_active(crate::injected_bugs::Bug::UnitsTwice) {
         // No invariant check catches this if other units of the product are held.
         let _again = ctx.free_units(slot);

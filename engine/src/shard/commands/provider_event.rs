@@ -1,8 +1,7 @@
 //! Records a provider webhook event. Each distinct event triggers a poll of the object that it names.
 
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
-use crate::state::Slot;
-use crate::state::seen_events;
+use crate::state::{Slot, seen_events};
 use crate::types::command::ProviderEvent;
 use crate::types::outcome::Done;
 use crate::types::refusal::Refusal;

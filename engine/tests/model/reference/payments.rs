@@ -4,11 +4,10 @@ use engine::command::Pay;
 use engine::view::ReservationStatus;
 use engine::{ConflictState, Done, PaymentMode, Refusal, ReservationId};
 
-use super::holds;
-use super::orders;
 use super::payment_attempt::PaymentAttempt;
 use super::refusals::Refusals;
 use super::shop::Shop;
+use super::{holds, orders};
 
 /// The maximum number of payment attempts per reservation.
 const PAYMENT_ATTEMPTS_MAX: usize = 3;

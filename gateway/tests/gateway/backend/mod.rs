@@ -17,11 +17,10 @@ use engine::{
     Batch, Command, Event, EventPayload, LogTime, OrderId, Outcome, Proposal, RULES, ReservationId, Shard,
     ShardId,
 };
-use tokio::sync::Notify;
-
 pub(crate) use fault::{Fault, Gate};
 pub(crate) use operations::LARGE_SNAPSHOT;
 pub(crate) use payments::FakeProvider;
+use tokio::sync::Notify;
 
 /// Number of shards.
 pub(crate) const SHARDS: u16 = 3;

@@ -59,7 +59,7 @@ impl Sale for FakeBackend {
     }
 
     fn product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
-        let shard = ShardId::of_product(product, SHARDS);
+        let shard = product.shard(SHARDS);
         let shards = self.shards.lock().expect("lock is not poisoned");
         shards[usize::from(shard.0)].product(product).map(Arc::new)
     }

@@ -11,9 +11,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
-use super::{Disk, File, Lock};
 use inode::InodeId;
 use state::State;
+
+use super::{Disk, File, Lock};
 
 /// A simulated disk. Clones share the same files, as processes on one machine do, and [`SimDisk::crash`]
 /// determines which unsynced changes survive.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bincode::Encode;
 use bytes::Bytes;
-use engine::codec;
+use primitives::codec;
 use smallvec::smallvec;
 
 use crate::peer::counters::increment;

@@ -10,7 +10,7 @@ use crate::types::{LeaderId, LogId, NodeId};
 
 /// Highest log index that a follower acknowledged for one shard in the latest leader term.
 #[derive(Debug, Default)]
-pub(crate) struct MatchIndex(Mutex<Option<Ack>>);
+pub struct MatchIndex(Mutex<Option<Ack>>);
 
 #[derive(Clone, Copy, Debug)]
 struct Ack {
@@ -31,7 +31,7 @@ impl MatchIndex {
     }
 
     /// Returns the latest leader term with an acknowledgement, and its match index.
-    pub(crate) fn last(&self) -> Option<(LeaderId, u64)> {
+    pub fn last(&self) -> Option<(LeaderId, u64)> {
         self.lock().map(|ack| (ack.leader, ack.index))
     }
 

@@ -15,6 +15,7 @@ mod refused_dials;
 mod response;
 mod send_snapshot;
 
+pub use match_index::MatchIndex;
 pub use network::{Network, NetworkFactory};
 pub use peers::Peers;
-pub(crate) use refused_dials::RefusedDialTimes;
+pub use refused_dials::RefusedDialTimes;

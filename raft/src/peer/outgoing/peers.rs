@@ -74,7 +74,7 @@ impl Peers {
     }
 
     /// Returns the match index tracker of `node` for `shard`.
-    pub(crate) fn match_index(&self, node: NodeId, shard: u16) -> Arc<MatchIndex> {
+    pub fn match_index(&self, node: NodeId, shard: u16) -> Arc<MatchIndex> {
         Arc::clone(self.match_indexes().entry((node, shard)).or_default())
     }
 
@@ -102,12 +102,13 @@ impl Peers {
         self.table().entry(node).or_insert_with(|| Arc::new(Peer::new(node, address)));
     }
 
-    pub(crate) fn address(&self, node: NodeId) -> Option<String> {
+    /// Returns the known address of `node`.
+    pub fn address(&self, node: NodeId) -> Option<String> {
         self.table().get(&node).map(|peer| peer.address().to_string())
     }
 
     /// Closes the connection to `node` and stops reconnecting.
-    pub(crate) fn remove(&self, node: NodeId) {
+    pub fn remove(&self, node: NodeId) {
         if let Some(peer) = self.table().remove(&node) {
             peer.remove();
         }
@@ -120,7 +121,7 @@ impl Peers {
     /// # Errors
     /// Fails if the address is unreachable or the handshake fails, for example because a different node is
     /// there.
-    pub(crate) async fn probe(&self, node: NodeId, address: &str) -> Result<(), Error> {
+    pub async fn probe(&self, node: NodeId, address: &str) -> Result<(), Error> {
         let dialled = dial(&self.inner.options, node, &address.into(), self.inner.counters.clone()).await;
         dialled.map(drop).map_err(|error| Error::Unreachable { node, reason: error.to_string().into() })
     }
@@ -131,7 +132,7 @@ impl Peers {
     }
 
     /// Subscribes to refused connections, which indicate that a peer's process is gone.
-    pub(crate) fn refused_dials(&self) -> watch::Receiver<RefusedDialTimes> {
+    pub fn refused_dials(&self) -> watch::Receiver<RefusedDialTimes> {
         self.inner.refused_dials.subscribe()
     }
 
@@ -170,7 +171,7 @@ impl Peers {
     ///
     /// # Errors
     /// See [`Peers::call`].
-    pub(crate) async fn fetch_vote(
+    pub async fn fetch_vote(
         &self,
         node: NodeId,
         shard: u16,

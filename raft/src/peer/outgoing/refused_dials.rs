@@ -9,7 +9,7 @@ use crate::types::NodeId;
 
 /// Time of the last refused connection for each node. A partitioned or paused node does not refuse
 /// connections, and a listed node may have restarted since.
-pub(crate) type RefusedDialTimes = BTreeMap<NodeId, Instant>;
+pub type RefusedDialTimes = BTreeMap<NodeId, Instant>;
 
 /// Shared record of refused connections.
 #[derive(Clone, Debug, Default)]

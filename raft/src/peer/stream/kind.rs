@@ -44,7 +44,7 @@ pub enum FrameKind {
 
 impl FrameKind {
     /// Returns `None` for an unknown number.
-    pub(crate) fn from_byte(byte: u8) -> Option<Self> {
+    pub fn from_byte(byte: u8) -> Option<Self> {
         Some(match byte {
             1 => Self::Hello,
             2 => Self::Welcome,

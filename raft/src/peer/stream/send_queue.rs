@@ -1,6 +1,7 @@
 //! Two-priority queue of frames waiting to be written to a connection.
 
-use tokio::sync::mpsc::{self, error::TrySendError};
+use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
 
 use super::OutgoingFrame;
 

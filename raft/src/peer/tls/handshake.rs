@@ -135,6 +135,6 @@ struct WallClock;
 
 impl TimeProvider for WallClock {
     fn current_time(&self) -> Option<UnixTime> {
-        Some(UnixTime::since_unix_epoch(wall_clock::now()))
+        Some(UnixTime::since_unix_epoch(telemetry::wall_clock::now()))
     }
 }

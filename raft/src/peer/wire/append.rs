@@ -6,9 +6,9 @@
 
 use bincode::{Decode, Encode};
 use bytes::{Buf, Bytes};
-use engine::codec;
 use openraft::EntryPayload;
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use primitives::codec;
 
 use super::{DecodeError, check_sender};
 use crate::peer::stream::Body;

@@ -1,7 +1,7 @@
 //! Wire encoding of openraft's messages.
 //!
 //! Messages use stable copies of openraft's types ([`crate::decoded`]), so that the wire format does not
-//! change with openraft. Bodies are encoded by [`engine::codec`], including its format byte. Decoding checks
+//! change with openraft. Bodies are encoded by [`primitives::codec`], including its format byte. Decoding checks
 //! the invariants that openraft assumes and would otherwise panic on: entries are contiguous, and no entry is
 //! newer than the accompanying vote.
 
@@ -13,18 +13,17 @@ mod tests;
 mod transfer;
 mod vote;
 
+pub(crate) use append::{AppendResponse, decode_append, encode_append, entries_that_fit};
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use engine::codec;
+use primitives::codec;
 use smallvec::smallvec;
-
-use crate::peer::stream::Body;
-use crate::wire_types::{InvalidMembership, Vote};
-
-pub(crate) use append::{AppendResponse, decode_append, encode_append, entries_that_fit};
 pub(crate) use snapshot::{SnapshotBegin, SnapshotChunk, SnapshotInstalled, decode_chunk, encode_chunk};
 pub(crate) use transfer::{TransferLeader, TransferResponse};
 pub(crate) use vote::{CurrentVote, VoteRequest, VoteResponse};
+
+use crate::peer::stream::Body;
+use crate::wire_types::{InvalidMembership, Vote};
 
 /// Error decoding or validating a frame body.
 #[derive(Debug, thiserror::Error)]

@@ -2,10 +2,6 @@
 
 use std::future::pending;
 
-use super::handler::SHARD;
-use super::node::{ANY_PORT, Disk, Node};
-use super::state_machine::MemorySnapshot;
-use super::{TEST_TIMEOUT, options};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
 use openraft::network::{RPCOption, RaftNetworkFactory};
@@ -14,6 +10,11 @@ use openraft::{BasicNode, EntryPayload};
 use raft::members::SharedMembership;
 use raft::peer::{Direction, FrameKind, Network, NetworkFactory, Peers, SnapshotSource};
 use raft::types::{Entry, LeaderId, LogId, NodeId, Payload, Types, Vote};
+
+use super::handler::SHARD;
+use super::node::{ANY_PORT, Disk, Node};
+use super::state_machine::MemorySnapshot;
+use super::{TEST_TIMEOUT, options};
 
 pub(crate) const LEADER: NodeId = 1;
 pub(crate) const FOLLOWER: NodeId = 2;

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use raft::peer::{CallKind, Peers};
+use raft::types::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, timeout};
 
 use super::{TEST_TIMEOUT, options};
-use raft::types::NodeId;
 
 /// Captures the hello that node `from` sends to node `to`, using a plain TCP listener.
 pub(crate) async fn recorded_hello(from: NodeId, to: NodeId) -> Vec<u8> {

@@ -1,13 +1,13 @@
 //! I3: every acknowledged write is visible on every node.
 
-use crate::api::Api;
-use crate::record::AttemptRecord;
-use crate::wait::until_some;
-
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use futures_util::StreamExt;
+
+use crate::api::Api;
+use crate::record::AttemptRecord;
+use crate::wait::until_some;
 
 /// Time allowed for a read, including elections.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);

@@ -3,11 +3,11 @@
 
 use std::collections::HashMap;
 
+use futures_util::StreamExt;
+
 use crate::api::{Api, ReserveAttempt};
 use crate::client::ApiResponse;
 use crate::record::{AttemptOutcome, AttemptRecord};
-
-use futures_util::StreamExt;
 
 /// Number of concurrent resends.
 const CONCURRENCY: usize = 8;

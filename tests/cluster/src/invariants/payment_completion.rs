@@ -1,8 +1,7 @@
 //! I6 for payments: no reservation stays in `paying` unless its buyer abandoned the payment.
 
-use crate::record::{AttemptRecord, HoldState};
-
 use super::durability::ReservationLookups;
+use crate::record::{AttemptRecord, HoldState};
 
 /// Reports reservations that are still `paying` after all payments have settled.
 pub fn violations(records: &[AttemptRecord], lookups: &ReservationLookups) -> Vec<String> {

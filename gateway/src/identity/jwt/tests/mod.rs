@@ -6,11 +6,11 @@ mod provider;
 mod time;
 
 use engine::LogTime;
+use provider::{JWKS, SECRET, alice, signed, token};
 use serde_json::{Value, json};
 
 use super::error::JwtError;
 use super::{ClaimsPolicy, JwtVerifier, KeySet};
-use provider::{JWKS, SECRET, alice, signed, token};
 
 const ALGORITHMS: [&str; 4] = ["HS256", "RS256", "ES256", "EdDSA"];
 /// A time in 2026.

@@ -1,0 +1,185 @@
+//! Everything that depends on the kind of a command before it is applied.
+//!
+//! The matches are exhaustive, so the compiler lists each decision that a new command needs.
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use super::command::{Attempt, Cancel, Checkout, Command, Confirm, Pay, Purchase, Release};
+use super::id::{AdjustmentId, OrderId, RefundId, ReservationId};
+use super::text::{AccountName, rules_for_id};
+
+/// How the leader and the router treat a command.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Policy<'a> {
+    /// The units that the command reserves. The leader checks them before it proposes the command.
+    pub attempt: Option<Attempt<'a>>,
+    /// The object that must exist. If it does not, the leader refuses the command without a log entry, so that
+    /// made-up ids cannot fill the log.
+    pub target: Option<Target>,
+    /// The provider payment that the command starts, which needs capacity at the provider.
+    pub payment: Option<PaymentStart<'a>>,
+    /// Whether the command is safe to retry without an idempotency key: it returns the same result when
+    /// repeated, or is checked against the state. A delayed product put, for example, could overwrite a newer one.
+    pub is_idempotent: bool,
+}
+
+/// An existing object that a command changes.
+#[derive(Clone, Copy, Debug)]
+pub enum Target {
+    /// A reservation.
+    Reservation(ReservationId),
+    /// An order.
+    Order(OrderId),
+}
+
+/// A command that starts a provider payment.
+#[derive(Clone, Copy, Debug)]
+pub enum PaymentStart<'a> {
+    /// Pays for an existing hold.
+    Pay(&'a Pay),
+    /// Pays for the hold that the same command creates.
+    Purchase(&'a Purchase),
+}
+
+impl<'a> PaymentStart<'a> {
+    /// Returns the provider account that takes the payment.
+    pub fn account(self) -> &'a AccountName {
+        match self {
+            PaymentStart::Pay(pay) => &pay.params.account,
+            PaymentStart::Purchase(purchase) => &purchase.params.account,
+        }
+    }
+}
+
+impl Command {
+    /// Returns the rules version that this command requires. It must not be proposed or sent to another node
+    /// until that version is active.
+    pub fn rules(&self) -> u16 {
+        match self {
+            Command::Reserve(reserve) => reserve.rules(),
+            Command::Purchase(purchase) => purchase.reserve.rules(),
+            Command::Cancel(Cancel { buyer, .. })
+            | Command::Checkout(Checkout { buyer, .. })
+            | Command::Confirm(Confirm { buyer, .. })
+            | Command::Release(Release { buyer, .. }) => rules_for_id(buyer.as_deref()),
+            Command::Pay(pay) => rules_for_id(pay.buyer.as_deref()),
+            Command::SaveProduct(_)
+            | Command::ChangeStatus(_)
+            | Command::ChangeGroup(_)
+            | Command::ChangeStock(_) => 2,
+            Command::InitShard(_)
+            | Command::ActivateRules(_)
+            | Command::PutProduct(_)
+            | Command::PauseProduct(_)
+            | Command::ResumeProduct(_)
+            | Command::ArchiveProduct(_)
+            | Command::AdjustStock(_)
+            | Command::Refund(_)
+            | Command::Report(_)
+            | Command::ProviderEvent(_)
+            | Command::PutLane(_)
+            | Command::SendUnits(_)
+            | Command::ReceiveUnits(_)
+            | Command::SettleUnits(_)
+            | Command::Subscribe(_)
+            | Command::Acknowledge(_)
+            | Command::Unsubscribe(_) => 1,
+        }
+    }
+
+    /// Returns how the leader and the router treat this command.
+    #[inline]
+    pub fn policy(&self) -> Policy<'_> {
+        let plain = Policy::default();
+        let changes =
+            |reservation: ReservationId| Policy { target: Some(Target::Reservation(reservation)), ..plain };
+        match self {
+            Command::Reserve(reserve) => Policy { attempt: Some(Attempt::from(reserve)), ..plain },
+            Command::Purchase(purchase) => Policy {
+                attempt: Some(Attempt { reserve: &purchase.reserve, has_payment_params: true }),
+                payment: Some(PaymentStart::Purchase(purchase)),
+                ..plain
+            },
+            Command::Pay(pay) => Policy { payment: Some(PaymentStart::Pay(pay)), ..changes(pay.reservation) },
+            Command::Cancel(Cancel { reservation, .. }) | Command::Confirm(Confirm { reservation, .. }) => {
+                Policy { is_idempotent: true, ..changes(*reservation) }
+            }
+            Command::Checkout(Checkout { reservation, .. })
+            | Command::Release(Release { reservation, .. }) => changes(*reservation),
+            Command::Refund(refund) => Policy { target: Some(Target::Order(refund.order)), ..plain },
+            Command::Report(_) | Command::ProviderEvent(_) => Policy { is_idempotent: true, ..plain },
+            Command::InitShard(_)
+            | Command::ActivateRules(_)
+            | Command::PutProduct(_)
+            | Command::PauseProduct(_)
+            | Command::ResumeProduct(_)
+            | Command::ArchiveProduct(_)
+            | Command::AdjustStock(_)
+            | Command::PutLane(_)
+            | Command::SendUnits(_)
+            | Command::ReceiveUnits(_)
+            | Command::SettleUnits(_)
+            | Command::Subscribe(_)
+            | Command::Acknowledge(_)
+            | Command::Unsubscribe(_)
+            | Command::SaveProduct(_)
+            | Command::ChangeStatus(_)
+            | Command::ChangeGroup(_)
+            | Command::ChangeStock(_) => plain,
+        }
+    }
+
+    /// Returns [`Policy::attempt`].
+    #[inline]
+    pub fn attempt(&self) -> Option<Attempt<'_>> {
+        self.policy().attempt
+    }
+
+    /// Returns a copy without the fields that the gateway supplies and that may differ between retries of one
+    /// request: generated ids, and the payment account, which can change when an account is added.
+    pub(super) fn normalized(&self) -> Command {
+        // Part of stored fingerprints, so the name must never change.
+        let placeholder_account = || AccountName::new("main").expect("valid account name");
+        let mut command = self.clone();
+        match &mut command {
+            Command::Reserve(reserve) => {
+                reserve.reservation = ReservationId::default();
+                reserve.order = OrderId::default();
+            }
+            Command::Confirm(confirm) => confirm.order = OrderId::default(),
+            Command::AdjustStock(adjust) => adjust.id = AdjustmentId::default(),
+            Command::ChangeStock(change) => change.id = AdjustmentId::default(),
+            Command::Refund(refund) => refund.id = RefundId::default(),
+            Command::Pay(pay) => {
+                pay.order = OrderId::default();
+                pay.params.account = placeholder_account();
+            }
+            Command::Purchase(purchase) => {
+                purchase.params.account = placeholder_account();
+                purchase.reserve.reservation = ReservationId::default();
+                purchase.reserve.order = OrderId::default();
+            }
+            Command::InitShard(_)
+            | Command::ActivateRules(_)
+            | Command::PutProduct(_)
+            | Command::PauseProduct(_)
+            | Command::ResumeProduct(_)
+            | Command::ArchiveProduct(_)
+            | Command::Cancel(_)
+            | Command::Checkout(_)
+            | Command::Release(_)
+            | Command::Report(_)
+            | Command::ProviderEvent(_)
+            | Command::PutLane(_)
+            | Command::SendUnits(_)
+            | Command::ReceiveUnits(_)
+            | Command::SettleUnits(_)
+            | Command::Subscribe(_)
+            | Command::Acknowledge(_)
+            | Command::Unsubscribe(_)
+            | Command::SaveProduct(_)
+            | Command::ChangeStatus(_)
+            | Command::ChangeGroup(_) => {}
+        }
+        command
+    }
+}

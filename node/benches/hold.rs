@@ -1,0 +1,206 @@
+//! Measures a shard leader's CPU time per granted hold, by stage, without network or disk.
+//!
+//! Holds arrive in chunks of 1,000, each with a new buyer and an idempotency key, as if forwarded by another
+//! node. The same run also times the engine alone applying the same batches, as a baseline for comparing
+//! machines. Run with `cargo bench -p raft --bench hold`.
+
+#![allow(clippy::print_stdout, missing_docs)]
+
+use engine::command::{PutProduct, Reserve};
+use engine::{
+    Batch, Command, Description, IdempotencyScope, LogDuration, LogTime, Money, OrderId, PaymentMode,
+    ReservationId, Shard, ShardId, codec,
+};
+use node::shard::clock::{ClockReading, NodeTime};
+use node::shard::core::{Core, Randomness};
+use node::shard::leader_info::ShardSecret;
+use node::shard::message::{Action, CommittedEntry, Message};
+use node::shard::request::{LeaderTerm, Reply, Request, ShardOp};
+use raft::types::{LeaderId, LogId};
+use rustix::time::{ClockId, clock_gettime};
+
+/// The same allocator as the server binary.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+const START: LogTime = LogTime(1_795_737_600_000);
+const SECRET: ShardSecret = ShardSecret([7; 16]);
+const LEADER_TERM: LeaderTerm = LeaderTerm { term: 1, node: 1 };
+const CHUNK_SIZE: u64 = 1_000;
+const CHUNKS: u64 = 200;
+const STAGES: [&str; 8] = [
+    "fingerprint (sender)",
+    "decode requests",
+    "admit",
+    "propose",
+    "decode entry",
+    "apply and reply",
+    "encode replies",
+    "engine alone",
+];
+
+struct Bench {
+    core: Core<()>,
+    /// A bare engine that applies the same batches.
+    baseline: Shard,
+    at: ClockReading,
+    index: u64,
+    stage_ns: [u64; STAGES.len()],
+}
+
+fn main() {
+    let core = Core::new(Shard::new(ShardId(0)), None, Randomness { secret: SECRET, nonce: 100 });
+    let at = ClockReading { boot_ms: 1_000, wall_ms: START.0, boot_us: 1_000_000 };
+    let mut bench =
+        Bench { core, baseline: Shard::new(ShardId(0)), at, index: 0, stage_ns: [0; STAGES.len()] };
+    bench.become_leader();
+    let warmup_chunks = CHUNKS / 10;
+    for chunk in 0..warmup_chunks + CHUNKS {
+        if chunk == warmup_chunks {
+            bench.stage_ns = [0; STAGES.len()];
+        }
+        bench.reserve_chunk(chunk);
+    }
+    let holds = (CHUNKS * CHUNK_SIZE) as f64;
+    for (stage, stage_ns) in STAGES.iter().zip(bench.stage_ns) {
+        println!("{stage:<20} {:>6.0} ns per hold", stage_ns as f64 / holds);
+    }
+}
+
+impl Bench {
+    /// Makes this node the leader, initializes the shard and puts a product.
+    fn become_leader(&mut self) {
+        self.handle(Message::LocalLeaderChanged(Some(LEADER_TERM)));
+        let log_id = self.next_log_id();
+        self.handle(Message::Committed(vec![CommittedEntry { log_id, batch: None }]));
+        let times = vec![NodeTime { estimate: None, wall: START }];
+        self.handle(Message::NodeTimes(times));
+        self.execute(Vec::new());
+        self.handle(Message::Tick);
+        self.execute(Vec::new());
+        self.execute(vec![ShardOp::Command(put(), None)]);
+    }
+
+    fn handle(&mut self, message: Message<()>) {
+        self.core.on_message(self.at, message, &mut Vec::new());
+    }
+
+    fn next_log_id(&mut self) -> LogId {
+        self.index += 1;
+        LogId::new(LeaderId::from(LEADER_TERM), self.index)
+    }
+
+    fn reserve_chunk(&mut self, chunk: u64) {
+        let ops = (chunk * CHUNK_SIZE..(chunk + 1) * CHUNK_SIZE)
+            .map(|number| ShardOp::Command(reserve(number), Some(scope(number))))
+            .collect::<Vec<_>>();
+        let replies = self.execute(ops);
+        assert!(
+            replies.len() as u64 == CHUNK_SIZE
+                && replies.iter().all(|reply| matches!(reply, Reply::Done { .. }))
+        );
+        self.at.boot_ms += 10;
+        self.at.wall_ms += 10;
+        self.at.boot_us += 10_000;
+    }
+
+    /// Submits `ops`, commits the resulting proposals and returns the replies.
+    fn execute(&mut self, ops: Vec<ShardOp>) -> Vec<Reply> {
+        let (at, mut actions) = (self.at, Vec::new());
+        let sent_at = self.core.log_time(at);
+        let not_after = sent_at.after(LogDuration::from_secs(5));
+        let request = |op: &ShardOp| {
+            let op = op.fingerprinted(SECRET);
+            Request { op, leader_term: LEADER_TERM, sent_at, not_after }
+        };
+        let requests: Vec<Request> = self.timed(0, |_| ops.iter().map(request).collect());
+        let frame = codec::encode(&requests);
+        let requests: Vec<Request> = self.timed(1, |_| codec::decode(&frame).expect("round trip succeeds"));
+        let requests = requests.into_iter().map(|request| (request, ())).collect();
+        self.timed(2, |core| {
+            core.on_message(
+                at,
+                Message::Requests { arrived_at: at.boot_us, is_confirmed: false, requests },
+                &mut actions,
+            );
+        });
+        self.timed(3, |core| core.flush(at, &mut actions));
+        let entries = actions.extract_if(.., |action| matches!(action, Action::Propose { .. }));
+        let entries = entries.collect::<Vec<_>>();
+        for entry in entries {
+            let Action::Propose { payload: entry, .. } = entry else { continue };
+            let log_id = self.next_log_id();
+            let batch = self.timed(4, |_| node::entry::from_payload(&entry).expect("round trip succeeds"));
+            self.apply_baseline(&batch.batch);
+            self.timed(5, |core| {
+                let committed = CommittedEntry { log_id, batch: Some(batch) };
+                core.on_message(at, Message::Committed(vec![committed]), &mut actions);
+            });
+        }
+        let replies = actions.into_iter().filter_map(|action| match action {
+            Action::Reply((), reply) => Some(reply),
+            _ => None,
+        });
+        let replies = replies.collect::<Vec<_>>();
+        self.timed(6, |_| drop(codec::encode(&replies)));
+        replies
+    }
+
+    fn apply_baseline(&mut self, batch: &Batch) {
+        let started_at = cpu_nanos();
+        self.baseline.apply_without_events(batch, &mut Vec::new());
+        self.stage_ns[7] += cpu_nanos() - started_at;
+    }
+
+    fn timed<T>(&mut self, stage: usize, work: impl FnOnce(&mut Core<()>) -> T) -> T {
+        let started_at = cpu_nanos();
+        let result = work(&mut self.core);
+        self.stage_ns[stage] += cpu_nanos() - started_at;
+        result
+    }
+}
+
+fn scope(number: u64) -> IdempotencyScope {
+    IdempotencyScope {
+        principal: format!("buyer-{number:08}"),
+        route: "POST /v1/products/sneaker.42/reservations".to_owned(),
+        key: format!("{number:08}"),
+    }
+}
+
+fn put() -> Command {
+    let description = Description {
+        name: "Shoe".parse().expect("valid value"),
+        price: Money { amount: 100, currency: "usd".parse().expect("valid value") },
+        stock: 100_000_000,
+        max_per_buyer: 2,
+        max_per_buyer_in_group: None,
+        hold: LogDuration::from_secs(600),
+        opens_at: LogTime(0),
+        closes_at: None,
+        payment: PaymentMode::External,
+        lanes: 1,
+    };
+    let product = "sneaker.42".parse().expect("valid value");
+    Command::PutProduct(Box::new(PutProduct { product, description, if_revision: None }))
+}
+
+fn reserve(number: u64) -> Command {
+    let random = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    Command::Reserve(Reserve {
+        reservation: ReservationId::new(ShardId(0), START.0, random),
+        order: OrderId::new(ShardId(0), START.0, random),
+        product: "sneaker.42".parse().expect("valid value"),
+        buyer: format!("buyer-{number:08}").parse().expect("valid value"),
+        quantity: 1,
+        metadata: Default::default(),
+        reference: None,
+        purchase: false,
+    })
+}
+
+/// Returns this thread's CPU time in nanoseconds.
+fn cpu_nanos() -> u64 {
+    let now = clock_gettime(ClockId::ThreadCPUTime);
+    u64::try_from(now.tv_sec * 1_000_000_000 + now.tv_nsec).expect("CPU time is not negative")
+}

@@ -1,0 +1,7 @@
+//! Fuzzes the decoding of log entries and on-disk records.
+
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
+    node::fuzzing::logged(bytes);
+});

@@ -1,0 +1,7 @@
+//! Fuzzes the decoding of a peer's byte stream.
+
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
+    node::fuzzing::stream(bytes);
+});

@@ -1,0 +1,146 @@
+//! Periodically compares state hashes with peers and exits if this node has diverged.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use engine::{ShardId, codec};
+use futures_util::future::join_all;
+use openraft::async_runtime::watch::WatchReceiver;
+use raft::data_dir::DivergenceMarker;
+use raft::peer::{Peers, Refusal};
+use raft::process;
+use raft::types::NodeId;
+use tokio::time::{Instant, MissedTickBehavior};
+use tokio_util::sync::CancellationToken;
+use tracing::{error, info};
+
+use crate::audit::hash_comparison::{self, Comparison, HashSamples, Verdict};
+use crate::call;
+use crate::replica::Replica;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Timeout for a peer's hashes. A slower peer is skipped until the next check.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
+/// Interval between repeated log messages about an ongoing mismatch.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// Maximum number of hashes per request. Larger than the sample that a peer sends.
+const INDEXES_MAX: usize = 64;
+
+/// Checks every shard until `stop` is cancelled. Makes one call per shard and peer each second, of a few
+/// hundred bytes each way.
+pub(crate) async fn run(
+    replicas: Arc<[Replica]>,
+    peers: Peers,
+    marker: DivergenceMarker,
+    stop: CancellationToken,
+) {
+    let mut ticks = tokio::time::interval(CHECK_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut logged_at: Vec<Option<Instant>> = vec![None; replicas.len()];
+    loop {
+        tokio::select! {
+            _ = ticks.tick() => {}
+            () = stop.cancelled() => return,
+        }
+        let comparisons = join_all(replicas.iter().map(|replica| compare(replica, &peers)));
+        let comparisons = tokio::select! {
+            comparisons = comparisons => comparisons,
+            () = stop.cancelled() => return,
+        };
+        for ((replica, logged_at), comparison) in replicas.iter().zip(&mut logged_at).zip(comparisons) {
+            if let Some(comparison) = comparison {
+                handle_comparison(replica, &comparison, &marker, logged_at);
+            }
+        }
+    }
+}
+
+/// Compares one shard with all connected peers. Returns `None` if they have no sampled index in common.
+async fn compare(replica: &Replica, peers: &Peers) -> Option<Comparison> {
+    let (own_id, others) = (*replica.raft.node_id(), peers.connected());
+    if others.is_empty() {
+        return None;
+    }
+    let own: HashSamples = replica.inbox.inspect(|core| core.hash_history().sample()).await?;
+    let indexes: Vec<u64> = own.iter().map(|&(index, _)| index).collect();
+    let deadline = Instant::now() + REQUEST_TIMEOUT;
+    let requests =
+        others.into_iter().map(|node| fetch_hashes(peers, node, replica.shard, &indexes, deadline));
+    let responses: Vec<(NodeId, HashSamples)> = join_all(requests).await.into_iter().flatten().collect();
+    let members = {
+        let metrics = replica.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.membership_config.membership().voter_ids().collect()
+    };
+    hash_comparison::compare(own_id, &members, &own, &responses)
+}
+
+async fn fetch_hashes(
+    peers: &Peers,
+    node: NodeId,
+    shard: ShardId,
+    indexes: &Vec<u64>,
+    deadline: Instant,
+) -> Option<(NodeId, HashSamples)> {
+    let response =
+        peers.call(node, shard.0, call::STATE_HASHES, codec::encode(indexes).into(), deadline).await.ok()?;
+    Some((node, codec::decode(&response).ok()?))
+}
+
+/// Handles a peer's request for state hashes.
+pub(crate) async fn handle_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
+    let indexes: Vec<u64> = codec::decode(body).map_err(Refusal::failed)?;
+    if indexes.len() > INDEXES_MAX {
+        return Err(Refusal::failed("too many hashes requested"));
+    }
+    let known = replica.inbox.inspect(move |core| {
+        let hashes = core.hash_history();
+        let known = indexes.into_iter().filter_map(|index| Some((index, hashes.get(index)?)));
+        known.collect::<HashSamples>()
+    });
+    Ok(codec::encode(&known.await.ok_or(Refusal::Stopping)?).into())
+}
+
+fn handle_comparison(
+    replica: &Replica,
+    comparison: &Comparison,
+    marker: &DivergenceMarker,
+    logged_at: &mut Option<Instant>,
+) {
+    let (shard, own_id) = (replica.shard, *replica.raft.node_id());
+    if let Verdict::Diverged(quorum_hash) = comparison.verdict {
+        let own = comparison.hashes.get(&own_id).copied().unwrap_or_default();
+        let index = comparison.index;
+        let message = format!(
+            "node {own_id} diverged: its state of shard {shard} has hash {own:016x} at log index {index}, but a \
+             quorum has {quorum_hash:016x}"
+        );
+        marker.write(&message);
+        process::fail(&format!(
+            "{message}; exiting, the cluster continues without this node: keep {} for investigation and \
+             replace the node",
+            marker.dir().display()
+        ));
+    }
+    let differing = comparison.mismatched_nodes(own_id).count();
+    replica.stats.record_comparison(comparison.index, differing);
+    if differing == 0 {
+        if logged_at.take().is_some() {
+            info!(%shard, "replicas agree again {comparison}");
+        }
+    } else if logged_at.is_none_or(|logged_at| logged_at.elapsed() >= LOG_INTERVAL) {
+        *logged_at = Some(Instant::now());
+        let remedy = match comparison.verdict {
+            Verdict::NoQuorum => {
+                "no hash has a quorum, so no node will exit: keep the data of all nodes and determine which \
+                 is correct"
+            }
+            _ => {
+                "this node agrees with the quorum and the diverged node should exit: stop it if it does \
+                 not, keep its data and replace it"
+            }
+        };
+        error!(%shard, "replica states differ {comparison}; {remedy}");
+    }
+}

@@ -1,0 +1,172 @@
+//! Compares a replica's state hashes with those of its peers. Equal logs must produce equal states, so a
+//! replica that diverges, through memory corruption or a bug, must stop selling.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use raft::types::NodeId;
+
+/// `(log index, state hash)` pairs of one replica.
+pub(crate) type HashSamples = Vec<(u64, u64)>;
+
+/// Result of comparing state hashes at one log index.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Comparison {
+    pub(crate) index: u64,
+    /// Hash of every node that has one at `index`, including this node.
+    pub(crate) hashes: BTreeMap<NodeId, u64>,
+    pub(crate) verdict: Verdict,
+}
+
+/// How this node's hash relates to the quorum's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// A quorum has the same hash as this node.
+    Consistent,
+    /// A quorum has this different hash, so this node's state is wrong.
+    Diverged(u64),
+    /// No hash has a quorum.
+    NoQuorum,
+}
+
+impl Comparison {
+    /// Returns the nodes whose hash differs from that of `node`.
+    pub(crate) fn mismatched_nodes(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+        let own = self.hashes.get(&node);
+        self.hashes.iter().filter(move |(_, hash)| Some(*hash) != own).map(|(&node, _)| node)
+    }
+}
+
+impl fmt::Display for Comparison {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "at log index {}", self.index)?;
+        for (position, (node, hash)) in self.hashes.iter().enumerate() {
+            let separator = if position == 0 { ": " } else { ", " };
+            write!(f, "{separator}node {node} has {hash:016x}")?;
+        }
+        Ok(())
+    }
+}
+
+/// Compares the hashes of `node` with its peers' at each index in `own`.
+///
+/// Divergence from a quorum is permanent, so it takes precedence at any index. Otherwise returns the newest
+/// index that has a quorum or a mismatch, or `None` if there is no such index.
+pub(crate) fn compare(
+    node: NodeId,
+    members: &BTreeSet<NodeId>,
+    own: &HashSamples,
+    others: &[(NodeId, HashSamples)],
+) -> Option<Comparison> {
+    let mut comparisons: Vec<Comparison> = own
+        .iter()
+        .filter_map(|&(index, hash)| compare_at(node, members, index, hash, others))
+        .filter(|comparison| {
+            comparison.verdict != Verdict::NoQuorum || comparison.mismatched_nodes(node).count() > 0
+        })
+        .collect();
+    comparisons
+        .sort_by_key(|comparison| (matches!(comparison.verdict, Verdict::Diverged(_)), comparison.index));
+    comparisons.pop()
+}
+
+fn compare_at(
+    node: NodeId,
+    members: &BTreeSet<NodeId>,
+    index: u64,
+    own: u64,
+    others: &[(NodeId, HashSamples)],
+) -> Option<Comparison> {
+    let hash_of = |hashes: &HashSamples| hashes.iter().find(|(at, _)| *at == index).map(|&(_, hash)| hash);
+    let known = others.iter().filter_map(|(other, hashes)| Some((*other, hash_of(hashes)?)));
+    let hashes: BTreeMap<NodeId, u64> = known.chain([(node, own)]).collect();
+    if hashes.len() < 2 {
+        return None;
+    }
+    let verdict = match quorum_hash(members, &hashes) {
+        Some(hash) if hash == own => Verdict::Consistent,
+        Some(hash) => Verdict::Diverged(hash),
+        None => Verdict::NoQuorum,
+    };
+    Some(Comparison { index, hashes, verdict })
+}
+
+/// Returns the hash shared by a quorum of `members`. Non-members do not count towards the quorum.
+fn quorum_hash(members: &BTreeSet<NodeId>, hashes: &BTreeMap<NodeId, u64>) -> Option<u64> {
+    let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
+    for (_, &hash) in hashes.iter().filter(|(node, _)| members.contains(node)) {
+        *counts.entry(hash).or_default() += 1;
+    }
+    counts.into_iter().find(|&(_, count)| count * 2 > members.len()).map(|(hash, _)| hash)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn compare_as(node: u64, own: &[(u64, u64)], others: &[(u64, &[(u64, u64)])]) -> Option<Comparison> {
+        let others: Vec<_> = others.iter().map(|&(node, hashes)| (node, hashes.to_vec())).collect();
+        compare(node, &BTreeSet::from([1, 2, 3]), &own.to_vec(), &others)
+    }
+
+    fn verdict(node: u64, own: &[(u64, u64)], others: &[(u64, &[(u64, u64)])]) -> Option<(u64, Verdict)> {
+        compare_as(node, own, others).map(|comparison| (comparison.index, comparison.verdict))
+    }
+
+    #[test]
+    fn quorum_decides_verdict() {
+        assert_eq!(verdict(1, &[(9, 7)], &[(2, &[(9, 7)]), (3, &[(9, 8)])]), Some((9, Verdict::Consistent)));
+        assert_eq!(verdict(3, &[(9, 8)], &[(1, &[(9, 7)]), (2, &[(9, 7)])]), Some((9, Verdict::Diverged(7))));
+        assert_eq!(
+            verdict(1, &[(9, 7)], &[(2, &[(9, 7)])]),
+            Some((9, Verdict::Consistent)),
+            "two of three are a quorum"
+        );
+    }
+
+    #[test]
+    fn mismatch_without_quorum_is_undecided() {
+        assert_eq!(verdict(1, &[(9, 7)], &[(2, &[(9, 8)])]), Some((9, Verdict::NoQuorum)));
+        let all = compare_as(1, &[(9, 7)], &[(2, &[(9, 8)]), (3, &[(9, 9)])]).expect("comparable");
+        assert_eq!(all.verdict, Verdict::NoQuorum);
+        assert_eq!(all.mismatched_nodes(1).collect::<Vec<_>>(), [2, 3]);
+        assert_eq!(
+            all.to_string(),
+            "at log index 9: node 1 has 0000000000000007, node 2 has 0000000000000008, node 3 has \
+             0000000000000009"
+        );
+    }
+
+    #[test]
+    fn hashes_at_different_indexes_are_not_compared() {
+        assert_eq!(verdict(1, &[(9, 7)], &[(2, &[(8, 6)]), (3, &[(10, 5)])]), None);
+        assert_eq!(verdict(1, &[(9, 7)], &[]), None);
+        // The two peers differ from this node at different indexes, so they may not agree with each other.
+        let result = verdict(1, &[(9, 7), (8, 6)], &[(2, &[(9, 1)]), (3, &[(8, 1)])]);
+        assert_eq!(result, Some((9, Verdict::NoQuorum)));
+    }
+
+    #[test]
+    fn divergence_at_any_index_takes_precedence() {
+        let result = verdict(3, &[(9, 7), (8, 2)], &[(1, &[(9, 7), (8, 6)]), (2, &[(9, 7), (8, 6)])]);
+        assert_eq!(result, Some((8, Verdict::Diverged(6))));
+    }
+
+    #[test]
+    fn newest_informative_index_wins() {
+        let result = verdict(1, &[(9, 7), (8, 6)], &[(2, &[(9, 1), (8, 6)])]);
+        assert_eq!(result, Some((9, Verdict::NoQuorum)), "an older match is ignored");
+        let result = verdict(1, &[(9, 7), (8, 1)], &[(2, &[(9, 7)]), (3, &[(8, 2)])]);
+        assert_eq!(result, Some((9, Verdict::Consistent)));
+    }
+
+    #[test]
+    fn non_members_are_compared_but_do_not_vote() {
+        let members = BTreeSet::from([1, 2, 3]);
+        let sample = |node, hash: u64| (node, vec![(9, hash)]);
+        let learner = compare(4, &members, &vec![(9, 8)], &[sample(1, 7), sample(2, 7), sample(3, 8)]);
+        assert_eq!(learner.expect("comparable").verdict, Verdict::Diverged(7));
+        let member = compare(1, &members, &vec![(9, 7)], &[sample(4, 8), sample(5, 8)]);
+        assert_eq!(member.expect("comparable").verdict, Verdict::NoQuorum);
+    }
+}

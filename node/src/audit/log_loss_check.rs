@@ -1,0 +1,116 @@
+//! Exits if this node's log is missing entries that it acknowledged.
+//!
+//! This happens when the data directory is an older copy or part of the log was lost undetected. The leader
+//! would otherwise keep counting the node towards a quorum for those entries.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::codec;
+use futures_util::future::join_all;
+use raft::data_dir::DivergenceMarker;
+use raft::peer::Peers;
+use raft::process;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use crate::call;
+use crate::replica::Replica;
+use crate::shard::request::LeaderTerm;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Timeout for the leader's response. A slower leader is asked again at the next check.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
+/// The leader term and highest log index that a follower acknowledged for a shard.
+pub(crate) type MatchIndexResponse = Option<(LeaderTerm, u64)>;
+
+/// Acknowledged entries that are missing from the local log of a shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct LogLoss {
+    leader_term: LeaderTerm,
+    log_len: u64,
+    acknowledged: u64,
+}
+
+impl LogLoss {
+    /// Returns whether the entries missing in `previous` are still missing. One check should suffice, but a
+    /// second is required because the divergence marker permanently stops the node from starting.
+    fn persists_since(&self, previous: LogLoss) -> bool {
+        self.leader_term == previous.leader_term && self.log_len <= previous.acknowledged
+    }
+}
+
+/// Checks every shard led by another node until `stop`, with one small call per shard each second.
+pub(crate) async fn run(
+    replicas: Arc<[Replica]>,
+    peers: Peers,
+    marker: DivergenceMarker,
+    stop: CancellationToken,
+) {
+    let mut previous: Vec<Option<LogLoss>> = vec![None; replicas.len()];
+    loop {
+        tokio::select! {
+            () = sleep(CHECK_INTERVAL) => {}
+            () = stop.cancelled() => return,
+        }
+        let losses = tokio::select! {
+            loss = join_all(replicas.iter().map(|replica| check(replica, &peers))) => loss,
+            () = stop.cancelled() => return,
+        };
+        for ((replica, previous), loss) in replicas.iter().zip(&mut previous).zip(losses) {
+            if let Some(loss) =
+                loss.filter(|loss| previous.is_some_and(|previous| loss.persists_since(previous)))
+            {
+                exit_on_loss(replica, loss, &marker);
+            }
+            *previous = loss;
+        }
+    }
+}
+
+/// Compares the leader's match index for this node with the local log. Within one leader term, the log is
+/// never truncated below that index. Reads the Raft state directly, because the metrics may lag.
+async fn check(replica: &Replica, peers: &Peers) -> Option<LogLoss> {
+    let leader = (*replica.leader.borrow()).filter(|leader| leader != replica.raft.node_id())?;
+    let deadline = Instant::now() + REQUEST_TIMEOUT;
+    let response = peers.call(leader, replica.shard.0, call::MATCH_INDEX, Vec::new().into(), deadline);
+    let (leader_term, acknowledged) = codec::decode::<MatchIndexResponse>(&response.await.ok()?).ok()??;
+    let local = replica
+        .raft
+        .with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().map(|last| last.index)));
+    let (vote, last) = local.await.ok()?;
+    let is_same_term = vote.committed && LeaderTerm::from(vote.leader_id) == leader_term;
+    let log_len = last.map_or(0, |last| last + 1);
+    (is_same_term && log_len <= acknowledged).then_some(LogLoss { leader_term, log_len, acknowledged })
+}
+
+fn exit_on_loss(replica: &Replica, loss: LogLoss, marker: &DivergenceMarker) -> ! {
+    let (shard, node) = (replica.shard, *replica.raft.node_id());
+    let LogLoss { leader_term, log_len, acknowledged } = loss;
+    let message = format!(
+        "node {node} lost acknowledged entries: its log of shard {shard} has {log_len} entries, but it \
+         acknowledged entry {acknowledged} to node {}; its data is an older copy or partly lost",
+        leader_term.node
+    );
+    marker.write(&message);
+    process::fail(&format!("{message}; exiting, the cluster continues without this node: replace the node"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn loss_clears_once_log_passes_missing_index() {
+        let loss = |term, log_len, acknowledged| LogLoss {
+            leader_term: LeaderTerm { term, node: 1 },
+            log_len,
+            acknowledged,
+        };
+        let previous = loss(3, 70, 100);
+        assert!(loss(3, 70, 100).persists_since(previous));
+        assert!(loss(3, 100, 400).persists_since(previous), "index 100 needs 101 entries");
+        assert!(!loss(3, 101, 400).persists_since(previous), "the entries were only delayed");
+        assert!(!loss(4, 70, 100).persists_since(previous), "a different term may have a different log");
+    }
+}

@@ -1,0 +1,7 @@
+//! Checks of the replicas: recounts, state hash comparison and detection of lost log entries.
+
+pub(crate) mod consistency_check;
+pub(crate) mod hash_comparison;
+pub(crate) mod log_loss_check;
+pub(crate) mod pages;
+pub(crate) mod report;

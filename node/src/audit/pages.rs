@@ -1,0 +1,245 @@
+//! Paginates audit results that do not fit in one frame. The replica caches the full result while a peer
+//! fetches the pages, so the audit runs once and all pages reflect the same state.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bincode::{Decode, Encode};
+use engine::limits::PRODUCTS_PER_SHARD;
+use engine::snapshot::ProductAudit;
+use tokio::time::{Duration, Instant};
+
+/// Maximum rows per response. A product takes one row, plus one per currency with payments. At up to 230
+/// bytes per row, a page fills a third of the largest frame.
+const ROWS_PER_PAGE: usize = 12_288;
+/// Maximum cached audits per replica: one per requesting peer, plus some abandoned ones. The oldest is
+/// evicted first.
+const CACHED_MAX: usize = 4;
+/// Lifetime of a cached audit. Longer than a peer's deadline for reading it.
+const CACHE_TTL: Duration = Duration::from_secs(30);
+
+/// Marks a response as the first page of an audit and identifies the remaining pages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct AuditContinuation {
+    /// Id of the cached audit.
+    pub(crate) audit_id: u64,
+    /// Total number of products in the audit.
+    pub(crate) total_products: u64,
+}
+
+/// Request for one page of a cached audit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct PageRequest {
+    pub(crate) audit_id: u64,
+    /// Index of the first product to return.
+    pub(crate) offset: u64,
+}
+
+/// A replica's cache of audit results.
+#[derive(Default)]
+pub(crate) struct AuditPageCache {
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    next_id: u64,
+    /// Oldest first.
+    audits: VecDeque<CachedAudit>,
+}
+
+struct CachedAudit {
+    id: u64,
+    products: Arc<[ProductAudit]>,
+    expires_at: Instant,
+}
+
+impl AuditPageCache {
+    /// Truncates `products` to the first page. If more pages follow, caches the full list.
+    pub(crate) fn first_page(&self, products: &mut Vec<ProductAudit>) -> Option<AuditContinuation> {
+        let len = page_len(products);
+        if products.len() == len {
+            return None;
+        }
+        let full: Arc<[ProductAudit]> = products.as_slice().into();
+        let count = full.len() as u64;
+        products.truncate(len);
+        let audit_id = self.update(|state| {
+            if state.audits.len() == CACHED_MAX {
+                state.audits.pop_front();
+            }
+            let id = state.next_id;
+            state.next_id += 1;
+            state.audits.push_back(CachedAudit {
+                id,
+                products: full,
+                expires_at: Instant::now() + CACHE_TTL,
+            });
+            id
+        });
+        Some(AuditContinuation { audit_id, total_products: count })
+    }
+
+    /// Returns the requested page, or `None` if the audit is no longer cached or the offset is out of range.
+    pub(crate) fn page(&self, request: PageRequest) -> Option<Vec<ProductAudit>> {
+        let products = self.update(|state| {
+            let cached = state.audits.iter().find(|cached| cached.id == request.audit_id)?;
+            Some(Arc::clone(&cached.products))
+        })?;
+        let offset = usize::try_from(request.offset).ok()?;
+        let remaining = products.get(offset..).filter(|remaining| !remaining.is_empty())?;
+        Some(remaining[..page_len(remaining)].to_vec())
+    }
+
+    fn update<T>(&self, update: impl FnOnce(&mut State) -> T) -> T {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now();
+        state.audits.retain(|cached| cached.expires_at > now);
+        update(&mut state)
+    }
+}
+
+/// Returns how many of `products` fit in one page. One always fits, as currencies are bounded.
+fn page_len(products: &[ProductAudit]) -> usize {
+    let rows = products.iter().scan(0, |rows, product| {
+        *rows += 1 + product.payments.totals.len();
+        Some(*rows)
+    });
+    rows.take_while(|&rows| rows <= ROWS_PER_PAGE).count().max(products.len().min(1))
+}
+
+impl AuditContinuation {
+    /// Returns the request for the page after `products`, or `None` if the list is complete.
+    pub(crate) fn next_page(self, products: &[ProductAudit]) -> Option<PageRequest> {
+        let offset = products.len() as u64;
+        (offset < self.total_products).then_some(PageRequest { audit_id: self.audit_id, offset })
+    }
+
+    /// Appends `page` to `products`. Returns `false` if the page is empty, or exceeds the announced total or
+    /// the per-shard product limit.
+    pub(crate) fn append_page(self, products: &mut Vec<ProductAudit>, mut page: Vec<ProductAudit>) -> bool {
+        let max = usize::try_from(self.total_products).unwrap_or(usize::MAX).min(PRODUCTS_PER_SHARD);
+        let fits = !page.is_empty() && products.len() + page.len() <= max;
+        if fits {
+            products.append(&mut page);
+        }
+        fits
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::snapshot::PaymentStats;
+    use engine::view::Alarms;
+    use engine::{Currency, PaymentTotals, Stock, codec};
+
+    use super::*;
+
+    /// Returns a product audit with the largest possible encoding.
+    fn audit(number: usize) -> ProductAudit {
+        let max = u64::MAX;
+        ProductAudit {
+            product: format!("{number:064}").parse().expect("the longest id"),
+            stock: Stock { total: max, available: max, held: max, sold: max, version: max },
+            counted_held: max,
+            counted_sold: max,
+            orders: max,
+            frozen: true,
+            payments: payments(),
+        }
+    }
+
+    fn payments() -> PaymentStats {
+        let max = u64::MAX;
+        PaymentStats {
+            pending: max,
+            captured: max,
+            failed: max,
+            paying: max,
+            refunds_pending: max,
+            refunds_failed: max,
+            alarms: Alarms { unsettled: max, compensating: max, capture_failed: max, refund_returned: max },
+            totals: Vec::new(),
+        }
+    }
+
+    fn totals(currency: Currency) -> PaymentTotals {
+        let max = u64::MAX;
+        PaymentTotals { currency, pending: max, captured: max, refunded: max, refunding: max }
+    }
+
+    #[test]
+    fn full_shard_fits_default_frames() {
+        let frame_bytes_max = raft::peer::Options::new("test", 1).frame_bytes_max;
+        let cache = AuditPageCache::default();
+        let full: Vec<ProductAudit> = (0..PRODUCTS_PER_SHARD).map(audit).collect();
+        assert!(codec::encode(&full).len() > frame_bytes_max, "the audit exceeds one frame");
+        let mut products = full.clone();
+        let continuation = cache.first_page(&mut products).expect("paginated");
+        assert!(codec::encode(&products).len() < frame_bytes_max / 2);
+        let mut pages = 0;
+        while let Some(request) = continuation.next_page(&products) {
+            pages += 1;
+            let page = cache.page(request).expect("cached");
+            assert!(codec::encode(&page).len() < frame_bytes_max / 2);
+            assert!(continuation.append_page(&mut products, page));
+        }
+        assert!(pages == 8 && products == full, "{pages} pages");
+    }
+
+    #[test]
+    fn product_with_every_currency_fits_one_page() {
+        let letters = || b'a'..=b'z';
+        let codes = letters().flat_map(|a| letters().flat_map(move |b| letters().map(move |c| [a, b, c])));
+        let all: Vec<PaymentTotals> = codes
+            .map(|code| str::from_utf8(&code).expect("letters").parse().expect("valid currency"))
+            .map(totals)
+            .collect();
+        let mut products = vec![audit(0); 3];
+        products.iter_mut().for_each(|product| product.payments.totals = all.clone());
+        let (cache, full) = (AuditPageCache::default(), products.clone());
+        let continuation = cache.first_page(&mut products).expect("paginated");
+        assert_eq!(products.len(), 1);
+        assert!(codec::encode(&products).len() < raft::peer::Options::new("test", 1).frame_bytes_max / 2);
+        while let Some(request) = continuation.next_page(&products) {
+            assert!(continuation.append_page(&mut products, cache.page(request).expect("cached")));
+        }
+        assert!(products == full);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn cache_is_bounded_by_count_and_ttl() {
+        let cache = AuditPageCache::default();
+        let full: Vec<ProductAudit> = (0..=ROWS_PER_PAGE).map(audit).collect();
+        assert_eq!(cache.first_page(&mut full[1..].to_vec()), None, "a single page is not cached");
+        let continuations: Vec<AuditContinuation> =
+            (0..=CACHED_MAX).map(|_| cache.first_page(&mut full.clone()).expect("paginated")).collect();
+        let last = |continuation: &AuditContinuation| {
+            cache.page(PageRequest { audit_id: continuation.audit_id, offset: ROWS_PER_PAGE as u64 })
+        };
+        assert_eq!(last(&continuations[0]), None, "the oldest audit was evicted");
+        assert_eq!(last(&continuations[CACHED_MAX]), Some(full[ROWS_PER_PAGE..].to_vec()));
+        assert_eq!(
+            cache.page(PageRequest { audit_id: continuations[1].audit_id, offset: full.len() as u64 }),
+            None
+        );
+        tokio::time::advance(CACHE_TTL).await;
+        assert_eq!(last(&continuations[CACHED_MAX]), None);
+    }
+
+    #[test]
+    fn empty_or_oversized_page_is_rejected() {
+        let two = AuditContinuation { audit_id: 0, total_products: 2 };
+        let mut products = vec![audit(0)];
+        assert!(
+            !two.append_page(&mut products, Vec::new())
+                && !two.append_page(&mut products, vec![audit(1), audit(2)])
+        );
+        assert!(two.next_page(&products).is_some());
+        assert!(two.append_page(&mut products, vec![audit(1)]));
+        assert_eq!(two.next_page(&products), None);
+        let endless = AuditContinuation { audit_id: 0, total_products: u64::MAX };
+        let mut products = vec![audit(0); PRODUCTS_PER_SHARD];
+        assert!(!endless.append_page(&mut products, vec![audit(1)]), "exceeds the per-shard product limit");
+    }
+}

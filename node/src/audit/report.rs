@@ -1,0 +1,159 @@
+//! Replica status reports, with an optional audit of the state.
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::snapshot::{PaymentAudit, ProductAudit, StateSnapshot};
+use engine::{ProductId, ShardId, codec};
+use openraft::async_runtime::watch::WatchReceiver;
+use raft::blocking;
+use raft::peer::{CallKind, Peers, Refusal};
+use raft::types::{LogId, NodeId};
+use tokio::time::Instant;
+use tracing::debug;
+
+use crate::audit::pages::AuditContinuation;
+use crate::call;
+use crate::replica::Replica;
+
+/// Request for a replica report.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct ReportRequest {
+    /// Whether to audit the state.
+    pub(crate) audit: bool,
+    /// Restricts the audit to this product.
+    pub(crate) product: Option<ProductId>,
+}
+
+/// Status of one replica.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ReplicaReport {
+    /// The node that hosts the replica.
+    pub node: NodeId,
+    /// Process id of that node.
+    pub pid: u32,
+    /// The leader known to the replica.
+    pub leader: Option<NodeId>,
+    /// Current term.
+    pub term: u64,
+    /// Index of the last log entry.
+    pub last_log_index: u64,
+    /// Index of the last applied entry.
+    pub applied_index: u64,
+    /// Last index covered by the snapshot.
+    pub snapshot_index: u64,
+    /// Audit result, if requested.
+    pub audited: Option<AuditResult>,
+}
+
+/// Result of auditing a replica's state.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AuditResult {
+    /// Log index of the audited state.
+    pub index: u64,
+    /// State hashes at the most recent log indexes.
+    pub hashes: Vec<(u64, u64)>,
+    /// Whether the recomputed state hash matches the incrementally maintained one.
+    pub hash_matches: bool,
+    /// Audit of each product.
+    pub products: Vec<ProductAudit>,
+    /// Comparison of orders with charges, and the open alarms.
+    pub payments: PaymentAudit,
+}
+
+/// Wire form of a report.
+#[derive(Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct ReportResponse {
+    /// The report. A paginated audit includes only its first page of products.
+    pub(crate) report: ReplicaReport,
+    /// Present if the audit has more pages.
+    pub(crate) continuation: Option<AuditContinuation>,
+}
+
+/// Builds the report of a local replica.
+pub(crate) async fn local(replica: &Replica, request: ReportRequest) -> Option<ReplicaReport> {
+    let metrics = replica.raft.metrics().borrow_watched().clone();
+    let index = |log_id: Option<LogId>| log_id.map_or(0, |log_id| log_id.index);
+    let audited = if request.audit { Some(audit(replica, request.product).await?) } else { None };
+    Some(ReplicaReport {
+        node: metrics.id,
+        pid: std::process::id(),
+        leader: metrics.current_leader,
+        term: metrics.current_term,
+        last_log_index: metrics.last_log_index.unwrap_or(0),
+        applied_index: replica.stats.applied_index(),
+        snapshot_index: index(metrics.snapshot),
+        audited,
+    })
+}
+
+/// Handles a peer's report request.
+pub(crate) async fn handle_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
+    let request = codec::decode(body).map_err(Refusal::failed)?;
+    let mut report = local(replica, request).await.ok_or(Refusal::Stopping)?;
+    let continuation =
+        report.audited.as_mut().and_then(|audited| replica.audit_pages.first_page(&mut audited.products));
+    Ok(codec::encode(&ReportResponse { report, continuation }).into())
+}
+
+/// Handles a peer's request for another audit page.
+pub(crate) fn handle_page_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
+    let request = codec::decode(body).map_err(Refusal::failed)?;
+    let page = replica.audit_pages.page(request);
+    let page = page.ok_or_else(|| Refusal::failed("audit page is not cached; request a new audit"))?;
+    Ok(codec::encode(&page).into())
+}
+
+/// Fetches the report of `shard` from `node`, with all audit pages. Returns `None` on error or timeout.
+pub(crate) async fn fetch(
+    peers: &Peers,
+    node: NodeId,
+    shard: ShardId,
+    request: &ReportRequest,
+    deadline: Instant,
+) -> Option<ReplicaReport> {
+    let response = call(peers, node, shard, call::REPORT, codec::encode(request), deadline).await?;
+    let ReportResponse { mut report, continuation } = codec::decode(&response).ok()?;
+    let (Some(audited), Some(continuation)) = (&mut report.audited, continuation) else {
+        return Some(report);
+    };
+    while let Some(page_request) = continuation.next_page(&audited.products) {
+        let response =
+            call(peers, node, shard, call::REPORT_PAGE, codec::encode(&page_request), deadline).await?;
+        if !continuation.append_page(&mut audited.products, codec::decode(&response).ok()?) {
+            debug!(%shard, node, "replica report failed: invalid audit page");
+            return None;
+        }
+    }
+    Some(report)
+}
+
+async fn call(
+    peers: &Peers,
+    node: NodeId,
+    shard: ShardId,
+    kind: CallKind,
+    body: Vec<u8>,
+    deadline: Instant,
+) -> Option<Bytes> {
+    let response = peers.call(node, shard.0, kind, body.into(), deadline).await;
+    response.inspect_err(|error| debug!(%shard, %error, "replica report failed")).ok()
+}
+
+async fn audit(replica: &Replica, product: Option<ProductId>) -> Option<AuditResult> {
+    let (index, hashes, snapshot) = snapshot_state(replica).await?;
+    let counted = blocking::run(move || {
+        let hash_matches = snapshot.hash() == snapshot.recomputed_hash();
+        (snapshot.audit(product.as_ref()), snapshot.audit_payments(product.as_ref()), hash_matches)
+    });
+    let (products, payments, hash_matches) = counted.await.ok()?;
+    Some(AuditResult { index, hashes, hash_matches, products, payments })
+}
+
+/// Takes a copy-on-write snapshot of the state, so that the shard keeps running during the audit.
+async fn snapshot_state(replica: &Replica) -> Option<(u64, Vec<(u64, u64)>, StateSnapshot)> {
+    let query = replica.inbox.inspect(|core| {
+        let index = core.applied().map_or(0, |applied| applied.index);
+        (index, core.hash_history().recent().collect(), core.engine().snapshot())
+    });
+    query.await
+}

@@ -1,0 +1,28 @@
+//! Identifiers of the peer RPCs that are not part of the Raft protocol.
+
+use raft::peer::CallKind;
+
+/// Forwards a batch of requests, with their trace contexts, to a shard's leader.
+pub const FORWARD: CallKind = CallKind(1);
+/// Fetches a leader's term, current log time and key-hashing secret.
+pub const LEADER_INFO: CallKind = CallKind(2);
+/// Fetches the node's wall clock and its estimate of log time.
+pub const NODE_TIME: CallKind = CallKind(3);
+/// Fetches the status report of the node's replica of a shard.
+pub const REPORT: CallKind = CallKind(4);
+/// Fetches the next page of the product audit that a report started.
+pub const REPORT_PAGE: CallKind = CallKind(5);
+/// Fetches the replica's state hashes at the given log indexes.
+pub const STATE_HASHES: CallKind = CallKind(6);
+/// Checks whether the node can accept a leadership transfer: it has disk space and is not shutting down.
+pub const CAN_LEAD: CallKind = CallKind(7);
+/// Fetches the newest rules version that the node supports. Not specific to a shard.
+pub const RULES_VERSION: CallKind = CallKind(8);
+/// Fetches from a shard's leader the highest log index that the caller has acknowledged to it.
+pub const MATCH_INDEX: CallKind = CallKind(9);
+/// Fetches the node's status and group memberships. Not specific to a shard.
+pub const NODE_STATUS: CallKind = CallKind(16);
+/// Requests the next step of a node replacement from a shard's leader.
+pub const MEMBERSHIP_CHANGE: CallKind = CallKind(17);
+/// Sends the node replacement history, including retired ids. Not specific to a shard.
+pub const REPLACEMENT_HISTORY: CallKind = CallKind(18);

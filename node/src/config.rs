@@ -1,0 +1,95 @@
+//! Node configuration.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use raft::types::NodeId;
+
+/// Configuration of a node.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// Cluster name. Peers from a different cluster are rejected.
+    pub cluster: String,
+    /// This node's id.
+    pub node: NodeId,
+    /// HTTP address for clients. Advertised to peers that do not have it in their configuration.
+    pub http: String,
+    /// Peer address of every node, including this one. These nodes bootstrap a new cluster; after that, the
+    /// log defines membership. An address listed here overrides the logged one, so that a node can move.
+    pub members: BTreeMap<NodeId, String>,
+    /// Number of shards. Fixed when the cluster is created.
+    pub shards: u16,
+    /// Data directory.
+    pub data: PathBuf,
+    /// Election and heartbeat timing.
+    pub timing: Timing,
+    /// Size of a write-ahead log segment, in bytes.
+    pub segment_bytes: u32,
+    /// Size of the in-memory cache of recent entries, shared by all shards, in bytes.
+    pub cache_bytes: usize,
+    /// Minimum number of log bytes between snapshots. The size of the last snapshot applies if it is larger.
+    pub snapshot_log_bytes: u64,
+    /// Number of entries retained in the log before the snapshot index. A follower that lags further is sent
+    /// the snapshot instead of entries. Normally [`Config::RETAINED_ENTRIES`].
+    pub retained_entries: u64,
+    /// Newest rules version that this node supports: [`engine::RULES`]. Tests override it to simulate an
+    /// older or newer release during a rolling upgrade.
+    pub rules: u16,
+}
+
+/// Election and heartbeat timing. Must be the same on all nodes.
+#[derive(Clone, Copy, Debug)]
+pub struct Timing {
+    /// Interval between leader heartbeats.
+    pub heartbeat: Duration,
+    /// Lower bound of the randomized election timeout.
+    pub election_min: Duration,
+    /// Upper bound of the randomized election timeout. Also the leader's lease duration.
+    pub election_max: Duration,
+}
+
+impl Config {
+    /// Default for [`Config::retained_entries`]: about one second of writes on a busy shard.
+    pub const RETAINED_ENTRIES: u64 = 256;
+
+    /// Returns the ids of the other configured nodes.
+    pub(crate) fn peer_ids(&self) -> Vec<NodeId> {
+        self.members.keys().copied().filter(|&node| node != self.node).collect()
+    }
+
+    /// Returns the node that should bootstrap the group of `shard`.
+    pub(crate) fn preferred_leader(&self, shard: u16) -> NodeId {
+        preferred_leader(self.members.keys().copied(), shard)
+            .expect("the configuration lists at least one node")
+    }
+
+    /// Builds the openraft configuration.
+    pub(crate) fn raft(&self) -> openraft::Config {
+        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        openraft::Config {
+            cluster_name: self.cluster.clone(),
+            heartbeat_interval: millis(self.timing.heartbeat),
+            election_timeout_min: millis(self.timing.election_min),
+            election_timeout_max: millis(self.timing.election_max),
+            enable_pre_vote: Some(true),
+            // A leader without a quorum stops heartbeats, so that its followers can elect another.
+            quorum_loss_probe_interval: Some(2 * millis(self.timing.election_max) + 1),
+            // A restarted leader must be elected again because its lease is lost.
+            enable_leader_restore: Some(false),
+            // The shard actor triggers snapshots by log size in bytes.
+            snapshot_policy: openraft::SnapshotPolicy::Never,
+            max_in_snapshot_log_to_keep: self.retained_entries,
+            max_payload_entries: 64,
+            broadcast_submitted_on_append: Some(true),
+            install_snapshot_timeout: 60_000,
+            ..openraft::Config::default()
+        }
+    }
+}
+
+/// Returns the preferred leader of `shard`. Shards are assigned round-robin to `nodes` in id order.
+pub(crate) fn preferred_leader(nodes: impl IntoIterator<Item = NodeId>, shard: u16) -> Option<NodeId> {
+    let nodes: Vec<NodeId> = nodes.into_iter().collect();
+    nodes.get(usize::from(shard).checked_rem(nodes.len())?).copied()
+}

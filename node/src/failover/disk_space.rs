@@ -1,0 +1,117 @@
+//! Transfers leadership away while the log cannot allocate its next segment, because the node will exit when
+//! the current segment is full.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::codec;
+use futures_util::future::join_all;
+use raft::peer::{Error, Peers, Refusal};
+use raft::types::NodeId;
+use tokio::sync::watch;
+use tokio::time::{Instant, MissedTickBehavior};
+use tokio_util::sync::CancellationToken;
+use tracing::{error, info};
+
+use crate::call;
+use crate::failover::leadership;
+use crate::replica::Replica;
+
+/// Interval between leadership transfer attempts while disk space is short.
+const TRANSFER_INTERVAL: Duration = Duration::from_millis(500);
+/// Timeout for asking a peer whether it can accept leadership.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
+
+/// Shortages shorter than this are ignored, because a segment is often freed and recycled a moment later.
+const SHORTAGE_DEBOUNCE: Duration = Duration::from_millis(250);
+/// How long disk space must be available before this node accepts leadership again.
+const RECOVERY_DELAY: Duration = Duration::from_secs(10);
+
+/// The cause of the current disk space shortage, or `None` if there is enough space.
+pub(crate) type DiskShortage = watch::Receiver<Option<Arc<str>>>;
+
+/// Debounces the log's disk space signal and reacts to shortages.
+pub(crate) struct DiskSpaceMonitor {
+    /// Raw signal from the log.
+    pub(crate) log: DiskShortage,
+    /// Debounced signal, published to the rest of the node and to peers.
+    pub(crate) published: watch::Sender<Option<Arc<str>>>,
+}
+
+impl DiskSpaceMonitor {
+    /// Publishes each shortage and transfers shards away while it lasts, until `stop` is cancelled.
+    ///
+    /// The node keeps leading if no caught-up peer has disk space. It also still takes part in elections,
+    /// because it may be the only node with all acknowledged entries.
+    pub(crate) async fn run(mut self, replicas: Arc<[Replica]>, peers: Peers, stop: CancellationToken) {
+        tokio::select! {
+            () = self.monitor(&replicas, &peers) => {}
+            () = stop.cancelled() => {}
+        }
+    }
+
+    /// Runs until the log is closed.
+    async fn monitor(&mut self, replicas: &[Replica], peers: &Peers) {
+        while let Some(reason) = self.wait_for_shortage().await {
+            error!(
+                "no disk space for the next log segment: {reason}; free space on this disk: until then this \
+                 node transfers leadership where possible, and it will exit when the current segment is full"
+            );
+            self.published.send_replace(Some(reason));
+            tokio::select! {
+                () = step_down(replicas, peers) => {}
+                () = wait_for_recovery(&mut self.log) => {}
+            }
+            self.published.send_replace(None);
+            info!("disk space for the log is available again; this node accepts leadership again");
+        }
+    }
+
+    /// Waits until a shortage outlasts the debounce and returns its cause, or `None` if the log closes.
+    async fn wait_for_shortage(&mut self) -> Option<Arc<str>> {
+        loop {
+            let reason = self.log.wait_for(Option::is_some).await.ok()?.clone();
+            let recovered = tokio::time::timeout(SHORTAGE_DEBOUNCE, self.log.wait_for(Option::is_none)).await;
+            if recovered.is_err() {
+                return reason;
+            }
+        }
+    }
+}
+
+async fn wait_for_recovery(log: &mut DiskShortage) {
+    // If the log is closed, return and let `wait_for_shortage` detect it.
+    while log.wait_for(Option::is_none).await.is_ok() {
+        if tokio::time::timeout(RECOVERY_DELAY, log.wait_for(Option::is_some)).await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn step_down(replicas: &[Replica], peers: &Peers) {
+    let mut ticks = tokio::time::interval(TRANSFER_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        let connected = peers.connected().into_iter();
+        let requests = connected
+            .map(|node| async move { query_eligibility(peers, node, deadline).await.then_some(node) });
+        let eligible: BTreeSet<NodeId> = join_all(requests).await.into_iter().flatten().collect();
+        leadership::start_transfers(replicas, &eligible).await;
+    }
+}
+
+/// Asks `node` whether it can accept leadership. A release that predates this call always can.
+async fn query_eligibility(peers: &Peers, node: NodeId, deadline: Instant) -> bool {
+    match peers.call(node, 0, call::CAN_LEAD, Vec::new().into(), deadline).await {
+        Ok(response) => codec::decode(&response).unwrap_or(false),
+        Err(error) => matches!(error, Error::Refused { refusal: Refusal::UnknownKind, .. }),
+    }
+}
+
+/// Returns whether `node` can accept a leadership transfer.
+pub(crate) async fn is_eligible(peers: &Peers, node: NodeId) -> bool {
+    query_eligibility(peers, node, Instant::now() + REQUEST_TIMEOUT).await
+}

@@ -1,0 +1,158 @@
+//! Elects a new leader as soon as the old leader's process is gone, without waiting for the election timeout.
+//!
+//! When a process exits, its host closes its connections and refuses new ones, which peers detect within one
+//! round trip. If the leader also misses more heartbeats than a live leader would, the followers release its
+//! lease and start elections in priority order. A host that is down or partitioned refuses nothing, so the
+//! normal election timeout applies.
+//!
+//! Either signal alone can mislead: a firewall may refuse connections to a live leader, and a busy leader may
+//! be late. A false positive on a minority is harmless, because Pre-Vote changes nothing until a quorum has
+//! released the lease. A leader that a quorum cannot hear could not serve requests anyway.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::Instant as _;
+use openraft::alias::InstantOf;
+use openraft::errors::Fatal;
+use openraft::raft::TransferLeaderRequest;
+use raft::peer::RefusedDialTimes;
+use raft::types::{NodeId, Types, Vote};
+use tokio::sync::watch::Receiver;
+use tokio::time::{Instant, interval_at, sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::info;
+
+use crate::replica::Replica;
+use crate::shard::state_machine::Raft;
+
+/// Heartbeat intervals of silence before the leader may count as dead. Heartbeats can be up to 20% late.
+const MISSED_HEARTBEATS: u32 = 2;
+/// Delay before the first election, so that the other followers have released the lease and will vote.
+const FIRST_CANDIDATE_DELAY: Duration = Duration::from_millis(10);
+/// Delay between successive candidates. An earlier candidate may lose because its log is behind.
+const CANDIDATE_STAGGER: Duration = Duration::from_millis(50);
+
+/// Monitors one shard's leader until `stop` is cancelled. A `draining` node does not start elections, but
+/// still releases the lease because the others need its vote.
+pub(crate) async fn run(
+    replicas: Arc<[Replica]>,
+    shard: usize,
+    refusals: Receiver<RefusedDialTimes>,
+    draining: CancellationToken,
+    stop: CancellationToken,
+) {
+    let replica = &replicas[shard];
+    tokio::select! {
+        () = stop.cancelled() => {}
+        result = monitor_leader(replica, refusals, &draining) => if let Err(error) = result {
+            tracing::debug!(shard = %replica.shard, %error, "fast failover stopped: the group is shutting down");
+        }
+    }
+}
+
+async fn monitor_leader(
+    replica: &Replica,
+    mut refusals: Receiver<RefusedDialTimes>,
+    draining: &CancellationToken,
+) -> Result<(), Fatal<Types>> {
+    let raft = &replica.raft;
+    let heartbeat = Duration::from_millis(raft.config().heartbeat_interval);
+    // Every failed reconnect to a dead node triggers another check for whether it is the leader.
+    while refusals.changed().await.is_ok() {
+        let refusal_times = refusals.borrow_and_update().clone();
+        let Some(contact) = last_contact(raft).await? else { continue };
+        let Some(&refused_at) = refusal_times.get(&contact.leader()) else { continue };
+        let Some(grace) = grace_period(contact.received_at.elapsed(), refused_at.elapsed(), heartbeat) else {
+            continue;
+        };
+        sleep(grace).await;
+        if last_contact(raft).await? == Some(contact) {
+            fail_over(replica, contact, draining).await?;
+        }
+    }
+    Ok(())
+}
+
+/// The most recent contact with a shard's leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct LeaderContact {
+    /// The leader's committed vote.
+    vote: Vote,
+    received_at: InstantOf<Types>,
+}
+
+impl LeaderContact {
+    fn leader(&self) -> NodeId {
+        self.vote.leader_id.node_id
+    }
+}
+
+/// Returns the last contact with the leader, or `None` without a leader or any contact since startup.
+async fn last_contact(raft: &Raft) -> Result<Option<LeaderContact>, Fatal<Types>> {
+    let contact =
+        raft.with_raft_state(|state| Some((*state.vote_ref(), state.vote_last_modified()?))).await?;
+    Ok(contact
+        .filter(|(vote, _)| vote.committed)
+        .map(|(vote, received_at)| LeaderContact { vote, received_at }))
+}
+
+/// Returns how much longer the leader must stay silent to be considered dead, or `None` if it has been heard
+/// from since the refused connection.
+fn grace_period(since_contact: Duration, since_refusal: Duration, heartbeat: Duration) -> Option<Duration> {
+    // Always wait one heartbeat after the refusal: after a process pause, messages may still be unread.
+    let remaining = (MISSED_HEARTBEATS * heartbeat)
+        .saturating_sub(since_contact)
+        .max(heartbeat.saturating_sub(since_refusal));
+    (since_refusal < since_contact).then_some(remaining)
+}
+
+/// Releases the dead leader's lease, then starts an election at each of this node's turns until a leader is
+/// elected or the normal election timeout expires.
+async fn fail_over(
+    replica: &Replica,
+    contact: LeaderContact,
+    draining: &CancellationToken,
+) -> Result<(), Fatal<Types>> {
+    let (raft, gone) = (&replica.raft, contact.leader());
+    let election_timeout = Duration::from_millis(raft.config().election_timeout_max);
+    // A transfer from the leader to itself ends the lease that stops this node voting for others.
+    if raft.handle_transfer_leader(TransferLeaderRequest::new(contact.vote, gone, None)).await?.is_err() {
+        return Ok(());
+    }
+    let candidates = replica.membership.failover_order(gone, replica.shard.0);
+    let Some(rank) = candidates.iter().position(|candidate| candidate == raft.node_id()) else {
+        return Ok(());
+    };
+    let stagger = |count| CANDIDATE_STAGGER * u32::try_from(count).unwrap_or(u32::MAX);
+    let mut ticks =
+        interval_at(Instant::now() + FIRST_CANDIDATE_DELAY + stagger(rank), stagger(candidates.len()));
+    loop {
+        ticks.tick().await;
+        let is_over =
+            contact.received_at.elapsed() >= election_timeout || last_contact(raft).await? != Some(contact);
+        if is_over || draining.is_cancelled() {
+            return Ok(());
+        }
+        info!(shard = %replica.shard, gone, "starting election: the leader's process is gone");
+        raft.trigger().elect(true).await?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leader_is_dead_after_refusal_and_missed_heartbeats() {
+        let millis = Duration::from_millis;
+        let grace_period = |since_contact, since_refusal| {
+            grace_period(millis(since_contact), millis(since_refusal), millis(100))
+        };
+        assert_eq!(grace_period(1, 0), Some(millis(199)), "killed right after a heartbeat");
+        assert_eq!(grace_period(99, 0), Some(millis(101)), "killed right before the next heartbeat");
+        assert_eq!(grace_period(900, 0), Some(millis(100)), "long silence, but refused only now");
+        assert_eq!(grace_period(900, 100), Some(millis(0)));
+        assert_eq!(grace_period(50, 51), None, "heard from after the refusal");
+    }
+}

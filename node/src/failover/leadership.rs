@@ -1,0 +1,195 @@
+//! Notifies shard actors of leader changes, balances leaders across nodes and transfers leadership.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::{Instant as _, ServerState};
+use raft::peer::Peers;
+use raft::process;
+use raft::types::NodeId;
+use tokio::time::{Instant, MissedTickBehavior};
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, info};
+
+use crate::config::preferred_leader;
+use crate::failover::disk_space;
+use crate::replica::Replica;
+use crate::shard::inbox::Work;
+use crate::shard::message::Message;
+use crate::shard::request::LeaderTerm;
+use crate::shard::state_machine::Raft;
+
+/// Interval between checks for whether a shard should move to its preferred leader.
+const BALANCE_INTERVAL: Duration = Duration::from_millis(500);
+/// Consecutive checks that the preferred leader must pass, so that a flapping node is not chosen.
+const HEALTHY_CHECKS_MIN: u32 = 6;
+/// Maximum lag of a transfer target, in entries. The target catches up before it is elected.
+const TRANSFER_LAG_MAX: u64 = 64;
+/// Timeout for transferring all shards at shutdown.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Forwards one group's leader changes to its actor until `stop` is cancelled.
+pub(crate) async fn watch(replicas: Arc<[Replica]>, shard: usize, stop: CancellationToken) {
+    let replica = &replicas[shard];
+    let mut metrics = replica.raft.server_metrics();
+    loop {
+        let (leader_term, own_term, leader) = {
+            let metrics = metrics.borrow_and_update();
+            let is_leader = metrics.state == ServerState::Leader;
+            let leader_term = metrics.vote.committed.then(|| LeaderTerm::from(metrics.vote.leader_id));
+            (leader_term, leader_term.filter(|_| is_leader), metrics.current_leader)
+        };
+        replica.inbox.push_work(Work::Message(Message::LeaderChanged(leader_term)));
+        replica.inbox.push_work(Work::Message(Message::LocalLeaderChanged(own_term)));
+        replica.leader.send_if_modified(|known| std::mem::replace(known, leader) != leader);
+        tokio::select! {
+            () = stop.cancelled() => return,
+            changed = metrics.changed() => if changed.is_err() {
+                return exit_on_group_failure(replica, &stop);
+            },
+        }
+    }
+}
+
+/// Exits the process if a Raft group stops while the node is running. The replica would no longer vote or
+/// apply entries, and a restart recovers it.
+fn exit_on_group_failure(replica: &Replica, stop: &CancellationToken) {
+    if stop.is_cancelled() {
+        return;
+    }
+    let state = replica.raft.metrics().borrow_watched().running_state.clone();
+    let shard = replica.shard;
+    process::fail(&format!("the Raft group of shard {shard} stopped unexpectedly, exiting: {state:?}"));
+}
+
+/// Transfers a shard to its preferred leader whenever that node is healthy, until `stop` is cancelled. The
+/// choice depends on the logged membership, so nodes with different configurations agree on it.
+pub(crate) async fn balance(replicas: Arc<[Replica]>, shard: usize, peers: Peers, stop: CancellationToken) {
+    let replica = &replicas[shard];
+    let raft = &replica.raft;
+    let mut ticks = tokio::time::interval(BALANCE_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut healthy_checks = 0;
+    loop {
+        tokio::select! {
+            _ = ticks.tick() => {}
+            () = stop.cancelled() => return,
+        }
+        let members = replica.membership.get();
+        let preferred = if members.is_joint() {
+            None
+        } else {
+            preferred_leader(members.target_voters(), replica.shard.0)
+        };
+        let target = preferred.filter(|&node| node != *raft.node_id() && raft.is_leader());
+        let healthy = target.filter(|&node| is_healthy(raft, node, &peers));
+        healthy_checks = if healthy.is_some() { healthy_checks + 1 } else { 0 };
+        if let Some(node) = healthy.filter(|_| healthy_checks == HEALTHY_CHECKS_MIN) {
+            healthy_checks = 0;
+            if !disk_space::is_eligible(&peers, node).await {
+                continue;
+            }
+            info!(shard = %replica.shard, to = node, "transferring leadership to the preferred leader");
+            transfer(raft, node).await;
+        }
+    }
+}
+
+fn is_healthy(raft: &Raft, node: NodeId, peers: &Peers) -> bool {
+    is_caught_up(raft, node) && peers.connected().contains(&node)
+}
+
+/// Returns whether `node` is within `TRANSFER_LAG_MAX` entries of the leader.
+fn is_caught_up(raft: &Raft, node: NodeId) -> bool {
+    lag(raft, node).is_some_and(|lag| lag <= TRANSFER_LAG_MAX)
+}
+
+/// This node's status in a shard's Raft group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GroupStatus {
+    /// Current term.
+    pub term: u64,
+    /// Whether this node is the leader and a quorum acknowledged it recently. A leader that has lost its
+    /// quorum can stay in the leader state for a long time without being able to serve.
+    pub is_leader: bool,
+}
+
+/// Returns this node's status in a group. Leadership requires a quorum ack within `acked_within`.
+pub(crate) fn group_status(raft: &Raft, acked_within: Duration) -> GroupStatus {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let acked = metrics.last_quorum_acked.as_ref().is_some_and(|acked| acked.elapsed() <= acked_within);
+    // openraft records an acknowledgement only when a follower responds, and a single node has none.
+    let is_sole_voter = metrics.membership_config.membership().voter_ids().eq([metrics.id]);
+    let is_leader = metrics.state == ServerState::Leader && (acked || is_sole_voter);
+    GroupStatus { term: metrics.current_term, is_leader }
+}
+
+/// Returns the replication lag of `node` in entries, if this node is the leader and knows it.
+pub(crate) fn lag(raft: &Raft, node: NodeId) -> Option<u64> {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let matched = metrics.replication.as_ref()?.get(&node)?.as_ref()?.index;
+    Some(metrics.last_log_index?.saturating_sub(matched))
+}
+
+/// Returns every follower's lag in entries. Empty if this node is not the leader.
+pub(crate) fn lags(raft: &Raft) -> Vec<(NodeId, u64)> {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let entries = metrics.last_log_index.map_or(0, |last| last + 1);
+    let followers = metrics.replication.iter().flatten().filter(|(node, _)| **node != metrics.id);
+    let matched = followers.map(|(&node, matched)| (node, matched.map_or(0, |matched| matched.index + 1)));
+    matched.map(|(node, matched)| (node, entries.saturating_sub(matched))).collect()
+}
+
+/// Starts transferring every shard that this node leads to the most up-to-date of `nodes`, without waiting.
+/// Skips nodes that lag far behind, because the shard would be unavailable until they caught up.
+pub(crate) async fn start_transfers(replicas: &[Replica], nodes: &BTreeSet<NodeId>) {
+    for replica in replicas.iter().filter(|replica| replica.raft.is_leader()) {
+        let members = replica.membership.get().all_voters();
+        let candidates = nodes.intersection(&members).filter(|&&node| is_caught_up(&replica.raft, node));
+        if let Some(node) = least_lagging(&replica.raft, candidates.copied()) {
+            info!(shard = %replica.shard, to = node, "transferring leadership");
+            transfer(&replica.raft, node).await;
+        }
+    }
+}
+
+/// Returns the node in `nodes` with the smallest lag.
+pub(crate) fn least_lagging(raft: &Raft, nodes: impl IntoIterator<Item = NodeId>) -> Option<NodeId> {
+    nodes.into_iter().filter_map(|node| Some((lag(raft, node)?, node))).min().map(|(_, node)| node)
+}
+
+pub(crate) async fn transfer(raft: &Raft, to: NodeId) {
+    if let Err(error) = raft.trigger().transfer_leader(to).await {
+        debug!(%error, "leadership transfer skipped: the group is shutting down");
+    }
+}
+
+/// Transfers every shard that this node leads to the most up-to-date connected voter, and waits until other
+/// nodes lead them or the timeout expires.
+pub(crate) async fn transfer_all(replicas: &[Replica], peers: &Peers) {
+    let deadline = Instant::now() + TRANSFER_TIMEOUT;
+    for replica in replicas {
+        let members = replica.membership.get();
+        // On an idle shard a dead node shows no lag, so lag alone could select it.
+        let target = least_lagging(
+            &replica.raft,
+            peers.connected().into_iter().filter(|&node| members.is_voter(node)),
+        );
+        if let Some(node) = target.filter(|_| replica.raft.is_leader()) {
+            transfer(&replica.raft, node).await;
+        }
+    }
+    for replica in replicas {
+        let mut leader = replica.leader.subscribe();
+        let own_id = *replica.raft.node_id();
+        let transferred = leader.wait_for(|leader| leader.is_some_and(|leader| leader != own_id));
+        if tokio::time::timeout_at(deadline, transferred).await.is_err() {
+            info!(shard = %replica.shard, "leadership transfer timed out");
+        }
+    }
+}

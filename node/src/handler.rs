@@ -1,0 +1,185 @@
+//! Handles requests from peers.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use engine::{ShardId, codec};
+use raft::blocking;
+use raft::peer::{CallKind, CallResponder, Handler, IncomingCall, PeerRegistry, Peers, RecordError, Refusal};
+use raft::replacement_history::ReplacementUpdate;
+use raft::snapshot::{SnapshotStore, SnapshotWriter};
+use raft::types::{NodeId, SnapshotMeta, Vote};
+use telemetry::traces::{Span, TraceParent};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use crate::audit::{consistency_check, log_loss_check, report};
+use crate::call;
+use crate::failover::disk_space::DiskShortage;
+use crate::membership::{replace, status};
+use crate::replica::Replica;
+use crate::route::{ForwardRequest, ForwardResponse};
+use crate::shard::clock::{ClockReading, NodeTime};
+use crate::shard::leader_info::{LeaderInfo, LeaderInfoResponse};
+use crate::shard::reply::ReplyTo;
+use crate::shard::request::{NotExecutedReason, Reply};
+use crate::shard::state_machine::{Raft, ShardStateMachine};
+
+/// The node's implementation of [`Handler`].
+pub(crate) struct NodeHandler {
+    pub(crate) node: NodeId,
+    /// HTTP address for clients.
+    pub(crate) http: String,
+    /// Newest rules version that this node supports.
+    pub(crate) rules: u16,
+    pub(crate) replicas: Arc<[Replica]>,
+    pub(crate) peers: Peers,
+    pub(crate) registry: PeerRegistry,
+    pub(crate) snapshots: SnapshotStore,
+    pub(crate) disk_shortage: DiskShortage,
+    /// Cancelled when a graceful shutdown starts.
+    pub(crate) draining: CancellationToken,
+}
+
+impl NodeHandler {
+    fn replica(&self, shard: u16) -> Option<&Replica> {
+        self.replicas.get(usize::from(shard))
+    }
+
+    /// Returns whether this node can accept a leadership transfer.
+    fn can_accept_leadership(&self) -> bool {
+        self.disk_shortage.borrow().is_none() && !self.draining.is_cancelled()
+    }
+
+    /// Returns the last match index that `node` acknowledged for `shard`, with its leader term.
+    fn match_index(&self, node: NodeId, shard: u16) -> log_loss_check::MatchIndexResponse {
+        let (leader, index) = self.peers.match_index(node, shard).last()?;
+        Some((leader.into(), index))
+    }
+
+    async fn handle_status(&self, body: &[u8]) -> Result<Bytes, Refusal> {
+        let request = codec::decode(body).map_err(Refusal::failed)?;
+        let status =
+            status::local(self.node, &self.http, &self.peers, &self.registry, &self.replicas, request).await;
+        Ok(codec::encode(&status).into())
+    }
+}
+
+impl Handler for NodeHandler {
+    type Machine = ShardStateMachine;
+    type Sink = SnapshotWriter;
+
+    fn raft(&self, shard: u16) -> Option<Raft> {
+        self.replica(shard).map(|replica| replica.raft.clone())
+    }
+
+    fn vote(&self, shard: u16) -> Option<Option<Vote>> {
+        self.replica(shard).map(|replica| replica.leadership_check.vote())
+    }
+
+    async fn receive_snapshot(&self, shard: u16, meta: &SnapshotMeta) -> io::Result<SnapshotWriter> {
+        let (snapshots, meta) = (self.snapshots.clone(), meta.clone());
+        let created = blocking::run(move || snapshots.create(ShardId(shard), meta)).await;
+        created?.map_err(io::Error::other)
+    }
+
+    /// Handles forwarded requests without a task. Each request completes by its deadline, and the last one to
+    /// complete sends the response.
+    fn call_inline(
+        &self,
+        incoming: IncomingCall,
+        responder: CallResponder,
+    ) -> Option<(IncomingCall, CallResponder)> {
+        if incoming.kind != call::FORWARD {
+            return Some((incoming, responder));
+        }
+        match self.replica(incoming.shard) {
+            Some(replica) => handle_forwarded(replica, incoming.from, &incoming.body, responder),
+            None => responder.send_now(Err(Refusal::UnknownShard)),
+        }
+        None
+    }
+
+    async fn call(&self, from: NodeId, shard: u16, kind: CallKind, body: Bytes) -> Result<Bytes, Refusal> {
+        match kind {
+            call::NODE_STATUS => return self.handle_status(&body).await,
+            call::RULES_VERSION => return Ok(codec::encode(&self.rules).into()),
+            call::REPLACEMENT_HISTORY => {
+                let update = codec::decode(&body).map_err(Refusal::failed)?;
+                let conflict = record_replacements(self.node, &self.registry, &self.peers, update).await?;
+                return Ok(codec::encode(&conflict).into());
+            }
+            _ => {}
+        }
+        let replica = self.replica(shard).ok_or(Refusal::UnknownShard)?;
+        match kind {
+            call::LEADER_INFO => Ok(codec::encode(&leader_info_response(&replica.leader_info)).into()),
+            call::NODE_TIME => Ok(codec::encode(&node_time(replica).await?).into()),
+            call::STATE_HASHES => consistency_check::handle_request(replica, &body).await,
+            call::MATCH_INDEX => Ok(codec::encode(&self.match_index(from, shard)).into()),
+            call::CAN_LEAD => Ok(codec::encode(&self.can_accept_leadership()).into()),
+            call::REPORT => report::handle_request(replica, &body).await,
+            call::REPORT_PAGE => report::handle_page_request(replica, &body),
+            call::MEMBERSHIP_CHANGE => replace::handle_request(replica, &self.peers, &body).await,
+            _ => Err(Refusal::UnknownKind),
+        }
+    }
+}
+
+/// Persists a replacement update, disconnects from the nodes that it retires and evicts this node if it is
+/// one of them. Returns `Some(reason)`, and persists nothing, if the update conflicts with the history.
+pub(crate) async fn record_replacements(
+    own_id: NodeId,
+    registry: &PeerRegistry,
+    peers: &Peers,
+    update: ReplacementUpdate,
+) -> Result<Option<String>, Refusal> {
+    let retired = update.history.retired().clone();
+    if retired.contains(&own_id) {
+        registry.evict(&format!("node {own_id} was replaced by another node"));
+        return Ok(None);
+    }
+    match registry.record(update).await {
+        Ok(()) => {}
+        Err(RecordError::Conflict(conflict)) => return Ok(Some(conflict.to_string())),
+        Err(error) => return Err(Refusal::failed(error)),
+    }
+    retired.into_iter().for_each(|node| peers.remove(node));
+    Ok(None)
+}
+
+fn leader_info_response(leader_info: &watch::Receiver<Option<LeaderInfo>>) -> Option<LeaderInfoResponse> {
+    leader_info.borrow().as_ref().map(|leader_info| leader_info.to_response(ClockReading::now()))
+}
+
+async fn node_time(replica: &Replica) -> Result<NodeTime, Refusal> {
+    replica.inbox.inspect(|core| core.node_time(ClockReading::now())).await.ok_or(Refusal::Stopping)
+}
+
+fn handle_forwarded(replica: &Replica, from: NodeId, body: &[u8], responder: CallResponder) {
+    let ForwardRequest { requests, traces, has_vote: vouched } = match codec::decode(body) {
+        Ok(forward) => forward,
+        Err(error) => return responder.send_now(Err(Refusal::failed(error))),
+    };
+    let leader_info = replica.leader_info.clone();
+    let reply = move |replies: Vec<Reply>| {
+        let reply = ForwardResponse { leader_info: leader_info_response(&leader_info), replies };
+        responder.send_now(Ok(reply.to_bytes()));
+    };
+    let Some(leadership) = requests.first().map(|request| request.leader_term) else {
+        return reply(Vec::new());
+    };
+    // The responses are sent together, so all spans end when the last request completes.
+    let traces = traces.into_iter().take(requests.len());
+    let spans: Vec<Span> =
+        traces.filter_map(|trace| Span::for_forwarded(TraceParent(trace), "lead")).collect();
+    let targets = ReplyTo::group(requests.len(), move |replies| {
+        drop(spans);
+        reply(replies);
+    });
+    let confirmed = vouched && replica.leadership_check.is_confirmed_by(from, leadership);
+    for (_, target) in replica.inbox.request_all(requests.into_iter().zip(targets), confirmed) {
+        target.send(Reply::NotExecuted(NotExecutedReason::Overloaded));
+    }
+}

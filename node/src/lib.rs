@@ -1,0 +1,53 @@
+//! A cluster node, with one replica of every shard.
+//!
+//! - [`shard`]: the actor that owns a shard's state, admits requests and applies committed entries.
+//! - [`route`]: routing of requests to the shard's leader.
+//! - [`payments`], [`webhooks`]: work that a leader does outside the cluster.
+//! - [`product_cache`], [`changes`]: local reads and change notifications.
+//! - `membership`, `failover`, `audit`: cluster management.
+//! - [`Node`] assembles these parts on top of the `raft` crate.
+
+mod audit;
+mod backup;
+pub mod call;
+pub mod changes;
+mod config;
+pub mod entry;
+mod env;
+mod error;
+mod failover;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
+mod gauges;
+mod handler;
+#[cfg(feature = "injected-bugs")]
+mod injected_bugs;
+mod inspect;
+mod keys;
+mod membership;
+pub mod payments;
+pub mod product_cache;
+mod replica;
+pub mod restore;
+pub mod route;
+mod routes;
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "tests may panic")]
+mod samples;
+pub mod shard;
+#[cfg(feature = "simulation")]
+pub mod simulation;
+mod start;
+pub mod webhooks;
+mod windowed_min;
+
+pub use audit::report::{AuditResult, ReplicaReport};
+pub use backup::BackupSnapshotError;
+pub use config::{Config, Timing};
+pub use env::Env;
+pub use error::Error;
+pub use failover::leadership::GroupStatus;
+pub use membership::change::ReplaceStage;
+pub use membership::replace::{ReplaceError, ReplaceProgress, Replacement};
+pub use membership::status::ClusterTopology;
+pub use start::Node;

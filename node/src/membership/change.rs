@@ -1,0 +1,415 @@
+//! Replaces one member of a shard's Raft group, one step at a time, on the shard's leader.
+//!
+//! The new node is added as a learner, catches up and replaces the old voter through joint consensus. Each
+//! step depends only on the logged membership and the request, so any leader can resume at any time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bincode::{Decode, Encode};
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::{BasicNode, ChangeMembers, Precondition, ServerState};
+use raft::members::Members;
+use raft::peer::Peers;
+use raft::types::{NodeId, Types};
+use tracing::info;
+
+use crate::failover::leadership;
+use crate::membership::status;
+use crate::replica::Replica;
+
+/// Maximum lag, in entries, at which the new node is promoted to voter.
+const PROMOTION_LAG_MAX: u64 = 64;
+
+/// The new node's state of a shard before it is added to the group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct PriorState {
+    /// Whether its own log lists it as a voter.
+    pub(crate) is_voter: bool,
+    /// The secret that identifies its shard history, if the shard is initialized.
+    pub(crate) origin: Option<[u8; 16]>,
+}
+
+/// Request to take the next replacement step in one shard.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct MembershipChangeRequest {
+    /// Nodes to remove. One of them is a voter until the new node is promoted.
+    pub(crate) outgoing: BTreeSet<NodeId>,
+    pub(crate) new: NodeId,
+    /// Peer address of the new node.
+    pub(crate) address: String,
+    /// Nodes that report a connection to the new node. It stays a learner until these include a quorum of
+    /// remaining voters.
+    pub(crate) connected_to_new: BTreeSet<NodeId>,
+    /// The new node's existing state, if it was queried. Required to add it to the group.
+    pub(crate) prior_state: Option<PriorState>,
+}
+
+/// Progress of a replacement in one shard.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ReplaceStage {
+    /// The new node has replaced the old one.
+    Done,
+    /// The new node is being added as a learner.
+    Adding,
+    /// The new node lags by this many entries; `None` until it has acknowledged one.
+    CatchingUp(Option<u64>),
+    /// The old node is the leader and is transferring leadership.
+    TransferringLeadership,
+    /// A membership change is being committed.
+    Swapping,
+    /// The replacement is blocked for the given reason.
+    Waiting(String),
+    /// The replacement is impossible for the given reason.
+    Refused(String),
+}
+
+/// Takes the next step of `request` if possible and returns the resulting stage.
+pub(crate) async fn step(
+    replica: &Replica,
+    peers: &Peers,
+    request: &MembershipChangeRequest,
+) -> ReplaceStage {
+    let raft = &replica.raft;
+    let metrics = raft.metrics().borrow_watched().clone();
+    if metrics.state != ServerState::Leader || !metrics.vote.committed {
+        return ReplaceStage::Waiting(not_leader(metrics.id));
+    }
+    if metrics.membership_config.log_id() != metrics.committed_membership_config.log_id() {
+        return ReplaceStage::Swapping;
+    }
+    let Some(members) = Members::from_log(&metrics.membership_config) else { return ReplaceStage::Adding };
+    let connected: BTreeSet<NodeId> = peers.connected().into_iter().chain([metrics.id]).collect();
+    if !members.contains(request.new)
+        && let Some(stage) =
+            check_prior_state(request.new, request.prior_state, status::origin(replica).await)
+    {
+        return stage;
+    }
+    match next_step(&members, request, metrics.id, leadership::lag(raft, request.new), &connected) {
+        ChangeStep::Report(stage) => stage,
+        ChangeStep::Change(change, retain, stage) => {
+            info!(shard = %replica.shard, going = ?request.outgoing, new = request.new, ?change, "changing membership");
+            // The change was computed from this membership, so it must not overwrite a concurrent change.
+            let last_membership_log_id = *metrics.membership_config.log_id();
+            let precondition = Precondition::LastMembershipLogId { last_membership_log_id };
+            match raft.change_membership_if(change, retain, [precondition]).await {
+                Ok(_) => stage,
+                Err(error) => ReplaceStage::Waiting(describe_change_error(metrics.id, &error)),
+            }
+        }
+        ChangeStep::TransferLeadership => {
+            let others = members.all_voters().into_iter().filter(|node| !request.outgoing.contains(node));
+            if let Some(node) =
+                leadership::least_lagging(raft, others.filter(|node| connected.contains(node)))
+            {
+                leadership::transfer(raft, node).await;
+            }
+            ReplaceStage::TransferringLeadership
+        }
+    }
+}
+
+/// Describes a failed membership change for the operator.
+fn describe_change_error(leader: NodeId, error: &RaftError<Types, ClientWriteError<Types>>) -> String {
+    match error {
+        RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => not_leader(leader),
+        RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => {
+            format!("node {leader} lost leadership; the change may still be committed")
+        }
+        RaftError::APIError(ClientWriteError::PreconditionFailed(_)) => {
+            "the membership changed concurrently".to_owned()
+        }
+        RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => match error {
+            ChangeMembershipError::InProgress(_) => "another membership change is in progress".to_owned(),
+            ChangeMembershipError::UncommittedLeaderLog(_) => {
+                format!("node {leader} has only just become the leader")
+            }
+            other => format!("node {leader} cannot change the membership: {other}"),
+        },
+        RaftError::Fatal(_) => format!("node {leader} is shutting down"),
+    }
+}
+
+fn not_leader(node: NodeId) -> String {
+    format!("node {node} is no longer the leader")
+}
+
+/// Returns the stage to report if the new node's history cannot be shown to match the group's `origin`. The
+/// node may already have part of this history, if an entry that added it was lost in a leader change.
+pub(crate) fn check_prior_state(
+    new: NodeId,
+    prior_state: Option<PriorState>,
+    origin: Option<[u8; 16]>,
+) -> Option<ReplaceStage> {
+    let Some(prior_state) = prior_state else {
+        return Some(ReplaceStage::Waiting(format!("the state of node {new} was not queried")));
+    };
+    let foreign = || {
+        ReplaceStage::Refused(format!(
+            "node {new} already has data from a different history: start it with an empty directory and an \
+             unused id"
+        ))
+    };
+    match (prior_state.origin, origin) {
+        _ if prior_state.is_voter => Some(foreign()),
+        (Some(theirs), Some(own)) if theirs != own => Some(foreign()),
+        (Some(_), None) => Some(ReplaceStage::Waiting(format!(
+            "node {new} has state for this shard, but the leader has none yet"
+        ))),
+        _ => None,
+    }
+}
+
+/// The next step of a replacement.
+#[derive(Debug, PartialEq, Eq)]
+enum ChangeStep {
+    /// Nothing to do now; report this stage.
+    Report(ReplaceStage),
+    /// A membership change, whether removed voters stay as learners, and the stage after it commits.
+    Change(ChangeMembers<NodeId, BasicNode>, bool, ReplaceStage),
+    /// Transfer leadership to another node.
+    TransferLeadership,
+}
+
+/// Computes the next step for a group led by `leader`. `lag` is the new node's lag in entries, if known.
+fn next_step(
+    members: &Members,
+    request: &MembershipChangeRequest,
+    leader: NodeId,
+    lag: Option<u64>,
+    connected: &BTreeSet<NodeId>,
+) -> ChangeStep {
+    let MembershipChangeRequest { outgoing, new, address, connected_to_new, .. } = request;
+    let new = *new;
+    if members.is_joint() {
+        return ChangeStep::Change(
+            ChangeMembers::ReplaceAllVoters(members.target_voters()),
+            false,
+            ReplaceStage::Swapping,
+        );
+    }
+    let voters = members.all_voters();
+    let mut outgoing_voters = voters.intersection(outgoing);
+    // Remove outgoing non-voters: learners that were lost before promotion, and voters that were replaced.
+    let non_voters: BTreeSet<NodeId> =
+        members.nodes().filter(|node| outgoing.contains(node) && !voters.contains(node)).collect();
+    let remove_non_voters =
+        |stage| ChangeStep::Change(ChangeMembers::RemoveNodes(non_voters.clone()), false, stage);
+    let old = match (outgoing_voters.next(), voters.contains(&new)) {
+        (None, true) if non_voters.is_empty() => return ChangeStep::Report(ReplaceStage::Done),
+        (None, true) => return remove_non_voters(ReplaceStage::Done),
+        (None, false) => {
+            return ChangeStep::Report(ReplaceStage::Refused(format!(
+                "neither node {new} nor any of {outgoing:?} is a member"
+            )));
+        }
+        (Some(_), true) => {
+            return ChangeStep::Report(ReplaceStage::Refused(format!(
+                "node {new} is already a member: the new node needs an unused id"
+            )));
+        }
+        (Some(&old), false) => old,
+    };
+    if let Some(other) = outgoing_voters.next() {
+        return ChangeStep::Report(ReplaceStage::Refused(format!(
+            "nodes {old} and {other} are both voters, but one was meant to replace the other"
+        )));
+    }
+    if !non_voters.is_empty() {
+        return remove_non_voters(ReplaceStage::Adding);
+    }
+    let node = || BTreeMap::from([(new, BasicNode::new(address))]);
+    match members.addresses.get(&new) {
+        None => return ChangeStep::Change(ChangeMembers::AddNodes(node()), true, ReplaceStage::Adding),
+        Some(known) if known != address => {
+            return ChangeStep::Change(ChangeMembers::SetNodes(node()), true, ReplaceStage::Adding);
+        }
+        Some(_) => {}
+    }
+    match lag {
+        None => return ChangeStep::Report(ReplaceStage::CatchingUp(None)),
+        Some(lag) if lag > PROMOTION_LAG_MAX => {
+            return ChangeStep::Report(ReplaceStage::CatchingUp(Some(lag)));
+        }
+        Some(_) => {}
+    }
+    let mut target_voters = voters;
+    target_voters.remove(&old);
+    // A cluster of five or seven can permanently lose several nodes, so do not wait for every voter.
+    if !members.is_quorum(&(&(&target_voters & connected_to_new) & connected)) {
+        if let Some(missing) = target_voters.difference(connected_to_new).next() {
+            return ChangeStep::Report(ReplaceStage::Waiting(format!(
+                "node {missing} cannot reach node {new} yet"
+            )));
+        }
+        if let Some(missing) = target_voters.difference(connected).next() {
+            return ChangeStep::Report(ReplaceStage::Waiting(format!(
+                "node {missing} is not connected to node {leader}"
+            )));
+        }
+    }
+    if leader == old {
+        return ChangeStep::TransferLeadership;
+    }
+    target_voters.insert(new);
+    ChangeStep::Change(ChangeMembers::ReplaceAllVoters(target_voters), false, ReplaceStage::Done)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OLD: NodeId = 2;
+    const NEW: NodeId = 4;
+
+    fn members(voters: &[&[NodeId]], learners: &[NodeId]) -> Members {
+        let voters: Vec<BTreeSet<NodeId>> = voters.iter().map(|set| set.iter().copied().collect()).collect();
+        let nodes = voters.iter().flatten().chain(learners);
+        let addresses = nodes.map(|&node| (node, address(node))).collect();
+        Members { log_index: Some(7), voters, addresses }
+    }
+
+    fn address(node: NodeId) -> String {
+        format!("node-{node}:9080")
+    }
+
+    fn request() -> MembershipChangeRequest {
+        MembershipChangeRequest {
+            outgoing: [OLD].into(),
+            new: NEW,
+            address: address(NEW),
+            connected_to_new: [1, 2, 3].into(),
+            prior_state: None,
+        }
+    }
+
+    /// Returns the next step when all nodes are connected and the new node has caught up.
+    fn step_for(members: &Members) -> ChangeStep {
+        next_step(members, &request(), 1, Some(0), &[1, 2, 3, 4].into())
+    }
+
+    #[test]
+    fn each_membership_has_a_next_step() {
+        let voters = ChangeMembers::ReplaceAllVoters([1, 3, NEW].into());
+        let node = BTreeMap::from([(NEW, BasicNode::new(address(NEW)))]);
+        let steps = [
+            (
+                members(&[&[1, 2, 3]], &[]),
+                ChangeStep::Change(ChangeMembers::AddNodes(node), true, ReplaceStage::Adding),
+            ),
+            (members(&[&[1, 2, 3]], &[NEW]), ChangeStep::Change(voters.clone(), false, ReplaceStage::Done)),
+            (
+                members(&[&[1, 2, 3], &[1, 3, NEW]], &[]),
+                ChangeStep::Change(voters, false, ReplaceStage::Swapping),
+            ),
+            (
+                members(&[&[1, 3, NEW]], &[OLD]),
+                ChangeStep::Change(ChangeMembers::RemoveNodes([OLD].into()), false, ReplaceStage::Done),
+            ),
+            (members(&[&[1, 3, NEW]], &[]), ChangeStep::Report(ReplaceStage::Done)),
+        ];
+        for (members, expected) in steps {
+            assert_eq!(step_for(&members), expected, "{members:?}");
+        }
+    }
+
+    #[test]
+    fn foreign_history_is_rejected() {
+        let check_prior_state = |prior_state, own| check_prior_state(NEW, prior_state, own);
+        let with = |is_voter, origin| Some(PriorState { is_voter, origin });
+        let (ours, theirs) = (Some([1; 16]), Some([2; 16]));
+        assert_eq!(check_prior_state(with(false, None), ours), None, "empty node");
+        assert_eq!(check_prior_state(with(false, ours), ours), None, "same history");
+        for prior_state in [with(true, None), with(false, theirs)] {
+            assert!(
+                matches!(check_prior_state(prior_state, ours), Some(ReplaceStage::Refused(_))),
+                "{prior_state:?}"
+            );
+        }
+        for (prior_state, own) in [(None, ours), (with(false, theirs), None)] {
+            assert!(
+                matches!(check_prior_state(prior_state, own), Some(ReplaceStage::Waiting(_))),
+                "{prior_state:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn promotion_waits_until_safe() {
+        let (with_learner, all) = (members(&[&[1, 2, 3]], &[NEW]), BTreeSet::from([1, 2, 3, 4]));
+        let behind = next_step(&with_learner, &request(), 1, Some(PROMOTION_LAG_MAX + 1), &all);
+        assert_eq!(behind, ChangeStep::Report(ReplaceStage::CatchingUp(Some(PROMOTION_LAG_MAX + 1))));
+        assert!(matches!(
+            next_step(&with_learner, &request(), 1, None, &all),
+            ChangeStep::Report(ReplaceStage::CatchingUp(_))
+        ));
+        // The remaining voters must reach the new node; the old node need not.
+        let early = MembershipChangeRequest { connected_to_new: [1, 2].into(), ..request() };
+        let ChangeStep::Report(ReplaceStage::Waiting(reason)) =
+            next_step(&with_learner, &early, 1, Some(0), &all)
+        else {
+            panic!("node 3 cannot reach the new node");
+        };
+        assert!(reason.contains("node 3 cannot reach node 4"), "{reason}");
+        let without_old = MembershipChangeRequest { connected_to_new: [1, 3].into(), ..request() };
+        assert!(matches!(next_step(&with_learner, &without_old, 1, Some(0), &all), ChangeStep::Change(..)));
+        let ChangeStep::Report(ReplaceStage::Waiting(reason)) =
+            next_step(&with_learner, &request(), 1, Some(0), &[1, 2, 4].into())
+        else {
+            panic!("node 3 is disconnected");
+        };
+        assert!(reason.contains("node 3"), "{reason}");
+        // The old node may be down, which is the usual reason to replace it.
+        assert!(matches!(
+            next_step(&with_learner, &request(), 1, Some(0), &[1, 3, 4].into()),
+            ChangeStep::Change(..)
+        ));
+        assert_eq!(next_step(&with_learner, &request(), OLD, Some(0), &all), ChangeStep::TransferLeadership);
+    }
+
+    #[test]
+    fn refuses_invalid_requests_and_updates_changed_address() {
+        let refused = |members: &Members| match step_for(members) {
+            ChangeStep::Report(ReplaceStage::Refused(reason)) => reason,
+            other => panic!("{other:?}"),
+        };
+        assert!(refused(&members(&[&[1, 3, 5]], &[])).contains("neither node 4 nor any of {2} is a member"));
+        assert!(refused(&members(&[&[1, 2, NEW]], &[])).contains("node 4 is already a member"));
+        let elsewhere = MembershipChangeRequest { address: "elsewhere:1".into(), ..request() };
+        let moved = next_step(&members(&[&[1, 2, 3]], &[NEW]), &elsewhere, 1, Some(0), &[1, 2, 3].into());
+        assert!(matches!(moved, ChangeStep::Change(ChangeMembers::SetNodes(_), true, ReplaceStage::Adding)));
+    }
+    /// Node 5 was lost while replacing node 2, so some shards have node 5 as a voter and others node 2.
+    #[test]
+    fn replaces_whichever_outgoing_node_votes() {
+        let request = MembershipChangeRequest { outgoing: [OLD, 5].into(), ..request() };
+        let step_for = |members: &Members| next_step(members, &request, 1, Some(0), &[1, 3, 4].into());
+        let voters = ChangeStep::Change(
+            ChangeMembers::ReplaceAllVoters([1, 3, NEW].into()),
+            false,
+            ReplaceStage::Done,
+        );
+        assert_eq!(step_for(&members(&[&[1, 3, 5]], &[NEW])), voters);
+        assert_eq!(step_for(&members(&[&[1, 2, 3]], &[NEW])), voters);
+        let cleared = |stage| ChangeStep::Change(ChangeMembers::RemoveNodes([5].into()), false, stage);
+        assert_eq!(
+            step_for(&members(&[&[1, 2, 3]], &[5, NEW])),
+            cleared(ReplaceStage::Adding),
+            "node 5 was a learner"
+        );
+        assert_eq!(step_for(&members(&[&[1, 3, NEW]], &[5])), cleared(ReplaceStage::Done));
+        assert_eq!(step_for(&members(&[&[1, 3, NEW]], &[])), ChangeStep::Report(ReplaceStage::Done));
+        let both = step_for(&members(&[&[1, 2, 5]], &[NEW]));
+        assert!(
+            matches!(both, ChangeStep::Report(ReplaceStage::Refused(_))),
+            "one node must not replace two voters: {both:?}"
+        );
+    }
+
+    #[test]
+    fn unrelated_learner_is_left_alone() {
+        let step = next_step(&members(&[&[1, 2, 3]], &[6, NEW]), &request(), 1, Some(0), &[1, 2, 3].into());
+        assert!(matches!(step, ChangeStep::Change(ChangeMembers::ReplaceAllVoters(_), ..)), "{step:?}");
+    }
+}

@@ -1,0 +1,68 @@
+//! Keeps each shard's shared membership in sync with its Raft log.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use openraft::async_runtime::watch::WatchReceiver;
+use raft::members::Members;
+use raft::peer::Peers;
+use raft::types::NodeId;
+use tokio_util::sync::CancellationToken;
+
+use crate::replica::Replica;
+use crate::{Config, Error};
+
+/// Rejects a configuration with more or fewer nodes than the stored membership. The stored one would stay in effect, and the
+/// cluster would not tolerate the failures that the operator expects. Ids may differ, because a replacement changes them.
+pub(crate) async fn check_size(config: &Config, replicas: &[Replica]) -> Result<(), Error> {
+    let configured = config.members.len();
+    for replica in replicas {
+        let voters = replica.raft.with_raft_state(|state| {
+            state.membership_state.effective().membership().get_joint_config().last().cloned()
+        });
+        let voters =
+            voters.await.map_err(|fatal| Error::Raft { shard: replica.shard, reason: fatal.to_string() })?;
+        if let Some(stored) = voters.filter(|voters| !voters.is_empty() && voters.len() != configured) {
+            return Err(Error::Resized {
+                path: config.data.clone(),
+                stored: Vec::from_iter(stored),
+                configured,
+            });
+        }
+    }
+    Ok(())
+}
+
+/// Updates one shard's shared membership and connects to new members until `stop` is cancelled. Addresses in
+/// `configured` take precedence over those in the log.
+pub(crate) async fn sync(
+    replicas: Arc<[Replica]>,
+    shard: usize,
+    configured: Arc<BTreeMap<NodeId, String>>,
+    peers: Peers,
+    stop: CancellationToken,
+) {
+    let replica = &replicas[shard];
+    let mut metrics = replica.raft.server_metrics();
+    loop {
+        let members = Members::from_log(&metrics.borrow_and_update().membership_config);
+        if let Some(members) = members
+            && replica.membership.set(members.clone())
+        {
+            let own_id = *replica.raft.node_id();
+            for (node, address) in members.addresses.iter().filter(|(node, _)| **node != own_id) {
+                if !configured.contains_key(node) {
+                    peers.set_address(*node, address);
+                }
+            }
+            // Connecting fails only during shutdown.
+            drop(peers.connect());
+        }
+        tokio::select! {
+            () = stop.cancelled() => return,
+            changed = metrics.changed() => if changed.is_err() {
+                return;
+            },
+        }
+    }
+}

@@ -1,0 +1,9 @@
+//! Cluster membership: bootstrap, node replacement and activation of rules versions.
+
+pub(crate) mod bootstrap;
+pub(crate) mod change;
+pub(crate) mod members;
+pub(crate) mod preflight;
+pub(crate) mod replace;
+pub(crate) mod rules;
+pub(crate) mod status;

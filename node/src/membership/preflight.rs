@@ -1,0 +1,311 @@
+//! Collects member status before a replacement and decides which shards can proceed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use raft::members::Members;
+use raft::replacement_history::ReplacementHistory;
+use raft::types::NodeId;
+use tokio::time::Instant;
+
+use crate::Node;
+use crate::membership::status::{self, PeerStatus, StatusRequest};
+
+/// Timeout for a node's status response.
+pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Merged view of the cluster before a replacement step.
+#[derive(Debug, Default)]
+pub(crate) struct ReplacementPreflight {
+    /// Newest reported membership of each shard.
+    pub(crate) members: Vec<Members>,
+    /// Union of the replacement histories of all responding nodes.
+    pub(crate) replacements: ReplacementHistory,
+    /// Response or error from each queried node.
+    responses: BTreeMap<NodeId, Result<MemberView, String>>,
+}
+
+/// The parts of a node's status that are tracked per node.
+#[derive(Debug)]
+struct MemberView {
+    connected: BTreeSet<NodeId>,
+    replacements: ReplacementHistory,
+}
+
+impl Node {
+    /// Queries every voter except `new` and the nodes that it replaces.
+    pub(crate) async fn preflight(&self, old: NodeId, new: NodeId) -> ReplacementPreflight {
+        let replacements = self.registry.replacements();
+        let mut skipped = replacements.nodes_to_remove(old, new).unwrap_or_default();
+        skipped.extend([old, new]);
+        let members = self.replicas.iter().map(|replica| replica.membership.get()).collect();
+        let mut preflight = ReplacementPreflight { members, replacements, responses: BTreeMap::new() };
+        let deadline = Instant::now() + STATUS_TIMEOUT;
+        // Responses may reveal more voters, so repeat until all are queried.
+        loop {
+            let known = preflight.voters().into_iter().chain([self.config.node]);
+            let pending: BTreeSet<NodeId> = known
+                .filter(|node| !skipped.contains(node) && !preflight.responses.contains_key(node))
+                .collect();
+            if pending.is_empty() {
+                return preflight;
+            }
+            let requests = pending
+                .into_iter()
+                .map(|node| async move { (node, self.fetch_status(node, deadline).await) });
+            for (node, status) in futures_util::future::join_all(requests).await {
+                preflight.record(node, status);
+            }
+        }
+    }
+
+    async fn fetch_status(&self, node: NodeId, deadline: Instant) -> Result<PeerStatus, String> {
+        let request = StatusRequest { include_origins: false };
+        if node == self.config.node {
+            let (http, peers, registry) = (&self.config.http, &self.peers, &self.registry);
+            return Ok(status::local(node, http, peers, registry, &self.replicas, request).await);
+        }
+        status::fetch(&self.peers, node, request, deadline).await.map_err(|error| error.to_string())
+    }
+}
+
+impl ReplacementPreflight {
+    fn record(&mut self, node: NodeId, status: Result<PeerStatus, String>) {
+        let response = status.map(|PeerStatus { connected, replacements, shards, .. }| {
+            for (known, reported) in self.members.iter_mut().zip(shards) {
+                *known = std::mem::take(known).newer(reported.members.unwrap_or_default());
+            }
+            self.replacements = std::mem::take(&mut self.replacements).merge(&replacements);
+            MemberView { connected, replacements }
+        });
+        self.responses.insert(node, response);
+    }
+
+    /// Returns the nodes that vote in at least one shard.
+    pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
+        self.members.iter().flat_map(Members::all_voters).collect()
+    }
+
+    /// Returns the nodes to remove when `new` replaces `old`.
+    ///
+    /// # Errors
+    /// Fails if the replacement is neither in progress nor valid to start, or if another one must finish
+    /// first.
+    pub(crate) fn outgoing(&self, old: NodeId, new: NodeId) -> Result<BTreeSet<NodeId>, String> {
+        let outgoing =
+            self.replacements.nodes_to_remove(old, new).map_err(|conflict| conflict.to_string())?;
+        if self.replacements.same_lineage(old, new) {
+            return Ok(outgoing);
+        }
+        let voters = self.voters();
+        if !voters.contains(&old) && !self.replacements.is_replacement(old) {
+            return Err(format!(
+                "node {old} is not a member, and no replacement by node {new} is recorded: `--old` names \
+                 the node to remove and `--new` the node to add; `flashsale cluster status` lists the \
+                 members"
+            ));
+        }
+        if voters.contains(&new) {
+            return Err(format!("node {new} is already a member: the new node needs an unused id"));
+        }
+        Ok(outgoing)
+    }
+
+    /// Returns whether the replacement is complete in every shard.
+    pub(crate) fn is_complete(&self, outgoing: &BTreeSet<NodeId>, new: NodeId) -> bool {
+        self.members.iter().all(|members| is_complete(members, outgoing, new))
+    }
+
+    /// Returns the reason each shard must wait, in shard order, or `None` where it can proceed.
+    ///
+    /// The remaining voters that respond must form a quorum, so that the shard depends on neither the old
+    /// node nor the new one. A joint configuration is always allowed to finish.
+    pub(crate) fn blockers(&self, outgoing: &BTreeSet<NodeId>, new: NodeId) -> Vec<Option<String>> {
+        let blocker = |members: &Members| {
+            if members.is_joint() || is_complete(members, outgoing, new) {
+                return None;
+            }
+            let voters = members.all_voters();
+            let removed = voters.intersection(outgoing).next();
+            let mut remaining = voters.iter().filter(|node| !outgoing.contains(node) && **node != new);
+            let responding =
+                remaining.clone().copied().filter(|node| matches!(self.responses.get(node), Some(Ok(_))));
+            if members.is_quorum(&responding.collect()) {
+                return None;
+            }
+            remaining.find_map(|node| {
+                let reason = match self.responses.get(node) {
+                    Some(Ok(_)) => return None,
+                    Some(Err(reason)) => reason,
+                    None => "not queried",
+                };
+                let without = removed.map_or_else(String::new, |removed| format!(" and node {removed}"));
+                Some(format!(
+                    "node {node} is not responding ({reason}): there is no quorum without it{without}; bring \
+                     it back first"
+                ))
+            })
+        };
+        self.members.iter().map(blocker).collect()
+    }
+
+    /// Returns the first blocker if every unfinished shard is blocked.
+    pub(crate) fn global_blocker(&self, outgoing: &BTreeSet<NodeId>, new: NodeId) -> Option<String> {
+        let blockers = self.blockers(outgoing, new);
+        let mut unfinished =
+            self.members.iter().zip(&blockers).filter(|(m, _)| !is_complete(m, outgoing, new));
+        let all_blocked = unfinished.clone().all(|(_, blocker)| blocker.is_some());
+        unfinished.next().and_then(|(_, blocker)| blocker.clone()).filter(|_| all_blocked)
+    }
+
+    /// Returns the nodes that report a connection to `new`.
+    pub(crate) fn connected_to(&self, new: NodeId) -> BTreeSet<NodeId> {
+        let reported =
+            self.responses.iter().filter_map(|(&node, reported)| Some((node, reported.as_ref().ok()?)));
+        reported.filter(|(_, response)| response.connected.contains(&new)).map(|(node, _)| node).collect()
+    }
+
+    /// Returns, in id order, the responding nodes that lack part of `history`, excluding `outgoing` nodes.
+    pub(crate) fn outdated_nodes(
+        &self,
+        history: &ReplacementHistory,
+        outgoing: &BTreeSet<NodeId>,
+    ) -> Vec<NodeId> {
+        let responses = self.responses.iter().filter(|(node, _)| !outgoing.contains(node));
+        let outdated = responses.filter(|(_, response)| {
+            response.as_ref().is_ok_and(|response| !response.replacements.is_superset(history))
+        });
+        outdated.map(|(&node, _)| node).collect()
+    }
+}
+
+/// Returns whether a group has `new` as a voter, no `outgoing` node and no joint configuration.
+fn is_complete(members: &Members, outgoing: &BTreeSet<NodeId>, new: NodeId) -> bool {
+    !members.is_joint() && members.is_voter(new) && !members.nodes().any(|node| outgoing.contains(&node))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::membership::status::PeerShardStatus;
+
+    fn members(voters: &[&[NodeId]], learners: &[NodeId]) -> Members {
+        let voters: Vec<BTreeSet<NodeId>> = voters.iter().map(|set| set.iter().copied().collect()).collect();
+        let nodes = voters.iter().flatten().chain(learners);
+        let addresses = nodes.map(|&node| (node, format!("node-{node}:9080"))).collect();
+        Members { log_index: Some(7), voters, addresses }
+    }
+
+    /// Builds a preflight in which the `up` nodes responded and the `down` nodes did not.
+    fn preflight(
+        members: Vec<Members>,
+        replacements: ReplacementHistory,
+        up: &[NodeId],
+        down: &[NodeId],
+    ) -> ReplacementPreflight {
+        let mut preflight =
+            ReplacementPreflight { members, replacements: replacements.clone(), responses: BTreeMap::new() };
+        for &node in up {
+            preflight.record(node, Ok(peer_status(node, replacements.clone(), Vec::new())));
+        }
+        down.iter().for_each(|&node| preflight.record(node, Err("connection refused".into())));
+        preflight
+    }
+
+    fn peer_status(
+        node: NodeId,
+        replacements: ReplacementHistory,
+        shards: Vec<PeerShardStatus>,
+    ) -> PeerStatus {
+        PeerStatus { node, http: String::new(), connected: [5].into(), replacements, shards }
+    }
+
+    /// Node 4 has replaced node 3 in the first shard and is still a learner in the second.
+    fn halfway() -> Vec<Members> {
+        vec![members(&[&[1, 2, 4]], &[]), members(&[&[1, 2, 3]], &[4])]
+    }
+
+    #[test]
+    fn replacing_lost_new_node_also_removes_its_predecessor() {
+        let preflight = preflight(halfway(), ReplacementHistory::from_pair(3, 4), &[1, 2], &[]);
+        let outgoing = preflight.outgoing(4, 5).expect("valid replacement");
+        assert_eq!(outgoing, [3, 4].into());
+        assert_eq!(preflight.blockers(&outgoing, 5), [None, None], "neither outgoing node is needed");
+        assert!(!preflight.is_complete(&outgoing, 5));
+        let reason = preflight.outgoing(3, 5).expect_err("refused");
+        assert!(reason.contains("node 4 is still replacing node 3"), "{reason}");
+    }
+
+    #[test]
+    fn each_shard_uses_its_own_voters() {
+        // Node 2 is lost while node 4 is replacing node 3.
+        let mut preflight = preflight(halfway(), ReplacementHistory::from_pair(3, 4), &[1, 4], &[2, 3]);
+        let outgoing = preflight.outgoing(2, 6).expect("independent replacement");
+        let blockers = preflight.blockers(&outgoing, 6);
+        assert_eq!(blockers[0], None, "nodes 1 and 4 are up");
+        let reason = blockers[1].as_deref().expect("node 3 is down");
+        assert!(reason.starts_with("node 3 is not responding") && reason.contains("and node 2"), "{reason}");
+        assert_eq!(preflight.global_blocker(&outgoing, 6), None, "one shard can proceed");
+        preflight.members.reverse();
+        assert_eq!(preflight.global_blocker(&outgoing, 6), None, "the last shard can proceed");
+        let outgoing = preflight.outgoing(3, 4).expect("in progress");
+        let reason = preflight.global_blocker(&outgoing, 4).expect("all unfinished shards are blocked");
+        assert!(reason.starts_with("node 2 is not responding"), "{reason}");
+    }
+
+    #[test]
+    fn joint_configuration_is_never_blocked() {
+        let changing = vec![members(&[&[1, 2, 3], &[1, 2, 4]], &[]), members(&[&[1, 2, 3]], &[])];
+        let preflight = preflight(changing, ReplacementHistory::from_pair(3, 4), &[1], &[2]);
+        let blockers = preflight.blockers(&[3].into(), 4);
+        assert!(blockers[0].is_none() && blockers[1].is_some(), "{blockers:?}");
+    }
+
+    #[test]
+    fn invalid_unrecorded_replacement_is_refused() {
+        let all = vec![members(&[&[1, 2, 3]], &[])];
+        let preflight = preflight(all, ReplacementHistory::default(), &[1, 2, 3], &[]);
+        let outgoing = preflight.outgoing(9, 3).expect_err("refused");
+        assert!(outgoing.contains("node 9 is not a member") && outgoing.contains("`--old`"), "{outgoing}");
+        assert!(
+            preflight.outgoing(4, 3).expect_err("refused").contains("node 4 is not a member"),
+            "old and new are swapped"
+        );
+        assert!(preflight.outgoing(2, 3).expect_err("refused").contains("node 3 is already a member"));
+        assert_eq!(preflight.outgoing(2, 4), Ok([2].into()));
+    }
+
+    #[test]
+    fn replacement_recorded_by_any_member_is_recognized() {
+        let all = vec![members(&[&[1, 2, 4]], &[])];
+        let mut preflight = preflight(all, ReplacementHistory::default(), &[1], &[]);
+        assert!(preflight.outgoing(3, 4).is_err(), "node 4 may have replaced a different node");
+        preflight.record(2, Ok(peer_status(2, ReplacementHistory::from_pair(3, 4), Vec::new())));
+        let outgoing = preflight.outgoing(3, 4).expect("node 2 recorded the replacement");
+        assert!(preflight.is_complete(&outgoing, 4));
+        assert_eq!(preflight.outdated_nodes(&ReplacementHistory::from_pair(3, 4), &outgoing), [1]);
+        assert_eq!(preflight.outdated_nodes(&ReplacementHistory::from_pair(3, 4), &[1].into()), [0; 0]);
+    }
+
+    #[test]
+    fn merges_newest_membership_and_reported_connections() {
+        let mut preflight =
+            preflight(vec![members(&[&[1, 2, 3]], &[])], ReplacementHistory::default(), &[1], &[2]);
+        let newer = Members { log_index: Some(8), ..members(&[&[1, 2, 4]], &[]) };
+        let shards = vec![PeerShardStatus { members: Some(newer.clone()), origin: None }];
+        preflight.record(4, Ok(peer_status(4, ReplacementHistory::default(), shards)));
+        assert_eq!(preflight.members, [newer]);
+        assert_eq!(preflight.connected_to(5), [1, 4].into());
+        assert_eq!(preflight.connected_to(6), [].into());
+    }
+
+    #[test]
+    fn five_nodes_need_three_remaining_voters() {
+        let global_blocker = |up: &[NodeId], down: &[NodeId]| {
+            preflight(vec![members(&[&[1, 2, 3, 4, 5]], &[])], ReplacementHistory::default(), up, down)
+                .global_blocker(&[5].into(), 6)
+        };
+        assert_eq!(global_blocker(&[1, 2, 3], &[4]), None);
+        assert!(global_blocker(&[1, 2, 5], &[3, 4]).is_some());
+    }
+}

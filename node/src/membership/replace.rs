@@ -1,0 +1,330 @@
+//! Replaces a member of a running cluster in every shard's Raft group.
+//!
+//! The node that receives the request asks each shard's leader to take the next step and reports what
+//! remains. Steps depend only on the shard memberships and the replacement history, which the reachable
+//! members persist before the first step. The request can therefore be repeated at any time, on any member,
+//! until the replacement is done.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use engine::{ShardId, codec};
+use futures_util::StreamExt;
+use raft::peer::Refusal;
+use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
+use raft::types::NodeId;
+use tokio::time::Instant;
+use tracing::info;
+
+use crate::membership::change::{self, MembershipChangeRequest, PriorState, ReplaceStage};
+use crate::membership::preflight::{ReplacementPreflight, STATUS_TIMEOUT};
+use crate::membership::status::{self, PeerShardStatus, StatusRequest};
+use crate::replica::Replica;
+use crate::{Node, call, handler};
+
+/// Overall timeout of one call. Shorter than the client's timeout.
+const REPLACE_TIMEOUT: Duration = Duration::from_secs(4);
+/// Number of shards processed concurrently.
+const CONCURRENCY: usize = 16;
+
+/// Request to replace one node with another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Replacement {
+    /// The node to remove.
+    pub old: NodeId,
+    /// The node to add. Its id must never have been used in this cluster.
+    pub new: NodeId,
+    /// Peer address of the new node, as `host:port`.
+    pub address: String,
+}
+
+/// Progress of a replacement.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplaceProgress {
+    /// Whether the replacement is complete.
+    pub done: bool,
+    /// Stage of every shard.
+    pub shards: Vec<(ShardId, ReplaceStage)>,
+    /// Reason for waiting before the first shard starts or after the last one finishes.
+    pub waiting: Option<String>,
+}
+
+/// Error replacing a node.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReplaceError {
+    /// The replacement was refused, temporarily or permanently.
+    #[error("{0}")]
+    Refused(String),
+    /// This node is being added or removed, so its view of the cluster is incomplete.
+    #[error("this node is being added or removed; send the request to another member")]
+    WrongNode,
+}
+
+impl Node {
+    /// Advances `replacement` as far as is currently possible. Call repeatedly until it is done. Cancel safe.
+    ///
+    /// # Errors
+    /// Fails if the replacement cannot proceed. Completed steps are not rolled back.
+    pub async fn replace(&self, replacement: &Replacement) -> Result<ReplaceProgress, ReplaceError> {
+        let deadline = Instant::now() + REPLACE_TIMEOUT;
+        let Replacement { old, new, .. } = *replacement;
+        if self.config.members.len() == 1 {
+            return Err(ReplaceError::Refused(
+                "a single node cannot be replaced while it runs; stop it and move its data directory, or use \
+                 `flashsale backup` and `flashsale restore`".to_owned(),
+            ));
+        }
+        if old == new {
+            return Err(ReplaceError::Refused(format!(
+                "node {new} cannot replace itself: the new node needs an unused id"
+            )));
+        }
+        let preflight = self.preflight(old, new).await;
+        let outgoing = preflight.outgoing(old, new).map_err(ReplaceError::Refused)?;
+        let is_complete = preflight.is_complete(&outgoing, new);
+        let own_id = self.config.node;
+        if outgoing.contains(&own_id) || (own_id == new && !is_complete) {
+            return Err(ReplaceError::WrongNode);
+        }
+        let (mut prior_states, mut blockers) = (Vec::new(), Vec::new());
+        if !is_complete {
+            prior_states = self.check_new_node(replacement, &preflight).await?;
+            if let Some(reason) = preflight.global_blocker(&outgoing, new) {
+                return Err(ReplaceError::Refused(reason));
+            }
+            if let Some(reason) = self.record_start(replacement, &preflight, &outgoing, deadline).await? {
+                return Ok(self.not_started(&reason));
+            }
+            blockers = preflight.blockers(&outgoing, new);
+        }
+        let connected_to_new = preflight.connected_to(new);
+        let step = |(index, replica)| {
+            let (address, prior_state) = (replacement.address.clone(), prior_states.get(index).copied());
+            let request = MembershipChangeRequest {
+                outgoing: outgoing.clone(),
+                new,
+                address,
+                connected_to_new: connected_to_new.clone(),
+                prior_state,
+            };
+            let blocker = blockers.get(index).cloned().flatten();
+            async move {
+                match blocker {
+                    Some(blocker) => ReplaceStage::Waiting(blocker),
+                    None => self.step(replica, request, deadline).await,
+                }
+            }
+        };
+        let steps: Vec<_> = self.replicas.iter().enumerate().map(step).collect();
+        let stages: Vec<ReplaceStage> =
+            futures_util::stream::iter(steps).buffered(CONCURRENCY).collect().await;
+        let shards: Vec<(ShardId, ReplaceStage)> =
+            self.replicas.iter().map(|replica| replica.shard).zip(stages).collect();
+        let refused = shards.iter().find_map(|(shard, stage)| match stage {
+            ReplaceStage::Refused(reason) => Some(format!("{reason} (shard {shard})")),
+            _ => None,
+        });
+        if let Some(reason) = refused {
+            return Err(ReplaceError::Refused(reason));
+        }
+        let all_done = shards.iter().all(|(_, stage)| *stage == ReplaceStage::Done);
+        let waiting = if all_done { self.retire(&preflight, outgoing, new, deadline).await } else { None };
+        Ok(ReplaceProgress { done: all_done && waiting.is_none(), shards, waiting })
+    }
+
+    /// Checks that the new node is reachable and in this cluster, and returns its state of each shard.
+    async fn check_new_node(
+        &self,
+        replacement: &Replacement,
+        preflight: &ReplacementPreflight,
+    ) -> Result<Vec<PriorState>, ReplaceError> {
+        let Replacement { old, new, address } = replacement;
+        let is_started = preflight.replacements.same_lineage(*old, *new);
+        let refuse = |reason: String| {
+            let hint = format!("; if it is permanently lost, replace it with another node: `--old {new}`");
+            let hint = if is_started { hint.as_str() } else { "" };
+            ReplaceError::Refused(format!("node {new} cannot join: {reason}{hint}"))
+        };
+        let request = StatusRequest { include_origins: true };
+        let is_connected = self.peers.connected().contains(new);
+        if !is_connected || self.peers.address(*new).as_deref() != Some(address) {
+            let probed = self.peers.probe(*new, address).await;
+            probed.map_err(|error| refuse(error.to_string()))?;
+            if !self.config.members.contains_key(new) {
+                self.peers.set_address(*new, address);
+            }
+        }
+        let deadline = Instant::now() + STATUS_TIMEOUT;
+        let status = status::fetch(&self.peers, *new, request, deadline).await;
+        let status = status.map_err(|error| refuse(error.to_string()))?;
+        if status.shards.len() != self.replicas.len() {
+            let (theirs, ours) = (status.shards.len(), self.replicas.len());
+            return Err(refuse(format!("it has {theirs} shards, but this cluster has {ours}")));
+        }
+        let prior_state = |shard: PeerShardStatus| PriorState {
+            is_voter: shard.members.is_some_and(|members| members.is_voter(*new)),
+            origin: shard.origin,
+        };
+        let prior_states: Vec<PriorState> = status.shards.into_iter().map(prior_state).collect();
+        if !is_started {
+            self.check_prior_states(*new, &prior_states, preflight).await?;
+        }
+        Ok(prior_states)
+    }
+
+    /// Rejects a new node with a foreign history before the replacement is recorded. Each shard's leader
+    /// repeats the check, because the local replica may not be initialized yet.
+    async fn check_prior_states(
+        &self,
+        new: NodeId,
+        prior_states: &[PriorState],
+        preflight: &ReplacementPreflight,
+    ) -> Result<(), ReplaceError> {
+        for ((replica, prior_state), members) in
+            self.replicas.iter().zip(prior_states).zip(&preflight.members)
+        {
+            let origin = status::origin(replica).await;
+            let rejection = change::check_prior_state(new, Some(*prior_state), origin);
+            if let Some(ReplaceStage::Refused(reason)) = rejection.filter(|_| !members.contains(new)) {
+                return Err(ReplaceError::Refused(reason));
+            }
+        }
+        Ok(())
+    }
+
+    /// Persists the replacement on the new node, then on each responding member in id order. Returns the
+    /// reason to wait if a node fails to persist it.
+    ///
+    /// The fixed order resolves conflicts between concurrent replacements: the winner is the first to reach
+    /// the new node if they share it, and otherwise the first to reach a member that both must update.
+    async fn record_start(
+        &self,
+        replacement: &Replacement,
+        preflight: &ReplacementPreflight,
+        going: &BTreeSet<NodeId>,
+        deadline: Instant,
+    ) -> Result<Option<String>, ReplaceError> {
+        let Replacement { old, new, .. } = *replacement;
+        let mut history = preflight.replacements.clone();
+        if !history.same_lineage(old, new) {
+            history = history.merge(&ReplacementHistory::from_pair(old, new));
+            info!(old, new, ?going, "starting node replacement");
+        }
+        let outdated = preflight.outdated_nodes(&history, going);
+        let outdated = outdated.first().map(|_| new).into_iter().chain(outdated.iter().copied());
+        let update = ReplacementUpdate { history, starts: Some((old, new)) };
+        for node in outdated {
+            match self.send_update(node, &update, deadline).await {
+                Ok(None) => {}
+                Ok(Some(conflict)) => return Err(ReplaceError::Refused(conflict)),
+                Err(reason) => {
+                    return Ok(Some(format!(
+                        "node {node} has not yet recorded that node {new} replaces node {old}: {reason}"
+                    )));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    fn not_started(&self, reason: &str) -> ReplaceProgress {
+        let shards =
+            self.replicas.iter().map(|replica| (replica.shard, ReplaceStage::Waiting(reason.to_owned())));
+        ReplaceProgress { done: false, shards: shards.collect(), waiting: Some(reason.to_owned()) }
+    }
+
+    /// Sends a replacement update to `node`. Returns `Ok(Some(reason))` if it conflicts with that node's
+    /// history, and `Err` if it was not persisted for another reason.
+    async fn send_update(
+        &self,
+        node: NodeId,
+        update: &ReplacementUpdate,
+        deadline: Instant,
+    ) -> Result<Option<String>, String> {
+        if node == self.config.node {
+            let recorded =
+                handler::record_replacements(node, &self.registry, &self.peers, update.clone()).await;
+            return recorded.map_err(|refusal| refusal.to_string());
+        }
+        let body = Bytes::from(codec::encode(update));
+        let response = self.peers.call(node, 0, call::REPLACEMENT_HISTORY, body, deadline).await;
+        let response = response.map_err(|error| error.to_string())?;
+        codec::decode(&response).map_err(|error| error.to_string())
+    }
+
+    async fn step(
+        &self,
+        replica: &Replica,
+        request: MembershipChangeRequest,
+        deadline: Instant,
+    ) -> ReplaceStage {
+        let leader = *replica.leader.borrow();
+        let timed_out = || ReplaceStage::Waiting("the leader did not respond in time".into());
+        match leader {
+            None => ReplaceStage::Waiting("no leader is known".into()),
+            Some(leader) if leader == self.config.node => {
+                let step = change::step(replica, &self.peers, &request);
+                tokio::time::timeout_at(deadline, step).await.unwrap_or_else(|_| timed_out())
+            }
+            Some(leader) => {
+                let body = Bytes::from(codec::encode(&request));
+                match self.peers.call(leader, replica.shard.0, call::MEMBERSHIP_CHANGE, body, deadline).await
+                {
+                    Ok(response) => codec::decode(&response).unwrap_or_else(|_| timed_out()),
+                    Err(error) => ReplaceStage::Waiting(error.to_string()),
+                }
+            }
+        }
+    }
+
+    /// Notifies every member that the `outgoing` nodes are retired. Returns a reason to wait until the new
+    /// node and a quorum of the other members have persisted that. The remaining members may be lost and
+    /// awaiting their own replacement.
+    async fn retire(
+        &self,
+        preflight: &ReplacementPreflight,
+        outgoing: BTreeSet<NodeId>,
+        new: NodeId,
+        deadline: Instant,
+    ) -> Option<String> {
+        let mut others: BTreeSet<NodeId> =
+            self.replicas.iter().flat_map(|replica| replica.membership.get().all_voters()).collect();
+        others.extend(preflight.voters());
+        others.insert(new);
+        others.retain(|node| !outgoing.contains(node) && *node != self.config.node);
+        let known = preflight.replacements.clone().merge(&self.registry.replacements());
+        let update = ReplacementUpdate {
+            history: known.merge(&ReplacementHistory::from_retired(outgoing.clone())),
+            starts: None,
+        };
+        let results = futures_util::future::join_all(
+            others.iter().map(|&node| self.send_update(node, &update, deadline)),
+        )
+        .await;
+        let stored = others.iter().zip(&results).filter(|(_, result)| result.is_ok()).map(|(&node, _)| node);
+        let mut stored: BTreeSet<NodeId> = stored.chain([self.config.node]).collect();
+        let is_enough = stored.remove(&new) && stored.len() * 2 > others.len() + 1;
+        let error = results.into_iter().find_map(Result::err).filter(|_| !is_enough);
+        let local_result = self.send_update(self.config.node, &update, deadline).await;
+        let error = error.or(local_result.err());
+        error.map(|reason| {
+            format!("not enough nodes have recorded that {} retired: {reason}", subject_phrase(&outgoing))
+        })
+    }
+}
+
+fn subject_phrase(nodes: &BTreeSet<NodeId>) -> String {
+    let names: Vec<String> = nodes.iter().map(|node| format!("node {node}")).collect();
+    format!("{} {}", names.join(" and "), if names.len() == 1 { "is" } else { "are" })
+}
+
+/// Handles a peer's request to take the next membership change step in a shard.
+pub(crate) async fn handle_request(
+    replica: &Replica,
+    peers: &raft::peer::Peers,
+    body: &[u8],
+) -> Result<Bytes, Refusal> {
+    let request: MembershipChangeRequest = codec::decode(body).map_err(Refusal::failed)?;
+    Ok(codec::encode(&change::step(replica, peers, &request).await).into())
+}

@@ -1,0 +1,103 @@
+//! Activates a new rules version in a shard once every member supports it.
+//!
+//! A leader that supports a newer version queries the other members and commits the activation to the log.
+//! After that, older releases cannot continue, because their state would diverge.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::command::ActivateRules;
+use engine::{Command, LogTime, codec};
+use futures_util::future::join_all;
+use raft::peer::{Error, Peers, Refusal};
+use raft::types::NodeId;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::info;
+
+use crate::call;
+use crate::replica::Replica;
+use crate::shard::clock::ClockReading;
+use crate::shard::reply::ReplyTo;
+use crate::shard::request::{Reply, Request, ShardOp};
+
+/// Backoff between a leader's attempts to activate newer rules. It starts low so that a new cluster activates at once.
+const RETRY_MIN: Duration = Duration::from_millis(25);
+const RETRY_MAX: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled. `supported` is
+/// this node's newest rules version. No requests are sent for a shard that already runs it.
+pub(crate) async fn run(replicas: Arc<[Replica]>, peers: Peers, supported: u16, stop: CancellationToken) {
+    let upgrades = replicas.iter().map(|replica| upgrade(replica, &peers, supported));
+    stop.run_until_cancelled(join_all(upgrades)).await;
+}
+
+/// Returns once the shard runs version `supported`. Tries to activate it whenever this node leads the shard.
+async fn upgrade(replica: &Replica, peers: &Peers, supported: u16) {
+    let (mut leader_info, mut backoff) = (replica.leader_info.clone(), RETRY_MIN);
+    while leader_info.wait_for(Option::is_some).await.is_ok() && replica.stats.rules() < supported {
+        try_upgrade(replica, peers, supported).await;
+        sleep(backoff).await;
+        backoff = (backoff * 2).min(RETRY_MAX);
+    }
+}
+
+async fn try_upgrade(replica: &Replica, peers: &Peers, supported: u16) {
+    let (own_id, members) = (*replica.raft.node_id(), replica.membership.get());
+    if members.log_index.is_none() {
+        return;
+    }
+    let deadline = Instant::now() + REQUEST_TIMEOUT;
+    let others = members.nodes().filter(|&node| node != own_id);
+    let requests =
+        others.map(|node| async move { Some((node, fetch_version(peers, node, deadline).await?)) });
+    // Every member must respond, because an unreachable one may come back with an older release.
+    let Some(versions) = join_all(requests).await.into_iter().collect::<Option<BTreeMap<_, _>>>() else {
+        return;
+    };
+    let agreed = versions.values().copied().fold(supported, u16::min);
+    let (shard, active) = (replica.shard, replica.stats.rules());
+    if agreed > active {
+        activate(replica, agreed).await;
+    } else if replica.stats.set_agreed_rules(agreed) {
+        info!(
+            %shard,
+            "this node supports rules version {supported}, but version {active} stays active until all nodes \
+             support a newer one; peer versions by node: {versions:?}"
+        );
+    }
+}
+
+/// Returns the newest rules version that `node` supports, or `None` if it does not respond.
+async fn fetch_version(peers: &Peers, node: NodeId, deadline: Instant) -> Option<u16> {
+    match peers.call(node, 0, call::RULES_VERSION, Vec::new().into(), deadline).await {
+        Ok(response) => codec::decode(&response).ok(),
+        // Releases that support only version 1 do not have this call.
+        Err(Error::Refused { refusal: Refusal::UnknownKind, .. }) => Some(1),
+        Err(_) => None,
+    }
+}
+
+/// Proposes the activation of `version`. If leadership is lost meanwhile, the next leader repeats the check.
+async fn activate(replica: &Replica, version: u16) {
+    let leader_info = replica.leader_info.borrow().clone();
+    let Some(leader_info) = leader_info else { return };
+    let request = Request {
+        op: ShardOp::Command(Command::ActivateRules(ActivateRules { version }), None),
+        leader_term: leader_info.leader_term,
+        sent_at: leader_info.clock.now(ClockReading::now()),
+        // Older releases exit when they reach this entry, so it must never expire without effect.
+        not_after: LogTime::NEVER,
+    };
+    let (reply, response) = ReplyTo::local();
+    if replica.inbox.request(request, reply).is_err() {
+        return;
+    }
+    if let Ok(Reply::Done { .. }) = response.await {
+        replica.stats.set_agreed_rules(version);
+        let shard = replica.shard;
+        info!(%shard, "rules version {version} is active; older flashsale releases can no longer run this shard");
+    }
+}

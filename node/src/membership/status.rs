@@ -1,0 +1,130 @@
+//! Node status RPC and the cluster topology built from it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::{ShardId, codec};
+use raft::members::Members;
+use raft::peer::{Error, PeerRegistry, Peers, Refusal};
+use raft::replacement_history::ReplacementHistory;
+use raft::types::NodeId;
+use tokio::time::Instant;
+
+use crate::replica::Replica;
+use crate::{Node, call};
+
+/// Timeout for a peer's status response.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Request for a node's status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct StatusRequest {
+    /// Whether to include each shard's origin, which costs one actor query per shard.
+    pub(crate) include_origins: bool,
+}
+
+/// A node's view of itself and its Raft groups.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct PeerStatus {
+    pub(crate) node: NodeId,
+    /// HTTP address for clients.
+    pub(crate) http: String,
+    /// Currently connected peers.
+    pub(crate) connected: BTreeSet<NodeId>,
+    /// Replacements and retired ids known to the node.
+    pub(crate) replacements: ReplacementHistory,
+    /// Status of every shard, in shard order.
+    pub(crate) shards: Vec<PeerShardStatus>,
+}
+
+/// A node's view of one shard.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct PeerShardStatus {
+    /// Group membership, or `None` if the group is not initialized on this node. Comes from the configuration
+    /// until the log has been read.
+    pub(crate) members: Option<Members>,
+    /// The shard's initial secret, which uniquely identifies its history. `None` if it was not requested or
+    /// the shard is not initialized.
+    pub(crate) origin: Option<[u8; 16]>,
+}
+
+/// Cluster topology as reported by the reachable nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterTopology {
+    /// HTTP address of each node that responded.
+    pub http: BTreeMap<NodeId, String>,
+    /// Newest reported membership of each shard.
+    pub members: BTreeMap<ShardId, Members>,
+}
+
+impl Node {
+    /// Queries all known nodes and merges their views of the cluster.
+    pub async fn topology(&self) -> ClusterTopology {
+        let own_id = self.config.node;
+        let mut members: BTreeMap<ShardId, Members> =
+            self.replicas.iter().map(|replica| (replica.shard, replica.membership.get())).collect();
+        let nodes: BTreeSet<NodeId> = members.values().flat_map(Members::nodes).collect();
+        let mut http = BTreeMap::from([(own_id, self.config.http.clone())]);
+        let (request, deadline) = (StatusRequest { include_origins: false }, Instant::now() + STATUS_TIMEOUT);
+        let requests = nodes
+            .into_iter()
+            .filter(|&node| node != own_id)
+            .map(|node| fetch(&self.peers, node, request, deadline));
+        for status in futures_util::future::join_all(requests).await.into_iter().flatten() {
+            http.insert(status.node, status.http);
+            for (known, reported) in members.values_mut().zip(status.shards) {
+                *known = std::mem::take(known).newer(reported.members.unwrap_or_default());
+            }
+        }
+        ClusterTopology { http, members }
+    }
+}
+
+/// Returns this node's status.
+pub(crate) async fn local(
+    node: NodeId,
+    http: &str,
+    peers: &Peers,
+    registry: &PeerRegistry,
+    replicas: &[Replica],
+    request: StatusRequest,
+) -> PeerStatus {
+    let mut shards = Vec::new();
+    for replica in replicas {
+        shards.push(shard_status(replica, request).await);
+    }
+    let (connected, replacements) = (peers.connected().into_iter().collect(), registry.replacements());
+    PeerStatus { node, http: http.to_owned(), connected, replacements, shards }
+}
+
+async fn shard_status(replica: &Replica, request: StatusRequest) -> PeerShardStatus {
+    let members = replica.membership.get();
+    // The shared membership lags behind Raft just after startup, so check Raft too: wrongly reporting no
+    // group would let other nodes bootstrap a second one. A group that has stopped counts as initialized.
+    let has_group = members.log_index.is_some() || replica.raft.is_initialized().await.unwrap_or(true);
+    let members = has_group.then_some(members);
+    let origin = if request.include_origins { origin(replica).await } else { None };
+    PeerShardStatus { members, origin }
+}
+
+/// Returns the secret that identifies the shard's history, or `None` if the shard is not initialized.
+pub(crate) async fn origin(replica: &Replica) -> Option<[u8; 16]> {
+    replica.inbox.inspect(|core| core.engine().secret().copied()).await?
+}
+
+/// Fetches the status of `node`.
+///
+/// # Errors
+/// Fails if the call fails or the response cannot be decoded.
+pub(crate) async fn fetch(
+    peers: &Peers,
+    node: NodeId,
+    request: StatusRequest,
+    deadline: Instant,
+) -> Result<PeerStatus, Error> {
+    let body = Bytes::from(codec::encode(&request));
+    let response = peers.call(node, 0, call::NODE_STATUS, body, deadline).await?;
+    codec::decode(&response).map_err(|error| Error::Refused { node, refusal: Refusal::failed(error) })
+}

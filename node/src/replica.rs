@@ -1,0 +1,168 @@
+//! A shard's local replica: its actor, inbox and Raft group.
+
+use std::sync::{Arc, OnceLock};
+
+use actix::Context;
+use engine::ShardId;
+use openraft::storage::RaftLogStorage;
+use raft::blocking;
+use raft::log::Log;
+use raft::members::{Members, SharedMembership};
+use raft::peer::{NetworkFactory, Peers};
+use raft::process::abort_on_panic;
+use raft::snapshot::{SnapshotFile, SnapshotStore};
+use raft::types::NodeId;
+use tokio::sync::{oneshot, watch};
+use tokio::task::spawn_local;
+
+use crate::audit::pages::AuditPageCache;
+use crate::payments::PaymentTaskQueue;
+use crate::product_cache::ProductCache;
+use crate::shard::actor::{ActorDeps, ShardActor};
+use crate::shard::clock_poller::ClockPoller;
+use crate::shard::core::{Core, Randomness};
+use crate::shard::inbox::{Inbox, Work};
+use crate::shard::leader_info::{LeaderInfo, ShardSecret};
+use crate::shard::leadership_check::LeadershipCheck;
+use crate::shard::payment_admission::SharedPaymentAdmission;
+use crate::shard::reply::ReplyTo;
+use crate::shard::snapshot_trigger::SnapshotTrigger;
+use crate::shard::state_machine::{self, Raft, ShardStateMachine};
+use crate::shard::stats::ShardStats;
+use crate::{Config, Error};
+
+/// The local replica of one shard.
+pub(crate) struct Replica {
+    pub(crate) shard: ShardId,
+    pub(crate) inbox: Arc<Inbox>,
+    pub(crate) raft: Raft,
+    pub(crate) leader_info: watch::Receiver<Option<LeaderInfo>>,
+    pub(crate) leader: watch::Sender<Option<NodeId>>,
+    pub(crate) stats: Arc<ShardStats>,
+    pub(crate) audit_pages: AuditPageCache,
+    pub(crate) membership: SharedMembership,
+    pub(crate) leadership_check: Arc<LeadershipCheck>,
+}
+
+/// Dependencies shared by all replicas of a node.
+pub(crate) struct ReplicaDeps<'a> {
+    pub(crate) config: &'a Config,
+    pub(crate) raft_config: Arc<openraft::Config>,
+    pub(crate) log: &'a Log,
+    pub(crate) snapshots: &'a SnapshotStore,
+    pub(crate) peers: &'a Peers,
+    pub(crate) product_cache: &'a Arc<ProductCache>,
+    pub(crate) payment_tasks: &'a Arc<PaymentTaskQueue>,
+    pub(crate) payment_admission: &'a SharedPaymentAdmission,
+}
+
+impl Replica {
+    /// Loads the shard's state, then starts its actor and Raft group.
+    pub(crate) async fn start(shared: &ReplicaDeps<'_>, shard: ShardId) -> Result<Replica, Error> {
+        let snapshot = shared.snapshots.current(shard)?;
+        let meta = snapshot.as_ref().map(|file| file.meta().clone());
+        let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::file_bytes);
+        let mut log = shared.log.shard(shard);
+        let purged = log.get_log_state().await.map_err(Error::State)?.last_purged_log_id;
+        let covered = meta.as_ref().and_then(|meta| meta.last_log_id);
+        if let Some(purged) = purged.filter(|purged| covered.is_none_or(|covered| covered < *purged)) {
+            let path = shared.snapshots.dir().to_owned();
+            return Err(Error::MissingSnapshot { shard, purged: purged.index, path });
+        }
+        let core = load_core(shard, snapshot, shared.config.rules)
+            .await?
+            .with_entry_bytes_max(shared.log.entry_bytes_max())
+            .with_payment_admission(SharedPaymentAdmission::clone(shared.payment_admission));
+        let inbox = Arc::new(Inbox::default());
+        let raft_cell = Arc::new(OnceLock::new());
+        let stats = Arc::new(ShardStats::default());
+        let (leader_info_tx, leader_info_rx) = watch::channel(None);
+        let membership = SharedMembership::new(Members::from_config(shared.config.members.clone()));
+        let raft = Arc::clone(&raft_cell);
+        let leadership_check =
+            LeadershipCheck::new(shared.peers.clone(), shard, shared.config.node, log.clone(), raft);
+        let leadership_check = Arc::new(leadership_check);
+        let actor_deps = ActorDeps {
+            shard,
+            inbox: Arc::clone(&inbox),
+            raft: Arc::clone(&raft_cell),
+            clock_poller: ClockPoller::new(
+                shared.peers.clone(),
+                shard,
+                shared.config.node,
+                membership.clone(),
+            ),
+            leadership_check: Arc::clone(&leadership_check),
+            product_cache: Arc::clone(shared.product_cache),
+            payment_tasks: Arc::clone(shared.payment_tasks),
+            leader_info: leader_info_tx,
+            stats: Arc::clone(&stats),
+            snapshot_trigger: SnapshotTrigger::new(
+                shared.config.snapshot_log_bytes,
+                snapshot_bytes,
+                shared.config.node,
+                shard,
+            ),
+        };
+        // Like `Actor::start`, but a panic is not swallowed.
+        spawn_local(abort_on_panic(Context::new().into_future(ShardActor::new(core, actor_deps))));
+        let machine =
+            ShardStateMachine::new(shard, Arc::clone(&inbox), shared.snapshots.clone(), meta.as_ref())
+                .with_supported_rules(shared.config.rules);
+        let raft = Raft::new(
+            shared.config.node,
+            Arc::clone(&shared.raft_config),
+            NetworkFactory::<SnapshotFile>::new(shared.peers.clone(), shard.0, membership.clone()),
+            log,
+            machine,
+        )
+        .await
+        .map_err(|fatal| Error::Raft { shard, reason: fatal.to_string() })?;
+        assert!(raft_cell.set(raft.clone()).is_ok(), "the Raft handle is set only once");
+        let leader = watch::Sender::new(None);
+        let (leader_info, audit_pages) = (leader_info_rx, AuditPageCache::default());
+        Ok(Replica {
+            shard,
+            inbox,
+            raft,
+            leader_info,
+            leader,
+            stats,
+            audit_pages,
+            membership,
+            leadership_check,
+        })
+    }
+
+    /// Stops the Raft group and the actor.
+    pub(crate) async fn stop(&self) {
+        if let Err(error) = self.raft.shutdown().await {
+            tracing::warn!(shard = %self.shard, %error, "the Raft group did not shut down cleanly");
+        }
+        let (done, stopped) = oneshot::channel();
+        self.inbox.push_work(Work::Stop(done));
+        if stopped.await.is_err() {
+            tracing::warn!(shard = %self.shard, "the shard actor had already stopped");
+        }
+    }
+}
+
+async fn load_core(
+    shard: ShardId,
+    snapshot: Option<SnapshotFile>,
+    rules: u16,
+) -> Result<Core<ReplyTo>, Error> {
+    let randomness = randomness();
+    let Some(file) = snapshot else {
+        return Ok(Core::new(engine::Shard::new(shard).with_max_rules(rules), None, randomness));
+    };
+    let applied = file.meta().last_log_id;
+    let loaded = blocking::run(move || state_machine::load(shard, &file, rules)).await;
+    let engine = loaded.map_err(|error| Error::State(error.into()))?.map_err(Error::State)?;
+    Ok(Core::new(engine, applied, randomness))
+}
+
+fn randomness() -> Randomness {
+    let nonce = uuid::Uuid::new_v4().as_u64_pair();
+    Randomness { secret: ShardSecret(uuid::Uuid::new_v4().into_bytes()), nonce: nonce.0 ^ nonce.1 }
+}

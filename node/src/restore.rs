@@ -1,0 +1,171 @@
+//! Builds the data directory of a node in a new cluster from another cluster's snapshots.
+//!
+//! The state and its log index are preserved. The membership is replaced and terms restart from zero.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use engine::{RULES, ShardId};
+use openraft::BasicNode;
+use raft::data_dir::{DataDir, Owner};
+use raft::disk::{Disk, RealDisk};
+use raft::snapshot::{self, SnapshotFile, SnapshotStore};
+use raft::types::{LeaderId, LogId, NodeId, SnapshotMeta, StoredMembership};
+
+use crate::shard::state_machine;
+
+/// Size of the copy buffer.
+const COPY_BYTES: usize = 1 << 20;
+
+/// Error restoring a data directory. A failed restore leaves nothing that a node would start from.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The target directory is not empty.
+    #[error("{path} already exists: restore creates a new data directory; move it away, or choose another path", path = .path.display())]
+    NotEmpty {
+        /// The directory.
+        path: PathBuf,
+    },
+    /// A snapshot is corrupt, or cannot be read or written.
+    #[error(transparent)]
+    Snapshot(#[from] snapshot::Error),
+    /// The data directory cannot be created.
+    #[error(transparent)]
+    DataDir(#[from] raft::data_dir::Error),
+    /// A snapshot does not contain valid shard state.
+    #[error("{path}: {source}", path = .path.display())]
+    State {
+        /// The snapshot file.
+        path: PathBuf,
+        /// The underlying error.
+        source: io::Error,
+    },
+    /// An I/O operation failed.
+    #[error("cannot {what} {path}: {source}", path = .path.display())]
+    Io {
+        /// The failed operation.
+        what: &'static str,
+        /// The file or directory.
+        path: PathBuf,
+        /// The underlying error.
+        source: io::Error,
+    },
+}
+
+/// Summary of a snapshot file that passed verification.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct VerifiedSnapshot {
+    /// Last log index that the snapshot covers.
+    pub log_index: u64,
+    /// File size.
+    pub bytes: u64,
+    /// CRC-32C of the file.
+    pub crc32c: u32,
+}
+
+/// Computes the CRC-32C of `bytes`.
+pub fn crc32c(bytes: &[u8]) -> u32 {
+    crc32c::crc32c(bytes)
+}
+
+/// Reads and verifies the whole snapshot of `shard` at `path`. Blocks the thread.
+///
+/// # Errors
+/// Fails if the file is corrupt or does not contain that shard's state.
+pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, Error> {
+    let file = SnapshotFile::open(&RealDisk, path, shard)?;
+    state_machine::load(shard, &file, RULES)
+        .map_err(|source| Error::State { path: path.to_owned(), source })?;
+    let (mut crc32c, mut offset) = (0, 0);
+    loop {
+        let chunk = file.read_raw_at(offset, COPY_BYTES)?;
+        if chunk.is_empty() {
+            break;
+        }
+        crc32c = crc32c::crc32c_append(crc32c, &chunk);
+        offset += chunk.len() as u64;
+    }
+    Ok(VerifiedSnapshot {
+        log_index: file.meta().last_log_id.map_or(0, |last| last.index),
+        bytes: offset,
+        crc32c,
+    })
+}
+
+/// Atomically creates the data directory `data` for `owner`, with `members` as voters. `snapshots` must have
+/// one file per shard, in shard order. Blocks the thread.
+///
+/// # Errors
+/// Fails if `data` is not empty or a snapshot is invalid, and on I/O errors.
+pub fn restore(
+    data: &Path,
+    owner: &Owner,
+    members: &BTreeMap<NodeId, String>,
+    snapshots: &[PathBuf],
+) -> Result<(), Error> {
+    let io = |what: &'static str, path: &Path| {
+        let path = path.to_owned();
+        move |source| Error::Io { what, path, source }
+    };
+    if std::fs::read_dir(data).is_ok_and(|mut entries| entries.next().is_some()) {
+        return Err(Error::NotEmpty { path: data.to_owned() });
+    }
+    let disk: Arc<dyn Disk> = Arc::new(RealDisk);
+    // The parent of a bare name is the empty path, which cannot be opened.
+    let parent = data.parent().filter(|parent| !parent.as_os_str().is_empty());
+    let parent = parent.unwrap_or(Path::new(".")).to_owned();
+    let mut staging = data.as_os_str().to_owned();
+    staging.push(".restoring");
+    let staging = PathBuf::from(staging);
+    if staging.exists() {
+        std::fs::remove_dir_all(&staging).map_err(io("remove", &staging))?;
+    }
+    let data_dir = DataDir::open(&disk, &staging, owner)?;
+    let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
+    for (number, path) in (0..).zip(snapshots) {
+        copy_snapshot(&store, path, ShardId(number), members)?;
+    }
+    drop((store, data_dir));
+    if data.exists() {
+        std::fs::remove_dir(data).map_err(io("remove", data))?;
+    }
+    disk.sync_dir(&staging).map_err(io("sync", &staging))?;
+    disk.rename(&staging, data).map_err(io("rename", &staging))?;
+    disk.sync_dir(&parent).map_err(io("sync", &parent))
+}
+
+fn copy_snapshot(
+    store: &SnapshotStore,
+    path: &Path,
+    shard: ShardId,
+    members: &BTreeMap<NodeId, String>,
+) -> Result<(), Error> {
+    let file = SnapshotFile::open(&RealDisk, path, shard)?;
+    state_machine::load(shard, &file, RULES)
+        .map_err(|source| Error::State { path: path.to_owned(), source })?;
+    let index = file.meta().last_log_id.map_or(0, |last| last.index);
+    let mut writer = store.create(shard, initial_meta(index, members))?;
+    let mut offset = 0;
+    loop {
+        let bytes = file.read_at(offset, COPY_BYTES)?;
+        if bytes.is_empty() {
+            break;
+        }
+        writer.write(&bytes)?;
+        offset += bytes.len() as u64;
+    }
+    writer.finish()?;
+    Ok(())
+}
+
+/// Returns the metadata of a new cluster's initial snapshot, which has term 0 and no leader.
+fn initial_meta(index: u64, members: &BTreeMap<NodeId, String>) -> SnapshotMeta {
+    let last = LogId::new(LeaderId { term: 0, node_id: 0 }, index);
+    let nodes: BTreeMap<NodeId, BasicNode> =
+        members.iter().map(|(&node, address)| (node, BasicNode::new(address))).collect();
+    let voters = vec![members.keys().copied().collect()];
+    let membership = openraft::Membership::new(voters, nodes).expect("every voter has a node");
+    SnapshotMeta { last_log_id: Some(last), last_membership: StoredMembership::new(Some(last), membership) }
+}

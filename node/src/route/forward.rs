@@ -1,0 +1,290 @@
+//! Forwards requests to a remote leader, batching all queued requests into one RPC.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::{ShardId, codec};
+use raft::peer::Peers;
+use raft::types::NodeId;
+use telemetry::traces::TraceParent;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::leader_cache::LeaderCache;
+use crate::shard::leader_info::LeaderInfoResponse;
+use crate::shard::leadership_check::LeadershipCheck;
+use crate::shard::request::{Reply, Request, ShardOp};
+use crate::shard::stats::ShardStats;
+use crate::{call, entry};
+
+/// Capacity of each shard's forwarding queue.
+const QUEUE_CAPACITY: usize = 20_000;
+const REQUESTS_PER_CALL_MAX: usize = 512;
+/// Size limit of a call and of its reply, below the peer transport's 8 MiB frames.
+const CALL_BYTES_MAX: usize = 7 << 20;
+/// Upper bound on the largest view: a product whose text fields and metadata are all at their limits.
+const VIEW_BYTES_MAX: usize = 128 << 10;
+/// Typical encoded size of an attempt or its reply, used to preallocate buffers.
+const TYPICAL_REQUEST_BYTES: usize = 128;
+/// Maximum number of concurrent calls. With only one, a refusal would wait for an unrelated request's fsync.
+const CALLS_MAX: usize = 8;
+/// Time allowed for the leader's response after the latest deadline in a call.
+const GRACE: Duration = Duration::from_millis(200);
+
+/// A batch of forwarded requests, all addressed to the same leader term.
+#[derive(Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ForwardRequest {
+    /// The requests.
+    pub requests: Vec<Request>,
+    /// Trace contexts of the sampled requests.
+    pub traces: Vec<[u8; 24]>,
+    /// Whether the sender's vote was still for that leader term after the requests arrived. If so, it counts
+    /// toward the leadership check ([`crate::shard::leadership_check`]).
+    pub has_vote: bool,
+}
+
+/// Response to a [`ForwardRequest`].
+#[derive(Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ForwardResponse {
+    /// The responder's leader info, if it leads the shard.
+    pub leader_info: Option<LeaderInfoResponse>,
+    /// One reply per request, in request order.
+    pub replies: Vec<Reply>,
+}
+
+impl ForwardRequest {
+    /// Encodes the request body.
+    pub fn to_bytes(&self) -> Bytes {
+        codec::encode_with_capacity(self, (self.requests.len() + 1) * TYPICAL_REQUEST_BYTES).into()
+    }
+}
+
+impl ForwardResponse {
+    /// Encodes the response body.
+    pub fn to_bytes(&self) -> Bytes {
+        codec::encode_with_capacity(self, (self.replies.len() + 1) * TYPICAL_REQUEST_BYTES).into()
+    }
+}
+
+/// Outcome of forwarding one request.
+#[derive(Debug)]
+pub enum ForwardOutcome {
+    /// The leader replied.
+    Replied(Reply),
+    /// The request did not reach the leader.
+    NotSent,
+    /// The request may have reached the leader, but no reply will arrive.
+    Unknown,
+}
+
+#[derive(Debug)]
+struct QueuedRequest {
+    request: Request,
+    trace: Option<TraceParent>,
+    deadline: Instant,
+    reply: oneshot::Sender<ForwardOutcome>,
+}
+
+/// Handle for forwarding requests to one shard's remote leader.
+#[derive(Clone, Debug)]
+pub struct Forwarder(mpsc::Sender<QueuedRequest>);
+
+/// Background task that serves a [`Forwarder`].
+pub struct ForwarderTask {
+    shard: ShardId,
+    peers: Peers,
+    leader_cache: Arc<LeaderCache>,
+    leadership_check: Arc<LeadershipCheck>,
+    leader: watch::Receiver<Option<NodeId>>,
+    queue: mpsc::Receiver<QueuedRequest>,
+    stats: Arc<ShardStats>,
+}
+
+impl Forwarder {
+    /// Creates a forwarder and its task, which the caller must run.
+    ///
+    /// `leader` tracks the shard's known leader. When it changes, calls to the previous leader end with an
+    /// unknown outcome.
+    pub fn new(
+        shard: ShardId,
+        peers: Peers,
+        leader_cache: Arc<LeaderCache>,
+        leadership_check: Arc<LeadershipCheck>,
+        leader: watch::Receiver<Option<NodeId>>,
+        stats: Arc<ShardStats>,
+    ) -> (Forwarder, ForwarderTask) {
+        let (sender, queue) = mpsc::channel(QUEUE_CAPACITY);
+        (
+            Forwarder(sender),
+            ForwarderTask { shard, peers, leader_cache, leadership_check, leader, queue, stats },
+        )
+    }
+
+    /// Queues `request` for the leader that it is addressed to. Returns `None` if the queue is full.
+    pub fn send(&self, request: Request, deadline: Instant) -> Option<oneshot::Receiver<ForwardOutcome>> {
+        let (reply, receiver) = oneshot::channel();
+        let trace = TraceParent::current();
+        self.0.try_send(QueuedRequest { request, trace, deadline, reply }).ok()?;
+        Some(receiver)
+    }
+}
+
+impl ForwarderTask {
+    /// Forwards requests until every [`Forwarder`] is dropped.
+    pub async fn run(mut self) {
+        let permits = Arc::new(Semaphore::new(CALLS_MAX));
+        let mut calls = JoinSet::new();
+        let mut received = Vec::new();
+        loop {
+            // Acquire the permit first, so that requests arriving in the meantime are batched.
+            let permit = Arc::clone(&permits).acquire_owned().await.expect("the semaphore is never closed");
+            while calls.try_join_next().is_some() {}
+            if self.queue.recv_many(&mut received, REQUESTS_PER_CALL_MAX).await == 0 {
+                break;
+            }
+            let permit = Arc::new(permit);
+            for batch in
+                group_by_leader_term(std::mem::take(&mut received)).into_iter().flat_map(split_by_size)
+            {
+                let call = ForwardCall {
+                    _permit: Arc::clone(&permit),
+                    shard: self.shard,
+                    peers: self.peers.clone(),
+                    leader_cache: Arc::clone(&self.leader_cache),
+                    leadership_check: Arc::clone(&self.leadership_check),
+                    leader: self.leader.clone(),
+                    stats: Arc::clone(&self.stats),
+                };
+                calls.spawn(call.send(batch));
+            }
+        }
+        calls.join_all().await;
+    }
+}
+
+/// Groups requests by leader term, since a call is addressed to only one.
+fn group_by_leader_term(received: Vec<QueuedRequest>) -> Vec<Vec<QueuedRequest>> {
+    if received.windows(2).all(|pair| pair[0].request.leader_term == pair[1].request.leader_term) {
+        return vec![received];
+    }
+    let mut batches: Vec<Vec<QueuedRequest>> = Vec::new();
+    for queued in received {
+        let same =
+            |batch: &&mut Vec<QueuedRequest>| batch[0].request.leader_term == queued.request.leader_term;
+        match batches.iter_mut().find(same) {
+            Some(batch) => batch.push(queued),
+            None => batches.push(vec![queued]),
+        }
+    }
+    batches
+}
+
+/// Splits a batch so that each call and its reply fit into a frame.
+fn split_by_size(mut batch: Vec<QueuedRequest>) -> impl Iterator<Item = Vec<QueuedRequest>> {
+    std::iter::from_fn(move || {
+        let mut bytes = bytes_max(&batch.first()?.request);
+        let fits = batch[1..].iter().take_while(|queued| {
+            bytes += bytes_max(&queued.request);
+            bytes <= CALL_BYTES_MAX
+        });
+        let rest = batch.split_off(1 + fits.count());
+        Some(std::mem::replace(&mut batch, rest))
+    })
+}
+
+/// Returns an upper bound on the encoded size of `request` or of its reply.
+fn bytes_max(request: &Request) -> usize {
+    match &request.op {
+        // The reply repeats the text of the request.
+        ShardOp::Command(command, _) if command.attempt().is_some() => {
+            (entry::weight(command) + 1) * entry::COMMAND_BYTES_MAX
+        }
+        _ => VIEW_BYTES_MAX,
+    }
+}
+
+struct ForwardCall {
+    _permit: Arc<OwnedSemaphorePermit>,
+    shard: ShardId,
+    peers: Peers,
+    leader_cache: Arc<LeaderCache>,
+    leadership_check: Arc<LeadershipCheck>,
+    leader: watch::Receiver<Option<NodeId>>,
+    stats: Arc<ShardStats>,
+}
+
+impl ForwardCall {
+    async fn send(mut self, batch: Vec<QueuedRequest>) {
+        let traces: Vec<[u8; 24]> = batch.iter().filter_map(|queued| Some(queued.trace?.0)).collect();
+        let (requests, waiters): (Vec<Request>, Vec<_>) =
+            batch.into_iter().map(|queued| (queued.request, (queued.deadline, queued.reply))).unzip();
+        let Some(leader_term) = requests.first().map(|request| request.leader_term) else { return };
+        let latest_deadline =
+            waiters.iter().map(|(deadline, _)| *deadline).max().unwrap_or_else(Instant::now);
+        let (count, has_vote) = (requests.len(), self.leadership_check.votes_for(leader_term));
+        let body = ForwardRequest { requests, traces, has_vote }.to_bytes();
+        let started_at = Instant::now();
+        let call =
+            self.peers.call(leader_term.node, self.shard.0, call::FORWARD, body, latest_deadline + GRACE);
+        let response = tokio::select! {
+            response = call => response.map_err(|error| error.is_outcome_unknown()),
+            () = leader_changed(&mut self.leader, leader_term.node) => Err(true),
+        };
+        let replies = response.and_then(|response| self.decode_response(&response, count));
+        match &replies {
+            Ok(_) => self.stats.record_forward(started_at.elapsed(), count),
+            Err(_) => self.leader_cache.invalidate(leader_term),
+        }
+        let mut replies = replies.map(Vec::into_iter);
+        for (_, waiter) in waiters {
+            let outcome = match &mut replies {
+                Ok(replies) => replies.next().map_or(ForwardOutcome::Unknown, ForwardOutcome::Replied),
+                Err(true) => ForwardOutcome::Unknown,
+                Err(false) => ForwardOutcome::NotSent,
+            };
+            // The caller may have stopped waiting.
+            drop(waiter.send(outcome));
+        }
+    }
+
+    fn decode_response(&self, response: &[u8], count: usize) -> Result<Vec<Reply>, bool> {
+        let reply = codec::decode::<ForwardResponse>(response).map_err(|_| true)?;
+        if let Some(leader_info) = reply.leader_info {
+            self.leader_cache.update(leader_info);
+        }
+        if reply.replies.len() == count { Ok(reply.replies) } else { Err(true) }
+    }
+}
+
+/// Waits until a node other than `node` is known to be the leader.
+async fn leader_changed(leader: &mut watch::Receiver<Option<NodeId>>, node: NodeId) {
+    let changed = leader.wait_for(|leader| leader.is_some_and(|leader| leader != node)).await.is_ok();
+    if !changed {
+        // The channel is closed, so leave it to the call's deadline.
+        std::future::pending::<()>().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::{LogTime, Query};
+
+    use super::*;
+    use crate::shard::request::LeaderTerm;
+
+    #[test]
+    fn requests_with_large_replies_are_split_in_order() {
+        let queued = |number| {
+            let op = ShardOp::Query(Query::Product("shoe".parse().expect("valid id")));
+            let leader_term = LeaderTerm { term: 1, node: 1 };
+            let request = Request { op, leader_term, sent_at: LogTime(number), not_after: LogTime::NEVER };
+            QueuedRequest { request, trace: None, deadline: Instant::now(), reply: oneshot::channel().0 }
+        };
+        let calls: Vec<_> = split_by_size((0..120).map(queued).collect()).collect();
+        assert_eq!(calls.iter().map(Vec::len).collect::<Vec<_>>(), [56, 56, 8]);
+        assert!(calls.iter().flatten().map(|queued| queued.request.sent_at.0).eq(0..120));
+    }
+}

@@ -1,0 +1,126 @@
+//! Cache of a shard leader's term, log time and secret, which are needed to address requests to it.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use engine::{LogDuration, LogTime, ShardId, codec};
+use raft::peer::Peers;
+use raft::types::NodeId;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::call;
+use crate::shard::clock::ClockReading;
+use crate::shard::leader_info::{LeaderInfo, LeaderInfoResponse, ShardSecret};
+use crate::shard::request::LeaderTerm;
+
+const FETCH_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// Time after a failed fetch during which the same node is not queried again.
+const FETCH_BACKOFF: Duration = Duration::from_millis(10);
+
+/// Lifetime of a cached entry. The time estimate runs slow and lags by 100 ms at this age, so a request made
+/// after a refusal of its key could appear to precede it.
+const TTL_MS: u64 = 50_000;
+
+/// Leader info with a lower bound on the leader's log time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CachedLeader {
+    /// The leader and its term.
+    pub leader_term: LeaderTerm,
+    /// Secret for hashing idempotency keys.
+    pub secret: ShardSecret,
+    /// Log time that the leader last reported.
+    reported_time: LogTime,
+    /// Local [`ClockReading::boot_ms`] when that report was received.
+    received_at_ms: u64,
+}
+
+impl CachedLeader {
+    pub(super) fn new(info: LeaderInfoResponse, at: ClockReading) -> CachedLeader {
+        let LeaderInfoResponse { leader_term, now, secret } = info;
+        CachedLeader { leader_term, secret, reported_time: now, received_at_ms: at.boot_ms }
+    }
+
+    /// Returns a lower bound on the leader's log time at `at`. The leader's clock may be slewed by 0.1%, so
+    /// this estimate runs 0.2% slow: a request must never appear newer than it is.
+    pub fn now(&self, at: ClockReading) -> LogTime {
+        let elapsed = at.boot_ms.saturating_sub(self.received_at_ms);
+        self.reported_time.after(LogDuration(elapsed - elapsed / 500))
+    }
+}
+
+/// This node's view of one shard's leader.
+#[derive(Debug)]
+pub struct LeaderCache {
+    shard: ShardId,
+    local: watch::Receiver<Option<LeaderInfo>>,
+    remote: Mutex<Option<CachedLeader>>,
+    /// Target and time of the last failed fetch. Locked during a fetch, so callers share its result.
+    last_failure: tokio::sync::Mutex<Option<(NodeId, Instant)>>,
+    peers: Peers,
+}
+
+impl LeaderCache {
+    /// Creates an empty cache. `local` is published by the shard's actor on this node.
+    pub fn new(shard: ShardId, local: watch::Receiver<Option<LeaderInfo>>, peers: Peers) -> LeaderCache {
+        LeaderCache {
+            shard,
+            local,
+            remote: Mutex::default(),
+            last_failure: tokio::sync::Mutex::default(),
+            peers,
+        }
+    }
+
+    /// Returns this node's leader info if it leads the shard and is ready to serve.
+    pub fn local(&self, at: ClockReading) -> Option<CachedLeader> {
+        let info = self.local.borrow();
+        let info = info.as_ref()?;
+        Some(CachedLeader::new(info.to_response(at), at))
+    }
+
+    /// Returns the info of `leader`, fetching it unless it is cached or a fetch has just failed.
+    pub async fn get_or_fetch(&self, leader: NodeId) -> Option<CachedLeader> {
+        let mut last_failure = self.last_failure.lock().await;
+        if let Some(cached) = self.get(leader, ClockReading::now()) {
+            return Some(cached);
+        }
+        if last_failure.is_some_and(|(node, at)| node == leader && at.elapsed() < FETCH_BACKOFF) {
+            return None;
+        }
+        let cached = self.fetch(leader).await;
+        *last_failure = if cached.is_none() { Some((leader, Instant::now())) } else { None };
+        cached
+    }
+
+    async fn fetch(&self, leader: NodeId) -> Option<CachedLeader> {
+        let deadline = Instant::now() + FETCH_TIMEOUT;
+        let response =
+            self.peers.call(leader, self.shard.0, call::LEADER_INFO, Bytes::new(), deadline).await.ok()?;
+        self.update(codec::decode::<Option<LeaderInfoResponse>>(&response).ok()??);
+        self.get(leader, ClockReading::now())
+    }
+
+    /// Returns the cached info of `leader`, unless it has expired.
+    pub fn get(&self, leader: NodeId, at: ClockReading) -> Option<CachedLeader> {
+        let remote = *self.remote.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_fresh = |cached: &CachedLeader| at.boot_ms.saturating_sub(cached.received_at_ms) < TTL_MS;
+        remote.filter(|cached| cached.leader_term.node == leader && is_fresh(cached))
+    }
+
+    /// Caches info just received from a leader. Transit delay makes its log time a lower bound.
+    pub fn update(&self, update: LeaderInfoResponse) {
+        let cached = CachedLeader::new(update, ClockReading::now());
+        *self.remote.lock().unwrap_or_else(PoisonError::into_inner) = Some(cached);
+    }
+
+    /// Removes the cached entry if it is for `leader_term`.
+    pub fn invalidate(&self, leader_term: LeaderTerm) {
+        let mut remote = self.remote.lock().unwrap_or_else(PoisonError::into_inner);
+        if remote.is_some_and(|cached| cached.leader_term == leader_term) {
+            *remote = None;
+        }
+    }
+}

@@ -1,0 +1,285 @@
+//! Samples of non-Raft RPCs, such as request forwarding, clock estimates and reports.
+
+use engine::command::Reserve;
+use engine::snapshot::{CappedList, Mismatch, MismatchKind, OpenAlarm, OpenAlarms, PaymentStats};
+use engine::view::Alarms;
+use engine::{
+    Command, IdempotencyScope, LogTime, OrderId, PaymentAudit, PaymentTotals, ProductAudit, Query, Refusal,
+    ReservationId, ShardId, ShardResponse, Stock,
+};
+use raft::members::Members;
+use raft::peer::FrameKind;
+use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
+
+use super::Sample;
+use crate::audit::pages::{AuditContinuation, PageRequest};
+use crate::audit::report::{ReportRequest, ReportResponse};
+use crate::membership::change::{MembershipChangeRequest, PriorState};
+use crate::membership::status::{PeerShardStatus, PeerStatus, StatusRequest};
+use crate::route::{ForwardRequest, ForwardResponse};
+use crate::shard::clock::{LogTimeEstimate, NodeTime};
+use crate::shard::leader_info::{LeaderInfoResponse, ShardSecret};
+use crate::shard::request::{LeaderTerm, NotExecutedReason, Reply, Request, ShardOp};
+use crate::{AuditResult, ReplaceStage, ReplicaReport, call};
+
+const NOW: LogTime = LogTime(1_795_737_600_000);
+const LEADER_TERM: LeaderTerm = LeaderTerm { term: 4, node: 300 };
+
+const SECRET: ShardSecret = ShardSecret(*b"a secret of 16 b");
+const LEADER_TIME: LogTimeEstimate = LogTimeEstimate { term: 7, log_time: NOW };
+
+pub(super) fn samples() -> Vec<Sample> {
+    let leader_info = Some(LeaderInfoResponse { leader_term: LEADER_TERM, now: NOW, secret: SECRET });
+    vec![
+        Sample::call(
+            call::FORWARD,
+            "call: forward",
+            ForwardRequest { requests: requests(), traces: vec![[7; 24]], has_vote: true },
+        ),
+        Sample::with_codec(FrameKind::Response, "answer to forwarding", forward_reply(leader_info)),
+        Sample::with_codec(FrameKind::Response, "answer to forwarding: leads no more", forward_reply(None)),
+        Sample::with_codec(FrameKind::Response, "answer to forwarding: settled", fenced_key_reply()),
+        Sample::raw(FrameKind::Call, "call: standing", &[call::LEADER_INFO.0]),
+        Sample::with_codec(FrameKind::Response, "answer about standing: leads", leader_info),
+        Sample::with_codec(
+            FrameKind::Response,
+            "answer about standing: does not",
+            None::<LeaderInfoResponse>,
+        ),
+        Sample::call(call::REPORT, "call: report", report_request()),
+        Sample::with_codec(FrameKind::Response, "answer with a report", report_response(None)),
+        Sample::with_codec(FrameKind::Response, "answer with a recount", report_response(Some(audited()))),
+        Sample::call(
+            call::REPORT_PAGE,
+            "call: page of a recount",
+            PageRequest { audit_id: 7, offset: 16_384 },
+        ),
+        Sample::with_codec(FrameKind::Response, "answer with a page of a recount", audited().products),
+        Sample::call(call::STATE_HASHES, "call: hashes", vec![90_001_u64, 90_000, 89_984]),
+        Sample::with_codec(
+            FrameKind::Response,
+            "answer with hashes",
+            vec![(90_000_u64, u64::MAX), (89_984, 7)],
+        ),
+        Sample::raw(FrameKind::Call, "call: room", &[call::CAN_LEAD.0]),
+        Sample::with_codec(FrameKind::Response, "answer about room", true),
+        Sample::raw(FrameKind::Call, "call: rules", &[call::RULES_VERSION.0]),
+        Sample::with_codec(FrameKind::Response, "answer about rules", 300_u16),
+        Sample::call(call::NODE_STATUS, "call: about", StatusRequest { include_origins: true }),
+        Sample::with_codec(FrameKind::Response, "answer about a node", node_status()),
+        Sample::call(call::MEMBERSHIP_CHANGE, "call: swap", membership_change_request()),
+        Sample::with_codec(FrameKind::Response, "answer to a swap", ReplaceStage::CatchingUp(Some(90_000))),
+        Sample::with_codec(
+            FrameKind::Response,
+            "answer to a swap: waits",
+            ReplaceStage::Waiting("node 3 is not connected".into()),
+        ),
+        Sample::call(
+            call::REPLACEMENT_HISTORY,
+            "call: turnover",
+            ReplacementUpdate { history: replacement_history(), starts: Some((300, 4)) },
+        ),
+        Sample::with_codec(FrameKind::Response, "answer to a turnover", None::<String>),
+        Sample::with_codec(
+            FrameKind::Response,
+            "answer to a turnover: not now",
+            Some("node 5 is taking the place of node 3".to_owned()),
+        ),
+        Sample::raw(FrameKind::Call, "call: acknowledged", &[call::MATCH_INDEX.0]),
+        Sample::with_codec(
+            FrameKind::Response,
+            "answer about what was acknowledged",
+            Some((LEADER_TERM, 90_001_u64)),
+        ),
+        Sample::raw(FrameKind::Call, "call: estimate", &[call::NODE_TIME.0]),
+        Sample::with_codec(
+            FrameKind::Response,
+            "answer to an estimate",
+            NodeTime { estimate: Some(LEADER_TIME), wall: LogTime(NOW.0 + 3) },
+        ),
+        Sample::with_codec(
+            FrameKind::Response,
+            "answer to an estimate: unled",
+            NodeTime { estimate: None, wall: NOW },
+        ),
+    ]
+}
+
+fn node_status() -> PeerStatus {
+    let addresses = [1, 2, 300, 4].map(|node| (node, format!("node-{node}.example.net:9080")));
+    let members = Members {
+        log_index: Some(90_001),
+        voters: vec![[1, 2, 300].into(), [1, 300, 4].into()],
+        addresses: addresses.into(),
+    };
+    let shards = vec![
+        PeerShardStatus { members: Some(members), origin: Some(*b"a secret of 16 b") },
+        PeerShardStatus { members: None, origin: None },
+    ];
+    PeerStatus {
+        node: 300,
+        http: "shop-3.example.net:8080".into(),
+        connected: [1, 4].into(),
+        replacements: replacement_history(),
+        shards,
+    }
+}
+
+fn replacement_history() -> ReplacementHistory {
+    let pairs = ReplacementHistory::from_pair(2, 300).merge(&ReplacementHistory::from_pair(300, 4));
+    pairs.merge(&ReplacementHistory::from_retired([2].into()))
+}
+
+fn membership_change_request() -> MembershipChangeRequest {
+    MembershipChangeRequest {
+        outgoing: [2, 300].into(),
+        new: 4,
+        address: "node-4.example.net:9080".into(),
+        connected_to_new: [1, 3].into(),
+        prior_state: Some(PriorState { is_voter: false, origin: Some(*b"a secret of 16 b") }),
+    }
+}
+
+fn requests() -> Vec<Request> {
+    let shard = ShardId(513);
+    let reserve = Reserve {
+        reservation: ReservationId::new(shard, NOW.0, 5),
+        order: OrderId::new(shard, NOW.0, 6),
+        product: "shoe.42".parse().unwrap(),
+        buyer: "alice".parse().unwrap(),
+        quantity: 2,
+        metadata: Default::default(),
+        reference: Some("cart-7".parse().unwrap()),
+        purchase: false,
+    };
+    let scope = IdempotencyScope {
+        principal: "alice".to_owned(),
+        route: "POST /v1/products/shoe.42/reservations".to_owned(),
+        key: "alice-1".to_owned(),
+    };
+    let operations = [
+        ShardOp::Command(Command::Reserve(reserve), Some(scope)),
+        ShardOp::Command(Command::PauseProduct("shoe.42".parse().unwrap()), None),
+        ShardOp::Query(Query::Product("shoe.42".parse().unwrap())),
+    ];
+    let request = |operation: ShardOp| Request {
+        op: operation.fingerprinted(SECRET),
+        leader_term: LEADER_TERM,
+        sent_at: NOW,
+        not_after: LogTime(NOW.0 + 5_000),
+    };
+    operations.map(request).into()
+}
+
+fn report_request() -> ReportRequest {
+    ReportRequest { audit: true, product: Some("shoe.42".parse().unwrap()) }
+}
+
+fn report_response(audited: Option<AuditResult>) -> ReportResponse {
+    let rest = audited.is_some().then_some(AuditContinuation { audit_id: 7, total_products: 17_000 });
+    let report = ReplicaReport {
+        node: 300,
+        pid: 4_711,
+        leader: Some(1),
+        term: 4,
+        last_log_index: 90_002,
+        applied_index: 90_001,
+        snapshot_index: 90_000,
+        audited,
+    };
+    ReportResponse { report, continuation: rest }
+}
+
+fn audited() -> AuditResult {
+    let stock = Stock { total: 100, available: 97, held: 2, sold: 1, version: 5 };
+    let product = ProductAudit {
+        product: "shoe.42".parse().unwrap(),
+        stock,
+        counted_held: 2,
+        counted_sold: 1,
+        orders: 1,
+        frozen: false,
+        payments: payments(),
+    };
+    AuditResult {
+        index: 90_001,
+        hashes: vec![(90_001, u64::MAX)],
+        hash_matches: true,
+        products: vec![product],
+        payments: payment_audit(),
+    }
+}
+
+fn payments() -> PaymentStats {
+    let totals = PaymentTotals {
+        currency: "usd".parse().expect("valid currency"),
+        pending: 1,
+        captured: 300,
+        refunded: 70_000,
+        refunding: 2,
+    };
+    PaymentStats {
+        pending: 1,
+        captured: 2,
+        failed: 3,
+        paying: 4,
+        refunds_pending: 5,
+        refunds_failed: 6,
+        alarms: Alarms { unsettled: 7, compensating: 8, capture_failed: 9, refund_returned: 10 },
+        totals: vec![totals],
+    }
+}
+
+/// Returns an audit with every kind of alarm and fault.
+fn payment_audit() -> PaymentAudit {
+    let alarm = |attempt, intent: Option<&str>| CappedList {
+        count: 300,
+        items: vec![OpenAlarm {
+            reservation: ReservationId::new(ShardId(513), NOW.0, 5),
+            attempt,
+            product: "shoe.42".parse().unwrap(),
+            intent: intent.map(|intent| intent.parse().unwrap()),
+        }],
+    };
+    let alarms = OpenAlarms {
+        unsettled: alarm(1, Some("pi_1")),
+        compensating: alarm(2, Some("pi_2")),
+        capture_failed: alarm(3, None),
+        refund_returned: alarm(1, Some("pi_3")),
+    };
+    let faults = [
+        MismatchKind::MissingOrder,
+        MismatchKind::CaptureStatus,
+        MismatchKind::CancelledButCaptured,
+        MismatchKind::ActiveButCaptureFailed,
+        MismatchKind::OverRefunded,
+        MismatchKind::RefundedBeforeCapture,
+        MismatchKind::RefundSum,
+    ];
+    let mismatches = (0..).zip(faults).map(|(number, fault)| Mismatch {
+        reservation: ReservationId::new(ShardId(513), NOW.0, number),
+        order: (number > 0).then(|| OrderId::new(ShardId(513), NOW.0, number)),
+        kind: fault,
+    });
+    PaymentAudit { alarms, mismatches: CappedList { count: 7, items: mismatches.collect() } }
+}
+
+/// Returns the reply for a fenced key, which has its own sample because [`forward_reply`]'s bytes must not
+/// change.
+fn fenced_key_reply() -> ForwardResponse {
+    ForwardResponse { leader_info: None, replies: vec![Reply::NotExecuted(NotExecutedReason::Superseded)] }
+}
+
+/// Returns a response that contains every other kind of reply.
+fn forward_reply(leader_info: Option<LeaderInfoResponse>) -> ForwardResponse {
+    let replies = vec![
+        Reply::Done { answer: ShardResponse::Empty, replayed: false },
+        Reply::Done { answer: ShardResponse::Empty, replayed: true },
+        Reply::Refused(Refusal::SoldOut { available: 0, may_return: true }),
+        Reply::NotExecuted(NotExecutedReason::NotLeader),
+        Reply::NotExecuted(NotExecutedReason::Expired),
+        Reply::NotExecuted(NotExecutedReason::Overloaded),
+        Reply::Unknown,
+    ];
+    ForwardResponse { leader_info, replies }
+}

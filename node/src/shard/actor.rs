@@ -1,0 +1,341 @@
+//! The actix actor that drains a shard's inbox, runs its core and performs the resulting actions.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use actix::fut::wrap_future;
+use actix::{Actor, ActorContext, ActorFutureExt, AsyncContext, Context, Handler, SpawnHandle};
+use engine::limits::COMMANDS_PER_BATCH;
+use engine::saga::SagaTasks;
+use engine::{ProductId, ShardId};
+use tokio::sync::{oneshot, watch};
+use tracing::{debug, error, warn};
+
+use super::clock::ClockReading;
+use super::clock_poller::ClockPoller;
+use super::core::Core;
+use super::inbox::{Inbox, REQUESTS_PER_TURN, RequestGroup, Work};
+use super::leader_info::LeaderInfo;
+use super::leadership_check::LeadershipCheck;
+use super::message::{Action, Message};
+use super::proposer::{ProposeRequest, Proposer};
+use super::reply::ReplyTo;
+use super::request::LeaderTerm;
+use super::snapshot_trigger::SnapshotTrigger;
+use super::state_machine::Raft;
+use super::stats::ShardStats;
+use crate::payments::PaymentTaskQueue;
+use crate::product_cache::ProductCache;
+
+/// Tick intervals while time-dependent work is pending, and while idle.
+const TICK: Duration = Duration::from_millis(10);
+const IDLE_TICK: Duration = Duration::from_millis(100);
+/// Delay before reporting a failed leadership check, to avoid a tight retry loop.
+const CHECK_BACKOFF: Duration = Duration::from_millis(10);
+/// Capacity retained in the action buffer: enough for the replies to a full batch and related actions.
+const ACTIONS_CAPACITY: usize = 2 * COMMANDS_PER_BATCH;
+
+/// Handles that a shard's actor depends on.
+pub struct ActorDeps {
+    /// The shard's id.
+    pub shard: ShardId,
+    /// The actor's inbox.
+    pub inbox: Arc<Inbox>,
+    /// The shard's Raft handle, set once the group is running.
+    pub raft: Arc<OnceLock<Raft>>,
+    /// Client for reading the clocks of other nodes.
+    pub clock_poller: ClockPoller,
+    /// Quorum check that this node is still the leader.
+    pub leadership_check: Arc<LeadershipCheck>,
+    /// Cache that receives updated products.
+    pub product_cache: Arc<ProductCache>,
+    /// Queue that receives payment tasks while this node leads.
+    pub payment_tasks: Arc<PaymentTaskQueue>,
+    /// Channel that publishes the leader info while this node is ready to serve as leader.
+    pub leader_info: watch::Sender<Option<LeaderInfo>>,
+    /// The shard's metrics.
+    pub stats: Arc<ShardStats>,
+    /// Policy for when to take a snapshot.
+    pub snapshot_trigger: SnapshotTrigger,
+}
+
+/// The actor that owns one shard replica.
+pub struct ShardActor {
+    core: Core<ReplyTo>,
+    deps: ActorDeps,
+    actions: Vec<Action<ReplyTo>>,
+    proposer: Proposer,
+    /// The `TICK` timer, which runs only while time-dependent work is pending.
+    fast_ticks: Option<SpawnHandle>,
+    /// Whether a run is already scheduled for the remaining requests.
+    is_run_scheduled: bool,
+}
+
+/// Signal that the inbox is not empty.
+struct Wake;
+
+impl actix::Message for Wake {
+    type Result = ();
+}
+
+/// Signals completion, ignoring a dropped receiver.
+fn signal_done(done: oneshot::Sender<()>) {
+    let _ignored = done.send(());
+}
+
+impl ShardActor {
+    /// Creates an actor around `core`.
+    pub fn new(core: Core<ReplyTo>, deps: ActorDeps) -> ShardActor {
+        let proposer = Proposer::new(Arc::clone(&deps.raft), Arc::clone(&deps.inbox));
+        ShardActor { core, deps, actions: Vec::new(), proposer, fast_ticks: None, is_run_scheduled: false }
+    }
+
+    fn run(&mut self, ctx: &mut Context<ShardActor>) {
+        self.deps.inbox.rearm();
+        let at = ClockReading::now();
+        for work in self.deps.inbox.take_work() {
+            self.on_work(ctx, at, work);
+        }
+        if self.admit(REQUESTS_PER_TURN) && !self.is_run_scheduled {
+            // Not a message: actix drains the mailbox before it runs other tasks on this thread.
+            self.is_run_scheduled = true;
+            ctx.spawn(wrap_future(tokio::task::yield_now()).map(|(), actor: &mut ShardActor, ctx| {
+                actor.is_run_scheduled = false;
+                actor.run(ctx);
+            }));
+        }
+        self.flush(ctx, ClockReading::now());
+    }
+
+    /// Passes roughly the oldest `limit` requests to the core. Returns whether more are queued.
+    fn admit(&mut self, limit: usize) -> bool {
+        let (groups, has_more) = self.deps.inbox.take_requests(limit);
+        for RequestGroup { arrived_at, is_confirmed, requests } in groups {
+            #[cfg(feature = "simulation")]
+            crate::simulation::on_requests(self.deps.shard, &requests);
+            // Read the clock again, because the preceding work may have been slow.
+            let message = Message::Requests { arrived_at, is_confirmed, requests };
+            self.core.on_message(ClockReading::now(), message, &mut self.actions);
+        }
+        has_more
+    }
+
+    fn on_work(&mut self, ctx: &mut Context<ShardActor>, at: ClockReading, work: Work) {
+        match work {
+            Work::Message(message) => self.core.on_message(at, message, &mut self.actions),
+            Work::Committed { entries, bytes, done } => {
+                let started_at = std::time::Instant::now();
+                #[cfg(feature = "simulation")]
+                let observed = crate::simulation::ObservedEntries::capture(&entries);
+                self.core.set_collect_events(self.deps.product_cache.changes().has_consumer());
+                self.core.on_message(at, Message::Committed(entries), &mut self.actions);
+                #[cfg(feature = "simulation")]
+                observed
+                    .into_iter()
+                    .for_each(|observed| observed.report_applied(self.deps.shard, self.core.hash_history()));
+                self.deps.stats.record_apply(started_at.elapsed(), self.core.applied());
+                self.maybe_snapshot(ctx, bytes);
+                signal_done(done);
+            }
+            Work::InstallSnapshot { engine, applied, done } => {
+                self.core.install_snapshot(at, *engine, applied, &mut self.actions);
+                #[cfg(feature = "simulation")]
+                crate::simulation::on_installed(self.deps.shard, applied, self.core.engine().hash());
+                self.deps.snapshot_trigger.reset();
+                self.deps.product_cache.replace_shard(self.deps.shard, self.core.engine().products());
+                signal_done(done);
+            }
+            Work::SnapshotSaved(bytes) => self.deps.snapshot_trigger.set_snapshot_bytes(bytes),
+            Work::Inspect(inspect) => inspect(&self.core),
+            Work::Stop(done) => {
+                self.core.on_message(at, Message::LocalLeaderChanged(None), &mut self.actions);
+                self.admit(usize::MAX);
+                ctx.stop();
+                signal_done(done);
+            }
+        }
+    }
+
+    /// Counts applied log bytes and triggers a snapshot when one is due.
+    fn maybe_snapshot(&mut self, ctx: &mut Context<ShardActor>, bytes: u64) {
+        if !self.deps.snapshot_trigger.record_applied(bytes) {
+            return;
+        }
+        // The handle is unset during log replay at startup; a later entry then triggers the snapshot.
+        if let Some(raft) = self.deps.raft.get().cloned() {
+            self.deps.snapshot_trigger.reset();
+            let snapshot = async move { raft.trigger().snapshot().await };
+            ctx.spawn(wrap_future(snapshot).map(|result, _: &mut ShardActor, _| {
+                if let Err(error) = result {
+                    debug!(%error, "snapshot skipped: the shard is shutting down");
+                }
+            }));
+        }
+    }
+
+    fn flush(&mut self, ctx: &mut Context<ShardActor>, at: ClockReading) {
+        self.core.flush(at, &mut self.actions);
+        // Publish state before replying. Otherwise a caller could get `NotLeader` and still see this node as
+        // leader, or fail to read its own write.
+        self.publish_state();
+        let mut actions = std::mem::take(&mut self.actions);
+        actions.drain(..).for_each(|action| self.perform(ctx, action));
+        // Reuse the buffer, but release the excess from a burst.
+        actions.shrink_to(ACTIONS_CAPACITY);
+        self.actions = actions;
+        self.start_fast_ticks(ctx, at);
+        self.deps.stats.set_event_sequence(self.core.engine().event_sequence());
+        self.deps.stats.set_rules(self.core.engine().rules());
+        self.deps.stats.set_backlog(self.core.backlog());
+        self.deps.stats.set_alarms(self.core.engine().alarms());
+        self.deps.stats.set_clock_spread(self.core.clock_spread());
+    }
+
+    /// Starts the fast timer only when needed, so that idle replicas do not keep the CPU busy.
+    fn start_fast_ticks(&mut self, ctx: &mut Context<ShardActor>, at: ClockReading) {
+        if self.fast_ticks.is_none() && self.core.needs_fast_ticks(at) {
+            self.fast_ticks = Some(ctx.run_interval(TICK, ShardActor::tick));
+        }
+    }
+
+    fn tick(&mut self, ctx: &mut Context<ShardActor>) {
+        self.core.on_message(ClockReading::now(), Message::Tick, &mut self.actions);
+        self.run(ctx);
+        // Stop the timer only on a tick, so that sequential requests do not each restart it.
+        if let Some(fast_ticks) =
+            self.fast_ticks.take_if(|_| !self.core.needs_fast_ticks(ClockReading::now()))
+        {
+            ctx.cancel_future(fast_ticks);
+        }
+    }
+
+    fn perform(&self, ctx: &mut Context<ShardActor>, action: Action<ReplyTo>) {
+        match action {
+            Action::Reply(to, reply) => to.send(reply),
+            Action::Propose { nonce, leader_term, payload, commands } => {
+                self.deps.stats.record_batch(commands);
+                self.proposer.propose(ProposeRequest { nonce, leader_term, payload });
+            }
+            Action::CheckLeadership { round, leader_term } => self.check_leadership(ctx, round, leader_term),
+            Action::PollNodeTimes => self.poll_node_times(ctx),
+            Action::PollLeaderTime(leader_term) => self.poll_leader_time(ctx, leader_term),
+            Action::RecordStage { stage, micros, attempts } => {
+                self.deps.stats.record_stage(stage, micros, attempts);
+            }
+            Action::Publish(Some(events)) => self.deps.product_cache.changes().record_events(&events),
+            Action::Publish(None) => self.deps.product_cache.changes().invalidate(),
+        }
+    }
+
+    /// Publishes changed products, sales statistics, payment tasks and leader info.
+    fn publish_state(&mut self) {
+        let touched = self.core.engine_mut().take_changed_products();
+        self.deps.product_cache.update(self.deps.shard, touched).iter().for_each(log_frozen);
+        self.deps.product_cache.update_sales_stats(self.core.engine_mut().take_changed_stats());
+        let changed = self.core.engine_mut().take_changed_tasks();
+        let leader_info = self.core.leader_info();
+        self.publish_payment_tasks(leader_info.as_ref().map(|leader_info| leader_info.leader_term), changed);
+        self.deps.leader_info.send_if_modified(|published| {
+            let changed = *published != leader_info;
+            if changed {
+                *published = leader_info;
+            }
+            changed
+        });
+    }
+
+    /// Updates the payment task queue. `leader_term` is `None` unless this node is a ready leader.
+    fn publish_payment_tasks(&self, leader_term: Option<LeaderTerm>, changed: Vec<SagaTasks>) {
+        let (shard, payment_tasks) = (self.deps.shard, &self.deps.payment_tasks);
+        let previous = self.deps.leader_info.borrow().as_ref().map(|leader_info| leader_info.leader_term);
+        match leader_term {
+            Some(_) if leader_term == previous => payment_tasks.update(shard, changed),
+            Some(_) => payment_tasks.reset(shard, self.core.engine().tasks(None)),
+            None if previous.is_some() => payment_tasks.clear(shard),
+            None => {}
+        }
+    }
+
+    fn check_leadership(&self, ctx: &mut Context<ShardActor>, round: u64, leader_term: LeaderTerm) {
+        let (leadership_check, stats) =
+            (Arc::clone(&self.deps.leadership_check), Arc::clone(&self.deps.stats));
+        let check = async move {
+            let started_at = std::time::Instant::now();
+            let is_leader = leadership_check.confirm(leader_term).await;
+            stats.record_leadership_check(started_at.elapsed());
+            if !is_leader {
+                tokio::time::sleep(CHECK_BACKOFF).await;
+            }
+            is_leader
+        };
+        ctx.spawn(wrap_future(check).map(move |is_leader, actor: &mut ShardActor, ctx| {
+            actor.handle_message(ctx, Message::CheckFinished { round, leader_term, is_leader });
+        }));
+    }
+
+    fn poll_node_times(&self, ctx: &mut Context<ShardActor>) {
+        let clock_poller = self.deps.clock_poller.clone();
+        let at = ClockReading::now();
+        let own_time = self.core.node_time(at);
+        let poll = async move { clock_poller.poll_quorum(at, own_time).await };
+        ctx.spawn(wrap_future(poll).map(|times, actor: &mut ShardActor, ctx| {
+            if times.is_none() {
+                warn!(shard = %actor.deps.shard, "cannot read the clocks of a quorum of nodes");
+            }
+            actor.handle_message(ctx, Message::NodeTimes(times.unwrap_or_default()));
+        }));
+    }
+
+    fn poll_leader_time(&self, ctx: &mut Context<ShardActor>, leader_term: LeaderTerm) {
+        let clock_poller = self.deps.clock_poller.clone();
+        let poll = async move { clock_poller.poll_leader(leader_term).await };
+        ctx.spawn(wrap_future(poll).map(move |log_time, actor: &mut ShardActor, ctx| {
+            if let Some(log_time) = log_time {
+                actor.handle_message(ctx, Message::LeaderTime { leader_term, log_time });
+            }
+        }));
+    }
+
+    fn handle_message(&mut self, ctx: &mut Context<ShardActor>, message: Message<ReplyTo>) {
+        let at = ClockReading::now();
+        self.core.on_message(at, message, &mut self.actions);
+        self.flush(ctx, at);
+    }
+}
+
+impl Actor for ShardActor {
+    type Context = Context<ShardActor>;
+
+    fn started(&mut self, ctx: &mut Context<ShardActor>) {
+        self.deps.product_cache.replace_shard(self.deps.shard, self.core.engine().products());
+        #[cfg(feature = "simulation")]
+        if let Some(applied) = self.core.applied() {
+            crate::simulation::on_restored(self.deps.shard, applied, self.core.engine().hash());
+        }
+        let address = ctx.address();
+        // The mailbox holds at most one wakeup, so it is never full. A closed mailbox needs no wakeup.
+        self.deps.inbox.set_waker(move || drop(address.try_send(Wake)));
+        if let Some(task) = self.proposer.take_task() {
+            ctx.spawn(wrap_future(task.run()));
+        }
+        // Each tick also drains the inbox, in case a push happened before the waker was set.
+        ctx.run_interval(IDLE_TICK, ShardActor::tick);
+    }
+}
+
+impl Handler<Wake> for ShardActor {
+    type Result = ();
+
+    fn handle(&mut self, _: Wake, ctx: &mut Context<ShardActor>) {
+        self.run(ctx);
+    }
+}
+
+/// Logs a newly frozen product. This happens once per node and should page an operator.
+fn log_frozen(product: &ProductId) {
+    error!(
+        %product,
+        "product frozen because its accounting is inconsistent: it is no longer sold and can only be \
+         archived; run `flashsale audit` for details"
+    );
+}

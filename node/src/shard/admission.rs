@@ -1,0 +1,244 @@
+//! Admission of requests on the leader, in arrival order.
+
+use engine::{Command, Fingerprint, LogTime, PREFETCH_WINDOW, Proposal, Refusal, Shard};
+use smallvec::{SmallVec, smallvec};
+
+use super::clock::ClockReading;
+use super::inflight::{PendingProposal, ProposalMeta};
+use super::inflight_keys::{JoinResult, Waiter};
+use super::leader_state::LeaderState;
+use super::message::Context;
+use super::request::{NotExecutedReason, Reply, Request, ShardOp};
+use super::stats::Stage;
+
+/// Maximum number of commands waiting to be proposed.
+const QUEUED_MAX: usize = 100_000;
+
+impl<R> LeaderState<R> {
+    /// Admits `requests`, the first of which arrived at `arrived_at`.
+    ///
+    /// `is_confirmed` means that this node was confirmed as leader after the requests were made. Refusals and
+    /// reads then need no further check, because the state includes everything acknowledged up to that point.
+    pub(super) fn admit_all(
+        &mut self,
+        engine: &Shard,
+        ctx: &mut Context<'_, R>,
+        (arrived_at, is_confirmed): (u64, bool),
+        requests: Vec<(Request, R)>,
+    ) {
+        let (count, backlog_before) = (requests.len(), self.backlog());
+        self.current_arrival = arrived_at;
+        // After a lost batch, this node may have been deposed without knowing it, and it no longer tracks
+        // that batch's keys.
+        self.is_confirmed = is_confirmed && !self.is_backing_off;
+        self.queued.reserve(count);
+        let mut rest = requests.into_iter();
+        while !rest.as_slice().is_empty() {
+            let next = &rest.as_slice()[..rest.len().min(PREFETCH_WINDOW)];
+            // Check the term and deadline first, so that rejected requests skip the prefetch.
+            let validated: SmallVec<[Result<LogTime, NotExecutedReason>; PREFETCH_WINDOW]> =
+                next.iter().map(|(request, _)| self.validate(ctx.at, request)).collect();
+            prefetch(engine, next, &validated);
+            for (validated, (request, reply)) in validated.into_iter().zip(rest.by_ref()) {
+                match validated {
+                    Ok(now) => self.admit(engine, ctx, request, now, reply),
+                    Err(reason) => ctx.reply(reply, Reply::NotExecuted(reason)),
+                }
+            }
+        }
+        self.is_confirmed = false;
+        // Requests that did not join the backlog were decided or are waiting on an in-flight key.
+        let decided = count - (self.backlog() - backlog_before);
+        ctx.record_stage(Stage::Queue, arrived_at, decided);
+    }
+
+    /// Returns the current log time if `request` is addressed to this ready leader and has not expired.
+    fn validate(&self, at: ClockReading, request: &Request) -> Result<LogTime, NotExecutedReason> {
+        let now = self.now(at).filter(|_| request.leader_term == self.leader_term);
+        let now = now.ok_or(NotExecutedReason::NotLeader)?;
+        if request.not_after < now { Err(NotExecutedReason::Expired) } else { Ok(now) }
+    }
+
+    /// Answers, refuses, queues or parks `request`.
+    fn admit(&mut self, engine: &Shard, ctx: &mut Context<'_, R>, request: Request, now: LogTime, reply: R) {
+        let waiter = Waiter { reply, not_after: request.not_after };
+        match request.op {
+            ShardOp::Query(query) => {
+                let reply = match engine.query(&query) {
+                    Ok(answer) => Reply::Done { answer, replayed: false },
+                    Err(refusal) => Reply::Refused(refusal),
+                };
+                self.reply_when_confirmed(ctx, waiter, reply);
+            }
+            ShardOp::Command(..) if engine.secret().is_none() => {
+                ctx.reply(waiter.reply, Reply::NotExecuted(NotExecutedReason::NotLeader));
+            }
+            ShardOp::Command(command, key) if command.rules() > engine.rules() => {
+                self.refuse(ctx, key.as_ref(), smallvec![waiter], &Refusal::NotReady);
+            }
+            ShardOp::Command(command, key) => {
+                if let Some((waiter, has_payment_slot)) =
+                    self.screen(engine, ctx, &command, key.as_ref(), (now, request.sent_at), waiter)
+                {
+                    let proposal = Proposal { command, key, not_after: waiter.not_after };
+                    self.enqueue_or_park(engine, ctx, proposal, waiter, has_payment_slot);
+                }
+            }
+        }
+    }
+
+    /// Applies deduplication, the key fence and load shedding. If the command passes, returns the waiter and
+    /// whether payment capacity was reserved for it.
+    fn screen(
+        &mut self,
+        engine: &Shard,
+        ctx: &mut Context<'_, R>,
+        command: &Command,
+        key: Option<&Fingerprint>,
+        (now, sent_at): (LogTime, LogTime),
+        waiter: Waiter<R>,
+    ) -> Option<(Waiter<R>, bool)> {
+        let waiter = match key {
+            Some(key) => {
+                let waiter = self.deduplicate(engine, ctx, key, waiter)?;
+                if self.key_fence.is_fenced(&key.scope, sent_at) {
+                    self.reject_superseded(engine, ctx, command, key, waiter);
+                    return None;
+                }
+                waiter
+            }
+            None => waiter,
+        };
+        let is_full = self.queued.len() >= QUEUED_MAX || self.parked.is_full();
+        let payment = engine.payment_window(command, key.is_some(), now);
+        if is_full
+            || payment.is_some_and(|(account, timeout)| !self.payment_admission.try_admit(account, timeout))
+        {
+            ctx.reply(waiter.reply, Reply::NotExecuted(NotExecutedReason::Overloaded));
+            return None;
+        }
+        Some((waiter, payment.is_some()))
+    }
+
+    /// Queues a new command. An attempt is parked instead if it does not fit alongside pending claims, or if
+    /// others are already parked for its product.
+    ///
+    /// A command with `has_payment_slot` is never refused here, because payment admission only considers
+    /// commands that the state allows.
+    fn enqueue_or_park(
+        &mut self,
+        engine: &Shard,
+        ctx: &mut Context<'_, R>,
+        proposal: Proposal,
+        waiter: Waiter<R>,
+        has_payment_slot: bool,
+    ) {
+        let Some(attempt) = proposal.command.attempt() else {
+            if engine.is_target_missing(&proposal.command) {
+                return self.refuse(ctx, proposal.key.as_ref(), smallvec![waiter], &Refusal::NotFound);
+            }
+            let pending = self.register(proposal, waiter, has_payment_slot);
+            return self.enqueue(pending, None);
+        };
+        let product = &attempt.reserve.product;
+        match engine.check_attempt(attempt, proposal.key.is_some()) {
+            Err(refusal) => self.refuse(ctx, proposal.key.as_ref(), smallvec![waiter], &refusal),
+            Ok(availability) if !self.parked.has_product(product) && self.claims.allows(&availability) => {
+                let pending = self.register(proposal, waiter, has_payment_slot);
+                self.enqueue(pending, Some(availability.claim));
+            }
+            Ok(_) => {
+                let product = product.clone();
+                let pending = self.register(proposal, waiter, has_payment_slot);
+                self.parked.park(product, pending);
+            }
+        }
+    }
+
+    /// Handles a key that is already recorded or in flight. Returns the waiter if the key is new.
+    fn deduplicate(
+        &mut self,
+        engine: &Shard,
+        ctx: &mut Context<'_, R>,
+        key: &Fingerprint,
+        waiter: Waiter<R>,
+    ) -> Option<Waiter<R>> {
+        match engine.lookup_key(key) {
+            Some(Ok(done)) => {
+                ctx.reply(waiter.reply, Reply::Done { answer: engine.response(&done), replayed: true });
+                return None;
+            }
+            Some(Err(refusal)) => {
+                self.reply_when_confirmed(ctx, waiter, Reply::Refused(refusal));
+                return None;
+            }
+            None => {}
+        }
+        if !self.inflight_keys.contains(key) {
+            return Some(waiter);
+        }
+        match self.inflight_keys.join(key, waiter) {
+            JoinResult::First | JoinResult::Joined => {}
+            JoinResult::KeyReused(waiter) => {
+                self.reply_when_confirmed(ctx, waiter, Reply::Refused(Refusal::KeyReused));
+            }
+            JoinResult::Full(waiter) => {
+                ctx.reply(waiter.reply, Reply::NotExecuted(NotExecutedReason::Overloaded))
+            }
+        }
+        None
+    }
+
+    /// Rejects a send that a later send of the same key has, or may have, superseded.
+    ///
+    /// If the state refuses the attempt anyway, that refusal is returned. `Superseded` promises that no send
+    /// of the key has taken effect so far, so it needs the same leadership check and fencing as a refusal.
+    fn reject_superseded(
+        &mut self,
+        engine: &Shard,
+        ctx: &mut Context<'_, R>,
+        command: &Command,
+        key: &Fingerprint,
+        waiter: Waiter<R>,
+    ) {
+        match command.attempt().map(|attempt| engine.check_attempt(attempt, true)) {
+            Some(Err(refusal)) => self.refuse(ctx, Some(key), smallvec![waiter], &refusal),
+            _ => self.fence_and_reply(
+                ctx,
+                Some(key),
+                smallvec![waiter],
+                &Reply::NotExecuted(NotExecutedReason::Superseded),
+            ),
+        }
+    }
+
+    /// Registers the waiter: under the proposal's key if it has one, otherwise in the proposal's metadata.
+    fn register(
+        &mut self,
+        proposal: Proposal,
+        waiter: Waiter<R>,
+        has_payment_slot: bool,
+    ) -> PendingProposal<R> {
+        let mut meta =
+            ProposalMeta { waiter: None, claim: None, arrived_at: self.current_arrival, has_payment_slot };
+        match &proposal.key {
+            Some(key) => {
+                let joined = self.inflight_keys.join(key, waiter);
+                debug_assert!(matches!(joined, JoinResult::First), "in-flight keys are deduplicated earlier");
+            }
+            None => meta.waiter = Some(waiter),
+        }
+        PendingProposal { proposal, meta }
+    }
+}
+
+/// Prefetches the state that the valid commands in `requests` will access.
+fn prefetch<R>(engine: &Shard, requests: &[(Request, R)], validated: &[Result<LogTime, NotExecutedReason>]) {
+    let commands = requests.iter().zip(validated).filter_map(|((request, _), validated)| {
+        match (&request.op, validated) {
+            (ShardOp::Command(command, key), Ok(_)) => Some((command, key.as_ref())),
+            _ => None,
+        }
+    });
+    engine.prefetch(commands);
+}

@@ -1,0 +1,307 @@
+//! The leader's log clock and the time readings that nodes exchange.
+//!
+//! Elapsed time comes from the monotonic clock, and a new leader continues from its predecessor's log time.
+//! Wall clocks count only through the lower median of a quorum, so one wrong wall clock cannot shift hold
+//! expiry.
+
+use bincode::{Decode, Encode};
+use engine::{LogDuration, LogTime};
+use rustix::time::{ClockId, clock_gettime};
+
+/// A reading of this machine's monotonic and wall clocks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ClockReading {
+    /// `CLOCK_BOOTTIME` in milliseconds. Monotonic, and advances during suspend.
+    pub boot_ms: u64,
+    /// Wall clock in milliseconds since the Unix epoch. May jump.
+    pub wall_ms: u64,
+    /// `CLOCK_BOOTTIME` in microseconds, for latency measurements.
+    pub boot_us: u64,
+}
+
+impl ClockReading {
+    /// Reads both clocks. Costs two vDSO calls.
+    pub fn now() -> ClockReading {
+        #[cfg(feature = "simulation")]
+        if let Some(host) = crate::simulation::host() {
+            return host.now();
+        }
+        let boot_us = boot_us();
+        let wall_ms = u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX);
+        ClockReading { boot_ms: boot_us / 1_000, wall_ms, boot_us }
+    }
+}
+
+/// Returns the current [`ClockReading::boot_us`]. Costs one vDSO call.
+pub(super) fn boot_us() -> u64 {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = crate::simulation::host() {
+        return host.now().boot_us;
+    }
+    let time = clock_gettime(ClockId::Boottime);
+    u64::try_from(time.tv_sec).unwrap_or(0) * 1_000_000 + u64::try_from(time.tv_nsec).unwrap_or(0) / 1_000
+}
+
+/// The times that a node reports to its peers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct NodeTime {
+    /// Estimate of log time from the node's own term or a recent leader response. Anchors a new clock.
+    pub estimate: Option<LogTimeEstimate>,
+    /// The node's wall clock. Used for steering, and as the anchor if no node knows log time. Estimates of
+    /// log time always lag slightly, so steering toward them would drift without bound.
+    pub wall: LogTime,
+}
+
+/// An estimate of log time in one leader term.
+///
+/// The greatest value is the best estimate: a later term wins, then a later time, because delays only make an
+/// estimate too early.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct LogTimeEstimate {
+    /// The leader's term.
+    pub term: u64,
+    /// Log time, possibly lagging slightly.
+    pub log_time: LogTime,
+}
+
+impl NodeTime {
+    /// Returns these times advanced by `duration`.
+    pub fn after(self, duration: LogDuration) -> NodeTime {
+        let estimate = self
+            .estimate
+            .map(|estimate| LogTimeEstimate { log_time: estimate.log_time.after(duration), ..estimate });
+        NodeTime { estimate, wall: self.wall.after(duration) }
+    }
+
+    /// Returns the estimated log time, falling back to the wall clock.
+    pub fn log_time(self) -> LogTime {
+        self.estimate.map_or(self.wall, |estimate| estimate.log_time)
+    }
+}
+
+/// Maximum slew rate, which bounds how early or late a hold can expire.
+const SLEW_MAX_PPM: i64 = 1_000;
+/// Period over which an offset is corrected, subject to the slew limit.
+const CORRECTION_PERIOD_MS: i64 = 10_000;
+/// Maximum plausible lag of a quorum's estimate behind the wall clocks, or of a wall clock behind log time.
+/// Beyond this, the wall clocks are assumed to be wrong.
+const LAG_MAX: LogDuration = LogDuration(5_000);
+
+/// A leader's clock. It never goes back or jumps.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogClock {
+    anchor: LogTime,
+    anchored_at_ms: u64,
+    slew_ppm: i64,
+}
+
+impl LogClock {
+    /// Creates a clock from the `times` reported by a quorum.
+    ///
+    /// The clock starts at the best estimate of the latest term, or at the lower median of the wall clocks if
+    /// there is no estimate, and never before `newest`. If that median is slightly ahead of the estimate, the
+    /// estimate is assumed to lag and the median is used. One fast wall clock cannot cause this, because the
+    /// earlier of two counts.
+    ///
+    /// `newest` must be the time of the newest log entry, not merely of the last applied one, because wall
+    /// clocks are also validated against it.
+    pub fn anchored(at: ClockReading, newest: LogTime, times: &[NodeTime]) -> LogClock {
+        // An estimate earlier than the newest entry must be lagging.
+        let estimate =
+            times.iter().filter_map(|time| time.estimate).max().map(|estimate| estimate.log_time.max(newest));
+        let wall = median_wall(times, estimate.unwrap_or(newest));
+        let correct_lag =
+            |estimate: LogTime| wall.filter(|wall| *wall > estimate && wall.since(estimate) <= LAG_MAX);
+        let start = estimate.map(|estimate| correct_lag(estimate).unwrap_or(estimate)).or(wall);
+        let anchor = start.map_or(newest, |start| start.max(newest));
+        LogClock { anchor, anchored_at_ms: at.boot_ms, slew_ppm: 0 }
+    }
+
+    /// Returns the log time at `at`.
+    pub fn now(&self, at: ClockReading) -> LogTime {
+        let elapsed = at.boot_ms.saturating_sub(self.anchored_at_ms);
+        let slewed = i128::from(elapsed) * i128::from(1_000_000 + self.slew_ppm) / 1_000_000;
+        self.anchor.after(LogDuration(u64::try_from(slewed).unwrap_or(0)))
+    }
+
+    /// Slews toward the lower median of the plausible wall clocks, by at most [`SLEW_MAX_PPM`]. Returns the
+    /// spread of all wall clocks.
+    pub fn steer(&mut self, at: ClockReading, times: &[NodeTime]) -> LogDuration {
+        let now = self.now(at);
+        *self = LogClock { anchor: now, anchored_at_ms: at.boot_ms, slew_ppm: 0 };
+        let walls = times.iter().map(|time| time.wall);
+        let Some(median) = median_wall(times, now) else { return LogDuration(0) };
+        let offset = i128::from(median.0) - i128::from(now.0);
+        let ideal_ppm = offset * 1_000_000 / i128::from(CORRECTION_PERIOD_MS);
+        let limit = i128::from(SLEW_MAX_PPM);
+        self.slew_ppm = i64::try_from(ideal_ppm.clamp(-limit, limit)).expect("clamped to a small range");
+        let newest = walls.clone().max().unwrap_or_default();
+        newest.since(walls.min().unwrap_or_default())
+    }
+}
+
+/// Returns the lower median of the wall clocks that are plausible given `log_time`.
+///
+/// Log time does not normally run ahead of a quorum's clocks, so a clock far behind it is ignored. Otherwise
+/// it would stall log time, which would then jump under the next leader. If most clocks are far behind, log
+/// time itself is ahead (several clocks were once wrong), and all clocks count.
+fn median_wall(times: &[NodeTime], log_time: LogTime) -> Option<LogTime> {
+    let walls = times.iter().map(|time| time.wall);
+    let is_behind = |wall: &LogTime| log_time.since(*wall) > LAG_MAX;
+    if walls.clone().filter(is_behind).count() * 2 > times.len() {
+        return lower_median(walls);
+    }
+    lower_median(walls.filter(|wall| !is_behind(wall)))
+}
+
+fn lower_median(times: impl Iterator<Item = LogTime>) -> Option<LogTime> {
+    let mut sorted: Vec<LogTime> = times.collect();
+    sorted.sort_unstable();
+    sorted.get(sorted.len().saturating_sub(1) / 2).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY: u64 = 86_400_000;
+
+    fn at(boot_ms: u64) -> ClockReading {
+        ClockReading { boot_ms, ..ClockReading::default() }
+    }
+
+    fn wall(wall: LogTime) -> NodeTime {
+        NodeTime { estimate: None, wall }
+    }
+
+    fn estimated(term: u64, log_time: u64, wall: u64) -> NodeTime {
+        NodeTime {
+            estimate: Some(LogTimeEstimate { term, log_time: LogTime(log_time) }),
+            wall: LogTime(wall),
+        }
+    }
+
+    #[test]
+    fn lagging_estimates_cause_no_drift() {
+        let start = 1_000 * DAY;
+        let mut clock = LogClock::anchored(at(0), LogTime(start), &[]);
+        for boot_ms in (0..DAY).step_by(5_000) {
+            let now = clock.now(at(boot_ms));
+            let lagging = estimated(1, now.0 - 10, start + boot_ms);
+            clock.steer(at(boot_ms), &[wall(LogTime(start + boot_ms)), lagging, lagging]);
+        }
+        let error = clock.now(at(DAY)).0.abs_diff(start + DAY);
+        assert!(error < 20, "{error} ms off after a day");
+    }
+
+    #[test]
+    fn single_wrong_wall_clock_is_ignored() {
+        let good = LogTime(1_000 * DAY);
+        for wrong in [good.0 - DAY, good.0 + DAY] {
+            let times = [good, LogTime(wrong), good].map(wall);
+            let clock = LogClock::anchored(at(5), LogTime(0), &times);
+            assert_eq!(clock.now(at(5)), good);
+        }
+    }
+
+    #[test]
+    fn anchor_is_never_before_newest_entry() {
+        let clock = LogClock::anchored(at(0), LogTime(50), &[LogTime(40), LogTime(90)].map(wall));
+        assert_eq!(clock.now(at(0)), LogTime(50));
+        assert_eq!(clock.now(at(7)), LogTime(57));
+    }
+
+    #[test]
+    fn steering_is_continuous_and_bounded() {
+        let mut clock = LogClock::anchored(at(0), LogTime(1_000_000), &[]);
+        clock.steer(at(0), &[wall(LogTime(1_000_000 + DAY))]);
+        assert_eq!(clock.now(at(0)), LogTime(1_000_000));
+        assert_eq!(clock.now(at(100_000)), LogTime(1_100_100));
+        let before = clock.now(at(100_000));
+        clock.steer(at(100_000), &[wall(LogTime(0))]);
+        assert_eq!(clock.now(at(100_000)), before);
+        assert_eq!(clock.now(at(200_000)), before.after(LogDuration(99_900)));
+    }
+
+    #[test]
+    fn anchor_uses_best_estimate_of_latest_term() {
+        let day_ahead = 5_000 + DAY;
+        let times = [
+            estimated(3, 9_000, 0),
+            estimated(4, 5_000, day_ahead),
+            estimated(4, 4_000, 4_500),
+            wall(LogTime(DAY)),
+        ];
+        assert_eq!(LogClock::anchored(at(0), LogTime(0), &times).now(at(0)), LogTime(5_000));
+        assert_eq!(LogClock::anchored(at(0), LogTime(5_001), &times).now(at(0)), LogTime(5_001));
+    }
+
+    #[test]
+    fn wall_clocks_correct_only_small_lag() {
+        let start_time = |times: &[NodeTime]| LogClock::anchored(at(0), LogTime(0), times).now(at(0)).0;
+        assert_eq!(start_time(&[estimated(4, 5_000, 9_000), wall(LogTime(9_010))]), 9_000);
+        assert_eq!(
+            start_time(&[estimated(4, 5_000, 9_000), wall(LogTime(4_000))]),
+            5_000,
+            "the earlier of two clocks counts"
+        );
+        assert_eq!(
+            start_time(&[estimated(4, 5_000, DAY), wall(LogTime(DAY))]),
+            5_000,
+            "an offset this large is not lag"
+        );
+    }
+
+    /// The only estimate lags by six seconds, and the newest log entry by two.
+    #[test]
+    fn newest_entry_overrides_older_estimate() {
+        let (newest, now) = (LogTime(12_000), LogTime(14_000));
+        let clock = LogClock::anchored(at(0), newest, &[estimated(4, 8_000, now.0), wall(now)]);
+        assert_eq!(clock.now(at(0)), now);
+    }
+
+    #[test]
+    fn anchor_ignores_wall_clock_far_behind() {
+        let (newest, now) = (LogTime(2 * DAY), LogTime(2 * DAY + 7_000));
+        let start_time = |times: &[NodeTime]| LogClock::anchored(at(0), newest, times).now(at(0));
+        assert_eq!(start_time(&[wall(LogTime(DAY)), wall(now)]), now, "the shard was only idle");
+        let stale_estimate =
+            NodeTime { estimate: Some(LogTimeEstimate { term: 4, log_time: newest }), wall: LogTime(DAY) };
+        assert_eq!(
+            start_time(&[stale_estimate, wall(LogTime(now.0 - 3_000))]),
+            LogTime(now.0 - 3_000),
+            "the estimate lagged"
+        );
+        let slightly_behind = LogTime(newest.0 - LAG_MAX.0);
+        assert_eq!(
+            start_time(&[wall(slightly_behind), wall(now)]),
+            newest,
+            "the earlier plausible clock counts"
+        );
+        let three = [LogTime(DAY), now, LogTime(3 * DAY)].map(wall);
+        assert_eq!(start_time(&three), now);
+    }
+
+    #[test]
+    fn log_time_ahead_of_most_wall_clocks_keeps_advancing() {
+        let newest = LogTime(2 * DAY);
+        for times in [&[DAY, DAY][..], &[DAY, DAY, 3 * DAY], &[DAY]] {
+            let times: Vec<NodeTime> = times.iter().map(|&time| wall(LogTime(time))).collect();
+            let mut clock = LogClock::anchored(at(0), newest, &times);
+            assert_eq!(clock.now(at(0)), newest);
+            clock.steer(at(0), &times);
+            assert_eq!(
+                clock.now(at(1_000)),
+                newest.after(LogDuration(999)),
+                "the clock advances, slewed down"
+            );
+        }
+    }
+
+    #[test]
+    fn steering_ignores_wall_clock_far_behind() {
+        let mut clock = LogClock::anchored(at(0), LogTime(2 * DAY), &[]);
+        clock.steer(at(0), &[wall(LogTime(DAY)), wall(LogTime(2 * DAY))]);
+        assert_eq!(clock.now(at(100_000)), LogTime(2 * DAY + 100_000));
+    }
+}

@@ -1,0 +1,150 @@
+//! Polls other nodes for their wall clocks and estimates of log time.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use engine::{LogDuration, LogTime, ShardId, codec};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use raft::members::SharedMembership;
+use raft::peer::Peers;
+use raft::types::NodeId;
+use tokio::time::Instant;
+
+use super::clock::{ClockReading, NodeTime};
+use super::request::LeaderTerm;
+use crate::call;
+
+const QUORUM_TIMEOUT: Duration = Duration::from_millis(300);
+/// Extra wait for the remaining nodes once a quorum has responded. More samples improve the median.
+const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(30);
+
+/// Maximum round-trip time of a usable response, which bounds its staleness.
+const RTT_MAX: LogDuration = LogDuration(300);
+
+/// Client that reads the clocks of a shard's voters.
+#[derive(Clone, Debug)]
+pub struct ClockPoller {
+    peers: Peers,
+    shard: ShardId,
+    local_id: NodeId,
+    membership: SharedMembership,
+}
+
+impl ClockPoller {
+    /// Creates a poller for the voters in `membership` other than `local_id`.
+    pub fn new(peers: Peers, shard: ShardId, local_id: NodeId, membership: SharedMembership) -> ClockPoller {
+        ClockPoller { peers, shard, local_id, membership }
+    }
+
+    /// Returns the times of at least a quorum, including this node's `own_time` read at `at`. Returns `None`
+    /// if no quorum responds in time.
+    pub async fn poll_quorum(&self, at: ClockReading, own_time: NodeTime) -> Option<Vec<NodeTime>> {
+        let members = self.membership.get();
+        let mut others = members.all_voters();
+        others.remove(&self.local_id);
+        let mut responded = BTreeSet::from([self.local_id]);
+        let mut samples = vec![(own_time, at)];
+        let mut deadline = Instant::now() + QUORUM_TIMEOUT;
+        let mut pending: FuturesUnordered<_> =
+            others.iter().map(|&node| self.poll_node(node, deadline)).collect();
+        while responded.len() <= others.len() {
+            match tokio::time::timeout_at(deadline, pending.next()).await {
+                Ok(Some((node, Some(time)))) => {
+                    responded.insert(node);
+                    samples.push((time, ClockReading::now()));
+                }
+                Ok(Some((_, None))) => {}
+                Ok(None) | Err(_) => break,
+            }
+            if members.is_quorum(&responded) {
+                deadline = deadline.min(Instant::now() + STRAGGLER_TIMEOUT);
+            }
+        }
+        // Advance each sample by the time since it was received.
+        let now_ms = ClockReading::now().boot_ms;
+        let advance = |(time, received_at): (NodeTime, ClockReading)| {
+            time.after(LogDuration(now_ms.saturating_sub(received_at.boot_ms)))
+        };
+        members.is_quorum(&responded).then(|| samples.into_iter().map(advance).collect())
+    }
+
+    /// Returns the log time reported by the leader of `leader_term`, which may lag by up to the round-trip
+    /// time. Returns `None` if that node does not respond in time, or reports no time for that term.
+    pub async fn poll_leader(&self, leader_term: LeaderTerm) -> Option<LogTime> {
+        let estimate = self.fetch(leader_term.node, Instant::now() + QUORUM_TIMEOUT).await?.estimate?;
+        (estimate.term == leader_term.term).then_some(estimate.log_time)
+    }
+
+    async fn poll_node(&self, node: NodeId, deadline: Instant) -> (NodeId, Option<NodeTime>) {
+        (node, self.fetch(node, deadline).await)
+    }
+
+    async fn fetch(&self, node: NodeId, deadline: Instant) -> Option<NodeTime> {
+        let sent_at = ClockReading::now();
+        let response =
+            self.peers.call(node, self.shard.0, call::NODE_TIME, Bytes::new(), deadline).await.ok()?;
+        let received_at = ClockReading::now();
+        adjust_for_rtt(
+            codec::decode(&response).ok()?,
+            LogDuration(received_at.boot_ms.saturating_sub(sent_at.boot_ms)),
+            LogTime(received_at.wall_ms),
+        )
+    }
+}
+
+/// Adjusts a response for its round-trip time `rtt`, or discards it if it is too old.
+///
+/// The peer read its clocks at an unknown point during the round trip. If `local_wall` is within the range
+/// that the peer's wall clock could show by now, the two are treated as equal. Otherwise network delay would
+/// hold log time back, and the next leader would jump forward to catch up. All other values are treated as
+/// current on receipt, so they can be too early but never too late, as [`super::clock::LogTimeEstimate`]
+/// requires.
+///
+/// The call's deadline cannot replace the age check: after a local pause, the response and the timeout become
+/// ready together.
+fn adjust_for_rtt(response: NodeTime, rtt: LogDuration, local_wall: LogTime) -> Option<NodeTime> {
+    let possible = response.wall..=response.wall.after(rtt);
+    let wall = if possible.contains(&local_wall) { local_wall } else { response.wall };
+    (rtt <= RTT_MAX).then_some(NodeTime { wall, ..response })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shard::clock::LogTimeEstimate;
+
+    const RESPONSE: NodeTime = NodeTime {
+        estimate: Some(LogTimeEstimate { term: 1, log_time: LogTime(5_000) }),
+        wall: LogTime(5_000),
+    };
+
+    #[test]
+    fn response_is_kept_unless_too_slow() {
+        for other in [LogTime(4_999), LogTime(5_301)] {
+            assert_eq!(
+                adjust_for_rtt(RESPONSE, LogDuration(20), other),
+                Some(RESPONSE),
+                "the one-way delay is unknown"
+            );
+            assert_eq!(adjust_for_rtt(RESPONSE, RTT_MAX, other), Some(RESPONSE));
+            assert_eq!(adjust_for_rtt(RESPONSE, LogDuration(RTT_MAX.0 + 1), other), None);
+        }
+    }
+
+    #[test]
+    fn wall_clocks_within_rtt_count_as_equal() {
+        let wall = |local_wall| {
+            adjust_for_rtt(RESPONSE, LogDuration(130), LogTime(local_wall))
+                .expect("within the RTT limit")
+                .wall
+                .0
+        };
+        assert_eq!([4_999, 5_000, 5_130, 5_131].map(wall), [5_000, 5_000, 5_130, 5_000]);
+        assert_eq!(
+            adjust_for_rtt(RESPONSE, LogDuration(130), LogTime(5_130)).and_then(|time| time.estimate),
+            RESPONSE.estimate
+        );
+    }
+}

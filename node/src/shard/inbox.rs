@@ -1,0 +1,252 @@
+//! A shard actor's inbox. Internal work has priority and is never dropped; client requests are bounded.
+
+use std::collections::VecDeque;
+use std::iter;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+
+use engine::Shard;
+use raft::types::LogId;
+use tokio::sync::oneshot;
+
+use super::clock::boot_us;
+use super::core::Core;
+use super::message::{CommittedEntry, Message};
+use super::reply::ReplyTo;
+use super::request::Request;
+
+/// Queue length beyond which requests are shed. Draining a full queue takes tens of milliseconds.
+const REQUESTS_MAX: usize = 100_000;
+/// Number of requests after which the actor yields its thread, so that load does not delay heartbeats.
+pub(super) const REQUESTS_PER_TURN: usize = 4_096;
+/// Size up to which separately queued requests are grouped, to amortize prefetching and clock reads.
+const GROUP_MAX: usize = 1_024;
+
+/// Internal work, handled before any client request.
+pub enum Work {
+    /// Applies committed entries.
+    Committed {
+        /// The entries, in log order.
+        entries: Vec<CommittedEntry>,
+        /// Total payload size of the entries.
+        bytes: u64,
+        /// Signaled once the entries are applied.
+        done: oneshot::Sender<()>,
+    },
+    /// Passes a message to the core.
+    Message(Message<ReplyTo>),
+    /// Replaces the state with one loaded from a snapshot.
+    InstallSnapshot {
+        /// The loaded state.
+        engine: Box<Shard>,
+        /// The last entry that the state includes.
+        applied: LogId,
+        /// Signaled once the state is installed.
+        done: oneshot::Sender<()>,
+    },
+    /// Reports the size in bytes of a saved snapshot.
+    SnapshotSaved(u64),
+    /// Runs a closure on the core.
+    Inspect(Inspection),
+    /// Stops the actor.
+    Stop(oneshot::Sender<()>),
+}
+
+/// Closure that reads the core. It must be fast, because it blocks the shard.
+pub type Inspection = Box<dyn FnOnce(&Core<ReplyTo>) + Send>;
+
+/// The work and request queues of one actor. Wakeups are coalesced until the actor drains them.
+pub struct Inbox {
+    work: Mutex<VecDeque<Work>>,
+    requests: Mutex<RequestQueue>,
+    woken: AtomicBool,
+    waker: OnceLock<Box<dyn Fn() + Send + Sync>>,
+}
+
+/// Consecutive requests that the actor admits together.
+pub(super) struct RequestGroup {
+    /// Arrival time of the first request, as [`super::clock::ClockReading::boot_us`].
+    pub(super) arrived_at: u64,
+    /// Whether this node was confirmed as leader after the requests were made.
+    pub(super) is_confirmed: bool,
+    pub(super) requests: Vec<(Request, ReplyTo)>,
+}
+
+#[derive(Default)]
+struct RequestQueue {
+    groups: VecDeque<RequestGroup>,
+    count: usize,
+}
+
+impl RequestQueue {
+    /// Appends as many of `requests` as fit.
+    fn extend(&mut self, requests: impl ExactSizeIterator<Item = (Request, ReplyTo)>, is_confirmed: bool) {
+        let count = requests.len().min(REQUESTS_MAX - self.count);
+        if count == 0 {
+            return;
+        }
+        self.count += count;
+        let requests = requests.take(count);
+        match self
+            .groups
+            .back_mut()
+            .filter(|group| group.is_confirmed == is_confirmed && group.requests.len() + count <= GROUP_MAX)
+        {
+            Some(group) => group.requests.extend(requests),
+            None => self.groups.push_back(RequestGroup {
+                arrived_at: boot_us(),
+                is_confirmed,
+                requests: requests.collect(),
+            }),
+        }
+    }
+}
+
+impl Default for Inbox {
+    fn default() -> Inbox {
+        Inbox {
+            work: Mutex::default(),
+            requests: Mutex::default(),
+            woken: AtomicBool::new(false),
+            waker: OnceLock::new(),
+        }
+    }
+}
+
+impl Inbox {
+    /// Runs `read` on the core and returns its result, or `None` if the actor has stopped. `read` must be
+    /// fast, because it blocks the shard.
+    pub async fn inspect<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Core<ReplyTo>) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (sender, receiver) = oneshot::channel();
+        // The caller may have stopped waiting.
+        self.push_work(Work::Inspect(Box::new(move |core| drop(sender.send(read(core))))));
+        receiver.await.ok()
+    }
+
+    /// Sets the callback that wakes the actor. Must be called once, when the actor starts.
+    pub fn set_waker(&self, waker: impl Fn() + Send + Sync + 'static) {
+        assert!(self.waker.set(Box::new(waker)).is_ok(), "an inbox belongs to one actor");
+        self.wake();
+    }
+
+    /// Queues internal work. The queue is bounded by its senders: each either waits for completion or sends
+    /// one item per batch, round, snapshot or leader change.
+    pub fn push_work(&self, work: Work) {
+        locked(&self.work).push_back(work);
+        self.wake();
+    }
+
+    /// Queues a client request.
+    ///
+    /// # Errors
+    /// Returns the reply handle if the queue is full.
+    pub fn request(&self, request: Request, reply: ReplyTo) -> Result<(), ReplyTo> {
+        self.request_all(iter::once((request, reply)), false).next().map_or(Ok(()), |(_, reply)| Err(reply))
+    }
+
+    /// Queues `requests` and returns those that do not fit. `is_confirmed` means that this node was confirmed
+    /// as their leader after they were made.
+    pub fn request_all<I>(&self, mut requests: I, is_confirmed: bool) -> I
+    where
+        I: ExactSizeIterator<Item = (Request, ReplyTo)>,
+    {
+        locked(&self.requests).extend(&mut requests, is_confirmed);
+        self.wake();
+        requests
+    }
+
+    fn wake(&self) {
+        if !self.woken.swap(true, Ordering::AcqRel)
+            && let Some(waker) = self.waker.get()
+        {
+            waker();
+        } else if self.waker.get().is_none() {
+            // No waker yet. Setting one triggers a wakeup.
+            self.woken.store(false, Ordering::Release);
+        }
+    }
+
+    /// Re-enables wakeups. The actor calls this before it drains the queues.
+    pub(super) fn rearm(&self) {
+        self.woken.store(false, Ordering::Release);
+    }
+
+    pub(super) fn take_work(&self) -> VecDeque<Work> {
+        std::mem::take(&mut *locked(&self.work))
+    }
+
+    /// Takes the oldest groups until they total `limit` requests. Also returns whether more are queued.
+    pub(super) fn take_requests(&self, limit: usize) -> (Vec<RequestGroup>, bool) {
+        let mut queue = locked(&self.requests);
+        let (mut groups, mut count) = (Vec::new(), 0);
+        while let Some(group) = queue.groups.pop_front_if(|_| count < limit) {
+            count += group.requests.len();
+            groups.push(group);
+        }
+        queue.count -= count;
+        (groups, !queue.groups.is_empty())
+    }
+}
+
+/// Ignores poisoning, since no code panics while it holds these locks.
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::{LogTime, Query, ReservationId};
+
+    use super::*;
+    use crate::shard::request::{LeaderTerm, ShardOp};
+
+    fn request(number: usize) -> (Request, ReplyTo) {
+        let op = ShardOp::Query(Query::Reservation(ReservationId::default(), None));
+        let leader_term = LeaderTerm { term: 1, node: 1 };
+        let not_after = LogTime(number as u64);
+        (Request { op, leader_term, sent_at: LogTime(0), not_after }, ReplyTo::local().0)
+    }
+
+    fn numbers(requests: &[(Request, ReplyTo)]) -> impl Iterator<Item = usize> {
+        requests.iter().map(|(request, _)| usize::try_from(request.not_after.0).expect("fits in usize"))
+    }
+
+    #[test]
+    fn groups_merge_only_with_same_confirmation() {
+        let inbox = Inbox::default();
+        for (call, is_confirmed) in [(0..2, true), (2..3, true), (3..4, false), (4..6, false), (6..7, true)] {
+            assert_eq!(inbox.request_all(call.map(request), is_confirmed).len(), 0);
+        }
+        let (groups, _) = inbox.take_requests(REQUESTS_PER_TURN);
+        let groups: Vec<_> =
+            groups.iter().map(|group| (numbers(&group.requests).collect(), group.is_confirmed)).collect();
+        assert_eq!(groups, [(vec![0, 1, 2], true), (vec![3, 4, 5], false), (vec![6], true)]);
+    }
+
+    #[test]
+    fn queue_is_bounded_fifo_drained_in_turns() {
+        let inbox = Inbox::default();
+        for number in 0..3_000 {
+            let (request, reply) = request(number);
+            assert!(inbox.request(request, reply).is_ok());
+        }
+        let rest: Vec<_> = inbox.request_all((3_000..REQUESTS_MAX + 5).map(request), false).collect();
+        assert_eq!(numbers(&rest).collect::<Vec<_>>(), (REQUESTS_MAX..REQUESTS_MAX + 5).collect::<Vec<_>>());
+        let (one_more, reply) = request(0);
+        assert!(inbox.request(one_more, reply).is_err());
+        let take = || {
+            let (groups, has_more) = inbox.take_requests(REQUESTS_PER_TURN);
+            (groups.iter().flat_map(|group| numbers(&group.requests)).collect::<Vec<_>>(), has_more)
+        };
+        assert_eq!(take(), ((0..REQUESTS_MAX).collect(), false), "a group is never split");
+        for number in 0..REQUESTS_PER_TURN + 2 * GROUP_MAX {
+            let (request, reply) = request(number);
+            assert!(inbox.request(request, reply).is_ok());
+        }
+        assert_eq!(take(), ((0..REQUESTS_PER_TURN).collect(), true));
+        assert_eq!(take(), ((REQUESTS_PER_TURN..REQUESTS_PER_TURN + 2 * GROUP_MAX).collect(), false));
+    }
+}

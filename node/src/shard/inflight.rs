@@ -1,0 +1,101 @@
+//! Batches that were proposed to Raft and are not yet known to be committed or lost.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use engine::{Claim, Proposal};
+
+use super::inflight_keys::Waiter;
+use crate::entry::NumberedBatch;
+
+/// Maximum number of batches in flight. Pipelining lets fsync and replication overlap.
+pub(super) const INFLIGHT_MAX: usize = 4;
+
+/// An admitted command that has not been proposed yet.
+#[derive(Debug)]
+pub(super) struct PendingProposal<R> {
+    pub(super) proposal: Proposal,
+    pub(super) meta: ProposalMeta<R>,
+}
+
+/// Leader-local data attached to a proposal until it completes.
+#[derive(Debug)]
+pub(super) struct ProposalMeta<R> {
+    /// The waiter, if the command has no idempotency key. Waiters with a key are stored under that key.
+    pub(super) waiter: Option<Waiter<R>>,
+    /// Units claimed by the command, set when it is queued.
+    pub(super) claim: Option<Claim>,
+    /// Arrival time, as [`super::clock::ClockReading::boot_us`].
+    pub(super) arrived_at: u64,
+    /// Whether payment admission reserved capacity for the command.
+    pub(super) has_payment_slot: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct InflightBatch<R> {
+    pub(super) batch: Arc<NumberedBatch>,
+    /// One per proposal, in batch order.
+    pub(super) metas: Vec<ProposalMeta<R>>,
+    /// Time of proposal, as [`super::clock::ClockReading::boot_us`].
+    pub(super) proposed_at: u64,
+}
+
+/// In-flight batches by nonce.
+#[derive(Debug)]
+pub(super) struct InflightBatches<R> {
+    next_nonce: u64,
+    by_nonce: BTreeMap<u64, InflightBatch<R>>,
+}
+
+impl<R> InflightBatches<R> {
+    /// Creates an empty set whose first batch gets `nonce`.
+    pub(super) fn new(nonce: u64) -> InflightBatches<R> {
+        InflightBatches { next_nonce: nonce, by_nonce: BTreeMap::new() }
+    }
+
+    pub(super) fn next_nonce(&self) -> u64 {
+        self.next_nonce
+    }
+
+    pub(super) fn has_capacity(&self) -> bool {
+        self.by_nonce.len() < INFLIGHT_MAX
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_nonce.is_empty()
+    }
+
+    pub(super) fn insert(
+        &mut self,
+        batch: Arc<NumberedBatch>,
+        metas: Vec<ProposalMeta<R>>,
+        proposed_at: u64,
+    ) {
+        self.next_nonce = batch.nonce.wrapping_add(1);
+        self.by_nonce.insert(batch.nonce, InflightBatch { batch, metas, proposed_at });
+    }
+
+    pub(super) fn remove(&mut self, nonce: u64) -> Option<InflightBatch<R>> {
+        self.by_nonce.remove(&nonce)
+    }
+
+    /// Removes the keyless waiters whose deadline has passed.
+    pub(super) fn take_expired(&mut self, now: engine::LogTime) -> Vec<Waiter<R>> {
+        let metas = self.by_nonce.values_mut().flat_map(|inflight| &mut inflight.metas);
+        metas.filter_map(|meta| meta.waiter.take_if(|waiter| waiter.not_after < now)).collect()
+    }
+
+    /// Removes all batches and returns their keyless waiters.
+    pub(super) fn drain(&mut self) -> Vec<Waiter<R>> {
+        let by_nonce = std::mem::take(&mut self.by_nonce);
+        by_nonce.into_values().flat_map(|inflight| inflight.metas).filter_map(|meta| meta.waiter).collect()
+    }
+}
+
+/// Reverses the batch if the `NewestFirst` bug is injected.
+#[cfg(feature = "injected-bugs")]
+pub(super) fn maybe_inject_reordering<R>(batch: &mut [PendingProposal<R>]) {
+    if engine::injected_bugs::is_active(engine::injected_bugs::Bug::NewestFirst) {
+        batch.reverse();
+    }
+}

@@ -1,0 +1,134 @@
+//! Fences delayed duplicates of refused requests.
+//!
+//! A client that gets no response retries, possibly through another node, and may be refused. If its first
+//! send were admitted afterwards, it would hold units that the client does not know about. The leader
+//! therefore records refused keys and rejects earlier sends of them. It does not know what previous leaders
+//! refused, so it also rejects every keyed request made before its term.
+
+use engine::{LogDuration, LogTime};
+
+use super::prehashed::PrehashedMap;
+
+/// Maximum lifetime of one send, regardless of the caller's deadline.
+pub const SEND_LIFETIME: LogDuration = LogDuration(10_000);
+
+/// Maximum keys per generation. Two generations take about 13 MB. At 100,000 refusals per second a generation
+/// lasts two seconds, longer than most sends are in transit.
+const KEYS_MAX: usize = 200_000;
+
+/// Recently refused keys, in two generations. A single cutoff time covers evicted keys, so eviction can force
+/// an old send to be retried but never lets one through.
+#[derive(Debug, Default)]
+pub(super) struct RefusedKeyFence {
+    current: PrehashedMap<[u8; 16], LogTime>,
+    previous: PrehashedMap<[u8; 16], LogTime>,
+    /// Start of the current generation.
+    rotated_at: LogTime,
+    /// Start of the previous generation. Earlier sends are rejected regardless of key.
+    cutoff: LogTime,
+}
+
+impl RefusedKeyFence {
+    /// Records that `scope` was refused at `now`, which must never decrease.
+    pub(super) fn record_refusal(&mut self, scope: [u8; 16], now: LogTime) {
+        if self.current.len() >= KEYS_MAX || now.since(self.rotated_at) > SEND_LIFETIME {
+            self.rotate(now);
+        }
+        self.current.insert(scope, now);
+    }
+
+    /// Evicts the previous generation. All of its keys were refused by the new cutoff.
+    fn rotate(&mut self, now: LogTime) {
+        // Reuse the allocation to avoid repeated rehashing as the map grows.
+        std::mem::swap(&mut self.previous, &mut self.current);
+        self.current.clear();
+        self.current.shrink_to(self.previous.len());
+        self.cutoff = self.rotated_at;
+        self.rotated_at = now;
+    }
+
+    /// Fences all sends before `now`, the start of the leader term.
+    pub(super) fn start_term(&mut self, now: LogTime) {
+        (self.rotated_at, self.cutoff) = (now, now);
+    }
+
+    /// Returns whether a send of `scope` at `sent_at` was, or may have been, superseded by a refusal. A
+    /// refusal in the same millisecond counts.
+    pub(super) fn is_fenced(&self, scope: &[u8; 16], sent_at: LogTime) -> bool {
+        #[cfg(feature = "injected-bugs")]
+        if engine::injected_bugs::is_active(engine::injected_bugs::Bug::LateTwin) {
+            return false;
+        }
+        // Skip the previous generation for sends made after it ended, which is the common case.
+        let previous = (sent_at <= self.rotated_at).then_some(&self.previous);
+        let refused_at = self.current.get(scope).or_else(|| previous?.get(scope));
+        sent_at < self.cutoff || refused_at.is_some_and(|&refused_at| sent_at <= refused_at)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(number: usize) -> [u8; 16] {
+        (number as u128).to_le_bytes()
+    }
+
+    #[test]
+    fn fences_only_earlier_sends() {
+        let mut fence = RefusedKeyFence::default();
+        fence.record_refusal([1; 16], LogTime(100_000));
+        assert!(fence.is_fenced(&[1; 16], LogTime(99_999)));
+        assert!(fence.is_fenced(&[1; 16], LogTime(100_000)));
+        assert!(!fence.is_fenced(&[1; 16], LogTime(100_001)));
+        assert!(!fence.is_fenced(&[2; 16], LogTime(1)));
+        fence.record_refusal([2; 16], LogTime(100_000 + SEND_LIFETIME.0));
+        assert!(fence.is_fenced(&[1; 16], LogTime(99_999)));
+    }
+
+    #[test]
+    fn fences_send_at_rotation_time() {
+        let mut fence = RefusedKeyFence::default();
+        fence.start_term(LogTime(100_000));
+        fence.record_refusal([1; 16], LogTime(100_005));
+        fence.rotate(LogTime(100_005));
+        assert!(fence.is_fenced(&[1; 16], LogTime(100_005)));
+        assert!(!fence.is_fenced(&[1; 16], LogTime(100_006)));
+    }
+
+    #[test]
+    fn fences_all_sends_before_term() {
+        let mut fence = RefusedKeyFence::default();
+        fence.start_term(LogTime(100_000));
+        assert!(fence.is_fenced(&[1; 16], LogTime(99_999)));
+        assert!(!fence.is_fenced(&[1; 16], LogTime(100_000)));
+    }
+
+    #[test]
+    fn evicted_keys_stay_fenced() {
+        let mut fence = RefusedKeyFence::default();
+        fence.record_refusal([1; 16], LogTime(100_000));
+        let much_later = LogTime(100_003 + 4 * SEND_LIFETIME.0);
+        fence.record_refusal([3; 16], LogTime(100_002 + 2 * SEND_LIFETIME.0));
+        fence.record_refusal([3; 16], much_later);
+        assert!(!fence.current.contains_key(&[1; 16]) && !fence.previous.contains_key(&[1; 16]));
+        assert!(fence.is_fenced(&[1; 16], LogTime(99_999)));
+        assert!(!fence.is_fenced(&[1; 16], LogTime(much_later.0 - SEND_LIFETIME.0)));
+    }
+
+    #[test]
+    fn refusal_flood_is_bounded_and_fenced() {
+        let mut fence = RefusedKeyFence::default();
+        let keys = 3 * KEYS_MAX;
+        let refused_at = |number: usize| LogTime(100_000 + number as u64 / 100);
+        for number in 0..keys {
+            fence.record_refusal(key(number), refused_at(number));
+        }
+        assert!(fence.current.len() + fence.previous.len() <= 2 * KEYS_MAX);
+        for number in 0..keys {
+            let sent_at = LogTime(refused_at(number).0 - 1);
+            assert!(fence.is_fenced(&key(number), sent_at), "key {number}");
+        }
+        assert!(!fence.is_fenced(&key(keys), refused_at(2 * KEYS_MAX)), "a new key is not fenced");
+    }
+}

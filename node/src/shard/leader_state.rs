@@ -1,0 +1,361 @@
+//! Volatile state of a shard's leader, dropped when its term ends.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use engine::{Batch, Claim, Fingerprint, LogDuration, LogTime, Proposal, Refusal, Shard, limits};
+
+use super::claims::PendingClaims;
+use super::clock::{ClockReading, LogClock, NodeTime};
+use super::confirm::{ConfirmQueue, PendingReply};
+#[cfg(feature = "injected-bugs")]
+use super::inflight;
+use super::inflight::{InflightBatches, PendingProposal, ProposalMeta};
+use super::inflight_keys::{InflightKeys, Waiter, Waiters};
+use super::key_fence::RefusedKeyFence;
+use super::message::{Action, Context};
+use super::parked::ParkedAttempts;
+use super::payment_admission::SharedPaymentAdmission;
+use super::request::{LeaderTerm, NotExecutedReason, Reply};
+use crate::entry::{self, NumberedBatch};
+
+/// Time before an engine deadline at which fast ticks start. Must exceed the idle tick interval.
+const DEADLINE_LOOKAHEAD: LogDuration = LogDuration(250);
+/// Maximum time without a batch to advance log time while a deadline is pending.
+const EMPTY_BATCH_INTERVAL: LogDuration = LogDuration(1_000);
+
+/// State of one leader term.
+pub(super) struct LeaderState<R> {
+    pub(super) leader_term: LeaderTerm,
+    /// Whether this term's first entry is applied. Until then the state may be stale.
+    pub(super) is_ready: bool,
+    /// Clock that timestamps batches, once anchored.
+    pub(super) clock: Option<LogClock>,
+    /// Spread of the nodes' wall clocks at the last steering.
+    pub(super) clock_spread: LogDuration,
+    /// Node times and when they were received. Held until the leader is ready, because the log's newest time
+    /// is unknown before then.
+    node_times: Option<(ClockReading, Vec<NodeTime>)>,
+    /// Commands waiting for the next batch.
+    pub(super) queued: VecDeque<PendingProposal<R>>,
+    pub(super) inflight: InflightBatches<R>,
+    pub(super) parked: ParkedAttempts<R>,
+    pub(super) claims: PendingClaims,
+    pub(super) inflight_keys: InflightKeys<R>,
+    pub(super) unconfirmed: ConfirmQueue<R>,
+    pub(super) key_fence: RefusedKeyFence,
+    pub(super) payment_admission: SharedPaymentAdmission,
+    /// Arrival time of the requests being admitted.
+    pub(super) current_arrival: u64,
+    /// Whether the requests being admitted are already covered by a leadership check.
+    pub(super) is_confirmed: bool,
+    last_batch_time: LogTime,
+    /// Set when a batch is lost, which suggests that leadership is too. Suspends proposing until the next
+    /// tick, to avoid a tight loop of lost batches.
+    pub(super) is_backing_off: bool,
+    batch_max: usize,
+}
+
+impl<R> LeaderState<R> {
+    /// Creates the state for a new term. Batches are numbered from `nonce` and weigh at most `batch_max`.
+    pub(super) fn new(
+        leader_term: LeaderTerm,
+        is_ready: bool,
+        nonce: u64,
+        batch_max: usize,
+        payment_admission: SharedPaymentAdmission,
+    ) -> LeaderState<R> {
+        LeaderState {
+            leader_term,
+            is_ready,
+            clock: None,
+            clock_spread: LogDuration(0),
+            node_times: None,
+            queued: VecDeque::new(),
+            inflight: InflightBatches::new(nonce),
+            parked: ParkedAttempts::default(),
+            claims: PendingClaims::default(),
+            inflight_keys: InflightKeys::default(),
+            unconfirmed: ConfirmQueue::default(),
+            key_fence: RefusedKeyFence::default(),
+            payment_admission,
+            current_arrival: 0,
+            is_confirmed: false,
+            last_batch_time: LogTime(0),
+            is_backing_off: false,
+            batch_max,
+        }
+    }
+
+    /// Resumes proposing after a lost batch.
+    pub(super) fn tick(&mut self) {
+        self.is_backing_off = false;
+    }
+
+    /// Returns whether any work is pending or an engine deadline is near.
+    pub(super) fn needs_fast_ticks(&self, engine: &Shard, at: ClockReading) -> bool {
+        let is_idle = !self.is_backing_off
+            && self.inflight.is_empty()
+            && self.backlog() == 0
+            && self.unconfirmed.is_empty();
+        let Some(now) = self.now(at).filter(|_| is_idle) else { return true };
+        engine.next_deadline().is_some_and(|deadline| deadline <= now.after(DEADLINE_LOOKAHEAD))
+    }
+
+    /// Returns the number of queued or parked commands.
+    pub(super) fn backlog(&self) -> usize {
+        self.queued.len() + self.parked.len()
+    }
+
+    /// Returns the log time, or `None` until the leader is ready and its clock is anchored.
+    pub(super) fn now(&self, at: ClockReading) -> Option<LogTime> {
+        #[cfg(feature = "injected-bugs")]
+        if engine::injected_bugs::is_active(engine::injected_bugs::Bug::WallClock) {
+            return self.is_ready.then_some(LogTime(at.wall_ms));
+        }
+        if self.is_ready { self.clock.as_ref().map(|clock| clock.now(at)) } else { None }
+    }
+
+    /// Steers or anchors the clock with `times`, which is empty if no quorum responded. Returns the wall
+    /// clock spread if the clock was already anchored.
+    pub(super) fn on_node_times(
+        &mut self,
+        at: ClockReading,
+        newest: LogTime,
+        times: Vec<NodeTime>,
+    ) -> Option<LogDuration> {
+        if let Some(clock) = &mut self.clock {
+            return Some(clock.steer(at, &times));
+        }
+        if !times.is_empty() {
+            self.node_times = Some((at, times));
+            self.try_anchor_clock(at, newest);
+        }
+        None
+    }
+
+    /// Anchors the clock once the leader is ready and node times have arrived. `newest` is the log time of
+    /// the applied state.
+    pub(super) fn try_anchor_clock(&mut self, at: ClockReading, newest: LogTime) {
+        let Some((received_at, times)) = self.node_times.take_if(|_| self.is_ready) else { return };
+        let elapsed = LogDuration(at.boot_ms.saturating_sub(received_at.boot_ms));
+        let times: Vec<NodeTime> = times.into_iter().map(|time| time.after(elapsed)).collect();
+        let clock = LogClock::anchored(at, newest, &times);
+        self.key_fence.start_term(clock.now(at));
+        self.clock = Some(clock);
+    }
+
+    /// Sends `reply` after the next successful leadership check, or now if already confirmed.
+    pub(super) fn reply_when_confirmed(&mut self, ctx: &mut Context<'_, R>, waiter: Waiter<R>, reply: Reply) {
+        #[cfg(feature = "injected-bugs")]
+        if engine::injected_bugs::is_active(engine::injected_bugs::Bug::NoConfirmation) {
+            return ctx.reply(waiter.reply, reply);
+        }
+        if self.is_confirmed {
+            return ctx.reply(waiter.reply, reply);
+        }
+        if self.unconfirmed.is_full() {
+            return ctx.reply(waiter.reply, Reply::NotExecuted(NotExecutedReason::Overloaded));
+        }
+        self.unconfirmed.push(PendingReply { waiter, reply });
+    }
+
+    /// Refuses `waiters` and fences earlier sends of `key`.
+    pub(super) fn refuse(
+        &mut self,
+        ctx: &mut Context<'_, R>,
+        key: Option<&Fingerprint>,
+        waiters: Waiters<R>,
+        refusal: &Refusal,
+    ) {
+        self.fence_and_reply(ctx, key, waiters, &Reply::Refused(refusal.clone()));
+    }
+
+    /// Fences earlier sends of `key` and sends `reply` to `waiters` once leadership is confirmed.
+    pub(super) fn fence_and_reply(
+        &mut self,
+        ctx: &mut Context<'_, R>,
+        key: Option<&Fingerprint>,
+        waiters: Waiters<R>,
+        reply: &Reply,
+    ) {
+        if let (Some(key), Some(now)) = (key, self.now(ctx.at)) {
+            self.key_fence.record_refusal(key.scope, now);
+        }
+        for waiter in waiters {
+            self.reply_when_confirmed(ctx, waiter, reply.clone());
+        }
+    }
+
+    /// Removes and returns all waiters of `proposal`.
+    pub(super) fn take_waiters(&mut self, proposal: &Proposal, meta: ProposalMeta<R>) -> Waiters<R> {
+        match &proposal.key {
+            Some(key) => self.inflight_keys.remove(key),
+            None => meta.waiter.into_iter().collect(),
+        }
+    }
+
+    /// Queues `pending` for the next batch and acquires its claim.
+    pub(super) fn enqueue(&mut self, mut pending: PendingProposal<R>, claim: Option<Claim>) {
+        claim.iter().for_each(|claim| self.claims.acquire(claim));
+        pending.meta.claim = claim;
+        self.queued.push_back(pending);
+    }
+
+    pub(super) fn release_claim(&mut self, meta: &ProposalMeta<R>) {
+        meta.claim.iter().for_each(|claim| self.claims.release(claim));
+    }
+
+    /// Releases the payment capacity reserved for `proposal`, if any. Do not call this for an unknown
+    /// outcome: the payment may still start, and payment admission has its own bound for that case.
+    pub(super) fn release_payment_slot(&self, proposal: &Proposal, meta: &ProposalMeta<R>) {
+        if let Some(account) = proposal
+            .command
+            .policy()
+            .payment
+            .filter(|_| meta.has_payment_slot)
+            .map(engine::policy::PaymentStart::account)
+        {
+            self.payment_admission.release(account);
+        }
+    }
+
+    /// Queues or refuses each product's parked attempts in order, until one must still wait.
+    pub(super) fn unpark(&mut self, engine: &Shard, ctx: &mut Context<'_, R>) {
+        let mut refused_arrivals = Vec::new();
+        for product in self.parked.products() {
+            while let Some(pending) = self.parked.head(&product) {
+                let has_key = pending.proposal.key.is_some();
+                let Some(attempt) = pending.proposal.command.attempt() else { break };
+                match engine.check_attempt(attempt, has_key) {
+                    Ok(availability) if self.claims.allows(&availability) => {
+                        let pending = self.parked.pop(&product).expect("queue has a head");
+                        self.enqueue(pending, Some(availability.claim));
+                    }
+                    Ok(_) => break,
+                    Err(refusal) => {
+                        let PendingProposal { proposal, meta } =
+                            self.parked.pop(&product).expect("queue has a head");
+                        self.release_payment_slot(&proposal, &meta);
+                        refused_arrivals.push(meta.arrived_at);
+                        let waiters = self.take_waiters(&proposal, meta);
+                        self.refuse(ctx, proposal.key.as_ref(), waiters, &refusal);
+                    }
+                }
+            }
+        }
+        ctx.record_dequeued(&refused_arrivals);
+    }
+
+    /// Starts a leadership check if replies are waiting for one, and proposes the queued commands.
+    pub(super) fn flush(&mut self, engine: &Shard, ctx: &mut Context<'_, R>) {
+        if let Some(round) = self.unconfirmed.start_round() {
+            ctx.actions.push(Action::CheckLeadership { round, leader_term: self.leader_term });
+        }
+        if self.is_backing_off {
+            return;
+        }
+        let Some(now) = self.now(ctx.at) else { return };
+        let capped = engine.capped_time(now, limits::DUE_TIMERS_MAX);
+        if capped < now {
+            // Too many timers are due for one batch. Advance log time in steps with empty batches, so that no
+            // command gets a lagging timestamp.
+            if self.inflight.is_empty() {
+                self.propose(engine, ctx, capped, 0);
+            }
+            return;
+        }
+        while !self.queued.is_empty() && self.inflight.has_capacity() {
+            let count = self.batch_len();
+            #[cfg(feature = "injected-bugs")]
+            inflight::maybe_inject_reordering(&mut self.queued.make_contiguous()[..count]);
+            self.propose(engine, ctx, now, count);
+        }
+        if self.inflight.is_empty() && self.is_empty_batch_due(engine, now) {
+            self.propose(engine, ctx, now, 0);
+        }
+    }
+
+    /// Returns how many queued commands fit in one batch, at least one.
+    fn batch_len(&self) -> usize {
+        let mut weight = 0;
+        let fits = self.queued.iter().take_while(|pending| {
+            weight += entry::weight(&pending.proposal.command);
+            weight <= self.batch_max
+        });
+        fits.count().max(1)
+    }
+
+    fn is_empty_batch_due(&self, engine: &Shard, now: LogTime) -> bool {
+        engine.next_deadline().is_some_and(|deadline| {
+            deadline <= now || now.since(self.last_batch_time) >= EMPTY_BATCH_INTERVAL
+        })
+    }
+
+    /// Proposes the first `count` queued commands as one batch.
+    fn propose(&mut self, engine: &Shard, ctx: &mut Context<'_, R>, now: LogTime, count: usize) {
+        let nonce = self.inflight.next_nonce();
+        let (proposals, metas): (Vec<Proposal>, Vec<ProposalMeta<R>>) =
+            self.queued.drain(..count).map(|pending| (pending.proposal, pending.meta)).unzip();
+        let arrivals: Vec<u64> = metas.iter().map(|meta| meta.arrived_at).collect();
+        ctx.record_dequeued(&arrivals);
+        let commands = proposals.len();
+        // Use the active rules version. Other nodes may not support this node's newest one yet.
+        let batch = Arc::new(NumberedBatch { nonce, batch: Batch { now, rules: engine.rules(), proposals } });
+        let payload = entry::to_payload(&batch);
+        self.last_batch_time = now;
+        self.inflight.insert(batch, metas, ctx.at.boot_us);
+        ctx.actions.push(Action::Propose { nonce, leader_term: self.leader_term, payload, commands });
+    }
+
+    /// Replies to expired waiters and drops expired commands that were not proposed yet.
+    pub(super) fn expire(&mut self, ctx: &mut Context<'_, R>) {
+        let Some(now) = self.now(ctx.at) else { return };
+        let mut expired = self.take_queued(|pending| pending.proposal.not_after < now);
+        expired.append(&mut self.parked.take_expired(now));
+        ctx.record_dequeued(&expired.iter().map(|pending| pending.meta.arrived_at).collect::<Vec<_>>());
+        for PendingProposal { proposal, meta } in expired {
+            self.release_payment_slot(&proposal, &meta);
+            let waiters = self.take_waiters(&proposal, meta);
+            waiters
+                .into_iter()
+                .for_each(|waiter| ctx.reply(waiter.reply, Reply::NotExecuted(NotExecutedReason::Expired)));
+        }
+        for pending in self.unconfirmed.take_expired(now) {
+            ctx.reply(pending.waiter.reply, Reply::NotExecuted(NotExecutedReason::Expired));
+        }
+        for waiter in self.inflight.take_expired(now).into_iter().chain(self.inflight_keys.take_expired(now))
+        {
+            ctx.reply(waiter.reply, Reply::Unknown);
+        }
+    }
+
+    fn take_queued(&mut self, predicate: impl Fn(&PendingProposal<R>) -> bool) -> Vec<PendingProposal<R>> {
+        if !self.queued.iter().any(&predicate) {
+            return Vec::new();
+        }
+        let (taken, rest): (Vec<PendingProposal<R>>, _) =
+            std::mem::take(&mut self.queued).into_iter().partition(predicate);
+        self.queued = rest.into();
+        taken.iter().for_each(|pending| self.release_claim(&pending.meta));
+        taken
+    }
+
+    /// Ends the term. Waiters on in-flight batches get `Unknown`, and all others get `NotLeader`.
+    pub(super) fn step_down(mut self, ctx: &mut Context<'_, R>) {
+        let taken = self.take_queued(|_| true);
+        for PendingProposal { proposal, meta } in taken.into_iter().chain(self.parked.drain()) {
+            self.release_payment_slot(&proposal, &meta);
+            let waiters = self.take_waiters(&proposal, meta);
+            waiters
+                .into_iter()
+                .for_each(|waiter| ctx.reply(waiter.reply, Reply::NotExecuted(NotExecutedReason::NotLeader)));
+        }
+        for pending in self.unconfirmed.drain() {
+            ctx.reply(pending.waiter.reply, Reply::NotExecuted(NotExecutedReason::NotLeader));
+        }
+        for waiter in self.inflight.drain().into_iter().chain(self.inflight_keys.drain()) {
+            ctx.reply(waiter.reply, Reply::Unknown);
+        }
+    }
+}

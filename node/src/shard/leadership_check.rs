@@ -1,0 +1,252 @@
+//! Checks that a quorum still votes for this node's leader term, similar to Raft's ReadIndex.
+//!
+//! A node records a vote before announcing it. A node that still reports this term has therefore not helped
+//! elect a later leader, and if a quorum does, no later leader existed when the round started. openraft's own
+//! check relies on the same argument, but goes through each node's Raft task and can mismatch responses (ADR
+//! 5).
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use engine::ShardId;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use openraft::async_runtime::watch::WatchReceiver;
+use raft::log::ShardLog;
+use raft::members;
+use raft::peer::Peers;
+use raft::types::{LogId, NodeId, StoredMembership, Vote};
+use tokio::time::{Instant, timeout_at};
+
+use super::request::LeaderTerm;
+use super::state_machine::Raft;
+
+const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
+/// Time to wait for the preferred nodes before querying all others too.
+const HEDGE_DELAY: Duration = Duration::from_millis(5);
+/// Number of rounds after which all voters are queried at once, to find the fastest again.
+const QUERY_ALL_INTERVAL: u64 = 100;
+
+/// Quorum check of a leader term for one shard.
+pub struct LeadershipCheck {
+    peers: Peers,
+    shard: ShardId,
+    local_id: NodeId,
+    log: ShardLog,
+    /// Set once the Raft group is running.
+    raft: Arc<OnceLock<Raft>>,
+    rounds_started: AtomicU64,
+    /// Members of the last successful quorum, which are queried first.
+    fastest: Mutex<BTreeSet<NodeId>>,
+}
+
+impl LeadershipCheck {
+    /// Creates the check for `shard` on node `local_id`.
+    pub fn new(
+        peers: Peers,
+        shard: ShardId,
+        local_id: NodeId,
+        log: ShardLog,
+        raft: Arc<OnceLock<Raft>>,
+    ) -> LeadershipCheck {
+        LeadershipCheck {
+            peers,
+            shard,
+            local_id,
+            log,
+            raft,
+            rounds_started: AtomicU64::new(0),
+            fastest: Mutex::default(),
+        }
+    }
+
+    /// Returns this node's current vote.
+    pub fn vote(&self) -> Option<Vote> {
+        self.log.vote()
+    }
+
+    /// Returns whether this node's current vote is for `leader_term`.
+    pub fn votes_for(&self, leader_term: LeaderTerm) -> bool {
+        is_vote_for(self.vote(), leader_term)
+    }
+
+    /// Runs one round. Returns `true` if this node led `leader_term` at or after the start of the call.
+    pub async fn confirm(&self, leader_term: LeaderTerm) -> bool {
+        let Some(members) = self.members(leader_term) else { return false };
+        let query_all =
+            self.rounds_started.fetch_add(1, Ordering::Relaxed).is_multiple_of(QUERY_ALL_INTERVAL);
+        let hedge_delay = if query_all { Duration::ZERO } else { HEDGE_DELAY };
+        let fastest = self.fastest().clone();
+        let deadline = Instant::now() + ROUND_TIMEOUT;
+        let query = async |node| {
+            self.peers
+                .fetch_vote(node, self.shard.0, deadline)
+                .await
+                .is_ok_and(|vote| is_vote_for(vote, leader_term))
+        };
+        let voters = members.membership().get_joint_config();
+        let agreed = collect_quorum(voters, self.local_id, &fastest, hedge_delay, deadline, query).await;
+        agreed.map(|agreed| *self.fastest() = agreed).is_some()
+    }
+
+    /// Returns whether `node` and this node form a quorum for `leader_term`. If so, a fresh vote from `node`
+    /// is equivalent to a round.
+    pub fn is_confirmed_by(&self, node: NodeId, leader_term: LeaderTerm) -> bool {
+        let both = BTreeSet::from([self.local_id, node]);
+        self.members(leader_term)
+            .is_some_and(|members| members::is_quorum(members.membership().get_joint_config(), &both))
+    }
+
+    fn fastest(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
+        self.fastest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the membership, if it is up to date and this node still votes for `leader_term`.
+    fn members(&self, leader_term: LeaderTerm) -> Option<Arc<StoredMembership>> {
+        // Read the Raft metrics first, since the log is never behind them.
+        let known = Arc::clone(&self.raft.get()?.server_metrics().borrow_watched().membership_config);
+        let is_current = !is_outdated(*known.log_id(), self.log.latest_membership(), leader_term);
+        (is_current && self.votes_for(leader_term)).then_some(known)
+    }
+}
+
+/// Returns whether this leader has appended a membership entry newer than `known`. Such an entry takes effect
+/// before the Raft metrics show it.
+fn is_outdated(known: Option<LogId>, newest: Option<LogId>, leader_term: LeaderTerm) -> bool {
+    newest.is_some_and(|newest| LeaderTerm::from(newest.leader_id) == leader_term && known < Some(newest))
+}
+
+fn is_vote_for(vote: Option<Vote>, leader_term: LeaderTerm) -> bool {
+    vote.is_some_and(|vote| LeaderTerm::from(vote.leader_id) == leader_term)
+}
+
+/// Queries voters until those that agree form a quorum with `local_id`, and returns that quorum.
+///
+/// Queries only as many nodes as needed, starting with `fastest`, and all the rest after `hedge_delay`.
+async fn collect_quorum(
+    voters: &[BTreeSet<NodeId>],
+    local_id: NodeId,
+    fastest: &BTreeSet<NodeId>,
+    hedge_delay: Duration,
+    deadline: Instant,
+    query: impl AsyncFn(NodeId) -> bool,
+) -> Option<BTreeSet<NodeId>> {
+    let others: BTreeSet<NodeId> =
+        voters.iter().flatten().copied().filter(|&node| node != local_id).collect();
+    let mut rest = others.intersection(fastest).chain(others.difference(fastest));
+    let mut agreed = BTreeSet::from([local_id]);
+    // Nodes that have agreed or whose response is pending.
+    let mut candidates = agreed.clone();
+    let mut pending = FuturesUnordered::new();
+    let mut wake_at = deadline.min(Instant::now() + hedge_delay);
+    let query_node = async |node| (node, query(node).await);
+    while !members::is_quorum(voters, &agreed) {
+        let should_hedge = Instant::now() >= wake_at;
+        while should_hedge || !members::is_quorum(voters, &candidates) {
+            let Some(&node) = rest.next() else { break };
+            candidates.insert(node);
+            pending.push(query_node(node));
+        }
+        if should_hedge {
+            wake_at = deadline;
+        }
+        if !members::is_quorum(voters, &candidates) {
+            return None;
+        }
+        match timeout_at(wake_at, pending.next()).await {
+            Ok(Some((node, true))) => {
+                agreed.insert(node);
+            }
+            Ok(Some((node, false))) => {
+                candidates.remove(&node);
+            }
+            Err(_) if wake_at < deadline => {}
+            Ok(None) | Err(_) => return None,
+        }
+    }
+    Some(agreed)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use raft::types::LeaderId;
+    use tokio::time::sleep;
+
+    use super::*;
+
+    /// Runs a round from node 1 of three. Nodes 2 and 3 respond as given by `(delay_ms, agrees)`. Returns the
+    /// quorum and the queried nodes.
+    async fn three_node_round(
+        fastest: NodeId,
+        hedge_delay: Duration,
+        responses: [(u64, bool); 2],
+    ) -> (Option<BTreeSet<NodeId>>, Vec<NodeId>) {
+        let queried = RefCell::new(Vec::new());
+        let deadline = Instant::now() + ROUND_TIMEOUT;
+        let query = async |node: NodeId| {
+            queried.borrow_mut().push(node);
+            let (delay_ms, agrees) = responses[usize::try_from(node - 2).expect("the others are 2 and 3")];
+            sleep(Duration::from_millis(delay_ms)).await;
+            agrees
+        };
+        let voters = [[1, 2, 3].into()];
+        let agreed = collect_quorum(&voters, 1, &[1, fastest].into(), hedge_delay, deadline, query).await;
+        (agreed, queried.into_inner())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn queries_minimum_nodes_fastest_first() {
+        let run_round =
+            async |fastest, hedge_delay| three_node_round(fastest, hedge_delay, [(4, true), (1, true)]).await;
+        assert_eq!(run_round(2, HEDGE_DELAY).await, (Some([1, 2].into()), vec![2]));
+        assert_eq!(run_round(3, HEDGE_DELAY).await, (Some([1, 3].into()), vec![3]));
+        assert_eq!(
+            run_round(2, Duration::ZERO).await,
+            (Some([1, 3].into()), vec![2, 3]),
+            "querying all finds the fastest"
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn hedges_after_rejection_or_delay() {
+        let run_round = async |responses| three_node_round(2, HEDGE_DELAY, responses).await;
+        assert_eq!(run_round([(1, false), (1, true)]).await, (Some([1, 3].into()), vec![2, 3]));
+        let started_at = Instant::now();
+        assert_eq!(run_round([(400, true), (1, true)]).await, (Some([1, 3].into()), vec![2, 3]));
+        assert_eq!(started_at.elapsed(), HEDGE_DELAY + Duration::from_millis(1));
+        assert_eq!(run_round([(400, true), (300, false)]).await, (Some([1, 2].into()), vec![2, 3]));
+    }
+
+    #[test]
+    fn new_membership_entry_outdates_metrics() {
+        let entry = |term, index| Some(LogId { leader_id: LeaderId { term, node_id: 1 }, index });
+        let outdated = |known, newest| is_outdated(known, newest, LeaderTerm { term: 4, node: 1 });
+        assert!(outdated(entry(3, 7), entry(4, 9)) && outdated(None, entry(4, 9)));
+        assert!(!outdated(entry(4, 9), entry(4, 9)), "the metrics have caught up");
+        assert!(!outdated(entry(3, 7), entry(3, 8)), "an earlier leader's entry was truncated");
+        assert!(!outdated(entry(3, 7), None));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn fails_without_quorum() {
+        assert_eq!(three_node_round(2, HEDGE_DELAY, [(1, false), (1, false)]).await.0, None);
+        assert_eq!(
+            three_node_round(2, HEDGE_DELAY, [(600, true), (700, true)]).await.0,
+            None,
+            "responses miss the deadline"
+        );
+        let run_round = async |voters: &[BTreeSet<NodeId>], yes: &[NodeId]| {
+            let query = async |node| yes.contains(&node);
+            collect_quorum(voters, 1, &BTreeSet::new(), HEDGE_DELAY, Instant::now() + ROUND_TIMEOUT, query)
+                .await
+        };
+        assert_eq!(run_round(&[[1].into()], &[]).await, Some([1].into()), "a single voter is a quorum");
+        let joint = [[1, 2, 3].into(), [1, 4, 5].into()];
+        assert_eq!(run_round(&joint, &[2, 3]).await, None, "joint consensus needs a majority of both sets");
+        assert_eq!(run_round(&joint, &[3, 5]).await, Some([1, 3, 5].into()));
+    }
+}

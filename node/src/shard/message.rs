@@ -1,0 +1,137 @@
+//! Inputs and outputs of a shard's core.
+
+use std::sync::Arc;
+
+use engine::{Event, LogTime};
+use raft::types::{LogId, Payload};
+
+use super::clock::{ClockReading, NodeTime};
+use super::request::{LeaderTerm, Reply, Request};
+use super::stats::Stage;
+use crate::entry::NumberedBatch;
+
+/// Input to the core. `R` is the reply handle type.
+#[derive(Debug)]
+pub enum Message<R> {
+    /// The shard's known leader changed. It may be this node or another.
+    LeaderChanged(Option<LeaderTerm>),
+    /// This node became the leader, or stopped leading (`None`).
+    LocalLeaderChanged(Option<LeaderTerm>),
+    /// Committed entries, in log order.
+    Committed(Vec<CommittedEntry>),
+    /// Client requests, in arrival order.
+    Requests {
+        /// Arrival time of the first request, as [`ClockReading::boot_us`].
+        arrived_at: u64,
+        /// Whether this node was confirmed as leader of the addressed term after the requests were made.
+        is_confirmed: bool,
+        /// The requests and their reply handles.
+        requests: Vec<(Request, R)>,
+    },
+    /// A batch proposed by this node did not reach the log, or may not have.
+    BatchLost {
+        /// The batch's nonce.
+        nonce: u64,
+        /// Whether the batch is definitely in no log.
+        is_certain: bool,
+    },
+    /// A round of the leadership check finished.
+    CheckFinished {
+        /// The round number.
+        round: u64,
+        /// The term in which the round started.
+        leader_term: LeaderTerm,
+        /// Whether a quorum confirmed this node as leader after the round started.
+        is_leader: bool,
+    },
+    /// Times reported by a quorum that includes this node. Empty if no quorum responded.
+    NodeTimes(Vec<NodeTime>),
+    /// The shard's leader reported its log time.
+    LeaderTime {
+        /// The leader's term.
+        leader_term: LeaderTerm,
+        /// The reported time.
+        log_time: LogTime,
+    },
+    /// A timer tick.
+    Tick,
+}
+
+/// A committed entry.
+#[derive(Clone, Debug)]
+pub struct CommittedEntry {
+    /// The entry's position in the log and its proposer.
+    pub log_id: LogId,
+    /// The batch, or `None` for a blank or membership entry.
+    pub batch: Option<Arc<NumberedBatch>>,
+}
+
+/// Side effect that the core requests.
+#[derive(Debug)]
+pub enum Action<R> {
+    /// Proposes a batch, only if the given term is still current.
+    Propose {
+        /// The batch's nonce.
+        nonce: u64,
+        /// The term to propose in.
+        leader_term: LeaderTerm,
+        /// The encoded batch.
+        payload: Payload,
+        /// Number of commands in the batch.
+        commands: usize,
+    },
+    /// Starts a round of the leadership check.
+    CheckLeadership {
+        /// The round number.
+        round: u64,
+        /// The term to confirm.
+        leader_term: LeaderTerm,
+    },
+    /// Polls a quorum for their times.
+    PollNodeTimes,
+    /// Polls the remote leader for its log time.
+    PollLeaderTime(LeaderTerm),
+    /// Sends a reply.
+    Reply(R, Reply),
+    /// Publishes new events. `None` means that events occurred but were not collected.
+    Publish(Option<Vec<Event>>),
+    /// Records the latency of attempts that completed a stage.
+    RecordStage {
+        /// The completed stage.
+        stage: Stage,
+        /// Time spent in the stage.
+        micros: u64,
+        /// Number of attempts.
+        attempts: usize,
+    },
+}
+
+/// The current time and the action buffer for one call into the core.
+pub struct Context<'a, R> {
+    /// The current time.
+    pub at: ClockReading,
+    /// Actions to perform, in order.
+    pub actions: &'a mut Vec<Action<R>>,
+}
+
+impl<R> Context<'_, R> {
+    pub(super) fn reply(&mut self, to: R, reply: Reply) {
+        self.actions.push(Action::Reply(to, reply));
+    }
+
+    /// Records that `attempts` attempts completed `stage`, which they entered at `started_at`.
+    pub(super) fn record_stage(&mut self, stage: Stage, started_at: u64, attempts: usize) {
+        if attempts > 0 {
+            let micros = self.at.boot_us.saturating_sub(started_at);
+            self.actions.push(Action::RecordStage { stage, micros, attempts });
+        }
+    }
+
+    /// Records the queue latency of attempts that were just proposed or decided. Runs of equal arrival times
+    /// are recorded together.
+    pub(super) fn record_dequeued(&mut self, arrivals: &[u64]) {
+        for run in arrivals.chunk_by(|one, next| one == next) {
+            self.record_stage(Stage::Queue, run[0], run.len());
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Submits batches to Raft strictly in order, and awaits their results concurrently.
+
+use std::sync::{Arc, OnceLock};
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use openraft::errors::ClientWriteError;
+use openraft::impls::ProgressResponder;
+use raft::types::{LeaderId, Payload};
+use tokio::sync::mpsc;
+
+use super::inbox::{Inbox, Work};
+use super::inflight::INFLIGHT_MAX;
+use super::message::Message;
+use super::request::LeaderTerm;
+use super::state_machine::Raft;
+
+pub(super) struct ProposeRequest {
+    pub(super) nonce: u64,
+    pub(super) leader_term: LeaderTerm,
+    pub(super) payload: Payload,
+}
+
+/// Handle for submitting batches. The core has at most [`INFLIGHT_MAX`] in flight per term.
+pub(super) struct Proposer {
+    queue: mpsc::Sender<ProposeRequest>,
+    inbox: Arc<Inbox>,
+    task: Option<ProposerTask>,
+}
+
+/// Background task that serves a [`Proposer`].
+pub(super) struct ProposerTask {
+    queue: mpsc::Receiver<ProposeRequest>,
+    raft: Arc<OnceLock<Raft>>,
+    inbox: Arc<Inbox>,
+}
+
+impl Proposer {
+    /// Creates a proposer that reports lost batches to `inbox`.
+    pub(super) fn new(raft: Arc<OnceLock<Raft>>, inbox: Arc<Inbox>) -> Proposer {
+        let (queue, receiver) = mpsc::channel(4 * INFLIGHT_MAX);
+        let task = ProposerTask { queue: receiver, raft, inbox: Arc::clone(&inbox) };
+        Proposer { queue, inbox, task: Some(task) }
+    }
+
+    /// Takes the background task, which the caller must run.
+    pub(super) fn take_task(&mut self) -> Option<ProposerTask> {
+        self.task.take()
+    }
+
+    /// Queues a batch. If the queue is full, which requires several terms in quick succession, the batch is
+    /// reported as definitely lost.
+    pub(super) fn propose(&self, request: ProposeRequest) {
+        if let Err(mpsc::error::TrySendError::Full(request) | mpsc::error::TrySendError::Closed(request)) =
+            self.queue.try_send(request)
+        {
+            self.inbox
+                .push_work(Work::Message(Message::BatchLost { nonce: request.nonce, is_certain: true }));
+        }
+    }
+}
+
+impl ProposerTask {
+    /// Submits batches until the [`Proposer`] is dropped.
+    pub(super) async fn run(mut self) {
+        let mut pending = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                request = self.queue.recv() => {
+                    let Some(request) = request else { return };
+                    pending.push(self.submit(request).await);
+                }
+                Some((nonce, lost)) = pending.next(), if !pending.is_empty() => {
+                    if let Some(is_certain) = lost {
+                        self.inbox.push_work(Work::Message(Message::BatchLost { nonce, is_certain }));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Enqueues a batch in Raft and returns a future for its nonce and result: `None` if it was applied, or
+    /// `Some(is_certain)` if it was lost.
+    async fn submit(&self, request: ProposeRequest) -> impl Future<Output = (u64, Option<bool>)> + use<> {
+        let (responder, done) = ProgressResponder::complete_only();
+        let submitted = match self.raft.get() {
+            // The group is not running yet, so it has no leader.
+            None => Err(true),
+            Some(raft) => {
+                let write = raft.write(request.payload).with_leader(LeaderId::from(request.leader_term));
+                write.responder(responder).await.map_err(|_stopped| false)
+            }
+        };
+        async move {
+            let lost = match submitted {
+                Err(is_certain) => Some(is_certain),
+                Ok(()) => match done.await {
+                    Ok(Ok(_applied)) => None,
+                    Ok(Err(ClientWriteError::ForwardToLeader(_))) => Some(true),
+                    Ok(Err(_discarded)) => Some(false),
+                    Err(_dropped) => Some(false),
+                },
+            };
+            (request.nonce, lost)
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Requests to a shard's leader, and its replies.
+
+use bincode::{Decode, Encode};
+use engine::{Command, Fingerprint, IdempotencyScope, LogTime, Query, Refusal, ShardResponse};
+use raft::types::LeaderId;
+
+use super::leader_info::ShardSecret;
+
+/// A leader and its term. A request is valid only in the leader term that it is addressed to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+pub struct LeaderTerm {
+    /// The Raft term.
+    pub term: u64,
+    /// The leader's node id.
+    pub node: u64,
+}
+
+impl From<LeaderId> for LeaderTerm {
+    fn from(leader: LeaderId) -> LeaderTerm {
+        LeaderTerm { term: leader.term, node: leader.node_id }
+    }
+}
+
+impl From<LeaderTerm> for LeaderId {
+    fn from(leader_term: LeaderTerm) -> LeaderId {
+        LeaderId { term: leader_term.term, node_id: leader_term.node }
+    }
+}
+
+/// An operation on a shard. `K` is the idempotency key: a [`Scope`] from the caller, or the [`Fingerprint`]
+/// that the leader receives.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ShardOp<K = IdempotencyScope> {
+    /// A command with an optional idempotency key.
+    Command(Command, Option<K>),
+    /// A linearizable read.
+    Query(Query),
+}
+
+impl ShardOp {
+    /// Returns a copy with the key replaced by its fingerprint. Hashing on the node that received the request
+    /// takes load off the single leader.
+    pub fn fingerprinted(&self, secret: ShardSecret) -> ShardOp<Fingerprint> {
+        match self {
+            ShardOp::Command(command, scope) => {
+                let key = scope.as_ref().map(|scope| Fingerprint::new(&secret.0, scope, command));
+                ShardOp::Command(command.clone(), key)
+            }
+            ShardOp::Query(query) => ShardOp::Query(query.clone()),
+        }
+    }
+
+    /// Returns the rules version that a leader needs to decode this operation.
+    pub fn rules(&self) -> u16 {
+        match self {
+            ShardOp::Command(command, _) => command.rules(),
+            ShardOp::Query(query) => query.rules(),
+        }
+    }
+
+    /// Returns whether the operation is safe to retry after an unknown outcome.
+    pub fn is_idempotent(&self) -> bool {
+        match self {
+            ShardOp::Query(_) | ShardOp::Command(_, Some(_)) => true,
+            ShardOp::Command(command, None) => command.policy().is_idempotent,
+        }
+    }
+}
+
+/// An operation addressed to a leader.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Request {
+    /// The operation.
+    pub op: ShardOp<Fingerprint>,
+    /// The leader term that the request is addressed to.
+    pub leader_term: LeaderTerm,
+    /// Lower bound, in log time, on when the caller first made the request. Retries do not reset it.
+    pub sent_at: LogTime,
+    /// The sender's deadline in log time. The request must not take effect after it.
+    pub not_after: LogTime,
+}
+
+/// The leader's reply to a request.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Reply {
+    /// The command was applied or the query was answered.
+    Done {
+        /// The result for the caller.
+        answer: ShardResponse,
+        /// Whether the result comes from an earlier request with the same key.
+        replayed: bool,
+    },
+    /// The request was refused and changed nothing.
+    Refused(Refusal),
+    /// The request was not executed and never will be.
+    NotExecuted(NotExecutedReason),
+    /// The command was proposed, but this node does not know the outcome.
+    Unknown,
+}
+
+/// Reason why a request was definitely not executed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum NotExecutedReason {
+    /// This node is not the leader in the addressed term.
+    NotLeader,
+    /// The deadline passed first. Other sends of the same key may still take effect.
+    Expired,
+    /// A queue or the payment provider is at capacity.
+    Overloaded,
+    /// A later send of the same key was, or may have been, answered. No send so far has taken effect or will.
+    Superseded,
+}

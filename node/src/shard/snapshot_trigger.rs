@@ -1,0 +1,92 @@
+//! Decides when to take a snapshot of a shard.
+
+use engine::ShardId;
+use raft::types::NodeId;
+
+/// Counter of log bytes applied since the last snapshot request. Entries are not counted, because their sizes
+/// vary by a factor of 1,000.
+#[derive(Debug)]
+pub struct SnapshotTrigger {
+    /// Minimum log size between two snapshots.
+    min_log_bytes: u64,
+    snapshot_bytes: u64,
+    /// Extra margin on the threshold, in 32nds.
+    stagger: u64,
+    log_bytes: u64,
+}
+
+impl SnapshotTrigger {
+    /// Creates a trigger that waits for at least `min_log_bytes` between snapshots, plus up to 25% depending
+    /// on `node` and `shard`.
+    ///
+    /// The margin staggers snapshots. All replicas apply the same log, so after one sends its snapshot to
+    /// another they would otherwise snapshot at the same entry and slow down together. The same applies to
+    /// equally busy shards on one node.
+    pub fn new(min_log_bytes: u64, snapshot_bytes: u64, node: NodeId, shard: ShardId) -> SnapshotTrigger {
+        let number = (node % 8) + u64::from(shard.0) * 3;
+        // Multiplying by 5 spreads consecutive numbers apart.
+        SnapshotTrigger { min_log_bytes, snapshot_bytes, stagger: number * 5 % 8, log_bytes: 0 }
+    }
+
+    /// Counts applied log bytes and returns whether a snapshot is due. The threshold is at least the size of
+    /// the last snapshot, which limits write amplification for a large state.
+    pub fn record_applied(&mut self, bytes: u64) -> bool {
+        self.log_bytes = self.log_bytes.saturating_add(bytes);
+        let threshold = self.min_log_bytes.max(self.snapshot_bytes);
+        self.log_bytes >= threshold.saturating_add(threshold / 32 * self.stagger)
+    }
+
+    /// Records the size of the latest snapshot.
+    pub fn set_snapshot_bytes(&mut self, bytes: u64) {
+        self.snapshot_bytes = bytes;
+    }
+
+    /// Resets the count after a snapshot is requested or installed.
+    pub fn reset(&mut self) {
+        self.log_bytes = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a trigger without a margin.
+    fn exact(min_log_bytes: u64) -> SnapshotTrigger {
+        SnapshotTrigger::new(min_log_bytes, 0, 8, ShardId(0))
+    }
+
+    #[test]
+    fn threshold_grows_with_snapshot_size() {
+        let mut trigger = exact(100);
+        assert_eq!(
+            [60, 39, 1, 1].map(|bytes| trigger.record_applied(bytes)),
+            [false, false, true, true],
+            "stays due until reset"
+        );
+        trigger.reset();
+        trigger.set_snapshot_bytes(1_000);
+        assert_eq!([999, 1].map(|bytes| trigger.record_applied(bytes)), [false, true]);
+        trigger.reset();
+        trigger.set_snapshot_bytes(10);
+        assert_eq!(
+            [99, 1].map(|bytes| trigger.record_applied(bytes)),
+            [false, true],
+            "the minimum applies after a small snapshot"
+        );
+    }
+
+    #[test]
+    fn replicas_snapshot_at_different_points() {
+        let next = |node, shard| {
+            let mut trigger = SnapshotTrigger::new(3_200, 0, node, ShardId(shard));
+            (1..=4_000).find(|_| trigger.record_applied(1)).expect("margin is at most 25%")
+        };
+        for shard in 0..8 {
+            let mut thresholds = [1, 2, 3].map(|node| next(node, shard));
+            thresholds.sort_unstable();
+            let [first, second, third] = thresholds;
+            assert!(first >= 3_200 && second - first >= 100 && third - second >= 100, "{thresholds:?}");
+        }
+    }
+}

@@ -1,0 +1,384 @@
+//! openraft state machine that has the shard's actor apply committed entries, and waits for it.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::snapshot::{Loader, StateSnapshot};
+use engine::{Batch, RULES, ShardId};
+use futures_util::{Stream, StreamExt};
+use openraft::EntryPayload;
+use openraft::entry::RaftEntry;
+use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+use raft::io_throttle::IoThrottle;
+use raft::snapshot::{self, SnapshotFile, SnapshotStore};
+use raft::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types};
+use raft::{blocking, process};
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use super::inbox::{Inbox, Work};
+use super::message::CommittedEntry;
+
+/// One shard's Raft handle.
+pub type Raft = openraft::Raft<Types, ShardStateMachine>;
+/// A snapshot's metadata and file.
+pub type Snapshot = openraft::alias::SnapshotOf<Types, SnapshotFile>;
+
+/// Limits on the entries passed to the actor at once, so that other tasks on its thread can run in between. A
+/// full batch is about 500 KB and takes a few milliseconds (docs/performance.md).
+const APPLY_ENTRIES_MAX: usize = 64;
+const APPLY_BYTES_MAX: u64 = 256 << 10;
+/// Initial and maximum backoff for retrying a snapshot on a full disk.
+const DISK_FULL_BACKOFF_MIN: Duration = Duration::from_secs(1);
+const DISK_FULL_BACKOFF_MAX: Duration = Duration::from_secs(60);
+/// Read size when loading a snapshot.
+const READ_BYTES: usize = 1 << 20;
+
+/// The state machine of one shard on one node.
+pub struct ShardStateMachine {
+    shard: ShardId,
+    inbox: Arc<Inbox>,
+    snapshots: SnapshotStore,
+    /// Newest rules version that this node supports.
+    supported_rules: u16,
+    applied: Option<LogId>,
+    membership: StoredMembership,
+    /// Cancelled on drop, to abandon any snapshot being written.
+    shutdown: CancellationToken,
+}
+
+impl ShardStateMachine {
+    /// Creates a state machine for the actor behind `inbox`, whose state is loaded from `snapshot` or empty.
+    pub fn new(
+        shard: ShardId,
+        inbox: Arc<Inbox>,
+        snapshots: SnapshotStore,
+        snapshot: Option<&SnapshotMeta>,
+    ) -> ShardStateMachine {
+        let applied = snapshot.and_then(|meta| meta.last_log_id);
+        let membership = snapshot.map(|meta| meta.last_membership.clone()).unwrap_or_default();
+        let shutdown = CancellationToken::new();
+        ShardStateMachine { shard, inbox, snapshots, supported_rules: RULES, applied, membership, shutdown }
+    }
+
+    /// Sets the newest rules version that this node supports.
+    #[must_use]
+    pub fn with_supported_rules(mut self, supported: u16) -> ShardStateMachine {
+        self.supported_rules = supported;
+        self
+    }
+
+    async fn apply_pending(&mut self, pending: &mut Vec<PendingEntry>, bytes: u64) -> io::Result<()> {
+        if pending.is_empty() {
+            return Ok(());
+        }
+        let (done, applied) = oneshot::channel();
+        let (entries, responders): (Vec<CommittedEntry>, Vec<_>) =
+            pending.drain(..).map(|pending| (pending.committed, pending.responder)).unzip();
+        self.inbox.push_work(Work::Committed { entries, bytes, done });
+        applied.await.map_err(|_| actor_stopped())?;
+        responders.into_iter().flatten().for_each(|responder| responder.send(()));
+        Ok(())
+    }
+
+    /// Decodes `entry` and updates the applied log id and membership. Also returns the payload size.
+    fn decode_entry(&mut self, entry: Entry) -> io::Result<(CommittedEntry, u64)> {
+        let log_id = entry.log_id();
+        self.applied = Some(log_id);
+        let (batch, bytes) = match entry.payload {
+            EntryPayload::Normal(payload) => {
+                let batch = crate::entry::from_payload(&payload).map_err(|error| {
+                    io::Error::new(
+                        io::ErrorKind::InvalidData,
+                        format!("shard {} at {log_id}: {error}", self.shard),
+                    )
+                })?;
+                self.check_rules_version(log_id, &batch.batch);
+                (Some(batch), payload.bytes.len() as u64)
+            }
+            EntryPayload::Membership(membership) => {
+                self.membership = StoredMembership::new(Some(log_id), membership);
+                (None, 0)
+            }
+            EntryPayload::Blank => (None, 0),
+        };
+        Ok((CommittedEntry { log_id, batch }, bytes))
+    }
+
+    /// Exits the process if `batch` activates an unsupported rules version. The state would diverge from that
+    /// point on, and later entries might not decode.
+    fn check_rules_version(&self, log_id: LogId, batch: &Batch) {
+        let (shard, supported) = (self.shard, self.supported_rules);
+        if let Some(version) = batch.activated_rules().filter(|&version| version > supported) {
+            process::fail(&format!(
+                "shard {shard} requires rules version {version} from {log_id}, but this node supports only \
+                 versions 1 to {supported}: exiting with data intact; start this node with a newer flashsale"
+            ));
+        }
+    }
+}
+
+impl Drop for ShardStateMachine {
+    fn drop(&mut self) {
+        self.shutdown.cancel();
+    }
+}
+
+struct PendingEntry {
+    committed: CommittedEntry,
+    responder: Option<ApplyResponder<Types>>,
+}
+
+fn actor_stopped() -> io::Error {
+    io::Error::other("shard actor has stopped")
+}
+
+impl RaftStateMachine<Types> for ShardStateMachine {
+    type SnapshotData = SnapshotFile;
+    type SnapshotBuilder = ShardSnapshotBuilder;
+
+    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
+        Ok((self.applied, self.membership.clone()))
+    }
+
+    async fn apply<Strm>(&mut self, mut entries: Strm) -> Result<(), io::Error>
+    where
+        Strm: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + Send,
+    {
+        let (mut pending, mut bytes) = (Vec::new(), 0);
+        while let Some(next) = entries.next().await {
+            let (entry, responder) = next?;
+            let (committed, size) = self.decode_entry(entry)?;
+            bytes += size;
+            pending.push(PendingEntry { committed, responder });
+            if pending.len() == APPLY_ENTRIES_MAX || bytes >= APPLY_BYTES_MAX {
+                self.apply_pending(&mut pending, std::mem::take(&mut bytes)).await?;
+            }
+        }
+        self.apply_pending(&mut pending, bytes).await
+    }
+
+    async fn get_snapshot_builder(&mut self) -> ShardSnapshotBuilder {
+        let meta = SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() };
+        ShardSnapshotBuilder {
+            shard: self.shard,
+            inbox: Arc::clone(&self.inbox),
+            snapshots: self.snapshots.clone(),
+            state: self.inbox.inspect(|core| core.engine().snapshot()).await,
+            meta,
+            shutdown: self.shutdown.clone(),
+        }
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        snapshot: SnapshotFile,
+    ) -> Result<(), io::Error> {
+        let applied = meta
+            .last_log_id
+            .ok_or_else(|| io::Error::other("cannot install a snapshot that covers no entries"))?;
+        let (shard, supported, bytes) = (self.shard, self.supported_rules, snapshot.file_bytes());
+        let engine = blocking::run(move || load(shard, &snapshot, supported)).await??;
+        let (done, installed) = oneshot::channel();
+        self.inbox.push_work(Work::InstallSnapshot { engine: Box::new(engine), applied, done });
+        self.inbox.push_work(Work::SnapshotSaved(bytes));
+        installed.await.map_err(|_| actor_stopped())?;
+        self.applied = Some(applied);
+        self.membership = meta.last_membership.clone();
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
+        let (snapshots, shard) = (self.snapshots.clone(), self.shard);
+        let current = blocking::run(move || snapshots.current(shard).map_err(io::Error::other)).await??;
+        Ok(current.map(|file| Snapshot { meta: file.meta().clone(), snapshot: file }))
+    }
+}
+
+/// Writer of one snapshot from a captured state. A full disk is not fatal, because the log retains the
+/// entries that the snapshot would cover.
+pub struct ShardSnapshotBuilder {
+    shard: ShardId,
+    inbox: Arc<Inbox>,
+    snapshots: SnapshotStore,
+    state: Option<StateSnapshot>,
+    meta: SnapshotMeta,
+    shutdown: CancellationToken,
+}
+
+impl RaftSnapshotBuilder<Types> for ShardSnapshotBuilder {
+    type SnapshotData = SnapshotFile;
+
+    async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
+        let state = self.state.take().ok_or_else(actor_stopped)?;
+        let (snapshots, shard) = (self.snapshots.clone(), self.shard);
+        let current = blocking::run(move || snapshots.current(shard).map_err(io::Error::other)).await??;
+        match current {
+            Some(current) => self.build_next(state, current).await,
+            None => self.build_first(state).await,
+        }
+    }
+}
+
+impl ShardSnapshotBuilder {
+    /// Builds a snapshot to replace `current`. On a full disk, returns `current` and reports a size of zero,
+    /// so that the actor retries after the minimum amount of log.
+    async fn build_next(&self, state: StateSnapshot, current: SnapshotFile) -> Result<Snapshot, io::Error> {
+        match self.write(state).await? {
+            Ok(snapshot) => Ok(snapshot),
+            Err(disk_full) => {
+                self.inbox.push_work(Work::SnapshotSaved(0));
+                warn!(shard = %self.shard, "not enough disk space for a snapshot, keeping the previous one: {disk_full}");
+                Ok(Snapshot { meta: current.meta().clone(), snapshot: current })
+            }
+        }
+    }
+
+    /// Builds the first snapshot, retrying on a full disk. Modified pages are held twice until then.
+    async fn build_first(&self, state: StateSnapshot) -> Result<Snapshot, io::Error> {
+        let mut backoff = DISK_FULL_BACKOFF_MIN;
+        loop {
+            match self.write(state.clone()).await? {
+                Ok(snapshot) => return Ok(snapshot),
+                Err(disk_full) => {
+                    warn!(shard = %self.shard, "not enough disk space for a snapshot, retrying in {backoff:?}: {disk_full}");
+                }
+            }
+            tokio::select! {
+                () = tokio::time::sleep(backoff) => {}
+                () = self.shutdown.cancelled() => return Err(actor_stopped()),
+            }
+            backoff = (backoff * 2).min(DISK_FULL_BACKOFF_MAX);
+        }
+    }
+
+    /// Writes the snapshot. The inner error means that the disk is full.
+    async fn write(&self, state: StateSnapshot) -> io::Result<Result<Snapshot, snapshot::Error>> {
+        let (snapshots, shard, meta) = (self.snapshots.clone(), self.shard, self.meta.clone());
+        let shutdown = self.shutdown.clone();
+        let written =
+            blocking::run(move || write_snapshot(&snapshots, shard, meta, state.chunks(), &shutdown)).await?;
+        match written {
+            Ok(None) => Err(actor_stopped()),
+            Ok(Some(snapshot)) => {
+                self.inbox.push_work(Work::SnapshotSaved(snapshot.file_bytes()));
+                Ok(Ok(Snapshot { meta: self.meta.clone(), snapshot }))
+            }
+            Err(error) if error.is_out_of_space() => Ok(Err(error)),
+            Err(error) => Err(io::Error::other(error)),
+        }
+    }
+}
+
+/// Writes a snapshot, throttled unless a caller is waiting for it. Returns `None` if `shutdown` is cancelled.
+fn write_snapshot(
+    snapshots: &SnapshotStore,
+    shard: ShardId,
+    meta: SnapshotMeta,
+    chunks: impl Iterator<Item = Vec<u8>>,
+    shutdown: &CancellationToken,
+) -> Result<Option<SnapshotFile>, snapshot::Error> {
+    let mut writer = snapshots.create(shard, meta)?;
+    let mut throttle = IoThrottle::new(snapshots.throttle_bypass());
+    for chunk in chunks {
+        if shutdown.is_cancelled() {
+            return Ok(None);
+        }
+        // Chunks vary in size, so each is prefixed with its length.
+        let length = u32::try_from(chunk.len()).expect("chunks are about 64 KiB");
+        writer.write(&length.to_le_bytes())?;
+        writer.write(&chunk)?;
+        if throttle.is_active() {
+            writer.flush_blocks()?;
+        }
+        throttle.pause();
+    }
+    writer.finish().map(Some)
+}
+
+/// Reads and decodes the whole state in `snapshot`, on a node that supports rules versions up to `supported`.
+///
+/// # Errors
+/// Fails if the file cannot be read, is not a snapshot of `shard`, or needs a newer rules version.
+pub fn load(shard: ShardId, snapshot: &SnapshotFile, supported: u16) -> io::Result<engine::Shard> {
+    let invalid_data = |error: &dyn std::fmt::Display| {
+        io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("cannot load the snapshot of shard {shard}: {error}"),
+        )
+    };
+    let mut loader = Loader::new(shard).with_max_rules(supported);
+    let (mut offset, mut buffer) = (0, Vec::new());
+    loop {
+        let read = snapshot.read_at(offset, READ_BYTES).map_err(io::Error::other)?;
+        offset += read.len() as u64;
+        buffer.extend_from_slice(&read);
+        let mut rest = buffer.as_slice();
+        while let Some((chunk, tail)) = next_chunk(rest) {
+            loader.feed(chunk).map_err(|error| invalid_data(&error))?;
+            rest = tail;
+        }
+        buffer = rest.to_vec();
+        if read.is_empty() {
+            break;
+        }
+    }
+    if !buffer.is_empty() {
+        return Err(invalid_data(&format_args!("{} trailing bytes", buffer.len())));
+    }
+    loader.finish().map_err(|error| invalid_data(&error))
+}
+
+fn next_chunk(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, rest) = bytes.split_first_chunk::<4>()?;
+    rest.split_at_checked(usize::try_from(u32::from_le_bytes(*length)).ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use raft::disk::{Disk, SimDisk};
+
+    use super::*;
+
+    #[test]
+    fn cancelled_snapshot_leaves_no_files() {
+        let (disk, dir) = (SimDisk::new(), Path::new("/snapshots"));
+        let snapshots = SnapshotStore::open(Arc::new(disk.clone()), dir).expect("store opens");
+        let write = |shutdown: &CancellationToken| {
+            let (shard, meta) = (ShardId(0), SnapshotMeta::default());
+            let written = write_snapshot(
+                &snapshots,
+                shard,
+                meta,
+                engine::Shard::new(shard).snapshot().chunks(),
+                shutdown,
+            );
+            written.expect("write succeeds").is_some()
+        };
+        let shutdown = CancellationToken::new();
+        shutdown.cancel();
+        assert!(!write(&shutdown));
+        assert_eq!(disk.list(dir).expect("directory exists"), Vec::<String>::new());
+        assert!(write(&CancellationToken::new()));
+    }
+
+    #[test]
+    fn throttled_snapshot_uses_small_writes() {
+        let [throttled, bypassed] = [false, true].map(|is_bypassed| {
+            let disk = SimDisk::new();
+            let snapshots =
+                SnapshotStore::open(disk.process(), Path::new("/snapshots")).expect("store opens");
+            let _guard = is_bypassed.then(|| snapshots.throttle_bypass().engage());
+            let (chunks, shutdown) = (std::iter::repeat_n(vec![7; 64 << 10], 16), CancellationToken::new());
+            write_snapshot(&snapshots, ShardId(0), SnapshotMeta::default(), chunks, &shutdown)
+                .expect("write succeeds");
+            disk.writes()
+        });
+        assert_eq!(throttled - bypassed, 16 - 4);
+    }
+}

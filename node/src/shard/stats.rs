@@ -1,0 +1,204 @@
+//! Per-shard metrics, stored in atomics so that readers do not block the actor.
+
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
+use std::time::Duration;
+
+use engine::LogDuration;
+use engine::view::Alarms;
+use raft::types::LogId;
+use telemetry::metrics::{Histogram, Scale};
+use tokio::sync::watch;
+
+use super::clock;
+use crate::windowed_min::WindowedMin;
+
+/// Buckets up to [`COMMANDS_PER_BATCH`](engine::limits::COMMANDS_PER_BATCH).
+const BATCH_SIZE_SCALE: Scale =
+    Scale::counts(&[1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000]);
+
+/// Processing stage of an attempt on the shard's leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// From entering the inbox until the attempt is proposed, or decided without a proposal.
+    Queue,
+    /// From proposal until the actor receives the committed entry.
+    Commit,
+}
+
+/// Metrics of one shard replica.
+#[derive(Debug)]
+pub struct ShardStats {
+    /// Commands per batch.
+    pub batch_commands: Histogram,
+    /// Duration of a leadership check.
+    pub confirm_us: Histogram,
+    /// Time spent applying committed entries.
+    pub apply_us: Histogram,
+    /// Time from receiving a request's headers until its command is submitted to the shard, for requests
+    /// received by this node.
+    pub gateway_us: Histogram,
+    /// Time in [`Stage::Queue`]. Requests admitted as a group all count as long as the oldest of them.
+    pub queue_us: Histogram,
+    /// Time in [`Stage::Commit`].
+    pub commit_us: Histogram,
+    /// Round-trip time of the requests that this node forwards to the leader.
+    pub forward_us: Histogram,
+    /// Recent minimum of the queue time on the leader, or of the forwarding time on a follower.
+    min_wait_us: WindowedMin,
+    applied_index: AtomicU64,
+    event_sequence: watch::Sender<u64>,
+    backlog: AtomicU64,
+    compared_index: AtomicU64,
+    differing_replicas: AtomicU64,
+    clock_spread_ms: AtomicU64,
+    rules: AtomicU16,
+    agreed_rules: AtomicU16,
+    alarms: [AtomicU64; 4],
+}
+
+impl Default for ShardStats {
+    fn default() -> ShardStats {
+        let times = || Histogram::new(Scale::LATENCY);
+        ShardStats {
+            batch_commands: Histogram::new(BATCH_SIZE_SCALE),
+            confirm_us: times(),
+            apply_us: times(),
+            gateway_us: times(),
+            queue_us: times(),
+            commit_us: times(),
+            forward_us: times(),
+            min_wait_us: WindowedMin::default(),
+            applied_index: AtomicU64::default(),
+            event_sequence: watch::Sender::new(0),
+            backlog: AtomicU64::default(),
+            compared_index: AtomicU64::default(),
+            differing_replicas: AtomicU64::default(),
+            clock_spread_ms: AtomicU64::default(),
+            rules: AtomicU16::default(),
+            agreed_rules: AtomicU16::default(),
+            alarms: Default::default(),
+        }
+    }
+}
+
+impl ShardStats {
+    pub(super) fn record_batch(&self, commands: usize) {
+        self.batch_commands.record(u64::try_from(commands).unwrap_or(u64::MAX));
+    }
+
+    pub(super) fn record_leadership_check(&self, elapsed: Duration) {
+        self.confirm_us.record_duration(elapsed);
+    }
+
+    pub(super) fn record_stage(&self, stage: Stage, micros: u64, attempts: usize) {
+        let histogram = match stage {
+            Stage::Queue => &self.queue_us,
+            Stage::Commit => &self.commit_us,
+        };
+        if stage == Stage::Queue {
+            self.min_wait_us.record(clock::boot_us(), micros);
+        }
+        histogram.record_many(micros, attempts);
+    }
+
+    /// Records the round-trip time of a forwarded batch.
+    pub(crate) fn record_forward(&self, elapsed: Duration, requests: usize) {
+        self.forward_us.record_durations(elapsed, requests);
+        self.min_wait_us.record(clock::boot_us(), u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX));
+    }
+
+    pub(super) fn record_apply(&self, elapsed: Duration, applied: Option<LogId>) {
+        self.apply_us.record_duration(elapsed);
+        self.applied_index.store(applied.map_or(0, |log_id| log_id.index), Ordering::Relaxed);
+    }
+
+    pub(super) fn set_event_sequence(&self, sequence: u64) {
+        self.event_sequence.send_if_modified(|newest| std::mem::replace(newest, sequence) != sequence);
+    }
+
+    pub(super) fn set_backlog(&self, waiting: usize) {
+        self.backlog.store(u64::try_from(waiting).unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    pub(super) fn set_clock_spread(&self, spread: LogDuration) {
+        self.clock_spread_ms.store(spread.0, Ordering::Relaxed);
+    }
+
+    pub(super) fn set_alarms(&self, alarms: Alarms) {
+        let Alarms { unsettled, compensating, capture_failed, refund_returned } = alarms;
+        let counts = [unsettled, compensating, capture_failed, refund_returned];
+        for (gauge, count) in self.alarms.iter().zip(counts) {
+            gauge.store(count, Ordering::Relaxed);
+        }
+    }
+
+    /// Records the result of a state comparison, in which `differing` replicas had a different hash.
+    pub(crate) fn record_comparison(&self, index: u64, differing: usize) {
+        self.compared_index.store(index, Ordering::Relaxed);
+        self.differing_replicas.store(u64::try_from(differing).unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    pub(super) fn set_rules(&self, rules: u16) {
+        self.rules.store(rules, Ordering::Relaxed);
+    }
+
+    /// Records the newest rules version that all members support. Returns whether it changed.
+    pub(crate) fn set_agreed_rules(&self, rules: u16) -> bool {
+        self.agreed_rules.swap(rules, Ordering::Relaxed) != rules
+    }
+
+    /// Returns the rules version active on this replica.
+    pub fn rules(&self) -> u16 {
+        // The value is 0 until the actor first publishes it, and versions start at 1.
+        self.rules.load(Ordering::Relaxed).max(1)
+    }
+
+    /// Returns the newest rules version that all members supported when this node last tried to upgrade the
+    /// shard as leader, or 0 if it never did.
+    pub fn agreed_rules(&self) -> u16 {
+        self.agreed_rules.load(Ordering::Relaxed)
+    }
+
+    /// Returns the log index of the last state comparison with other replicas, or 0 before the first.
+    pub fn compared_index(&self) -> u64 {
+        self.compared_index.load(Ordering::Relaxed)
+    }
+
+    /// Returns the number of replicas whose state differed in the last comparison.
+    pub fn differing_replicas(&self) -> u64 {
+        self.differing_replicas.load(Ordering::Relaxed)
+    }
+
+    /// Returns the counts of payment conditions that need operator attention.
+    pub fn alarms(&self) -> Alarms {
+        let [unsettled, compensating, capture_failed, refund_returned] =
+            [0, 1, 2, 3].map(|kind| self.alarms[kind].load(Ordering::Relaxed));
+        Alarms { unsettled, compensating, capture_failed, refund_returned }
+    }
+
+    /// Returns the recent minimum queueing delay, or zero without recent attempts. On a follower, this is the
+    /// forwarding round-trip time.
+    pub fn queue_delay(&self) -> Duration {
+        Duration::from_micros(self.min_wait_us.min(clock::boot_us()).unwrap_or(0))
+    }
+
+    /// Returns the last measured spread of the nodes' wall clocks, or zero if this node is not the leader.
+    pub fn clock_spread(&self) -> LogDuration {
+        LogDuration(self.clock_spread_ms.load(Ordering::Relaxed))
+    }
+
+    /// Returns the last applied log index.
+    pub fn applied_index(&self) -> u64 {
+        self.applied_index.load(Ordering::Relaxed)
+    }
+
+    /// Subscribes to the sequence number of the newest event.
+    pub fn watch_event_sequence(&self) -> watch::Receiver<u64> {
+        self.event_sequence.subscribe()
+    }
+
+    /// Returns the number of queued or parked commands.
+    pub fn backlog(&self) -> u64 {
+        self.backlog.load(Ordering::Relaxed)
+    }
+}

@@ -1,0 +1,96 @@
+//! Simulation hooks in addition to those of `raft`: they replace the clock and report replica activity to the
+//! checkers. Disk and network are injected through [`crate::Env`]. Not part of release builds.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use engine::ShardId;
+use raft::types::LogId;
+
+use crate::shard::clock::ClockReading;
+use crate::shard::hash_history::HashHistory;
+use crate::shard::message::CommittedEntry;
+use crate::shard::reply::ReplyTo;
+use crate::shard::request::Request;
+
+/// The simulated machine that a node runs on.
+pub trait Host: raft::simulation::Host {
+    /// Reads the machine's clocks.
+    fn now(&self) -> ClockReading;
+
+    /// Called when a replica receives `requests`, in order.
+    fn on_requests(&self, shard: ShardId, requests: &[(Request, ReplyTo)]);
+
+    /// Called after a replica applies `entry`, with the resulting state hash.
+    fn on_applied(&self, shard: ShardId, entry: &CommittedEntry, hash: u64);
+
+    /// Called when a replica starts from its own snapshot, which ends at `applied`.
+    fn on_restored(&self, shard: ShardId, applied: LogId, hash: u64);
+
+    /// Called after a replica installs a snapshot that ends at `applied`.
+    fn on_installed(&self, shard: ShardId, applied: LogId, hash: u64);
+}
+
+thread_local! {
+    static HOST: RefCell<Option<Rc<dyn Host>>> = const { RefCell::new(None) };
+}
+
+/// Makes `host` the current thread's host until the returned guard is dropped.
+#[must_use]
+pub fn enter(host: Rc<dyn Host>) -> HostGuard {
+    HostGuard { _raft: raft::simulation::enter(host.clone()), previous: HOST.replace(Some(host)) }
+}
+
+/// Guard returned by [`enter`].
+pub struct HostGuard {
+    _raft: raft::simulation::HostGuard,
+    previous: Option<Rc<dyn Host>>,
+}
+
+impl Drop for HostGuard {
+    fn drop(&mut self) {
+        HOST.set(self.previous.take());
+    }
+}
+
+/// Returns the current thread's host, or `None` outside a simulation.
+pub(crate) fn host() -> Option<Rc<dyn Host>> {
+    HOST.with_borrow(Clone::clone)
+}
+
+pub(crate) fn on_requests(shard: ShardId, requests: &[(Request, ReplyTo)]) {
+    if let Some(host) = host() {
+        host.on_requests(shard, requests);
+    }
+}
+
+pub(crate) fn on_restored(shard: ShardId, applied: LogId, hash: u64) {
+    if let Some(host) = host() {
+        host.on_restored(shard, applied, hash);
+    }
+}
+
+pub(crate) fn on_installed(shard: ShardId, applied: LogId, hash: u64) {
+    if let Some(host) = host() {
+        host.on_installed(shard, applied, hash);
+    }
+}
+
+/// Copy of the entries being applied, kept to report them to the host afterwards.
+pub(crate) struct ObservedEntries(Vec<CommittedEntry>);
+
+impl ObservedEntries {
+    /// Copies `entries`, or returns `None` outside a simulation.
+    pub(crate) fn capture(entries: &[CommittedEntry]) -> Option<ObservedEntries> {
+        host().map(|_| ObservedEntries(entries.to_vec()))
+    }
+
+    /// Reports each applied entry to the host with its state hash.
+    pub(crate) fn report_applied(self, shard: ShardId, hashes: &HashHistory) {
+        let Some(host) = host() else { return };
+        for entry in &self.0 {
+            let hash = hashes.get(entry.log_id.index).expect("the newest hashes cover what was just applied");
+            host.on_applied(shard, entry, hash);
+        }
+    }
+}

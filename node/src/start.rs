@@ -1,0 +1,402 @@
+//! Node startup, accessors and shutdown.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::{CommandResult, LogTime, ShardId, SubmitError};
+use futures_util::future::LocalBoxFuture;
+use raft::data_dir::{DataDir, Owner};
+use raft::log::{self, Log};
+use raft::members::Members;
+use raft::peer::{self, Listener, PeerRegistry, Peers, Server, ServerHandle};
+use raft::process::abort_on_panic;
+use raft::snapshot::SnapshotStore;
+use raft::types::NodeId;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::audit::report::{self, ReplicaReport, ReportRequest};
+use crate::audit::{consistency_check, log_loss_check};
+use crate::env::Env;
+use crate::failover::disk_space::{DiskShortage, DiskSpaceMonitor};
+use crate::failover::{fast_failover, leadership};
+use crate::handler::NodeHandler;
+use crate::membership::{bootstrap, members, rules};
+use crate::payments::PaymentTaskQueue;
+use crate::product_cache::ProductCache;
+use crate::replica::{Replica, ReplicaDeps};
+use crate::route::Router;
+use crate::routes::build_router;
+use crate::shard::clock::ClockReading;
+use crate::shard::payment_admission::SharedPaymentAdmission;
+use crate::shard::request::ShardOp;
+use crate::shard::stats::ShardStats;
+use crate::{Config, Error};
+
+/// Interval between checks for connected peers during the shutdown leadership transfer.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Timeout for a peer's report with an audit.
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for a report without an audit. Well below a client's, so a hung peer shows as unreachable.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A running node.
+pub struct Node {
+    pub(crate) config: Config,
+    pub(crate) replicas: Arc<[Replica]>,
+    router: Router,
+    product_cache: Arc<ProductCache>,
+    payment_tasks: Arc<PaymentTaskQueue>,
+    pub(crate) peers: Peers,
+    pub(crate) registry: PeerRegistry,
+    server: ServerHandle,
+    log: Log,
+    disk_shortage: DiskShortage,
+    pub(crate) snapshots: SnapshotStore,
+    tasks: TaskTracker,
+    stop: CancellationToken,
+    /// Cancelled before `stop`. Disables leader balancing and incoming leadership transfers.
+    draining: CancellationToken,
+    // Holds the directory lock for the lifetime of the node.
+    data: DataDir,
+}
+
+impl Node {
+    /// Opens the data directory, starts the replicas and serves peers on `listener`.
+    ///
+    /// Shards led by this node consult `payment_admission` before starting a provider payment. The shard
+    /// actors run on the calling thread.
+    ///
+    /// # Panics
+    /// Panics outside of a `LocalRuntime` or `LocalSet`.
+    ///
+    /// # Errors
+    /// See [`Error`]. A failed start loses no data.
+    pub fn start(
+        config: Config,
+        listener: impl Listener,
+        payment_admission: SharedPaymentAdmission,
+    ) -> impl Future<Output = Result<Node, Error>> {
+        Node::start_with_env(Env::real(), config, listener, payment_admission)
+    }
+
+    /// Like [`Node::start`], but in the given environment.
+    ///
+    /// # Errors
+    /// See [`Node::start`].
+    pub fn start_with_env(
+        env: Env,
+        config: Config,
+        listener: impl Listener,
+        payment_admission: SharedPaymentAdmission,
+    ) -> impl Future<Output = Result<Node, Error>> {
+        Node::start_boxed(env, config, Box::new(listener), payment_admission)
+    }
+
+    /// Boxed and non-generic so that the node and its Raft groups are compiled once in this crate instead of
+    /// in every crate that starts a node.
+    fn start_boxed(
+        env: Env,
+        config: Config,
+        listener: Box<dyn Listener>,
+        payment_admission: SharedPaymentAdmission,
+    ) -> LocalBoxFuture<'static, Result<Node, Error>> {
+        Box::pin(Node::init(env, config, listener, payment_admission))
+    }
+
+    async fn init(
+        env: Env,
+        config: Config,
+        listener: Box<dyn Listener>,
+        payment_admission: SharedPaymentAdmission,
+    ) -> Result<Node, Error> {
+        #[cfg(feature = "injected-bugs")]
+        crate::injected_bugs::inject_from_env();
+        let Env { disk, drive, on_fatal, transport, tls } = env;
+        let owner = Owner { cluster: config.cluster.clone(), node: config.node, shards: config.shards };
+        let data = DataDir::open(&disk, &config.data, &owner)?;
+        let options = log::Options {
+            segment_bytes: config.segment_bytes,
+            cache_bytes: config.cache_bytes,
+            write_mode: drive,
+            on_fatal,
+            ..log::Options::default()
+        };
+        let log = Log::open(disk.clone(), &data.log_dir(), options)?;
+        data.mark_log_created(&*disk)?;
+        let snapshots = SnapshotStore::open(disk.clone(), &data.snapshot_dir())?;
+        let product_cache = Arc::new(ProductCache::default());
+        let payment_tasks = Arc::new(PaymentTaskQueue::default());
+        let registry = PeerRegistry::open(disk.clone(), data.path(), data.instance())?;
+        let peer_options = peer::Options {
+            registry: registry.clone(),
+            transport,
+            tls,
+            ..peer::Options::new(config.cluster.clone(), config.node)
+        };
+        let peers = Peers::new(peer_options.clone(), peer_addresses(&config, &registry));
+        let shared = ReplicaDeps {
+            config: &config,
+            raft_config: Arc::new(config.raft().validate()?),
+            log: &log,
+            snapshots: &snapshots,
+            peers: &peers,
+            product_cache: &product_cache,
+            payment_tasks: &payment_tasks,
+            payment_admission: &payment_admission,
+        };
+        let mut replicas = Vec::new();
+        for shard in 0..config.shards {
+            replicas.push(Replica::start(&shared, ShardId(shard)).await?);
+        }
+        if let Err(error) = members::check_size(&config, &replicas).await {
+            futures_util::future::join_all(replicas.iter().map(Replica::stop)).await;
+            peers.shutdown().await;
+            log.close().await;
+            return Err(error);
+        }
+        let replicas: Arc<[Replica]> = replicas.into();
+        let disk_monitor =
+            DiskSpaceMonitor { log: log.allocation_error(), published: watch::Sender::new(None) };
+        let disk_shortage = disk_monitor.published.subscribe();
+        let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+        let draining = stop.child_token();
+        let handler = NodeHandler {
+            node: config.node,
+            http: config.http.clone(),
+            rules: config.rules,
+            replicas: Arc::clone(&replicas),
+            peers: peers.clone(),
+            registry: registry.clone(),
+            snapshots: snapshots.clone(),
+            disk_shortage: disk_monitor.published.subscribe(),
+            draining: draining.clone(),
+        };
+        let server = Server::start(listener, Arc::new(handler), peer_options).map_err(Error::Listen)?;
+        let router = build_router(&replicas, &peers, &tasks, &stop);
+        peers.connect().expect("peers are not shut down during startup");
+        let node = Node {
+            config,
+            replicas,
+            router,
+            product_cache,
+            payment_tasks,
+            peers,
+            registry,
+            server,
+            log,
+            disk_shortage,
+            snapshots,
+            tasks,
+            stop,
+            draining,
+            data,
+        };
+        node.spawn_tasks(disk_monitor);
+        Ok(node)
+    }
+
+    fn spawn_tasks(&self, disk_monitor: DiskSpaceMonitor) {
+        let disk_monitor =
+            disk_monitor.run(Arc::clone(&self.replicas), self.peers.clone(), self.stop.clone());
+        self.tasks.spawn(abort_on_panic(disk_monitor));
+        self.tasks.spawn(abort_on_panic(consistency_check::run(
+            Arc::clone(&self.replicas),
+            self.peers.clone(),
+            self.data.divergence_marker(),
+            self.stop.clone(),
+        )));
+        self.tasks.spawn(abort_on_panic(log_loss_check::run(
+            Arc::clone(&self.replicas),
+            self.peers.clone(),
+            self.data.divergence_marker(),
+            self.stop.clone(),
+        )));
+        self.tasks.spawn(abort_on_panic(rules::run(
+            Arc::clone(&self.replicas),
+            self.peers.clone(),
+            self.config.rules,
+            self.stop.clone(),
+        )));
+        let configured = Arc::new(self.config.members.clone());
+        for shard in 0..self.replicas.len() {
+            let (replicas, stop) = (Arc::clone(&self.replicas), self.stop.clone());
+            self.tasks.spawn(abort_on_panic(leadership::watch(Arc::clone(&replicas), shard, stop.clone())));
+            self.tasks.spawn(abort_on_panic(leadership::balance(
+                Arc::clone(&replicas),
+                shard,
+                self.peers.clone(),
+                self.draining.clone(),
+            )));
+            self.tasks.spawn(abort_on_panic(fast_failover::run(
+                Arc::clone(&replicas),
+                shard,
+                self.peers.refused_dials(),
+                self.draining.clone(),
+                stop.clone(),
+            )));
+            let (configured, peers) = (Arc::clone(&configured), self.peers.clone());
+            self.tasks.spawn(abort_on_panic(members::sync(replicas, shard, configured, peers, stop)));
+        }
+        let (config, replicas) = (self.config.clone(), Arc::clone(&self.replicas));
+        self.tasks.spawn(bootstrap::run(config, replicas, self.peers.clone(), self.stop.clone()));
+    }
+
+    /// Sends an operation to the leader of `shard`; see [`Router::ask`].
+    ///
+    /// # Errors
+    /// [`Unsettled`] indicates whether the operation may have taken effect.
+    pub async fn request(
+        &self,
+        shard: ShardId,
+        request: ShardOp,
+        deadline: Instant,
+    ) -> Result<CommandResult, SubmitError> {
+        self.router.request(shard, request, deadline).await
+    }
+
+    /// Returns the router to the shard leaders.
+    pub fn router(&self) -> &Router {
+        &self.router
+    }
+
+    /// Returns whether requests are being backdated after a process pause; see [`Router::was_recently_paused`].
+    pub fn was_recently_paused(&self) -> bool {
+        self.router.was_recently_paused()
+    }
+
+    /// Returns the local product cache, which may be stale.
+    pub fn product_cache(&self) -> &ProductCache {
+        &self.product_cache
+    }
+
+    /// Returns the payment task queue of the shards that this node leads.
+    pub fn payment_tasks(&self) -> &Arc<PaymentTaskQueue> {
+        &self.payment_tasks
+    }
+
+    /// Returns the node's configuration.
+    pub fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// Returns the statistics of every shard.
+    pub fn shard_stats(&self) -> impl Iterator<Item = (ShardId, &ShardStats)> {
+        self.replicas.iter().map(|replica| (replica.shard, &*replica.stats))
+    }
+
+    /// Returns the write-ahead log statistics.
+    pub fn log_stats(&self) -> log::Stats {
+        self.log.stats()
+    }
+
+    /// Returns the reason the next log segment cannot be allocated, if any. During a shortage the node
+    /// transfers leadership where possible, and it exits when the current segment is full.
+    pub fn disk_shortage(&self) -> Option<Arc<str>> {
+        self.disk_shortage.borrow().clone()
+    }
+
+    /// Returns the outgoing peer connections.
+    pub fn peers(&self) -> &Peers {
+        &self.peers
+    }
+
+    /// Returns the last known leader of each shard.
+    pub fn leaders(&self) -> impl Iterator<Item = (ShardId, Option<NodeId>)> {
+        self.replicas.iter().map(|replica| (replica.shard, *replica.leader.borrow()))
+    }
+
+    /// Returns the shard's log time if this node leads it, and the wall clock time otherwise.
+    pub fn log_time(&self, shard: ShardId) -> LogTime {
+        let at = ClockReading::now();
+        let replica = self.replicas.iter().find(|replica| replica.shard == shard);
+        let leader_time = replica.and_then(|replica| {
+            replica.leader_info.borrow().as_ref().map(|leader_info| leader_info.clock.now(at))
+        });
+        leader_time.unwrap_or(LogTime(at.wall_ms))
+    }
+
+    /// Waits until a peer reports that this node was replaced or is registered with a different data
+    /// directory, and returns the reason. The node's data is then invalid, so the process must exit.
+    pub async fn wait_for_eviction(&self) -> String {
+        self.registry.wait_for_eviction().await
+    }
+
+    /// Returns whether this node and its connected peers form a quorum of at least one shard. If not, the
+    /// node cannot serve any shard.
+    pub fn can_reach_quorum(&self) -> bool {
+        let reached = self.peers.connected().into_iter().chain([self.config.node]).collect();
+        self.replicas.iter().any(|replica| replica.membership.get().is_quorum(&reached))
+    }
+
+    /// Returns the locally known membership of `shard`.
+    pub fn members(&self, shard: ShardId) -> Members {
+        let replica = self.replicas.get(usize::from(shard.0));
+        replica.map(|replica| replica.membership.get()).unwrap_or_default()
+    }
+
+    /// Returns whether the logged membership of any shard lists this node as a voter.
+    pub fn is_member(&self) -> bool {
+        let is_voter = |members: Members| members.log_index.is_some() && members.is_voter(self.config.node);
+        self.replicas.iter().any(|replica| is_voter(replica.membership.get()))
+    }
+
+    /// Collects reports from all reachable replicas of `shard`, auditing their state if `audit` is set.
+    pub async fn reports(
+        &self,
+        shard: ShardId,
+        audit: bool,
+        product: Option<engine::ProductId>,
+    ) -> Vec<ReplicaReport> {
+        let request = ReportRequest { audit, product };
+        let deadline = Instant::now() + if audit { AUDIT_TIMEOUT } else { STATUS_TIMEOUT };
+        let Some(replica) = self.replicas.get(usize::from(shard.0)) else { return Vec::new() };
+        let own_id = self.config.node;
+        let others: Vec<NodeId> = replica.membership.get().nodes().filter(|&node| node != own_id).collect();
+        let requests = others.iter().map(|&node| report::fetch(&self.peers, node, shard, &request, deadline));
+        let own = async { report::local(replica, request.clone()).await };
+        let (own, others) = tokio::join!(own, futures_util::future::join_all(requests));
+        own.into_iter().chain(others.into_iter().flatten()).collect()
+    }
+
+    /// Transfers leadership of all shards to other nodes, as the first step of a graceful shutdown. Returns
+    /// early if no peer is connected, as when the whole cluster stops at once.
+    pub async fn transfer_leadership(&self) {
+        self.draining.cancel();
+        tokio::select! {
+            () = leadership::transfer_all(&self.replicas, &self.peers) => {}
+            () = self.wait_until_isolated() => tracing::info!("skipping leadership transfer: no peer is connected"),
+        }
+    }
+
+    async fn wait_until_isolated(&self) {
+        let mut ticks = tokio::time::interval(POLL_INTERVAL);
+        while !self.peers.connected().is_empty() {
+            ticks.tick().await;
+        }
+    }
+
+    /// Stops all components in order and waits for them. All acknowledged writes are on disk.
+    pub async fn stop(self) {
+        self.stop.cancel();
+        self.server.shutdown().await;
+        for replica in self.replicas.iter() {
+            replica.stop().await;
+        }
+        self.peers.shutdown().await;
+        drop(self.router);
+        self.tasks.close();
+        self.tasks.wait().await;
+        self.log.close().await;
+    }
+}
+
+/// Returns the addresses of the configured peers, excluding retired nodes.
+fn peer_addresses(config: &Config, registry: &PeerRegistry) -> BTreeMap<NodeId, String> {
+    let retired = registry.retired();
+    let is_peer = |node: &NodeId| *node != config.node && !retired.contains(node);
+    config.members.clone().into_iter().filter(|(node, _)| is_peer(node)).collect()
+}

@@ -1,0 +1,145 @@
+//! A three-node test cluster with one shard, led by node 1.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::command::PutProduct;
+use engine::{Command, CommandResult, Description, LogDuration, LogTime, Money, PaymentMode, ShardId};
+use futures_util::StreamExt;
+use node::shard::payment_admission::AdmitAll;
+use node::shard::request::ShardOp;
+use node::shard::stats::ShardStats;
+use node::{Config, Env, Node, Timing};
+use tempfile::TempDir;
+use tokio::net::TcpListener;
+use tokio::time::{Instant, sleep, timeout};
+
+pub(crate) const SHARD: ShardId = ShardId(0);
+pub(crate) const TIMING: Timing = Timing {
+    heartbeat: Duration::from_millis(100),
+    election_min: Duration::from_secs(1),
+    election_max: Duration::from_secs(2),
+};
+/// Time after which a waiting test fails.
+pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// Number of products put concurrently.
+const PUT_CONCURRENCY: usize = 1_000;
+
+pub(crate) struct Cluster {
+    pub(crate) leader: Node,
+    pub(crate) followers: Vec<Node>,
+    pub(crate) data_dir: TempDir,
+}
+
+impl Cluster {
+    pub(crate) async fn start() -> Cluster {
+        Cluster::start_with(TIMING, |_, _| Env::real()).await
+    }
+
+    /// Starts each node with the environment that `env` returns for its id and the member addresses.
+    pub(crate) async fn start_with(
+        timing: Timing,
+        env: impl Fn(u64, &BTreeMap<u64, String>) -> Env,
+    ) -> Cluster {
+        let data_dir = tempfile::tempdir().unwrap();
+        let mut listeners = BTreeMap::new();
+        for node in 1..=3 {
+            listeners.insert(node, TcpListener::bind("127.0.0.1:0").await.unwrap());
+        }
+        let members: BTreeMap<u64, String> = listeners
+            .iter()
+            .map(|(&node, listener)| (node, listener.local_addr().unwrap().to_string()))
+            .collect();
+        let mut nodes = Vec::new();
+        for (node, listener) in listeners {
+            let config = Config { timing, ..config(node, members.clone(), data_dir.path()) };
+            let env = env(node, &members);
+            nodes.push(Node::start_with_env(env, config, listener, Arc::new(AdmitAll)).await.unwrap());
+        }
+        let cluster = Cluster { leader: nodes.remove(0), followers: nodes, data_dir };
+        wait_until("all nodes know node 1 as the leader", async || {
+            cluster.nodes().all(|node| node.leaders().all(|(_, leader)| leader == Some(1)))
+        })
+        .await;
+        cluster
+    }
+
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = &Node> {
+        std::iter::once(&self.leader).chain(&self.followers)
+    }
+
+    /// Waits until every node has the same applied index as the leader.
+    pub(crate) async fn wait_applied(&self) {
+        wait_until("all nodes have the same applied index", async || {
+            let applied = stats(&self.leader).applied_index();
+            self.nodes().all(|node| stats(node).applied_index() == applied)
+        })
+        .await;
+    }
+
+    pub(crate) async fn stop(self) {
+        for node in self.followers.into_iter().chain([self.leader]) {
+            node.stop().await;
+        }
+    }
+}
+
+pub(crate) fn config(node: u64, members: BTreeMap<u64, String>, data_dir: &Path) -> Config {
+    Config {
+        cluster: "test".to_owned(),
+        node,
+        http: String::new(),
+        members,
+        shards: 1,
+        data: data_dir.join(node.to_string()),
+        timing: TIMING,
+        segment_bytes: 4 << 20,
+        cache_bytes: 16 << 20,
+        snapshot_log_bytes: 64 << 20,
+        retained_entries: Config::RETAINED_ENTRIES,
+        rules: engine::RULES,
+    }
+}
+
+pub(crate) fn stats(node: &Node) -> &ShardStats {
+    node.shard_stats().next().expect("the node hosts one shard").1
+}
+
+pub(crate) async fn wait_until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
+    let wait = timeout(TEST_TIMEOUT, async {
+        while !condition().await {
+            sleep(Duration::from_millis(10)).await;
+        }
+    });
+    wait.await.unwrap_or_else(|_| panic!("timed out waiting until {description}"));
+}
+
+/// Puts one product for each of `numbers` through `node`.
+pub(crate) async fn put_products(node: &Node, numbers: std::ops::Range<usize>) {
+    let puts = futures_util::stream::iter(numbers.map(|number| async move {
+        let command = Command::PutProduct(Box::new(product(number)));
+        node.request(SHARD, ShardOp::Command(command, None), Instant::now() + TEST_TIMEOUT).await
+    }));
+    let mut results = puts.buffer_unordered(PUT_CONCURRENCY);
+    while let Some(result) = results.next().await {
+        assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
+    }
+}
+
+pub(crate) fn product(number: usize) -> PutProduct {
+    let description = Description {
+        name: "A thing".parse().unwrap(),
+        price: Money { amount: 100, currency: "usd".parse().unwrap() },
+        stock: 7,
+        max_per_buyer: 2,
+        max_per_buyer_in_group: None,
+        hold: LogDuration::from_secs(60),
+        opens_at: LogTime(0),
+        closes_at: None,
+        payment: PaymentMode::External,
+        lanes: 1,
+    };
+    PutProduct { product: format!("product-{number}").parse().unwrap(), description, if_revision: None }
+}

@@ -1,0 +1,114 @@
+//! Fast failover replaces a dead leader but never a live one.
+
+use std::future::pending;
+use std::io;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use node::{Env, Node, Timing};
+use raft::peer::{Direction, FrameKind, Stream, Tcp, Transport};
+use tokio::io::{copy, duplex, split};
+use tokio_util::sync::CancellationToken;
+
+use crate::cluster::{Cluster, TEST_TIMEOUT, TIMING, put_products, wait_until};
+
+/// Returns the leader that each node currently knows.
+fn leaders<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Vec<Option<u64>> {
+    nodes.into_iter().flat_map(|node| node.leaders().map(|(_, leader)| leader)).collect()
+}
+
+#[tokio::test(flavor = "local")]
+async fn departing_follower_lets_the_other_replace_dead_leader() {
+    // Election timeouts exceed the test's timeout, so only fast failover can elect a leader.
+    let timing = Timing { election_min: 10 * TEST_TIMEOUT, election_max: 20 * TEST_TIMEOUT, ..TIMING };
+    for leaving in [0, 1] {
+        let Cluster { leader, followers, data_dir: _data } =
+            Cluster::start_with(timing, |_, _| Env::real()).await;
+        followers[leaving].transfer_leadership().await;
+        leader.stop().await;
+        let successor = followers[1 - leaving].config().node;
+        wait_until("the remaining follower is the leader", async || {
+            leaders(&followers) == [Some(successor); 2]
+        })
+        .await;
+        for node in followers {
+            node.stop().await;
+        }
+    }
+}
+
+/// TCP transport with injected network faults.
+#[derive(Clone, Debug, Default)]
+struct FaultyTransport {
+    /// Address at which all connections are refused, as if the process had exited.
+    refused: Option<String>,
+    /// Address that becomes unreachable when `partition` is cancelled.
+    partitioned: Option<String>,
+    partition: CancellationToken,
+}
+
+impl Transport for FaultyTransport {
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Stream>> {
+        Box::pin(async move {
+            if self.refused.as_deref() == Some(address) {
+                return Err(io::ErrorKind::ConnectionRefused.into());
+            }
+            if self.partitioned.as_deref() != Some(address) {
+                return Tcp.dial(address).await;
+            }
+            if self.partition.is_cancelled() {
+                return pending().await;
+            }
+            let Stream { mut reader, mut writer } = Tcp.dial(address).await?;
+            let (near, far) = duplex(1 << 20);
+            let partition = self.partition.clone();
+            tokio::spawn(async move {
+                let (mut outbound, mut inbound) = split(far);
+                tokio::select! {
+                    _ = copy(&mut outbound, &mut writer) => {}
+                    _ = copy(&mut reader, &mut inbound) => {}
+                    () = partition.cancelled() => {}
+                }
+            });
+            let (reader, writer) = split(near);
+            Ok(Stream { reader: Box::new(reader), writer: Box::new(writer) })
+        })
+    }
+}
+
+#[tokio::test(flavor = "local")]
+async fn live_leader_survives_refused_connections_and_partition() {
+    let partition = CancellationToken::new();
+    let cluster = Cluster::start_with(TIMING, |node, addresses| {
+        let address = |id: u64| Some(addresses[&id].clone());
+        let (refused, partitioned) = match node {
+            1 => (None, address(3)),
+            2 => (address(1), None),
+            _ => (None, address(1)),
+        };
+        let transport = Arc::new(FaultyTransport { refused, partitioned, partition: partition.clone() });
+        Env { transport, ..Env::real() }
+    })
+    .await;
+    put_products(&cluster.leader, 0..10).await;
+    cluster.wait_applied().await;
+
+    let [refused, partitioned] = &cluster.followers[..] else { panic!("three nodes") };
+    // Node 2 cannot connect to the leader, but still receives its heartbeats.
+    let failures_before = refused.peers().counters().connect_failures();
+    wait_until("node 2 has failed to connect repeatedly", async || {
+        refused.peers().counters().connect_failures() > failures_before + 10
+    })
+    .await;
+    partition.cancel();
+    // Node 3 requests a pre-vote from node 2. A second request shows that the first was denied.
+    let pre_votes = || partitioned.peers().counters().frames(Direction::Out, FrameKind::PreVote);
+    let before = pre_votes();
+    wait_until("the leader changes or the pre-vote is denied", async || {
+        leaders([refused]) != [Some(1)] || pre_votes() >= before + 2
+    })
+    .await;
+    assert_eq!(leaders([&cluster.leader, refused]), [Some(1); 2]);
+    put_products(&cluster.leader, 10..20).await;
+    cluster.stop().await;
+}

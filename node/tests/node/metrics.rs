@@ -1,0 +1,81 @@
+//! A node's metrics reflect its activity.
+
+use std::collections::BTreeMap;
+
+use engine::{CommandResult, Query, Refusal};
+use node::Node;
+use node::shard::request::ShardOp;
+use tokio::time::Instant;
+
+use crate::cluster::{Cluster, SHARD, TEST_TIMEOUT, put_products, stats, wait_until};
+
+fn lags(node: &Node) -> BTreeMap<u64, u64> {
+    node.replication_lags().filter(|(shard, ..)| *shard == SHARD).map(|(_, node, lag)| (node, lag)).collect()
+}
+
+#[tokio::test(flavor = "local")]
+async fn stages_are_timed_on_the_node_that_runs_them() {
+    let cluster = Cluster::start().await;
+    let (leader, follower) = (&cluster.leader, &cluster.followers[0]);
+    let queued = || stats(leader).queue_us.count();
+    let committed = || stats(leader).commit_us.count();
+    // Both counts also include the commands that initialize the shard.
+    put_products(leader, 0..10).await;
+    let before = (queued(), committed());
+    assert!(before.0 >= 10 && before.1 >= 10, "{before:?}");
+    assert_eq!(stats(leader).forward_us.count(), 0, "nothing was forwarded");
+
+    put_products(follower, 10..110).await;
+    assert!(queued() >= before.0 + 100 && committed() >= before.1 + 100);
+    assert!(stats(follower).forward_us.count() >= 100);
+    assert!(
+        stats(follower).forward_us.sum() >= stats(follower).forward_us.count(),
+        "each forward takes at least 1 µs"
+    );
+    assert!(stats(leader).commit_us.sum() >= committed(), "each commit takes at least 1 µs");
+    assert_eq!(
+        (stats(follower).queue_us.count(), stats(follower).commit_us.count()),
+        (0, 0),
+        "followers do not queue or commit"
+    );
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn leader_reports_replication_lag() {
+    let mut cluster = Cluster::start().await;
+    put_products(&cluster.leader, 0..10).await;
+    wait_until("both followers have caught up", async || {
+        lags(&cluster.leader) == BTreeMap::from([(2, 0), (3, 0)])
+    })
+    .await;
+    assert_eq!(lags(&cluster.followers[0]), BTreeMap::new(), "followers report no lag");
+
+    let third = cluster.followers.pop().unwrap();
+    third.stop().await;
+    put_products(&cluster.leader, 10..30).await;
+    wait_until("only the stopped follower lags", async || {
+        let lags = lags(&cluster.leader);
+        lags[&2] == 0 && lags[&3] > 0
+    })
+    .await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn forwarded_reads_skip_leadership_check() {
+    let cluster = Cluster::start().await;
+    let checks = || stats(&cluster.leader).confirm_us.count();
+    let query = async |node: &Node| {
+        let missing = ShardOp::Query(Query::Product("missing".parse().unwrap()));
+        let result = node.request(SHARD, missing, Instant::now() + TEST_TIMEOUT).await;
+        assert_eq!(result, Ok(CommandResult::Refused(Refusal::NotFound)));
+    };
+    let before = checks();
+    query(&cluster.followers[0]).await;
+    query(&cluster.followers[1]).await;
+    assert_eq!(checks(), before, "the leader and the forwarding follower form a quorum");
+    query(&cluster.leader).await;
+    assert!(checks() > before);
+    cluster.stop().await;
+}

@@ -1,0 +1,207 @@
+//! Rolling upgrade from rules version 1 to 2, simulated by configuring each node's supported version.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::{Command as Process, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::command::{PutProduct, Reserve};
+use engine::{Command, CommandResult, Description, IdempotencyScope, OrderId, ReservationId};
+use node::shard::payment_admission::AdmitAll;
+use node::shard::request::ShardOp;
+use node::{Error, Node};
+use tempfile::TempDir;
+use tokio::net::TcpListener;
+use tokio::time::Instant;
+
+use crate::cluster::{SHARD, config, product, stats, wait_until};
+
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// Environment variable that passes the data directory and the node addresses to [`an_older_node`].
+const OLDER_NODE_ENV: &str = "FLASHSALE_TEST_OLDER_NODE";
+
+type Addresses = BTreeMap<u64, String>;
+
+struct UpgradeCluster {
+    addresses: Addresses,
+    data: TempDir,
+    nodes: BTreeMap<u64, Node>,
+    sold: Cell<u64>,
+}
+
+async fn start_node(node: u64, rules: u16, addresses: &Addresses, data: &Path) -> Result<Node, Error> {
+    let listener = TcpListener::bind(&addresses[&node]).await.unwrap();
+    let config = node::Config { rules, ..config(node, addresses.clone(), data) };
+    Node::start(config, listener, Arc::new(AdmitAll)).await
+}
+
+impl UpgradeCluster {
+    /// Starts three nodes that support version 1, and puts a product with ample stock.
+    async fn start() -> UpgradeCluster {
+        let mut listeners = Vec::new();
+        for _ in 0..3 {
+            listeners.push(TcpListener::bind("127.0.0.1:0").await.unwrap());
+        }
+        let address = |listener: TcpListener| listener.local_addr().unwrap().to_string();
+        let addresses: Addresses = (1..).zip(listeners.into_iter().map(address)).collect();
+        let data = tempfile::tempdir().unwrap();
+        let mut nodes = BTreeMap::new();
+        for node in 1..=3 {
+            nodes.insert(node, start_node(node, 1, &addresses, data.path()).await.unwrap());
+        }
+        let stocked = Description { stock: 1_000_000, ..product(0).description };
+        let put = Command::PutProduct(Box::new(PutProduct { description: stocked, ..product(0) }));
+        let result =
+            nodes[&1].request(SHARD, ShardOp::Command(put, None), Instant::now() + TEST_TIMEOUT).await;
+        assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
+        UpgradeCluster { addresses, data, nodes, sold: Cell::new(0) }
+    }
+
+    /// Restarts `node` with support up to version `rules`, while selling through another node.
+    async fn upgrade(&mut self, node: u64, rules: u16) {
+        let leaving = self.nodes.remove(&node).unwrap();
+        let restarted = async {
+            leaving.transfer_leadership().await;
+            leaving.stop().await;
+            start_node(node, rules, &self.addresses, self.data.path()).await.unwrap()
+        };
+        tokio::pin!(restarted);
+        let restarted = loop {
+            tokio::select! {
+                restarted = &mut restarted => break restarted,
+                () = self.sell() => {}
+            }
+        };
+        self.nodes.insert(node, restarted);
+        self.sell().await;
+    }
+
+    /// Reserves one unit through the running node with the highest id.
+    async fn sell(&self) {
+        let number = self.sold.get();
+        let buyer = format!("buyer-{number}");
+        let reserve = Reserve {
+            reservation: ReservationId::new(SHARD, 1, number),
+            order: OrderId::new(SHARD, 1, number),
+            product: product(0).product,
+            buyer: buyer.parse().unwrap(),
+            quantity: 1,
+            metadata: Default::default(),
+            reference: None,
+            purchase: false,
+        };
+        let scope = IdempotencyScope { principal: buyer, route: "POST".into(), key: "1".into() };
+        let op = ShardOp::Command(Command::Reserve(reserve), Some(scope));
+        let via = self.nodes.values().next_back().unwrap();
+        // Retry with the same key after an indefinite result, as clients do.
+        wait_until("a unit is reserved", async || {
+            match via.request(SHARD, op.clone(), Instant::now() + TEST_TIMEOUT).await {
+                Ok(CommandResult::Done { .. }) => true,
+                Ok(CommandResult::Refused(refusal)) => panic!("buyer {number} was refused: {refusal:?}"),
+                Err(_) => false,
+            }
+        })
+        .await;
+        self.sold.set(number + 1);
+    }
+
+    fn rules(&self) -> Vec<u16> {
+        self.nodes.values().map(|node| stats(node).rules()).collect()
+    }
+
+    /// Waits until every node has applied all sales, and asserts that their state hashes match.
+    async fn assert_consistent(&self) {
+        let last = self.nodes.values().map(|node| stats(node).applied_index()).max().unwrap();
+        wait_until("all nodes have applied the last entry", async || {
+            self.nodes.values().all(|node| stats(node).applied_index() >= last)
+        })
+        .await;
+        let reports = self.nodes[&1].reports(SHARD, true, None).await;
+        let hashes = |replica: usize| reports[replica].audited.as_ref().unwrap().hashes.clone();
+        assert_eq!(reports.len(), 3);
+        let first: BTreeMap<u64, u64> = hashes(0).into_iter().collect();
+        assert!(first.contains_key(&last));
+        for replica in 1..3 {
+            let common: Vec<_> =
+                hashes(replica).into_iter().filter(|(index, _)| first.contains_key(index)).collect();
+            assert!(common.iter().any(|(index, _)| *index == last));
+            assert!(common.iter().all(|(index, hash)| first[index] == *hash));
+        }
+    }
+}
+
+#[tokio::test(flavor = "local")]
+async fn new_rules_activate_after_last_upgrade_and_block_downgrade() {
+    let mut cluster = UpgradeCluster::start().await;
+    cluster.upgrade(2, 2).await;
+    cluster.upgrade(1, 2).await;
+    // If version 2 were already active, node 3 would have exited this process.
+    wait_until("node 1 leads again and has polled both peers", async || {
+        cluster.sell().await;
+        stats(&cluster.nodes[&1]).agreed_rules() == 1
+    })
+    .await;
+    assert_eq!(cluster.rules(), [1, 1, 1]);
+
+    cluster.upgrade(3, 2).await;
+    wait_until("version 2 is active on all nodes", async || {
+        cluster.sell().await;
+        cluster.rules() == [2, 2, 2]
+    })
+    .await;
+    cluster.sell().await;
+    cluster.assert_consistent().await;
+
+    // An old node exits when it finds the new version in its log.
+    cluster.nodes.remove(&2).unwrap().stop().await;
+    let stdout = run_older_node(&cluster).await;
+    assert!(stdout.contains("shard 0 requires rules version 2 from "), "{stdout}");
+    assert!(
+        stdout.contains("this node supports only versions 1 to 1")
+            && stdout.contains("start this node with a newer flashsale")
+    );
+
+    // An old node fails to start when it finds the new version in its snapshot.
+    let third = cluster.nodes.remove(&3).unwrap();
+    let restarted = start_node(2, 2, &cluster.addresses, cluster.data.path()).await.unwrap();
+    cluster.nodes.insert(2, restarted);
+    third.snapshot(SHARD, Instant::now() + TEST_TIMEOUT).await.unwrap();
+    third.stop().await;
+    let error = start_node(3, 1, &cluster.addresses, cluster.data.path()).await.err().unwrap().to_string();
+    assert!(
+        error.contains("needs rules version 2, but this build supports 1 to 1; upgrade to a newer flashsale"),
+        "{error}"
+    );
+    cluster.sell().await;
+    for node in std::mem::take(&mut cluster.nodes).into_values() {
+        node.stop().await;
+    }
+}
+
+/// Runs node 2 with version 1 in a child process, asserts that it exits with status 1 and returns its output.
+async fn run_older_node(cluster: &UpgradeCluster) -> String {
+    let addresses = cluster.addresses.values().cloned().collect::<Vec<_>>().join(" ");
+    let mut process = Process::new(std::env::current_exe().unwrap());
+    process
+        .args(["--exact", "upgrade::an_older_node", "--ignored", "--nocapture"])
+        .env(OLDER_NODE_ENV, format!("{} {addresses}", cluster.data.path().display()))
+        .env("NO_COLOR", "1")
+        .stderr(Stdio::null());
+    let output = tokio::task::spawn_blocking(move || process.output()).await.unwrap().unwrap();
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{stdout}");
+    stdout
+}
+
+#[tokio::test(flavor = "local")]
+#[ignore = "runs as a child process of the test above"]
+async fn an_older_node() {
+    let Ok(value) = std::env::var(OLDER_NODE_ENV) else { return };
+    let (data, addresses) = value.split_once(' ').unwrap();
+    let addresses: Addresses = (1..).zip(addresses.split(' ').map(str::to_owned)).collect();
+    tracing_subscriber::fmt().init();
+    let _node = start_node(2, 1, &addresses, Path::new(data)).await.unwrap();
+    wait_until("the node exits this process", async || false).await;
+}

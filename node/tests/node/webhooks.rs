@@ -1,0 +1,215 @@
+//! Tests delivery from a fake outbox to an endpoint that accepts, rejects or hangs.
+
+use std::collections::VecDeque;
+use std::future::{Future, IntoFuture, pending};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use axum::routing::post;
+use engine::ShardId;
+use hyper_rustls::HttpsConnectorBuilder;
+use hyper_util::client::legacy::Client as Pool;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioExecutor;
+use node::webhooks::{Client, DeliveryPolicy, Dispatcher, Endpoint, EventBatch, Metrics, Outbox};
+use rustls::{ClientConfig, RootCertStore};
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, watch};
+use tokio::time::timeout;
+
+const KEY: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Outbox of a single shard, controlled by the test.
+#[derive(Clone)]
+struct FakeOutbox {
+    newest: watch::Sender<u64>,
+    is_leader: watch::Sender<bool>,
+    leader_waits: watch::Sender<u32>,
+    acknowledge_calls: watch::Sender<u32>,
+    acknowledged: watch::Sender<u64>,
+}
+
+impl FakeOutbox {
+    fn new(newest: u64) -> FakeOutbox {
+        let (newest, acknowledged) = (watch::Sender::new(newest), watch::Sender::new(0));
+        FakeOutbox {
+            newest,
+            is_leader: watch::Sender::new(true),
+            leader_waits: watch::Sender::new(0),
+            acknowledge_calls: watch::Sender::new(0),
+            acknowledged,
+        }
+    }
+
+    async fn wait_for_acknowledged(&self, last: u64) {
+        let mut acknowledged = self.acknowledged.subscribe();
+        timeout(TEST_TIMEOUT, acknowledged.wait_for(|sequence| *sequence == last))
+            .await
+            .expect("acknowledged before the timeout")
+            .expect("sender is alive");
+    }
+}
+
+async fn wait_for_value<T: PartialEq>(watched: &watch::Sender<T>, value: T) {
+    drop(watched.subscribe().wait_for(|now| *now == value).await);
+}
+
+/// Each event is its own batch. The endpoint does not subscribe to every third event.
+impl Outbox for FakeOutbox {
+    async fn wait_until_leader(&self, _: ShardId) -> u64 {
+        self.leader_waits.send_modify(|times| *times += 1);
+        wait_for_value(&self.is_leader, true).await;
+        *self.acknowledged.borrow()
+    }
+
+    fn wait_until_not_leader(&self, _: ShardId) -> impl Future<Output = ()> + Send {
+        wait_for_value(&self.is_leader, false)
+    }
+
+    async fn next_batch(&self, _: ShardId, last: u64) -> EventBatch {
+        drop(self.newest.subscribe().wait_for(|newest| *newest > last).await);
+        let event = last + 1;
+        let body = (!event.is_multiple_of(3)).then(|| format!("event {event}").into());
+        EventBatch { id: format!("id-{event}"), last: event, body, missed: 0 }
+    }
+
+    /// Every other call fails.
+    async fn acknowledge(&self, _: ShardId, last: u64) -> bool {
+        let mut is_certain = false;
+        self.acknowledge_calls.send_modify(|times| {
+            *times += 1;
+            is_certain = *times % 2 == 0;
+        });
+        if is_certain {
+            self.acknowledged.send_replace(last);
+        }
+        is_certain
+    }
+}
+
+/// The endpoint's response to one delivery.
+#[derive(Clone, Copy)]
+enum Behavior {
+    Accept,
+    Reject,
+    Hang,
+}
+
+type Delivery = (HeaderMap, String);
+
+#[derive(Clone)]
+struct FakeEndpoint {
+    sender: mpsc::UnboundedSender<Delivery>,
+    behaviors: Arc<Mutex<VecDeque<Behavior>>>,
+}
+
+async fn handle(State(state): State<FakeEndpoint>, headers: HeaderMap, body: String) -> StatusCode {
+    state.sender.send((headers, body)).expect("receiver is alive");
+    let behavior = state.behaviors.lock().expect("not poisoned").pop_front().unwrap_or(Behavior::Accept);
+    match behavior {
+        Behavior::Accept => StatusCode::NO_CONTENT,
+        Behavior::Reject => StatusCode::BAD_GATEWAY,
+        Behavior::Hang => pending().await,
+    }
+}
+
+struct Fixture {
+    dispatcher: Dispatcher,
+    received: mpsc::UnboundedReceiver<Delivery>,
+}
+
+impl Fixture {
+    async fn start(outbox: &FakeOutbox, behaviors: &[Behavior]) -> Fixture {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let url = format!("http://{}/hook", listener.local_addr().expect("bound address"));
+        let (sender, received) = mpsc::unbounded_channel();
+        let state =
+            FakeEndpoint { sender, behaviors: Arc::new(Mutex::new(behaviors.iter().copied().collect())) };
+        let app = Router::new().route("/hook", post(handle)).with_state(state);
+        drop(tokio::spawn(axum::serve(listener, app).into_future()));
+        let policy = DeliveryPolicy {
+            timeout: Duration::from_millis(300),
+            backoff_min: Duration::from_millis(1),
+            backoff_max: Duration::from_millis(10),
+            acknowledge_interval: Duration::from_millis(1),
+        };
+        let dispatcher = Dispatcher::new(client(), policy, Metrics::default(), Handle::current());
+        let keys = vec![KEY.parse().expect("valid key"); 2];
+        let endpoint = Endpoint { name: "shop".to_owned(), url: url.parse().expect("valid URL"), keys };
+        dispatcher.add_endpoint(endpoint, outbox.clone(), 1);
+        Fixture { dispatcher, received }
+    }
+
+    /// Returns the id and body of the next delivery, after checking the format of its signature headers.
+    async fn next_delivery(&mut self) -> (String, String) {
+        let (headers, body) = timeout(TEST_TIMEOUT, self.received.recv())
+            .await
+            .expect("delivery before the timeout")
+            .expect("endpoint is running");
+        let text = |name| {
+            headers.get(name).and_then(|value| value.to_str().ok()).expect("header is present").to_owned()
+        };
+        assert!(text("webhook-timestamp").parse::<u64>().is_ok());
+        let signatures = text("webhook-signature");
+        assert_eq!(
+            signatures.split(' ').filter(|one| one.starts_with("v1,")).count(),
+            2,
+            "one signature per key"
+        );
+        (text("webhook-id"), body)
+    }
+
+    async fn expect_events(&mut self, events: &[u64]) {
+        for event in events {
+            assert_eq!(self.next_delivery().await, (format!("id-{event}"), format!("event {event}")));
+        }
+    }
+}
+
+fn client() -> Client {
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let tls = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let tls = tls
+        .expect("ring supports the defaults")
+        .with_root_certificates(RootCertStore::empty())
+        .with_no_client_auth();
+    let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1();
+    let mut http = HttpConnector::new();
+    http.enforce_http(false);
+    Pool::builder(TokioExecutor::new()).build(connector.wrap_connector(http))
+}
+
+#[tokio::test]
+async fn delivers_in_order_and_retries_until_accepted() {
+    let outbox = FakeOutbox::new(3);
+    let behaviors = [Behavior::Accept, Behavior::Reject, Behavior::Hang, Behavior::Reject, Behavior::Accept];
+    let mut fixture = Fixture::start(&outbox, &behaviors).await;
+    fixture.expect_events(&[1, 2, 2, 2, 2]).await;
+    outbox.wait_for_acknowledged(3).await;
+    outbox.newest.send_replace(5);
+    fixture.expect_events(&[4, 5]).await;
+    outbox.wait_for_acknowledged(5).await;
+    fixture.dispatcher.shutdown().await;
+    assert!(fixture.received.is_empty(), "accepted events are not redelivered");
+}
+
+#[tokio::test]
+async fn new_leader_resumes_from_acknowledged_cursor() {
+    let outbox = FakeOutbox::new(1);
+    let mut fixture = Fixture::start(&outbox, &[]).await;
+    fixture.expect_events(&[1]).await;
+    outbox.wait_for_acknowledged(1).await;
+    outbox.is_leader.send_replace(false);
+    wait_for_value(&outbox.leader_waits, 2).await;
+    // Another node takes over and delivers two more events.
+    outbox.newest.send_replace(4);
+    outbox.acknowledged.send_replace(3);
+    outbox.is_leader.send_replace(true);
+    fixture.expect_events(&[4]).await;
+    fixture.dispatcher.shutdown().await;
+    assert!(fixture.received.is_empty());
+}

@@ -1,0 +1,335 @@
+//! Drives a shard's core without threads, runtime or disk. The test controls commits, leadership checks and
+//! time.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use engine::command::{Pay, Purchase, Reserve};
+use engine::saga::PaymentParams;
+use engine::{
+    Batch, Command, Description, IdempotencyScope, LogDuration, LogTime, OrderId, PaymentMode, Query,
+    ReservationId, Shard, ShardId,
+};
+use node::entry::{self, NumberedBatch};
+use node::shard::clock::{ClockReading, NodeTime};
+use node::shard::core::{Core, Randomness};
+use node::shard::leader_info::ShardSecret;
+use node::shard::message::{Action, CommittedEntry, Message};
+use node::shard::payment_admission::SharedPaymentAdmission;
+use node::shard::request::{LeaderTerm, Reply, Request, ShardOp};
+use node::shard::stats::Stage;
+use raft::types::{LeaderId, LogId};
+
+const SECRET: ShardSecret = ShardSecret([7; 16]);
+/// The initial time.
+pub(crate) const START: LogTime = LogTime(1_700_000_000_000);
+
+pub(crate) struct Harness {
+    pub(crate) core: Core<&'static str>,
+    pub(crate) at: ClockReading,
+    pub(crate) leader_term: LeaderTerm,
+    pub(crate) proposed: Vec<(u64, Batch)>,
+    pub(crate) pending_checks: Vec<u64>,
+    /// Leader terms whose leader the core wants to poll for log time.
+    pub(crate) time_polls: Vec<LeaderTerm>,
+    pub(crate) replies: BTreeMap<&'static str, Reply>,
+    /// Number of events in each publish action, or `None` if they were not collected.
+    pub(crate) published: Vec<Option<usize>>,
+    /// Recorded latencies as `(stage, microseconds, attempts)`.
+    pub(crate) stage_samples: Vec<(Stage, u64, usize)>,
+    index: u64,
+    id_counter: u64,
+}
+
+impl Harness {
+    /// Returns a follower with an empty log.
+    pub(crate) fn new() -> Harness {
+        Harness {
+            core: Core::new(Shard::new(ShardId(0)), None, Randomness { secret: SECRET, nonce: 100 }),
+            at: ClockReading { boot_ms: 1_000, wall_ms: START.0, boot_us: 1_000_000 },
+            leader_term: LeaderTerm { term: 1, node: 1 },
+            proposed: Vec::new(),
+            pending_checks: Vec::new(),
+            time_polls: Vec::new(),
+            replies: BTreeMap::new(),
+            published: Vec::new(),
+            stage_samples: Vec::new(),
+            index: 0,
+            id_counter: 0,
+        }
+    }
+
+    /// Returns a follower with an empty log that supports rules versions up to `version_max`.
+    pub(crate) fn with_rules_max(version_max: u16) -> Harness {
+        let randomness = Randomness { secret: SECRET, nonce: 100 };
+        Harness {
+            core: Core::new(Shard::new(ShardId(0)).with_max_rules(version_max), None, randomness),
+            ..Harness::new()
+        }
+    }
+
+    /// Returns a follower with an empty log that uses `admission` for payments.
+    pub(crate) fn with_payment_admission(admission: SharedPaymentAdmission) -> Harness {
+        let harness = Harness::new();
+        Harness { core: harness.core.with_payment_admission(admission), ..harness }
+    }
+
+    /// Returns a ready leader with a product `shoe` of `stock` units.
+    pub(crate) fn leader(stock: u64) -> Harness {
+        let mut harness = Harness::new();
+        harness.elect();
+        harness.commit_all();
+        harness.put("shoe", stock);
+        harness
+    }
+
+    pub(crate) fn handle(&mut self, message: Message<&'static str>) {
+        let mut actions = Vec::new();
+        self.core.on_message(self.at, message, &mut actions);
+        self.record_actions(actions);
+    }
+
+    pub(crate) fn flush(&mut self) {
+        let mut actions = Vec::new();
+        self.core.flush(self.at, &mut actions);
+        self.record_actions(actions);
+    }
+
+    fn record_actions(&mut self, actions: Vec<Action<&'static str>>) {
+        for action in actions {
+            match action {
+                Action::Propose { nonce, payload: entry, .. } => {
+                    let numbered = entry::decode(&entry.bytes).expect("the proposed entry decodes");
+                    assert_eq!(numbered.nonce, nonce);
+                    self.proposed.push((nonce, numbered.batch));
+                }
+                Action::CheckLeadership { round, .. } => self.pending_checks.push(round),
+                Action::PollLeaderTime(leader_term) => self.time_polls.push(leader_term),
+                Action::Reply(name, reply) => {
+                    assert!(self.replies.insert(name, reply).is_none(), "{name} received two replies");
+                }
+                Action::RecordStage { stage, micros, attempts } => {
+                    self.stage_samples.push((stage, micros, attempts))
+                }
+                Action::Publish(events) => self.published.push(events.map(|events| events.len())),
+                Action::PollNodeTimes => {}
+            }
+        }
+    }
+
+    /// Elects this node, applies the term's first entry and anchors the clock.
+    pub(crate) fn elect(&mut self) {
+        self.handle(Message::LeaderChanged(Some(self.leader_term)));
+        self.handle(Message::LocalLeaderChanged(Some(self.leader_term)));
+        self.commit_blank();
+        let now = LogTime(self.at.wall_ms);
+        self.handle(Message::NodeTimes(vec![NodeTime { estimate: None, wall: now }]));
+        self.flush();
+    }
+
+    /// Installs `engine` as a snapshot.
+    pub(crate) fn install_snapshot(&mut self, engine: Shard) {
+        let applied = self.next_log_id();
+        let mut actions = Vec::new();
+        self.core.install_snapshot(self.at, engine, applied, &mut actions);
+        self.record_actions(actions);
+    }
+
+    pub(crate) fn commit_blank(&mut self) {
+        let log_id = self.next_log_id();
+        self.handle(Message::Committed(vec![CommittedEntry { log_id, batch: None }]));
+    }
+
+    fn next_log_id(&mut self) -> LogId {
+        self.index += 1;
+        LogId::new(LeaderId::from(self.leader_term), self.index)
+    }
+
+    /// Commits the oldest proposal.
+    pub(crate) fn commit(&mut self) {
+        let (nonce, batch) = self.proposed.remove(0);
+        let log_id = self.next_log_id();
+        self.handle(Message::Committed(vec![CommittedEntry {
+            log_id,
+            batch: Some(Arc::new(NumberedBatch { nonce, batch })),
+        }]));
+        self.flush();
+    }
+
+    /// Like [`Harness::commit`], but discards the replies.
+    pub(crate) fn commit_without_replies(&mut self) {
+        let (nonce, batch) = self.proposed.remove(0);
+        let log_id = self.next_log_id();
+        let mut actions = Vec::new();
+        let committed = CommittedEntry { log_id, batch: Some(Arc::new(NumberedBatch { nonce, batch })) };
+        self.core.on_message(self.at, Message::Committed(vec![committed]), &mut actions);
+        actions.retain(|action| !matches!(action, Action::Reply(..)));
+        self.core.flush(self.at, &mut actions);
+        self.record_actions(actions);
+    }
+
+    pub(crate) fn commit_all(&mut self) {
+        while !self.proposed.is_empty() {
+            self.commit();
+        }
+    }
+
+    /// Reports the oldest proposal as lost.
+    pub(crate) fn lose_proposal(&mut self, is_certain: bool) {
+        let (nonce, _) = self.proposed.remove(0);
+        self.handle(Message::BatchLost { nonce, is_certain });
+        self.flush();
+    }
+
+    /// Completes the oldest leadership check.
+    pub(crate) fn finish_check(&mut self, is_leader: bool) {
+        let round = self.pending_checks.remove(0);
+        self.handle(Message::CheckFinished { round, leader_term: self.leader_term, is_leader });
+        self.flush();
+    }
+
+    pub(crate) fn advance_ms(&mut self, millis: u64) {
+        self.at.boot_ms += millis;
+        self.at.wall_ms += millis;
+        self.at.boot_us += 1_000 * millis;
+        self.handle(Message::Tick);
+        self.flush();
+    }
+
+    pub(crate) fn now(&self) -> LogTime {
+        self.core.log_time(self.at)
+    }
+
+    pub(crate) fn put(&mut self, product: &str, stock: u64) {
+        self.put_with_payment(product, stock, PaymentMode::External);
+    }
+
+    pub(crate) fn put_with_payment(&mut self, product: &str, stock: u64, payment: PaymentMode) {
+        let description = Description {
+            name: "Shoe".parse().expect("valid value"),
+            price: engine::Money { amount: 100, currency: "usd".parse().expect("valid value") },
+            stock,
+            max_per_buyer: 2,
+            max_per_buyer_in_group: None,
+            hold: LogDuration::from_secs(60),
+            opens_at: LogTime(0),
+            closes_at: None,
+            payment,
+            lanes: 1,
+        };
+        let put = engine::command::PutProduct {
+            product: product.parse().expect("valid value"),
+            description,
+            if_revision: None,
+        };
+        self.submit("put", ShardOp::Command(Command::PutProduct(Box::new(put)), None));
+        self.flush();
+        self.commit_all();
+        assert!(matches!(self.replies.remove("put"), Some(Reply::Done { .. })));
+    }
+
+    pub(crate) fn request(&mut self, op: ShardOp) -> Request {
+        let sent_at = self.now();
+        let op = op.fingerprinted(SECRET);
+        Request {
+            op,
+            leader_term: self.leader_term,
+            sent_at,
+            not_after: sent_at.after(LogDuration::from_secs(5)),
+        }
+    }
+
+    /// Delivers a single request. Its reply is stored under `name`.
+    pub(crate) fn send(&mut self, request: Request, name: &'static str) {
+        self.handle(Message::Requests {
+            arrived_at: self.at.boot_us,
+            is_confirmed: false,
+            requests: vec![(request, name)],
+        });
+    }
+
+    pub(crate) fn submit(&mut self, name: &'static str, submit: ShardOp) {
+        let request = self.request(submit);
+        self.send(request, name);
+    }
+
+    /// Requests one unit of `shoe` for `buyer`. The reply is stored under `name`.
+    pub(crate) fn reserve(&mut self, name: &'static str, buyer: &str, key: &str) {
+        let op = self.reserve_op(buyer, key, 1);
+        self.submit(name, op);
+    }
+
+    pub(crate) fn reserve_op(&mut self, buyer: &str, key: &str, quantity: u32) -> ShardOp {
+        self.id_counter += 1;
+        let reserve = Reserve {
+            reservation: ReservationId::new(ShardId(0), START.0, self.id_counter),
+            order: OrderId::new(ShardId(0), START.0, self.id_counter),
+            product: "shoe".parse().expect("valid value"),
+            buyer: buyer.parse().expect("valid value"),
+            quantity,
+            metadata: Default::default(),
+            reference: None,
+            purchase: false,
+        };
+        let scope = IdempotencyScope {
+            principal: buyer.into(),
+            route: "POST /v1/products/shoe/reservations".into(),
+            key: key.into(),
+        };
+        ShardOp::Command(Command::Reserve(reserve), Some(scope))
+    }
+
+    /// Requests one unit of `product`, to be paid through the provider in the same step.
+    pub(crate) fn purchase(&mut self, name: &'static str, product: &str, buyer: &str, key: &str) {
+        let ShardOp::Command(Command::Reserve(reserve), Some(scope)) = self.reserve_op(buyer, key, 1) else {
+            unreachable!("expected a reserve command with a key");
+        };
+        let reserve = Reserve { product: product.parse().expect("valid value"), ..reserve };
+        let command = Command::Purchase(Box::new(Purchase { reserve, params: payment_params() }));
+        self.submit(name, ShardOp::Command(command, Some(scope)));
+    }
+
+    /// Reserves one unit of `shoe`, commits the reservation and returns its id.
+    pub(crate) fn hold(&mut self, name: &'static str, buyer: &str, key: &str) -> ReservationId {
+        self.reserve(name, buyer, key);
+        let reservation = ReservationId::new(ShardId(0), START.0, self.id_counter);
+        self.flush();
+        self.commit_all();
+        reservation
+    }
+
+    /// Requests payment of `reservation` through the provider.
+    pub(crate) fn pay(&mut self, name: &'static str, reservation: ReservationId, buyer: &str, key: &str) {
+        self.id_counter += 1;
+        let pay = Pay {
+            reservation,
+            buyer: Some(buyer.parse().expect("valid value")),
+            order: OrderId::new(ShardId(0), START.0, self.id_counter),
+            params: payment_params(),
+        };
+        let scope = IdempotencyScope {
+            principal: buyer.into(),
+            route: "POST /v1/reservations/payment".into(),
+            key: key.into(),
+        };
+        self.submit(name, ShardOp::Command(Command::Pay(Box::new(pay)), Some(scope)));
+    }
+
+    pub(crate) fn query(&mut self, name: &'static str) {
+        self.submit(name, ShardOp::Query(Query::Product("shoe".parse().expect("valid value"))));
+    }
+
+    pub(crate) fn available(&self) -> u64 {
+        let product = "shoe".parse().expect("valid value");
+        self.core.engine().product(&product).expect("the product exists").stock.available
+    }
+}
+
+/// Returns the payment parameters that all test buyers use.
+fn payment_params() -> PaymentParams {
+    PaymentParams {
+        account: "main".parse().expect("valid value"),
+        method: "pm_card_visa".parse().expect("valid value"),
+        return_url: None,
+    }
+}

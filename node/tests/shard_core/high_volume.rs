@@ -1,0 +1,56 @@
+//! Large request batches, and a buyer with many idempotency keys.
+
+use engine::command::Cancel;
+use engine::{Command, IdempotencyScope, Refusal, limits};
+use node::shard::message::Message;
+use node::shard::request::{NotExecutedReason, Reply, Request, ShardOp};
+
+use crate::harness::Harness;
+
+#[test]
+fn every_request_in_large_batch_gets_one_reply() {
+    let names: Vec<&'static str> = (0..100).map(|number| &*format!("buyer-{number}").leak()).collect();
+    let mut shard = Harness::leader(60);
+    let mut requests: Vec<(Request, &'static str)> = Vec::new();
+    for &name in &names {
+        let op = shard.reserve_op(name, name, 1);
+        requests.push((shard.request(op), name));
+    }
+    requests[40].0.leader_term.term += 1;
+    requests[70].0.not_after = engine::LogTime(1);
+    shard.handle(Message::Requests { arrived_at: shard.at.boot_us, is_confirmed: false, requests });
+    shard.flush();
+    shard.commit_all();
+    shard.finish_check(true);
+    assert_eq!(shard.replies.len(), names.len());
+    assert_eq!(shard.replies[names[40]], Reply::NotExecuted(NotExecutedReason::NotLeader));
+    assert_eq!(shard.replies[names[70]], Reply::NotExecuted(NotExecutedReason::Expired));
+    let done = shard.replies.values().filter(|reply| matches!(reply, Reply::Done { .. })).count();
+    let sold_out = |reply: &&Reply| matches!(reply, Reply::Refused(Refusal::SoldOut { .. }));
+    assert_eq!((done, shard.replies.values().filter(sold_out).count()), (60, 38));
+}
+
+#[test]
+fn key_limit_refusal_precedes_sold_out_and_is_not_proposed() {
+    let mut shard = Harness::leader(1);
+    for number in 0..limits::KEYS_PER_BUYER / 2 {
+        let reservation = shard.hold("ann", "ann", &format!("hold-{number}"));
+        assert!(matches!(shard.replies.remove("ann"), Some(Reply::Done { .. })));
+        let scope = IdempotencyScope {
+            principal: "ann".into(),
+            route: "POST /cancel".into(),
+            key: format!("cancel-{number}"),
+        };
+        let cancel = Command::Cancel(Cancel { reservation, buyer: None });
+        shard.submit("ann", ShardOp::Command(cancel, Some(scope)));
+        shard.flush();
+        shard.commit_all();
+        assert!(matches!(shard.replies.remove("ann"), Some(Reply::Done { .. })));
+    }
+    shard.hold("bob", "bob", "hold");
+    shard.reserve("ann again", "ann", "another");
+    shard.flush();
+    assert!(shard.proposed.is_empty(), "requests that are certain to fail are not proposed");
+    shard.finish_check(true);
+    assert_eq!(shard.replies["ann again"], Reply::Refused(Refusal::TooManyKeys));
+}

@@ -1,0 +1,234 @@
+//! Log time across ticks, failovers, restarts and mass expiry.
+
+use engine::{LogDuration, LogTime, ShardResponse};
+use node::shard::clock::{LogTimeEstimate, NodeTime};
+use node::shard::message::Message;
+use node::shard::request::Reply;
+
+use crate::harness::Harness;
+
+#[test]
+fn ticks_are_proposed_only_while_deadlines_are_pending() {
+    let mut shard = Harness::leader(1);
+    shard.advance_ms(10_000);
+    assert!(shard.proposed.is_empty(), "no tick without a pending deadline");
+    shard.reserve("a", "ann", "1");
+    shard.flush();
+    shard.commit();
+    shard.advance_ms(900);
+    assert!(shard.proposed.is_empty());
+    shard.advance_ms(100);
+    assert_eq!(shard.proposed.len(), 1);
+    assert!(shard.proposed[0].1.proposals.is_empty());
+    shard.commit();
+    shard.advance_ms(59_000);
+    shard.commit_all();
+    assert_eq!(shard.available(), 1, "the hold has expired");
+    shard.advance_ms(10_000);
+    assert!(shard.proposed.is_empty(), "no deadline is pending");
+}
+
+#[test]
+fn log_time_continues_across_failover_despite_wrong_wall_clock() {
+    let mut shard = Harness::leader(1);
+    shard.reserve("a", "ann", "1");
+    shard.flush();
+    shard.commit();
+    let before = shard.now();
+    shard.handle(Message::LocalLeaderChanged(None));
+    shard.at.wall_ms += 86_400_000;
+    shard.advance_ms(500);
+    shard.leader_term.term += 1;
+    shard.handle(Message::LocalLeaderChanged(Some(shard.leader_term)));
+    shard.commit_blank();
+    let own = shard.now();
+    assert_eq!(own, before.after(LogDuration(500)));
+    let term = shard.leader_term.term - 1;
+    let wall = LogTime(shard.at.wall_ms);
+    let estimate = |delay_ms: u64| NodeTime {
+        estimate: Some(LogTimeEstimate { term, log_time: before.after(LogDuration(500 - delay_ms)) }),
+        wall,
+    };
+    shard.handle(Message::NodeTimes(vec![estimate(20), estimate(10), NodeTime { estimate: None, wall }]));
+    assert_eq!(shard.now(), before.after(LogDuration(490)), "the estimate with the least delay wins");
+}
+
+#[test]
+fn old_log_entries_do_not_set_time_after_restart() {
+    let mut old_leader = Harness::leader(1);
+    old_leader.reserve("a", "ann", "1");
+    old_leader.flush();
+    let old_proposal = old_leader.proposed.remove(0);
+    let mut shard = Harness::new();
+    shard.at.wall_ms += 3_600_000;
+    shard.proposed.push(old_proposal);
+    shard.commit();
+    assert_eq!(shard.now().0, shard.at.wall_ms, "the wall clock is used");
+    shard.leader_term.term += 1;
+    shard.elect();
+    shard.commit_all();
+    shard.handle(Message::LocalLeaderChanged(None));
+    let now = shard.now();
+    shard.at.wall_ms += 86_400_000;
+    assert_eq!(shard.now(), now, "recent log time takes precedence over the wall clock");
+}
+
+#[test]
+fn clock_is_anchored_after_newest_entry_is_applied() {
+    let mut old_leader = Harness::leader(1);
+    old_leader.reserve("a", "ann", "1");
+    old_leader.flush();
+    let old_proposal = old_leader.proposed.remove(0);
+    let mut shard = Harness::new();
+    shard.at.wall_ms += 7_000;
+    let correct = LogTime(shard.at.wall_ms);
+    let times =
+        [correct.0 - 3_600_000, correct.0].map(|wall| NodeTime { estimate: None, wall: LogTime(wall) });
+    let earlier = shard.leader_term;
+    shard.leader_term.term += 1;
+    shard.handle(Message::LocalLeaderChanged(Some(shard.leader_term)));
+    shard.handle(Message::NodeTimes(times.to_vec()));
+    shard.at.boot_ms += 40;
+    let later = std::mem::replace(&mut shard.leader_term, earlier);
+    shard.proposed.push(old_proposal);
+    shard.commit();
+    shard.leader_term = later;
+    shard.commit_blank();
+    assert_eq!(shard.now(), correct.after(LogDuration(40)));
+}
+
+#[test]
+fn follower_uses_leader_time_over_wall_clock() {
+    let leader = Harness::leader(1);
+    let mut shard = Harness::new();
+    shard.at.wall_ms += 3_600_000;
+    shard.handle(Message::LeaderChanged(Some(shard.leader_term)));
+    shard.advance_ms(100);
+    assert_eq!(shard.time_polls, [shard.leader_term]);
+    shard.handle(Message::LeaderTime { leader_term: shard.leader_term, log_time: leader.now() });
+    assert_eq!(shard.now(), leader.now());
+    shard.advance_ms(500);
+    assert_eq!(shard.now(), leader.now().after(LogDuration(500)));
+}
+
+#[test]
+fn steering_stops_without_quorum() {
+    let mut shard = Harness::leader(1);
+    let ahead = NodeTime { estimate: None, wall: shard.now().after(LogDuration(60_000)) };
+    shard.handle(Message::NodeTimes(vec![ahead]));
+    let before = shard.now();
+    shard.at.boot_ms += 10_000;
+    assert_eq!(shard.now(), before.after(LogDuration(10_010)));
+    shard.handle(Message::NodeTimes(Vec::new()));
+    shard.at.boot_ms += 10_000;
+    assert_eq!(shard.now(), before.after(LogDuration(20_010)));
+}
+
+/// A rejoining node can receive an old batch from a leader that lacked a quorum since proposing it and then
+/// failed.
+#[test]
+fn batch_timestamp_does_not_set_follower_time() {
+    let mut leader = Harness::leader(1);
+    leader.reserve("a", "ann", "1");
+    leader.flush();
+    let batch = leader.proposed.remove(0);
+    let mut shard = Harness::new();
+    shard.handle(Message::LeaderChanged(Some(shard.leader_term)));
+    shard.advance_ms(6_000);
+    shard.proposed.push(batch);
+    shard.commit();
+    assert_eq!(
+        shard.now().0,
+        shard.at.wall_ms,
+        "the leader has not reported its time, so the wall clock is used"
+    );
+}
+
+#[test]
+fn follower_polls_until_leader_responds_then_every_five_seconds() {
+    let mut shard = Harness::new();
+    shard.advance_ms(100);
+    assert!(shard.time_polls.is_empty(), "there is no leader to poll");
+    shard.handle(Message::LeaderChanged(Some(shard.leader_term)));
+    let count_polls = |shard: &mut Harness, ticks: u64| {
+        (0..ticks).for_each(|_| shard.advance_ms(50));
+        std::mem::take(&mut shard.time_polls).len()
+    };
+    assert_eq!(count_polls(&mut shard, 20), 10);
+    shard.handle(Message::LeaderTime { leader_term: shard.leader_term, log_time: shard.now() });
+    assert_eq!(count_polls(&mut shard, 99), 0);
+    assert_eq!(count_polls(&mut shard, 1), 1);
+    shard.handle(Message::LeaderTime { leader_term: shard.leader_term, log_time: shard.now() });
+    shard.leader_term.term += 1;
+    shard.handle(Message::LeaderChanged(Some(shard.leader_term)));
+    assert_eq!(count_polls(&mut shard, 2), 1, "a new term has its own clock");
+}
+
+#[test]
+fn mass_expiry_is_sliced_and_delays_commands() {
+    let mut shard = Harness::leader(40_000);
+    for n in 0..30_u64 {
+        for m in 0..1_000 {
+            let op = shard.reserve_op(&format!("buyer-{n}-{m}"), "1", 1);
+            let request = shard.request(op);
+            shard.send(request, "bulk");
+            shard.replies.clear();
+        }
+        shard.flush();
+        while !shard.proposed.is_empty() {
+            shard.commit_without_replies();
+        }
+        shard.at.boot_ms += 1;
+    }
+    shard.at.boot_ms += 60_000;
+    shard.reserve("late", "ann", "1");
+    shard.flush();
+    let mut slices = 0;
+    while !shard.replies.contains_key("late") {
+        let (_, batch) = &shard.proposed[0];
+        slices += usize::from(batch.proposals.is_empty());
+        shard.commit();
+        assert!(slices < 100);
+    }
+    assert!(slices >= 3, "{slices} slices");
+    assert_eq!(shard.available(), 39_999);
+    let Some(Reply::Done { answer: ShardResponse::Reservation(late), .. }) = shard.replies.get("late") else {
+        panic!("{:?}", shard.replies.get("late"));
+    };
+    assert_eq!(
+        late.created_at,
+        shard.now(),
+        "the reservation is stamped with the current time, not the lagging time"
+    );
+}
+
+#[test]
+fn leader_needs_fast_ticks_while_work_is_pending() {
+    let mut shard = Harness::leader(1);
+    let needs_fast_ticks = |shard: &Harness| shard.core.needs_fast_ticks(shard.at);
+    assert!(!needs_fast_ticks(&shard), "no requests are pending");
+    shard.reserve("a", "ann", "1");
+    shard.flush();
+    assert!(needs_fast_ticks(&shard), "a proposal is in flight");
+    shard.reserve("b", "bob", "1");
+    shard.commit();
+    assert!(needs_fast_ticks(&shard), "a refusal awaits the leadership check");
+    shard.finish_check(true);
+    assert!(!needs_fast_ticks(&shard), "the hold expires in a minute");
+    shard.advance_ms(59_000);
+    shard.commit_all();
+    assert!(!needs_fast_ticks(&shard), "the hold expires in a second");
+    shard.advance_ms(800);
+    assert!(needs_fast_ticks(&shard), "the hold is about to expire");
+}
+
+#[test]
+fn leader_needs_fast_ticks_after_lost_proposal() {
+    let mut shard = Harness::leader(1);
+    shard.reserve("a", "ann", "1");
+    shard.flush();
+    shard.lose_proposal(true);
+    assert!(shard.core.needs_fast_ticks(shard.at));
+    shard.advance_ms(10);
+    assert!(!shard.core.needs_fast_ticks(shard.at));
+}

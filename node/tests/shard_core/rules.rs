@@ -1,0 +1,37 @@
+//! The rules version that a leader stamps on its batches.
+
+use engine::Command;
+use engine::command::ActivateRules;
+use node::shard::request::{Reply, ShardOp};
+
+use crate::harness::Harness;
+
+/// Commits one reservation and returns the rules version of its batch.
+fn proposed_version(shard: &mut Harness, name: &'static str) -> u16 {
+    shard.reserve(name, "ann", name);
+    shard.flush();
+    let rules = shard.proposed[0].1.rules;
+    shard.commit_all();
+    assert!(matches!(shard.replies.get(name), Some(Reply::Done { .. })), "{:?}", shard.replies);
+    rules
+}
+
+#[test]
+fn leader_proposes_with_active_rules_version() {
+    let mut shard = Harness::with_rules_max(3);
+    shard.elect();
+    shard.commit_all();
+    shard.put("shoe", 10);
+    assert_eq!(proposed_version(&mut shard, "before"), 1);
+
+    shard.submit("activate", ShardOp::Command(Command::ActivateRules(ActivateRules { version: 2 }), None));
+    shard.flush();
+    // This batch is proposed before the activation is applied, so it still uses version 1.
+    shard.reserve("meanwhile", "bob", "1");
+    shard.flush();
+    assert_eq!(shard.proposed.iter().map(|(_, batch)| batch.rules).collect::<Vec<_>>(), [1, 1]);
+    shard.commit_all();
+    assert_eq!(shard.core.engine().rules(), 2);
+    assert!(matches!(shard.replies.get("meanwhile"), Some(Reply::Done { .. })));
+    assert_eq!(proposed_version(&mut shard, "after"), 2);
+}

@@ -1,0 +1,16 @@
+//! The ledger: a write-ahead log of all changes. Each change is synced before its response is sent, and
+//! replayed at startup.
+//!
+//! The ledger is one file of frames, with one frame per sync. A corrupt frame followed by a valid one was
+//! therefore acknowledged, and startup fails. A corrupt frame at the end was never acknowledged, and is
+//! truncated.
+
+mod error;
+mod file;
+mod frame;
+mod replay;
+mod writer;
+
+pub use error::LedgerError;
+pub(crate) use file::open;
+pub(crate) use writer::Ledger;

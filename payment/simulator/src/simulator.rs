@@ -1,0 +1,122 @@
+//! Starts and stops a simulator.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
+
+use crate::account::Account;
+use crate::audit::Audit;
+use crate::error::Error;
+use crate::initial_state::InitialState;
+use crate::options::Options;
+use crate::provider::Provider;
+use crate::{api, server, webhooks};
+
+/// The payment provider simulator.
+pub struct Simulator;
+
+/// A handle to a running simulator. Dropping it aborts the simulator's tasks without waiting for them.
+pub struct RunningSimulator {
+    /// The bound listen address.
+    pub address: SocketAddr,
+    provider: Arc<Provider>,
+    tasks: Vec<JoinHandle<()>>,
+}
+
+impl Simulator {
+    /// Replays the ledger, binds the listener and serves until [`RunningSimulator::shutdown`] is called.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the options are invalid, the ledger cannot be opened, the address cannot be bound or the CA
+    /// certificates cannot be loaded.
+    pub async fn start(options: Options) -> Result<RunningSimulator, Error> {
+        options.validate()?;
+        let initial = InitialState::replay(&options)?;
+        let listen_error = |source| Error::Listen { address: options.listen, source };
+        let listener = TcpListener::bind(options.listen).await.map_err(listen_error)?;
+        let address = listener.local_addr().map_err(listen_error)?;
+        let client = webhooks::new_client(options.ca.as_deref())?;
+        let provider = Arc::new(Provider::new(options, format!("http://{address}"), initial));
+        let tasks = vec![
+            tokio::spawn(server::serve(listener, Arc::clone(&provider))),
+            tokio::spawn(webhooks::run(Arc::clone(&provider), client)),
+        ];
+        tracing::info!(%address, "payment provider simulator listening");
+        Ok(RunningSimulator { address, provider, tasks })
+    }
+}
+
+impl RunningSimulator {
+    /// Returns the base URL for clients, `http://<address>`.
+    pub fn url(&self) -> &str {
+        &self.provider.base_url
+    }
+
+    /// Returns the accounts and their keys.
+    pub fn accounts(&self) -> &[Account] {
+        &self.provider.accounts
+    }
+
+    /// Replaces the account's webhook endpoints with one that sends all events to `url` (`http://` or
+    /// `https://`).
+    ///
+    /// Returns the signing secret, or `None` if the account does not exist. This is not an API request, so
+    /// faults do not apply to it.
+    pub fn subscribe(&self, account: &Account, url: impl Into<String>) -> Option<String> {
+        let index = self.provider.accounts.iter().position(|known| known.id == account.id)?;
+        let context = self.provider.internal_context(self.provider.clock.now_ms());
+        let mut state = self.provider.lock();
+        Some(self.provider.transact(&mut state, index, &context, |txn| api::subscribe(txn, url.into())))
+    }
+
+    /// Returns an audit of all accounts. Time and memory are proportional to the size of the ledger.
+    pub fn audit(&self) -> Audit {
+        self.provider.audit()
+    }
+
+    /// Returns how often each rule of the fault script has fired, in script order.
+    pub fn fault_counts(&self) -> Vec<u64> {
+        self.provider.lock().faults.fire_counts()
+    }
+
+    /// Returns the simulator's time in milliseconds since the Unix epoch.
+    pub fn now_ms(&self) -> i64 {
+        self.provider.clock.now_ms()
+    }
+
+    /// Advances a virtual clock, fires due timers and returns the new time in milliseconds. Returns `None` if
+    /// the simulator uses the system clock.
+    pub fn advance(&self, by: Duration) -> Option<i64> {
+        self.provider.advance(by)
+    }
+
+    /// Stops accepting connections, waits for in-flight requests and closes the ledger. Every acknowledged
+    /// change is then on disk.
+    pub async fn shutdown(mut self) {
+        self.provider.stop.cancel();
+        for task in self.tasks.drain(..) {
+            if let Err(error) = task.await {
+                tracing::error!(%error, "simulator task panicked");
+            }
+        }
+        self.provider.requests.close();
+        self.provider.requests.wait().await;
+        let provider = Arc::clone(&self.provider);
+        if let Err(error) = tokio::task::spawn_blocking(move || provider.ledger.close()).await {
+            tracing::error!(%error, "panic while closing the simulator ledger");
+        }
+    }
+}
+
+impl Drop for RunningSimulator {
+    fn drop(&mut self) {
+        self.provider.stop.cancel();
+        for task in &self.tasks {
+            task.abort();
+        }
+    }
+}

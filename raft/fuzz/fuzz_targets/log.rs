@@ -1,7 +1,0 @@
-//! Fuzzes the decoding of log entries and on-disk records.
-
-#![no_main]
-
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    raft::fuzzing::logged(bytes);
-});

@@ -1,7 +1,0 @@
-//! Fuzzes the decoding of a peer's byte stream.
-
-#![no_main]
-
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    raft::fuzzing::stream(bytes);
-});

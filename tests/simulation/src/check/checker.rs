@@ -1,0 +1,183 @@
+//! Observes every replica and checks invariants as entries and snapshots are applied.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::rc::Rc;
+
+use engine::{Done, Outcome, ReservationId, ShardId};
+use node::shard::message::CommittedEntry;
+use node::shard::request::Request;
+use raft::types::LogId;
+
+use super::expiry::ExpiryCheck;
+use super::fairness::FairnessCheck;
+use super::inventory::InventoryCheck;
+use super::payments::PaymentCheck;
+use super::reference::{LogConflict, ReferenceShard};
+use crate::clock::{EPOCH, SimClock};
+use crate::timeline::RunTimeline;
+
+/// Maximum number of violations kept. The first ones are the most informative.
+const VIOLATIONS_MAX: usize = 20;
+
+/// The online invariant checker, which also collects the run's violations.
+pub(crate) struct InvariantChecker {
+    clock: SimClock,
+    timeline: Rc<RunTimeline>,
+    references: BTreeMap<ShardId, ReferenceShard>,
+    inventory: BTreeMap<ShardId, InventoryCheck>,
+    fairness: FairnessCheck,
+    pub(crate) expiry: ExpiryCheck,
+    pub(crate) payments: PaymentCheck,
+    /// The last entry that each replica has applied in its current process.
+    last_applied: BTreeMap<(u64, ShardId), LogId>,
+    violations: Vec<String>,
+}
+
+impl InvariantChecker {
+    pub(crate) fn new(clock: SimClock, timeline: Rc<RunTimeline>, shards: u16) -> InvariantChecker {
+        let shards = (0..shards).map(ShardId);
+        InvariantChecker {
+            clock,
+            timeline,
+            references: shards.clone().map(|shard| (shard, ReferenceShard::new(shard))).collect(),
+            inventory: shards.map(|shard| (shard, InventoryCheck::default())).collect(),
+            fairness: FairnessCheck::default(),
+            expiry: ExpiryCheck::default(),
+            payments: PaymentCheck::default(),
+            last_applied: BTreeMap::new(),
+            violations: Vec::new(),
+        }
+    }
+
+    pub(crate) fn report_violation(&mut self, violation: String) {
+        self.timeline.log(format_args!("VIOLATION {violation}"));
+        if self.violations.len() < VIOLATIONS_MAX {
+            self.violations.push(violation);
+        }
+    }
+
+    pub(crate) fn violations(&self) -> &[String] {
+        &self.violations
+    }
+
+    pub(crate) fn reference(&self, shard: ShardId) -> &ReferenceShard {
+        self.references.get(&shard).expect("every shard has a reference copy")
+    }
+
+    pub(crate) fn references(&self) -> impl Iterator<Item = (ShardId, &ReferenceShard)> {
+        self.references.iter().map(|(shard, reference)| (*shard, reference))
+    }
+
+    /// Returns the reservations that are not in a final status.
+    pub(crate) fn live_reservations(&self) -> impl Iterator<Item = ReservationId> + '_ {
+        self.inventory.values().flat_map(InventoryCheck::live_reservations)
+    }
+
+    /// Returns the last entry that a replica has applied in its current process.
+    pub(crate) fn last_applied(&self, node: u64, shard: ShardId) -> Option<LogId> {
+        self.last_applied.get(&(node, shard)).copied()
+    }
+
+    /// Forgets a node's applied positions, because a new process resumes from its durable state.
+    pub(crate) fn on_process_start(&mut self, node: u64) {
+        self.last_applied.retain(|(replica_node, _), _| *replica_node != node);
+    }
+
+    pub(crate) fn on_requests<'a>(
+        &mut self,
+        node: u64,
+        shard: ShardId,
+        requests: impl Iterator<Item = &'a Request>,
+    ) {
+        self.fairness.on_requests(node, shard, requests);
+    }
+
+    pub(crate) fn on_applied(&mut self, node: u64, shard: ShardId, entry: &CommittedEntry, hash: u64) {
+        let (now, log_id) = (self.clock.now(), entry.log_id);
+        self.timeline.hash_numbers(&[1, node, shard.0.into(), log_id.index, log_id.leader_id.term, hash]);
+        if let Some(previous) = self.last_applied.insert((node, shard), log_id)
+            && previous.index + 1 != log_id.index
+        {
+            self.report_violation(format!(
+                "I8: node {node} applied {log_id} of shard {shard} directly after {previous}"
+            ));
+        }
+        let batch = entry.batch.as_ref().map(|numbered| &numbered.batch);
+        let reference = self.references.get_mut(&shard).expect("every shard has a reference copy");
+        let mut violations = Vec::new();
+        match reference.on_applied(now, log_id, batch) {
+            Err(LogConflict(reason)) => {
+                violations.push(format!("I3/I8: node {node}, shard {shard}: {reason}"))
+            }
+            Ok(None) => {}
+            Ok(Some(effects)) => {
+                self.timeline.increment("entries with commands");
+                let lag_ms = i128::from(EPOCH + now) - i128::from(effects.batch.now.0);
+                self.timeline.log(format_args!(
+                    "shard {shard} {log_id}, log time lag {lag_ms} ms: {}",
+                    OutcomeSummary(&effects.outcomes)
+                ));
+                let inventory = self.inventory.get_mut(&shard).expect("every shard has an inventory check");
+                violations.extend(inventory.violations(&effects.events, &effects.touched));
+                violations.extend(self.fairness.violations(shard, &effects));
+                violations.extend(self.expiry.violations(now, &effects.events));
+                self.payments.on_events(&effects.events);
+                violations.extend(effects.limit_violations);
+            }
+        }
+        let expected = self.reference(shard).entry(log_id.index).map(|entry| entry.hash);
+        violations.extend(expected.filter(|expected| *expected != hash).map(|expected| {
+            format!(
+                "I8: node {node}, shard {shard} at {log_id}: state hash is {hash:x}, expected {expected:x}"
+            )
+        }));
+        violations.into_iter().for_each(|violation| self.report_violation(violation));
+    }
+
+    pub(crate) fn on_snapshot_installed(&mut self, node: u64, shard: ShardId, applied: LogId, hash: u64) {
+        self.timeline.log(format_args!("node {node} installed a snapshot of shard {shard} up to {applied}"));
+        self.timeline.increment("snapshots installed");
+        self.check_snapshot(node, shard, applied, hash);
+    }
+
+    pub(crate) fn on_snapshot_restored(&mut self, node: u64, shard: ShardId, applied: LogId, hash: u64) {
+        self.timeline.log(format_args!("node {node} loaded its snapshot of shard {shard} up to {applied}"));
+        self.timeline.increment("snapshots loaded");
+        self.check_snapshot(node, shard, applied, hash);
+    }
+
+    fn check_snapshot(&mut self, node: u64, shard: ShardId, applied: LogId, hash: u64) {
+        self.last_applied.insert((node, shard), applied);
+        let expected = self.reference(shard).entry(applied.index).map(|entry| (entry.log_id, entry.hash));
+        if expected != Some((applied, hash)) {
+            self.report_violation(format!(
+                "I8: node {node}, shard {shard}: snapshot up to {applied} has hash {hash:x}, expected \
+                 {expected:x?}"
+            ));
+        }
+    }
+}
+
+/// Formats outcomes compactly for the timeline.
+struct OutcomeSummary<'a>(&'a [Outcome]);
+
+impl fmt::Display for OutcomeSummary<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.0.is_empty() {
+            return f.write_str("tick");
+        }
+        for outcome in self.0 {
+            match outcome {
+                Outcome::Done(Done::Reserved(id)) => write!(f, "reserved {id} ")?,
+                Outcome::Done(Done::Ordered(id)) => write!(f, "ordered {id} ")?,
+                Outcome::Done(Done::Cancelled(id)) => write!(f, "cancelled {id} ")?,
+                Outcome::Done(Done::Confirmed(id)) => write!(f, "confirmed {id} ")?,
+                Outcome::Done(_) => f.write_str("done ")?,
+                Outcome::Replayed(_) => f.write_str("replayed ")?,
+                Outcome::Refused(refusal) => write!(f, "refused {refusal:?} ")?,
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,65 @@
+//! Checks I11: within a leader term, units of a product are granted in the order in which the leader received
+//! the attempts.
+
+use std::collections::BTreeMap;
+
+use engine::{Outcome, ProductId, ReservationId, ShardId};
+use node::shard::request::{LeaderTerm, Request};
+
+use super::attempt;
+use super::reference::EntryEffects;
+
+/// The arrival order of attempts at each leader, and the position of the last attempt granted per product.
+#[derive(Debug, Default)]
+pub(crate) struct FairnessCheck {
+    arrival_count: u64,
+    arrivals: BTreeMap<(ShardId, LeaderTerm, ReservationId), Vec<u64>>,
+    last_granted: BTreeMap<(ShardId, LeaderTerm, ProductId), u64>,
+}
+
+impl FairnessCheck {
+    /// Records the arrival order of the attempts that are addressed to `node` as leader.
+    pub(crate) fn on_requests<'a>(
+        &mut self,
+        node: u64,
+        shard: ShardId,
+        requests: impl Iterator<Item = &'a Request>,
+    ) {
+        for request in requests.filter(|request| request.leader_term.node == node) {
+            if let Some(reserve) = attempt::from_op(&request.op) {
+                self.arrival_count += 1;
+                let key = (shard, request.leader_term, reserve.reservation);
+                self.arrivals.entry(key).or_default().push(self.arrival_count);
+            }
+        }
+    }
+
+    /// Checks that an entry's grants follow arrival order.
+    pub(crate) fn violations(&mut self, shard: ShardId, effects: &EntryEffects<'_>) -> Vec<String> {
+        let leader_term = LeaderTerm::from(effects.leader);
+        let mut violations = Vec::new();
+        for (proposal, outcome) in effects.batch.proposals.iter().zip(&effects.outcomes) {
+            let (Some(reserve), Outcome::Done(_)) = (attempt::from_command(&proposal.command), outcome)
+            else {
+                continue;
+            };
+            let arrivals = self.arrivals.get(&(shard, leader_term, reserve.reservation));
+            let Some(arrivals) = arrivals else {
+                let id = reserve.reservation;
+                violations.push(format!(
+                    "I11: {id} was granted in {leader_term:?}, but that leader never received it"
+                ));
+                continue;
+            };
+            let last = self.last_granted.entry((shard, leader_term, reserve.product.clone())).or_default();
+            match arrivals.iter().find(|arrival| **arrival > *last) {
+                Some(arrival) => *last = *arrival,
+                None => violations.push(format!(
+                    "I11: {} of {} was granted after an attempt that arrived later, in {leader_term:?}",
+                    reserve.reservation, reserve.product
+                )),
+            }
+        }
+        violations
+    }
+}

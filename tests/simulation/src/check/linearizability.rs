@@ -1,0 +1,280 @@
+//! Checks I9: the history is linearizable, using the log as a witness.
+//!
+//! Every write is in the log, so the log fixes the order of writes. A read (a query, or a refusal that was
+//! not logged) must observe the state at some log index. That index must be at least the index of every
+//! operation that completed before the read was invoked, and some replica must have applied it by the time
+//! the read completed. Choosing the smallest valid index is optimal because it constrains later reads the
+//! least.
+//!
+//! Given the write order, this check is exact and takes O(n log n). Without it, the problem is NP-complete
+//! (Gibbons and Korach, 1997).
+
+use engine::command::Reserve;
+use engine::{Command, ProductId, Query, Refusal, ReservationId, ShardId, ShardResponse};
+use node::shard::request::ShardOp;
+
+use super::attempt;
+use super::checker::InvariantChecker;
+use super::history::OpRecord;
+use super::reference::{ReferenceShard, first_matching_index};
+
+/// The constraint that an operation's result places on its position in the log.
+enum Observation<'a> {
+    /// A write that took effect at this index.
+    Write(u64),
+    /// The product had fewer than this many units available.
+    SoldOut(&'a ProductId, u32),
+    /// The buyer's units plus the requested quantity exceeded this limit.
+    LimitReached(&'a Reserve, u32),
+    /// The object did not exist. It is created at this index, or never.
+    NotFound(Option<u64>),
+    /// The product had this stock.
+    Stock(&'a ProductId, engine::Stock),
+    /// The reservation had this status.
+    Reservation(ReservationId, engine::view::ReservationStatus),
+    /// The result places no constraint that is checked here.
+    Unchecked,
+}
+
+/// Returns the operations that are inconsistent with the log order.
+pub(crate) fn violations(records: &[OpRecord], checker: &InvariantChecker) -> Vec<String> {
+    checker.references().flat_map(|(shard, reference)| check_shard(shard, reference, records)).collect()
+}
+
+fn check_shard(shard: ShardId, reference: &ReferenceShard, records: &[OpRecord]) -> Vec<String> {
+    let completed = records.iter().filter(|record| record.shard == shard && record.completed_at.is_some());
+    let mut events: Vec<(u64, bool, usize, &OpRecord)> = Vec::new();
+    for (record_id, record) in completed.enumerate() {
+        events.push((record.invoked_at, false, record_id, record));
+        events.push((record.completed_at.unwrap_or(record.invoked_at), true, record_id, record));
+    }
+    // Within a millisecond, invocations sort before completions, so tied operations count as concurrent.
+    events.sort_by_key(|(time, is_completion, record_id, _)| (*time, *is_completion, *record_id));
+    let (mut max_completed_index, mut lower_bounds, mut violations) =
+        (0, std::collections::BTreeMap::new(), Vec::new());
+    for (time, is_completion, record_id, record) in events {
+        if !is_completion {
+            lower_bounds.insert(record_id, max_completed_index);
+            continue;
+        }
+        let lower_bound = lower_bounds.remove(&record_id).unwrap_or(0);
+        match linearization_index(reference, record, lower_bound, reference.last_index_at(time)) {
+            Ok(Some(index)) => max_completed_index = max_completed_index.max(index),
+            Ok(None) => {}
+            Err(reason) => violations.push(format!(
+                "I9: shard {shard}, invoked at {} and completed at {time}: {reason}, which matches no index from \
+                 {lower_bound} to {}",
+                record.invoked_at,
+                reference.last_index_at(time)
+            )),
+        }
+    }
+    violations
+}
+
+/// Returns the smallest index at which the operation can take effect, or `None` if it is unconstrained.
+fn linearization_index(
+    reference: &ReferenceShard,
+    record: &OpRecord,
+    from: u64,
+    to: u64,
+) -> Result<Option<u64>, String> {
+    let found = match observation(reference, record) {
+        Observation::Unchecked => return Ok(None),
+        // No lower bound: a replayed response refers to the write of an earlier request with the same key.
+        Observation::Write(index) => (index <= to).then_some(index),
+        Observation::SoldOut(product, quantity) => reference.stocks.get(product).and_then(|versions| {
+            first_matching_index(versions, from, to, |stock| stock.available < u64::from(quantity))
+        }),
+        Observation::LimitReached(reserve, limit) => {
+            let exceeds_limit = |units: &u64| units + u64::from(reserve.quantity) > u64::from(limit);
+            match reference.buyer_limits.units_of(&reserve.product, &reserve.buyer) {
+                Some(versions) => first_matching_index(versions, from, to, exceeds_limit),
+                None => exceeds_limit(&0).then_some(from),
+            }
+        }
+        Observation::NotFound(created_at) => {
+            created_at.is_none_or(|created_at| from < created_at).then_some(from)
+        }
+        Observation::Stock(product, observed) => reference
+            .stocks
+            .get(product)
+            .and_then(|versions| first_matching_index(versions, from, to, |stock| *stock == observed)),
+        Observation::Reservation(id, observed) => reference
+            .reservations
+            .get(&id)
+            .and_then(|versions| first_matching_index(versions, from, to, |status| *status == observed)),
+    };
+    // The state machine may also have refused the attempt partway through an entry, in a state that no index
+    // shows.
+    let refused_at =
+        record.refusal().and(record.reservation()).and_then(|id| reference.first_refusal_index(id, from, to));
+    found
+        .into_iter()
+        .chain(refused_at)
+        .min()
+        .map(Some)
+        .ok_or_else(|| format!("{:?} returned {:?}", record.op, record.result))
+}
+
+fn observation<'a>(reference: &ReferenceShard, record: &'a OpRecord) -> Observation<'a> {
+    if let Some(write) = record.acknowledged_write() {
+        return reference
+            .writes
+            .get(&write)
+            .map_or(Observation::Unchecked, |index| Observation::Write(*index));
+    }
+    if let Some(ShardResponse::Reservation(view)) = record.response() {
+        return match &record.op {
+            ShardOp::Query(Query::Reservation(id, _)) => Observation::Reservation(*id, view.status),
+            _ => Observation::Unchecked,
+        };
+    }
+    if let Some(ShardResponse::Product(view, _)) = record.response() {
+        return match &record.op {
+            ShardOp::Query(Query::Product(product)) => Observation::Stock(product, view.stock),
+            _ => Observation::Unchecked,
+        };
+    }
+    let Some(refusal) = record.refusal() else { return Observation::Unchecked };
+    match (refusal, attempt::from_op(&record.op)) {
+        (Refusal::SoldOut { .. }, Some(reserve)) => Observation::SoldOut(&reserve.product, reserve.quantity),
+        (Refusal::LimitReached { limit, in_group: false, .. }, Some(reserve)) => {
+            Observation::LimitReached(reserve, *limit)
+        }
+        (Refusal::NotFound, _) => {
+            creation_index(reference, &record.op).map_or(Observation::Unchecked, Observation::NotFound)
+        }
+        _ => Observation::Unchecked,
+    }
+}
+
+/// Returns the index at which the target of `op` was created: `Some(None)` if it never was, and `None` if
+/// this kind of operation is not checked.
+///
+/// There is no other cause of "not found": clients request only their own objects, and records are retained
+/// for a day.
+fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64>> {
+    let product =
+        |id| reference.stocks.get(id).and_then(|versions| versions.first()).map(|(index, _)| *index);
+    let reservation =
+        |id| reference.reservations.get(id).and_then(|versions| versions.first()).map(|(index, _)| *index);
+    let order = |id| reference.orders.get(id).copied();
+    if let Some(reserve) = attempt::from_op(op) {
+        return Some(product(&reserve.product));
+    }
+    match op {
+        ShardOp::Query(Query::Product(id)) => Some(product(id)),
+        ShardOp::Query(Query::Reservation(id, _)) => Some(reservation(id)),
+        ShardOp::Query(Query::Order(id, _)) => Some(order(id)),
+        ShardOp::Command(command, _) => match command {
+            Command::AdjustStock(adjust) => Some(product(&adjust.product)),
+            Command::Cancel(cancel) => Some(reservation(&cancel.reservation)),
+            Command::Confirm(confirm) => Some(reservation(&confirm.reservation)),
+            Command::Pay(pay) => Some(reservation(&pay.reservation)),
+            Command::Refund(refund) => Some(order(&refund.order)),
+            _ => None,
+        },
+        ShardOp::Query(Query::Refund(_) | Query::Refunds { .. } | Query::EventSequence) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::command::{Cancel, InitShard};
+    use engine::{Batch, CommandResult, INITIAL_RULES, LogTime, OrderId, Proposal};
+    use node::shard::request::LeaderTerm;
+    use raft::types::{LeaderId, LogId};
+
+    use super::*;
+    use crate::clients::SimCatalog;
+    use crate::machine::ClientResult;
+    use crate::rng::SimRng;
+
+    fn reservation() -> ReservationId {
+        ReservationId::new(ShardId(0), 1, 1)
+    }
+
+    fn reserve(product: &ProductId, quantity: u32) -> Command {
+        Command::Reserve(Reserve {
+            reservation: reservation(),
+            order: OrderId::new(ShardId(0), 1, 1),
+            product: product.clone(),
+            buyer: "ann".parse().expect("valid buyer id"),
+            quantity,
+            metadata: Default::default(),
+            reference: None,
+            purchase: false,
+        })
+    }
+
+    /// Returns a product and a shard that creates it (index 2), reserves the per-buyer maximum (3) and
+    /// cancels that (4).
+    fn sample_shard() -> (ReferenceShard, ProductId) {
+        let catalog = SimCatalog::random(&SimRng::new(1), 1, false);
+        let mut put = catalog.products[0].put.clone();
+        (put.description.stock, put.description.max_per_buyer) = (9, 2);
+        let product = put.product.clone();
+        let buyer = Some("ann".parse().expect("valid buyer id"));
+        let commands = [
+            Command::InitShard(InitShard { secret: [7; 16] }),
+            Command::PutProduct(Box::new(put)),
+            reserve(&product, 2),
+            Command::Cancel(Cancel { reservation: reservation(), buyer }),
+        ];
+        let mut reference = ReferenceShard::new(ShardId(0));
+        for (index, command) in (1..).zip(commands) {
+            let log_id = LogId::new(LeaderId::from(LeaderTerm { term: 1, node: 1 }), index);
+            let batch =
+                Batch { now: LogTime(index), rules: INITIAL_RULES, proposals: vec![Proposal::new(command)] };
+            let Ok(Some(effects)) = reference.on_applied(index, log_id, Some(&batch)) else {
+                panic!("entry {index} was not accepted as new")
+            };
+            assert!(matches!(effects.outcomes[..], [engine::Outcome::Done(_)]), "{:?}", effects.outcomes);
+        }
+        (reference, product)
+    }
+
+    fn refused(op: ShardOp, refusal: Refusal) -> OpRecord {
+        OpRecord::completed(op, ClientResult::Definite(CommandResult::Refused(refusal)))
+    }
+
+    #[test]
+    fn not_found_is_valid_only_before_creation() {
+        let (reference, product) = sample_shard();
+        let read = refused(ShardOp::Query(Query::Reservation(reservation(), None)), Refusal::NotFound);
+        assert_eq!(linearization_index(&reference, &read, 2, 4), Ok(Some(2)));
+        assert!(linearization_index(&reference, &read, 3, 4).is_err(), "the reservation exists from index 3");
+        let read = refused(ShardOp::Query(Query::Product(product)), Refusal::NotFound);
+        assert_eq!(linearization_index(&reference, &read, 1, 4), Ok(Some(1)));
+        assert!(linearization_index(&reference, &read, 2, 4).is_err());
+        let never = refused(
+            ShardOp::Query(Query::Product("no.such".parse().expect("valid product id"))),
+            Refusal::NotFound,
+        );
+        assert_eq!(linearization_index(&reference, &never, 4, 4), Ok(Some(4)));
+    }
+
+    #[test]
+    fn limit_refusal_is_valid_only_while_over_limit() {
+        let (reference, product) = sample_shard();
+        let limit_refusal = |quantity| {
+            let refusal = Refusal::LimitReached { limit: 2, in_group: false, live: Vec::new() };
+            refused(ShardOp::Command(reserve(&product, quantity), None), refusal)
+        };
+        assert_eq!(linearization_index(&reference, &limit_refusal(1), 1, 3), Ok(Some(3)));
+        assert!(
+            linearization_index(&reference, &limit_refusal(1), 1, 2).is_err(),
+            "the buyer holds nothing before index 3"
+        );
+        assert!(
+            linearization_index(&reference, &limit_refusal(1), 4, 4).is_err(),
+            "the hold was cancelled at index 4"
+        );
+        assert_eq!(
+            linearization_index(&reference, &limit_refusal(3), 1, 1),
+            Ok(Some(1)),
+            "the quantity alone exceeds the limit"
+        );
+    }
+}

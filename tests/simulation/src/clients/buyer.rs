@@ -1,0 +1,186 @@
+//! A buyer that reserves units and then pays, cancels, polls or abandons the hold.
+
+use engine::command::{Cancel, Confirm, Purchase, Reserve};
+use engine::saga::PaymentParams;
+use engine::view::{ReservationStatus, ReservationView};
+use engine::{
+    BuyerId, Command, CommandResult, Extension, IdempotencyScope, Metadata, Money, OrderId, Query,
+    ReservationId, ShardResponse,
+};
+use futures_util::future::join;
+use node::shard::request::ShardOp;
+
+use super::catalog::{SimProduct, price};
+use super::client::SimClient;
+use super::payer::Payer;
+use crate::machine::ClientResult;
+
+/// Runs a buyer until the clients are stopped.
+pub(super) async fn run(client: SimClient, number: u64) {
+    let buyer = Buyer { id: format!("b{number}").parse().expect("valid buyer id"), client };
+    buyer.client.pause(0, 500).await;
+    let mut purchases = 0;
+    while buyer.client.is_open() {
+        if buyer.client.env.catalog.is_created.get() {
+            purchases += 1;
+            buyer.try_purchase(purchases).await;
+        }
+        buyer.client.pause(50, 900).await;
+    }
+}
+
+struct Buyer {
+    id: BuyerId,
+    client: SimClient,
+}
+
+impl Buyer {
+    async fn try_purchase(&self, number: u64) {
+        let env = std::rc::Rc::clone(&self.client.env);
+        // Create contention: some buyers wait for the next whole second and all request the same product.
+        let joins_rush = self.client.rng.percent(30);
+        let product = if joins_rush {
+            self.client.wait_for_next_second().await;
+            &env.catalog.products[0]
+        } else {
+            self.client.rng.choose(&env.catalog.products)
+        };
+        if self.client.rng.percent(15) {
+            let query = ShardOp::Query(Query::Product(product.id.clone()));
+            self.client.send(product.shard, &query).await;
+            return;
+        }
+        let Some(view) = self.reserve(product, number).await else { return };
+        let reservation = view.id;
+        if let Some(provider) = env.provider.as_ref().filter(|_| product.uses_provider()) {
+            let payer = Payer { client: &self.client, provider, buyer: &self.id, shard: product.shard };
+            let may_pay = view.status == ReservationStatus::Held || payer.await_outcome(reservation).await;
+            if may_pay && self.client.rng.percent(80) {
+                return payer.pay(reservation).await;
+            }
+        }
+        if view.status != ReservationStatus::Held {
+            return;
+        }
+        match self.client.rng.below(10) {
+            0..=3 => self.confirm(product, reservation).await,
+            4..=5 => self.cancel(product, reservation).await,
+            6..=7 => self.poll_reservation(product, reservation).await,
+            _ => {}
+        }
+    }
+
+    async fn reserve(&self, product: &SimProduct, number: u64) -> Option<Box<ReservationView>> {
+        let rng = &self.client.rng;
+        let quantity = u32::try_from(rng.in_range(1..=3)).expect("the quantity fits in u32");
+        let has_key = rng.percent(85);
+        let scope = IdempotencyScope {
+            principal: self.id.to_string(),
+            route: format!("POST /v1/products/{}/reservations", product.id),
+            key: format!("{}-{number}", self.id),
+        };
+        let scope = has_key.then_some(scope);
+        let params = self.payment_params(product);
+        let build_op =
+            |quantity| ShardOp::Command(self.attempt(product, quantity, params.as_ref()), scope.clone());
+        let result = if scope.is_none() {
+            match self.send_with_reads(product, &build_op(quantity)).await {
+                ClientResult::Definite(result) => result,
+                // Without an idempotency key, the buyer cannot retry safely or learn the outcome.
+                _ => return None,
+            }
+        } else if rng.percent(15) {
+            let make_op = || build_op(quantity);
+            let duplicates = join(
+                self.client.send_with_retry(product.shard, make_op),
+                self.client.send_with_retry(product.shard, make_op),
+            );
+            let (first, second) = duplicates.await;
+            first.or(second)?
+        } else {
+            self.client.send_with_retry(product.shard, || build_op(quantity)).await?
+        };
+        if has_key && rng.percent(10) {
+            let changes_body = rng.percent(40);
+            self.client.send_with_retry(product.shard, || build_op(quantity + u32::from(changes_body))).await;
+        }
+        let CommandResult::Done { response: ShardResponse::Reservation(view), .. } = result else {
+            return None;
+        };
+        Some(view)
+    }
+
+    /// Sends `op` once while concurrently reading the reservation that it would create.
+    async fn send_with_reads(&self, product: &SimProduct, op: &ShardOp) -> ClientResult {
+        let ShardOp::Command(command, _) = op else { return self.client.send(product.shard, op).await };
+        let reservation = command.attempt().map(|attempt| attempt.reserve.reservation);
+        let reads = async {
+            for _ in 0..self.client.rng.below(4) {
+                self.client.pause(0, 20).await;
+                let query =
+                    reservation.map(|id| ShardOp::Query(Query::Reservation(id, Some(self.id.clone()))));
+                if let Some(query) = query {
+                    self.client.send(product.shard, &query).await;
+                }
+            }
+        };
+        let (result, ()) = join(self.client.send(product.shard, op), reads).await;
+        result
+    }
+
+    /// Returns payment parameters if this attempt is to reserve and pay in one step.
+    fn payment_params(&self, product: &SimProduct) -> Option<PaymentParams> {
+        let provider = self.client.env.provider.as_ref().filter(|_| product.uses_provider())?;
+        let payer = Payer { client: &self.client, provider, buyer: &self.id, shard: product.shard };
+        self.client.rng.percent(30).then(|| payer.payment_params())
+    }
+
+    fn attempt(&self, product: &SimProduct, quantity: u32, params: Option<&PaymentParams>) -> Command {
+        let (millis, random) = (self.client.unix_millis(), self.client.rng.next_u64());
+        // Derived from the quantity, so that every retry has the same body.
+        let address = (quantity == 3).then(|| ("address".to_owned(), self.id.to_string()));
+        let reserve = Reserve {
+            reservation: ReservationId::new(product.shard, millis, random),
+            order: OrderId::new(product.shard, millis, random),
+            product: product.id.clone(),
+            buyer: self.id.clone(),
+            quantity,
+            metadata: Extension(
+                Metadata::new(address.into_iter().collect()).expect("one short entry is valid metadata"),
+            ),
+            reference: None,
+            purchase: false,
+        };
+        match params {
+            Some(params) => Command::Purchase(Box::new(Purchase { reserve, params: params.clone() })),
+            None => Command::Reserve(reserve),
+        }
+    }
+
+    async fn confirm(&self, product: &SimProduct, reservation: ReservationId) {
+        self.client.pause(0, 3_000).await;
+        let rng = &self.client.rng;
+        let paid = Money { amount: price().amount * rng.in_range(1..=3), ..price() };
+        let order = OrderId::new(product.shard, self.client.unix_millis(), rng.next_u64());
+        let payment = format!("pay-{reservation}").parse().expect("valid payment reference");
+        let confirm = Confirm { reservation, buyer: None, order, payment, paid };
+        let make_op = || ShardOp::Command(Command::Confirm(confirm.clone()), None);
+        self.client.send_with_retry(product.shard, make_op).await;
+    }
+
+    async fn cancel(&self, product: &SimProduct, reservation: ReservationId) {
+        self.client.pause(0, 2_000).await;
+        let cancel = Cancel { reservation, buyer: Some(self.id.clone()) };
+        self.client
+            .send_with_retry(product.shard, || ShardOp::Command(Command::Cancel(cancel.clone()), None))
+            .await;
+    }
+
+    async fn poll_reservation(&self, product: &SimProduct, reservation: ReservationId) {
+        for _ in 0..3 {
+            self.client.pause(0, 2_500).await;
+            let query = ShardOp::Query(Query::Reservation(reservation, Some(self.id.clone())));
+            self.client.send(product.shard, &query).await;
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! Generates the products of a run.
+
+use std::cell::Cell;
+
+use engine::command::PutProduct;
+use engine::{Description, LogDuration, LogTime, Money, PaymentMode, ProductId, ShardId};
+
+use crate::rng::SimRng;
+
+/// A product, its shard and the command that creates it.
+#[derive(Debug)]
+pub(crate) struct SimProduct {
+    pub(crate) id: ProductId,
+    pub(crate) shard: ShardId,
+    pub(crate) put: PutProduct,
+}
+
+impl SimProduct {
+    pub(crate) fn uses_provider(&self) -> bool {
+        self.put.description.payment == PaymentMode::Provider
+    }
+}
+
+/// The products of a run.
+#[derive(Debug)]
+pub(crate) struct SimCatalog {
+    pub(crate) products: Vec<SimProduct>,
+    /// Whether the operator has created the products.
+    pub(crate) is_created: Cell<bool>,
+}
+
+/// Minimum and maximum hold duration.
+const HOLD_SECONDS: (u64, u64) = (2, 12);
+
+impl SimCatalog {
+    /// Generates two to five products with a mix of scarce and ample stock. Most use the payment provider if
+    /// there is one.
+    pub(crate) fn random(rng: &SimRng, shards: u16, has_provider: bool) -> SimCatalog {
+        let count = rng.in_range(2..=5);
+        let products = (0..count).map(|number| random_product(number, rng, shards, has_provider)).collect();
+        SimCatalog { products, is_created: Cell::new(false) }
+    }
+}
+
+fn random_product(number: u64, rng: &SimRng, shards: u16, has_provider: bool) -> SimProduct {
+    let id: ProductId = format!("thing{number}.a").parse().expect("valid product id");
+    let stock = if rng.percent(60) { rng.in_range(1..=12) } else { rng.in_range(50..=400) };
+    let description = Description {
+        name: "A thing".parse().expect("valid name"),
+        price: price(),
+        stock,
+        max_per_buyer: u32::try_from(rng.in_range(2..=6)).expect("the limit fits in u32"),
+        max_per_buyer_in_group: None,
+        hold: LogDuration::from_secs(rng.in_range(HOLD_SECONDS.0..=HOLD_SECONDS.1)),
+        opens_at: LogTime(0),
+        closes_at: None,
+        payment: random_payment_mode(rng, has_provider),
+        lanes: 1,
+    };
+    let shard = id.shard(shards);
+    let put = PutProduct { product: id.clone(), description, if_revision: None };
+    SimProduct { id, shard, put }
+}
+
+fn random_payment_mode(rng: &SimRng, has_provider: bool) -> PaymentMode {
+    if has_provider && rng.percent(70) {
+        PaymentMode::Provider
+    } else if rng.percent(70) {
+        PaymentMode::External
+    } else {
+        PaymentMode::None
+    }
+}
+
+/// Returns the unit price of every product.
+pub(crate) fn price() -> Money {
+    Money { amount: 100, currency: "usd".parse().expect("valid currency") }
+}

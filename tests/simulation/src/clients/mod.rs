@@ -1,0 +1,107 @@
+//! Simulated clients: buyers, an operator, and the sender of the provider's webhooks.
+
+mod buyer;
+mod catalog;
+mod client;
+mod operator;
+mod payer;
+mod webhook_sender;
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+pub(crate) use catalog::SimCatalog;
+use client::SimClient;
+use engine::{OrderId, ShardId};
+use webhook_sender::WebhookSender;
+
+use crate::check::History;
+use crate::clock::SimClock;
+use crate::machine::ClientLink;
+use crate::provider::SimProvider;
+use crate::rng::SimRng;
+use crate::stepped_runtime::SteppedRuntime;
+
+/// Runs all clients in a runtime of their own.
+pub(crate) struct ClientDriver {
+    runtime: SteppedRuntime,
+    env: Rc<ClientEnv>,
+    is_open: Rc<Cell<bool>>,
+    active_count: Rc<Cell<usize>>,
+    webhooks: Option<Rc<WebhookSender>>,
+}
+
+/// State shared by all clients.
+pub(crate) struct ClientEnv {
+    pub(crate) clock: SimClock,
+    pub(crate) link: ClientLink,
+    pub(crate) history: Rc<History>,
+    pub(crate) catalog: Rc<SimCatalog>,
+    pub(crate) nodes: Vec<u64>,
+    pub(crate) provider: Option<Rc<SimProvider>>,
+    /// Orders paid through the provider, which the operator may refund.
+    pub(crate) orders: RefCell<Vec<OrderId>>,
+}
+
+impl ClientDriver {
+    /// Spawns an operator and `buyers` buyers. The buyers start after the operator has created the products.
+    pub(crate) fn new(env: ClientEnv, buyers: u64, rng: &SimRng) -> ClientDriver {
+        let (runtime, env) = (SteppedRuntime::new(), Rc::new(env));
+        let (is_open, active_count) = (Rc::new(Cell::new(true)), Rc::new(Cell::new(0)));
+        let new_client = |name: &str| SimClient::new(Rc::clone(&env), rng.fork(name), Rc::clone(&is_open));
+        let spawn = |task: std::pin::Pin<Box<dyn Future<Output = ()>>>| {
+            let active_count = Rc::clone(&active_count);
+            active_count.set(active_count.get() + 1);
+            runtime.spawn(async move {
+                task.await;
+                active_count.set(active_count.get() - 1);
+            });
+        };
+        spawn(Box::pin(operator::run(new_client("operator"))));
+        for number in 0..buyers {
+            spawn(Box::pin(buyer::run(new_client(&format!("buyer {number}")), number)));
+        }
+        let webhooks = env.provider.clone().map(|provider| WebhookSender::new(new_client("post"), provider));
+        if let Some(webhooks) = webhooks.clone() {
+            runtime.spawn(webhooks.run());
+        }
+        ClientDriver { runtime, env, is_open, active_count, webhooks }
+    }
+
+    /// Advances time by one millisecond.
+    pub(crate) fn step(&mut self) {
+        self.runtime.step();
+    }
+
+    /// Queries every shard through every node until it responds. Returns a counter of the probes still
+    /// pending.
+    pub(crate) fn probe(&self, shards: u16) -> Rc<Cell<usize>> {
+        let pending = Rc::new(Cell::new(0));
+        for node in self.env.nodes.clone() {
+            for shard in (0..shards).map(ShardId) {
+                pending.set(pending.get() + 1);
+                let (pending, env) = (Rc::clone(&pending), Rc::clone(&self.env));
+                self.runtime.spawn(async move {
+                    client::probe(&env, node, shard).await;
+                    pending.set(pending.get() - 1);
+                });
+            }
+        }
+        pending
+    }
+
+    /// Stops clients from starting new work.
+    pub(crate) fn close(&self) {
+        self.is_open.set(false);
+    }
+
+    /// Returns whether the webhook sender has no provider events left to deliver.
+    pub(crate) fn are_webhooks_delivered(&self) -> bool {
+        self.webhooks.as_ref().is_none_or(|webhooks| webhooks.is_done())
+    }
+
+    /// Returns the number of buyers and operators that are still running.
+    pub(crate) fn active_count(&self) -> usize {
+        self.active_count.get()
+    }
+}

@@ -1,0 +1,133 @@
+//! An operator that creates the products, then periodically adjusts stock, issues refunds and edits the
+//! catalog.
+
+use engine::command::{
+    AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, Refund, SaveProduct, StatusChange,
+    StockChange,
+};
+use engine::{
+    AdjustmentId, Command, CommandResult, Details, IdempotencyScope, Query, RefundId, ShardResponse,
+};
+use node::shard::request::ShardOp;
+
+use super::catalog::price;
+use super::client::SimClient;
+
+/// Runs the operator until the clients are stopped.
+pub(super) async fn run(client: SimClient) {
+    let env = std::rc::Rc::clone(&client.env);
+    for product in &env.catalog.products {
+        let put = || ShardOp::Command(Command::PutProduct(Box::new(product.put.clone())), None);
+        client.send_with_retry(product.shard, put).await;
+    }
+    env.catalog.is_created.set(true);
+    let mut changes = 0;
+    while client.is_open() {
+        client.pause(500, 4_000).await;
+        if client.is_open() {
+            changes += 1;
+            adjust_stock(&client, changes).await;
+            refund(&client, changes).await;
+            edit_catalog(&client, changes).await;
+        }
+    }
+}
+
+/// Reads a product, then changes it with one of the commands added in rules version 2.
+async fn edit_catalog(client: &SimClient, number: u64) {
+    let (rng, target) = (&client.rng, client.rng.choose(&client.env.catalog.products));
+    let product = || target.id.clone();
+    let read = client.send_with_retry(target.shard, || ShardOp::Query(Query::Product(product()))).await;
+    let Some(CommandResult::Done { response: ShardResponse::Product(view, _), .. }) = read else { return };
+    let group = |paused| {
+        let change = GroupChange { paused: Some(paused), ..GroupChange::default() };
+        Command::ChangeGroup(ChangeGroup { group: target.id.group().parse().expect("valid group"), change })
+    };
+    let stock = |change| {
+        let (reason, expected_sold) = ("sync".parse().expect("valid reason"), Some(view.stock.sold));
+        let id = AdjustmentId::default();
+        Command::ChangeStock(Box::new(ChangeStock {
+            id,
+            product: product(),
+            change,
+            reason,
+            expected_sold,
+            if_revision: None,
+        }))
+    };
+    let commands = match rng.below(5) {
+        0 => vec![stock(StockChange::Total(view.stock.total + rng.below(3)))],
+        1 => vec![stock(StockChange::OnHand(view.stock.available + rng.below(3)))],
+        2 => vec![group(true), group(false)],
+        3 => {
+            let pause =
+                ChangeStatus { product: product(), change: StatusChange::Pause, if_revision: view.revision };
+            vec![Command::ChangeStatus(pause), Command::ResumeProduct(product())]
+        }
+        _ => {
+            let details = Details { sku: format!("SKU {number}").parse().ok(), ..Details::default() };
+            vec![Command::SaveProduct(Box::new(SaveProduct {
+                put: target.put.clone(),
+                details,
+                paused: Some(false),
+            }))]
+        }
+    };
+    for (step, command) in commands.into_iter().enumerate() {
+        let scope = IdempotencyScope {
+            principal: "operator".to_owned(),
+            route: "catalog".to_owned(),
+            key: format!("{number}-{step}"),
+        };
+        let make_op = || {
+            let mut command = command.clone();
+            // The gateway generates a new id for each retry.
+            if let Command::ChangeStock(change) = &mut command {
+                change.id = AdjustmentId::new(target.shard, client.unix_millis(), rng.next_u64());
+            }
+            ShardOp::Command(command, Some(scope.clone()))
+        };
+        client.send_with_retry(target.shard, make_op).await;
+    }
+}
+
+/// Refunds a random paid order, fully or in part.
+async fn refund(client: &SimClient, number: u64) {
+    let mut orders = client.env.orders.borrow().clone();
+    if orders.is_empty() {
+        return;
+    }
+    let order = orders
+        .swap_remove(usize::try_from(client.rng.below(orders.len() as u64)).expect("an index fits in usize"));
+    let amount = client.rng.percent(60).then(|| client.rng.in_range(1..=price().amount));
+    let restock = client.rng.percent(40);
+    let scope = IdempotencyScope {
+        principal: "operator".to_owned(),
+        route: format!("POST /v1/orders/{order}/refunds"),
+        key: format!("refund-{number}"),
+    };
+    let make_op = || {
+        let id = RefundId::new(order.shard(), client.unix_millis(), client.rng.next_u64());
+        let refund = Refund { id, order, amount, restock };
+        ShardOp::Command(Command::Refund(refund), Some(scope.clone()))
+    };
+    client.send_with_retry(order.shard(), make_op).await;
+}
+
+async fn adjust_stock(client: &SimClient, number: u64) {
+    let product = client.rng.choose(&client.env.catalog.products);
+    let units = i64::try_from(client.rng.in_range(1..=4)).expect("the unit count fits in i64");
+    let delta = if client.rng.percent(60) { units } else { -units };
+    let make_op = || {
+        let id = AdjustmentId::new(product.shard, client.unix_millis(), client.rng.next_u64());
+        let reason = "counted again".parse().expect("valid reason");
+        let command = AdjustStock { id, product: product.id.clone(), delta, reason };
+        let scope = IdempotencyScope {
+            principal: "operator".to_owned(),
+            route: format!("POST /v1/products/{}/stock", product.id),
+            key: format!("adjust-{number}"),
+        };
+        ShardOp::Command(Command::AdjustStock(command), Some(scope))
+    };
+    client.send_with_retry(product.shard, make_op).await;
+}

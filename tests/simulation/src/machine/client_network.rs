@@ -1,0 +1,129 @@
+//! The network between clients and nodes, which delays requests and responses.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use engine::{CommandResult, ShardId, SubmitError};
+use node::shard::request::ShardOp;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
+
+use super::sim_machine::SimMachine;
+use crate::clock::SimClock;
+use crate::delay_queue::DelayQueue;
+use crate::rng::SimRng;
+
+/// The result of a request, as the client sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ClientResult {
+    /// The node returned a definite result.
+    Definite(CommandResult),
+    /// The node reported that the request was not executed or that its outcome is unknown.
+    Failed(SubmitError),
+    /// The node was not serving, so the request was not executed.
+    ConnectionRefused,
+    /// The connection broke or the request timed out, so the outcome is unknown.
+    NoResponse,
+}
+
+/// A request in flight to a node.
+struct InflightRequest {
+    node: u64,
+    shard: ShardId,
+    op: ShardOp,
+    request_timeout: Duration,
+    reply: oneshot::Sender<ClientResult>,
+    /// Called when the request reaches the node's machine.
+    on_arrival: Box<dyn FnOnce()>,
+}
+
+/// A response in flight to a client.
+struct InflightResponse {
+    result: ClientResult,
+    reply: oneshot::Sender<ClientResult>,
+}
+
+/// All client requests and responses in flight.
+pub(crate) struct ClientNetwork {
+    clock: SimClock,
+    rng: SimRng,
+    requests: RefCell<DelayQueue<InflightRequest>>,
+    responses: RefCell<DelayQueue<InflightResponse>>,
+}
+
+/// Minimum and maximum one-way latency.
+const LATENCY_MS: (u64, u64) = (1, 8);
+
+impl ClientNetwork {
+    pub(crate) fn new(clock: SimClock, rng: SimRng) -> Rc<ClientNetwork> {
+        Rc::new(ClientNetwork { clock, rng, requests: RefCell::default(), responses: RefCell::default() })
+    }
+
+    fn arrival_time(&self) -> u64 {
+        self.clock.now() + self.rng.in_range(LATENCY_MS.0..=LATENCY_MS.1)
+    }
+
+    fn respond(&self, result: ClientResult, reply: oneshot::Sender<ClientResult>) {
+        self.responses.borrow_mut().push(self.arrival_time(), InflightResponse { result, reply });
+    }
+
+    /// Delivers the requests and responses that are due.
+    pub(crate) fn deliver(self: &Rc<ClientNetwork>, machines: &[&SimMachine]) {
+        let now = self.clock.now();
+        let due = self.requests.borrow_mut().take_due(now);
+        for request in due {
+            let machine = machines.iter().find(|machine| machine.node == request.node);
+            match machine.filter(|machine| machine.is_serving()) {
+                Some(machine) => self.dispatch(machine, request),
+                None => self.respond(ClientResult::ConnectionRefused, request.reply),
+            }
+        }
+        let due = self.responses.borrow_mut().take_due(now);
+        for InflightResponse { result, reply } in due {
+            // The client may have timed out.
+            drop(reply.send(result));
+        }
+    }
+
+    fn dispatch(self: &Rc<ClientNetwork>, machine: &SimMachine, request: InflightRequest) {
+        let (network, liveness) = (Rc::clone(self), std::sync::Arc::clone(machine.liveness()));
+        let InflightRequest { shard, op, request_timeout, reply, on_arrival, .. } = request;
+        let Some(process) = machine.process() else { return };
+        on_arrival();
+        process.spawn_job(move |node| async move {
+            let response = node.request(shard, op, Instant::now() + request_timeout).await;
+            // A crashed process sends no response. The client sees a broken connection.
+            if liveness.try_send() {
+                network.respond(response.map_or_else(ClientResult::Failed, ClientResult::Definite), reply);
+            }
+        });
+    }
+}
+
+/// A client's handle for sending requests.
+#[derive(Clone)]
+pub(crate) struct ClientLink(pub(crate) Rc<ClientNetwork>);
+
+impl ClientLink {
+    /// Sends `op` to `node`, which has `request_timeout` to process it.
+    ///
+    /// Calls `on_arrival` when the request reaches the node's machine. A paused node reads it later.
+    pub(crate) async fn send(
+        &self,
+        node: u64,
+        shard: ShardId,
+        op: ShardOp,
+        request_timeout: Duration,
+        on_arrival: impl FnOnce() + 'static,
+    ) -> ClientResult {
+        let (reply, result) = oneshot::channel();
+        let request =
+            InflightRequest { node, shard, op, request_timeout, reply, on_arrival: Box::new(on_arrival) };
+        self.0.requests.borrow_mut().push(self.0.arrival_time(), request);
+        match timeout(request_timeout + Duration::from_secs(1), result).await {
+            Ok(Ok(result)) => result,
+            Ok(Err(_)) | Err(_) => ClientResult::NoResponse,
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Implements the simulation hooks of a node's process: clocks, blocking work, and callbacks for the
+//! invariant checker.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::ShardId;
+use node::shard::clock::ClockReading;
+use node::shard::message::CommittedEntry;
+use node::shard::reply::ReplyTo;
+use node::shard::request::Request;
+use raft::types::LogId;
+
+use super::liveness::Liveness;
+use crate::check::InvariantChecker;
+use crate::clock::{EPOCH, SimClock};
+use crate::fault_stats::FaultHandle;
+use crate::rng::SimRng;
+
+/// A machine's sync latency and wall-clock offset, which outlive its processes.
+#[derive(Debug)]
+pub(crate) struct MachineTiming {
+    /// Minimum and maximum duration of a log write and its sync, in milliseconds.
+    sync_latency: Cell<(u64, u64)>,
+    stall_fault: RefCell<Option<FaultHandle>>,
+    /// Error of the wall clock, in milliseconds.
+    wall_offset: Cell<i64>,
+    wall_clock_fault: RefCell<Option<FaultHandle>>,
+    rng: SimRng,
+}
+
+/// Sync latency of a healthy disk.
+const SYNC_LATENCY_MS: (u64, u64) = (1, 3);
+/// Duration of work on a blocking thread.
+const BLOCKING_WORK_MS: (u64, u64) = (1, 40);
+
+impl MachineTiming {
+    pub(crate) fn new(rng: SimRng) -> Rc<MachineTiming> {
+        Rc::new(MachineTiming {
+            sync_latency: Cell::new(SYNC_LATENCY_MS),
+            stall_fault: RefCell::default(),
+            wall_offset: Cell::new(0),
+            wall_clock_fault: RefCell::default(),
+            rng,
+        })
+    }
+
+    /// Slows syncs down to `sync_latency`.
+    pub(crate) fn stall_disk(&self, sync_latency: (u64, u64), fault: FaultHandle) {
+        self.sync_latency.set(sync_latency);
+        self.stall_fault.replace(Some(fault));
+    }
+
+    /// Restores normal sync latency.
+    pub(crate) fn unstall_disk(&self) {
+        self.sync_latency.set(SYNC_LATENCY_MS);
+        self.stall_fault.replace(None);
+    }
+
+    /// Offsets the wall clock by `offset` milliseconds.
+    pub(crate) fn skew_wall_clock(&self, offset: i64, fault: FaultHandle) {
+        self.wall_offset.set(offset);
+        self.wall_clock_fault.replace(Some(fault));
+    }
+
+    /// Restores the correct wall-clock time.
+    pub(crate) fn reset_wall_clock(&self) {
+        self.wall_offset.set(0);
+        self.wall_clock_fault.replace(None);
+    }
+
+    fn read_wall_clock(&self, true_time: u64) -> u64 {
+        self.wall_clock_fault.borrow().iter().for_each(FaultHandle::mark_effective);
+        true_time.saturating_add_signed(self.wall_offset.get())
+    }
+}
+
+/// Difference in uptime between consecutive machines, so that their monotonic clocks cannot be compared by
+/// accident.
+const UPTIME_STEP_MS: u64 = 3_600_000;
+
+/// The simulated host of one process.
+pub(crate) struct SimHost {
+    pub(crate) node: u64,
+    pub(crate) clock: SimClock,
+    pub(crate) timing: Rc<MachineTiming>,
+    pub(crate) liveness: Arc<Liveness>,
+    pub(crate) checker: Rc<RefCell<InvariantChecker>>,
+}
+
+impl SimHost {
+    fn random_duration(&self, (min, max): (u64, u64)) -> Duration {
+        Duration::from_millis(self.timing.rng.in_range(min..=max))
+    }
+}
+
+impl raft::simulation::Host for SimHost {
+    fn blocking_delay(&self) -> Duration {
+        self.random_duration(BLOCKING_WORK_MS)
+    }
+
+    fn sync_delay(&self) -> Duration {
+        self.timing.stall_fault.borrow().iter().for_each(FaultHandle::mark_effective);
+        self.random_duration(self.timing.sync_latency.get())
+    }
+
+    fn terminate(&self) {
+        self.liveness.terminate("terminated by the node");
+    }
+}
+
+impl node::simulation::Host for SimHost {
+    fn now(&self) -> ClockReading {
+        let boot_ms = self.clock.now() + self.node * UPTIME_STEP_MS;
+        let wall_ms = self.timing.read_wall_clock(EPOCH + self.clock.now());
+        ClockReading { boot_ms, wall_ms, boot_us: boot_ms * 1_000 }
+    }
+
+    fn on_requests(&self, shard: ShardId, requests: &[(Request, ReplyTo)]) {
+        let requests = requests.iter().map(|(request, _)| request);
+        self.checker.borrow_mut().on_requests(self.node, shard, requests);
+    }
+
+    fn on_applied(&self, shard: ShardId, entry: &CommittedEntry, hash: u64) {
+        if self.liveness.is_alive() {
+            self.checker.borrow_mut().on_applied(self.node, shard, entry, hash);
+        }
+    }
+
+    fn on_restored(&self, shard: ShardId, applied: LogId, hash: u64) {
+        if self.liveness.is_alive() {
+            self.checker.borrow_mut().on_snapshot_restored(self.node, shard, applied, hash);
+        }
+    }
+
+    fn on_installed(&self, shard: ShardId, applied: LogId, hash: u64) {
+        if self.liveness.is_alive() {
+            self.checker.borrow_mut().on_snapshot_installed(self.node, shard, applied, hash);
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! A simulated process: a real node in a runtime that advances only when stepped.
+
+use std::cell::{Cell, RefCell};
+use std::future::Future;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use node::payments::PaymentWorker;
+use node::shard::payment_admission::{AdmitAll, SharedPaymentAdmission};
+use node::{Config, Env, Node};
+use raft::log::OnFatal;
+
+use super::host::SimHost;
+use super::liveness::Liveness;
+use crate::network::Dialer;
+use crate::provider::SimProvider;
+use crate::stepped_runtime::SteppedRuntime;
+
+/// A node and its payment worker.
+pub(crate) struct SimProcess {
+    runtime: SteppedRuntime,
+    host: Rc<SimHost>,
+    state: Rc<RefCell<NodeState>>,
+    payment_worker: Rc<RefCell<Option<PaymentWorker>>>,
+    jobs: Rc<Cell<usize>>,
+}
+
+/// The lifecycle state of the node.
+#[derive(Clone)]
+pub(crate) enum NodeState {
+    Starting,
+    Up(Arc<Node>),
+    /// Startup failed with this error.
+    Failed(String),
+    Stopping,
+    /// Graceful shutdown has completed.
+    Stopped,
+}
+
+impl SimProcess {
+    /// Starts a node in `env`, with a payment worker if there is a `provider`.
+    pub(crate) fn start(
+        host: Rc<SimHost>,
+        env: Env,
+        dialer: &Dialer,
+        config: Config,
+        provider: Option<Rc<SimProvider>>,
+    ) -> SimProcess {
+        let (runtime, state) = (SteppedRuntime::new(), Rc::new(RefCell::new(NodeState::Starting)));
+        let (listener, task_state) = (dialer.listen(), Rc::clone(&state));
+        let payment_worker = Rc::<RefCell<Option<PaymentWorker>>>::default();
+        let (liveness, worker_slot) = (Arc::clone(&host.liveness), Rc::clone(&payment_worker));
+        let _host_guard = node::simulation::enter(host.clone());
+        runtime.spawn(async move {
+            let provider_handle = provider.map(|provider| provider.provider_handle(&liveness));
+            let admission = provider_handle.as_ref().map_or_else(
+                || Arc::new(AdmitAll) as SharedPaymentAdmission,
+                |provider_handle| provider_handle.admission(),
+            );
+            match Node::start_with_env(env, config, listener, admission).await {
+                Ok(started) => {
+                    let started = Arc::new(started);
+                    *worker_slot.borrow_mut() = provider_handle
+                        .map(|provider_handle| PaymentWorker::start(provider_handle, &started));
+                    *task_state.borrow_mut() = NodeState::Up(started);
+                }
+                Err(error) => *task_state.borrow_mut() = NodeState::Failed(error.to_string()),
+            }
+        });
+        SimProcess { runtime, host, state, payment_worker, jobs: Rc::default() }
+    }
+
+    /// Returns a handler for fatal log errors that terminates the process.
+    pub(crate) fn on_fatal(liveness: &Arc<Liveness>) -> OnFatal {
+        let liveness = Arc::clone(liveness);
+        OnFatal::call(move |error| liveness.terminate(&format!("fatal log error: {error}")))
+    }
+
+    /// Advances time by one millisecond.
+    pub(crate) fn step(&mut self) {
+        let _host_guard = node::simulation::enter(self.host.clone());
+        self.runtime.step();
+    }
+
+    /// Resumes after a pause of `millis`. Timers that expired during the pause fire late.
+    pub(crate) fn resume_after(&mut self, millis: u64) {
+        let _host_guard = node::simulation::enter(self.host.clone());
+        self.runtime.resume_after(millis);
+    }
+
+    pub(crate) fn state(&self) -> NodeState {
+        self.state.borrow().clone()
+    }
+
+    /// Spawns `job` on the node. Returns `false` if the node is not up.
+    pub(crate) fn spawn_job<F: Future<Output = ()> + 'static>(
+        &self,
+        job: impl FnOnce(Arc<Node>) -> F,
+    ) -> bool {
+        let NodeState::Up(node) = self.state() else { return false };
+        let (jobs, job) = (Rc::clone(&self.jobs), job(node));
+        jobs.set(jobs.get() + 1);
+        self.runtime.spawn(async move {
+            job.await;
+            jobs.set(jobs.get() - 1);
+        });
+        true
+    }
+
+    /// Starts a graceful shutdown: transfers leadership, waits for running jobs and stops the node. Returns
+    /// `false` if the node is not up.
+    pub(crate) fn shut_down(&self) -> bool {
+        let NodeState::Up(node) = self.state() else { return false };
+        self.state.replace(NodeState::Stopping);
+        let (jobs, state) = (Rc::clone(&self.jobs), Rc::clone(&self.state));
+        let payment_worker = self.payment_worker.take();
+        self.runtime.spawn(async move {
+            node.transfer_leadership().await;
+            let mut poll_interval = tokio::time::interval(Duration::from_millis(5));
+            while jobs.get() > 0 {
+                poll_interval.tick().await;
+            }
+            if let Some(payment_worker) = payment_worker {
+                payment_worker.shutdown().await;
+            }
+            let node = Arc::into_inner(node).expect("finished jobs hold no reference to the node");
+            node.stop().await;
+            *state.borrow_mut() = NodeState::Stopped;
+        });
+        true
+    }
+
+    /// Drops the process's tasks. It must already be terminated, so that destructors have no external effect.
+    pub(crate) fn destroy(self) {
+        let SimProcess { runtime, host, state, payment_worker, .. } = self;
+        let _host_guard = node::simulation::enter(host);
+        runtime.shutdown();
+        drop((state, payment_worker));
+    }
+}

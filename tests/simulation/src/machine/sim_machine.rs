@@ -1,0 +1,178 @@
+//! A machine that persists across crashes and restarts of its node process.
+
+use std::cell::RefCell;
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use node::{Config, Env};
+use raft::disk::SimDisk;
+use raft::log::WriteMode;
+
+use super::host::{MachineTiming, SimHost};
+use super::liveness::{LiveProcesses, Liveness};
+use super::process::{NodeState, SimProcess};
+use crate::check::InvariantChecker;
+use crate::clock::SimClock;
+use crate::fault_stats::FaultHandle;
+use crate::network::{Dialer, SimNetwork};
+use crate::provider::SimProvider;
+
+/// How a process crashes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CrashKind {
+    /// `kill -9`: the machine stays up, so unsynced writes survive.
+    Kill,
+    /// Power loss: the seed decides what happens to unsynced writes.
+    PowerLoss(u64),
+}
+
+/// A simulated machine.
+pub(crate) struct SimMachine {
+    pub(crate) node: u64,
+    pub(crate) disk: SimDisk,
+    pub(crate) timing: Rc<MachineTiming>,
+    config: Config,
+    env: MachineEnv,
+    process: Option<SimProcess>,
+    liveness: Arc<Liveness>,
+    /// End of the current pause, and the fault that caused it.
+    paused_until: u64,
+    pause_fault: Option<FaultHandle>,
+    paused_ms: u64,
+}
+
+/// The environment shared by all machines.
+#[derive(Clone)]
+pub(crate) struct MachineEnv {
+    pub(crate) clock: SimClock,
+    pub(crate) network: SimNetwork,
+    pub(crate) processes: LiveProcesses,
+    pub(crate) checker: Rc<RefCell<InvariantChecker>>,
+    pub(crate) provider: Option<Rc<SimProvider>>,
+}
+
+impl SimMachine {
+    pub(crate) fn new(config: Config, timing: Rc<MachineTiming>, env: MachineEnv) -> SimMachine {
+        let disk = SimDisk::new();
+        let liveness = Liveness::new(disk.clone());
+        liveness.terminate("not started");
+        disk.kill();
+        let node = config.node;
+        SimMachine {
+            node,
+            disk,
+            timing,
+            config,
+            env,
+            process: None,
+            liveness,
+            paused_until: 0,
+            pause_fault: None,
+            paused_ms: 0,
+        }
+    }
+
+    /// Starts the node, which must not be running.
+    pub(crate) fn start(&mut self) {
+        assert!(self.process.is_none(), "node {} is already running", self.node);
+        self.env.network.reset_connections(self.node);
+        self.liveness = Liveness::new(self.disk.clone());
+        self.env.processes.register(self.node, Arc::clone(&self.liveness));
+        let MachineEnv { clock, network, processes, checker, provider } = self.env.clone();
+        let dialer = Dialer::new(self.node, Arc::clone(&self.liveness), processes, network);
+        let host = Rc::new(SimHost {
+            node: self.node,
+            clock,
+            timing: Rc::clone(&self.timing),
+            liveness: Arc::clone(&self.liveness),
+            checker,
+        });
+        let disk = self.disk.process();
+        disk.create_dir(Path::new("/")).expect("the disk has power");
+        let node_env = Env {
+            disk,
+            drive: WriteMode::Deferred,
+            on_fatal: SimProcess::on_fatal(&self.liveness),
+            transport: Arc::new(dialer.clone()),
+            tls: None,
+        };
+        self.env.checker.borrow_mut().on_process_start(self.node);
+        self.process = Some(SimProcess::start(host, node_env, &dialer, self.config.clone(), provider));
+    }
+
+    /// Advances time by one millisecond.
+    pub(crate) fn step(&mut self) {
+        let Some(process) = &mut self.process else { return };
+        if self.env.clock.now() < self.paused_until {
+            self.paused_ms += 1;
+            self.pause_fault.iter().for_each(FaultHandle::mark_effective);
+            return;
+        }
+        if self.paused_ms > 0 {
+            process.resume_after(std::mem::take(&mut self.paused_ms));
+        }
+        process.step();
+    }
+
+    /// Pauses the process until the time `until`.
+    pub(crate) fn pause(&mut self, until: u64, fault: FaultHandle) {
+        (self.paused_until, self.pause_fault) = (until, Some(fault));
+    }
+
+    /// Ends a pause.
+    pub(crate) fn resume(&mut self) {
+        (self.paused_until, self.pause_fault) = (0, None);
+    }
+
+    pub(crate) fn process(&self) -> Option<&SimProcess> {
+        self.process.as_ref()
+    }
+
+    /// Returns the liveness of the current or most recent process.
+    pub(crate) fn liveness(&self) -> &Arc<Liveness> {
+        &self.liveness
+    }
+
+    /// Returns whether a process exists and has not crashed.
+    pub(crate) fn is_up(&self) -> bool {
+        self.process.is_some() && self.liveness.is_alive()
+    }
+
+    /// Returns whether the node accepts requests.
+    pub(crate) fn is_serving(&self) -> bool {
+        self.is_up()
+            && self.process.as_ref().is_some_and(|process| matches!(process.state(), NodeState::Up(_)))
+    }
+
+    /// Returns whether a process has crashed and is not yet cleaned up.
+    pub(crate) fn has_crashed(&self) -> bool {
+        self.process.is_some() && !self.liveness.is_alive()
+    }
+
+    /// Returns the node's lifecycle state, or `None` if there is no process.
+    pub(crate) fn state(&self) -> Option<NodeState> {
+        self.process.as_ref().map(SimProcess::state)
+    }
+
+    /// Crashes and cleans up the process, if there is one. Returns whether it was up.
+    pub(crate) fn crash(&mut self, kind: CrashKind) -> bool {
+        let was_up = self.is_up();
+        self.liveness.terminate("killed by the simulation");
+        if let Some(process) = self.process.take() {
+            process.destroy();
+        }
+        self.resume();
+        self.paused_ms = 0;
+        self.env.network.stop_listening(self.node);
+        match kind {
+            CrashKind::Kill => {
+                self.disk.kill();
+                self.env.network.on_process_killed(self.node);
+            }
+            // Peers get no reset. Their connections stay silent until the machine restarts and resets them.
+            CrashKind::PowerLoss(seed) => self.disk.crash(seed),
+        }
+        was_up
+    }
+}

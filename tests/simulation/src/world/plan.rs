@@ -1,0 +1,212 @@
+//! The parameters that a seed fixes before a run: sizes and the enabled kinds of fault.
+//!
+//! Each run enables only a few kinds, which reaches states that a run with all of them never does (swarm
+//! testing).
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use node::{Config, Timing};
+
+use crate::network::address;
+use crate::provider::fault_script;
+use crate::rng::SimRng;
+
+/// A kind of fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum FaultKind {
+    /// `kill -9` of a node between two steps.
+    Kill,
+    /// `kill -9` just before an upcoming write, sync or rename.
+    KillBeforeDiskOp,
+    /// `kill -9` just before an upcoming message or response.
+    KillBeforeSend,
+    /// A machine loses power, immediately or before an upcoming disk operation.
+    PowerLoss,
+    /// A majority of the nodes, or all of them, crash at the same time.
+    CrashSeveral,
+    /// A node shuts down gracefully and restarts.
+    Restart,
+    /// A node's process is paused.
+    Pause,
+    /// A minority is partitioned from the other nodes.
+    Isolate,
+    /// A minority is partitioned in one direction only.
+    OneWay,
+    /// One node reaches all others, which cannot reach each other.
+    Bridge,
+    /// Links have high latency.
+    Delay,
+    /// Links lose segments, which arrive after retransmission.
+    Loss,
+    /// All connections of a node break.
+    Reset,
+    /// Syncs on one disk take seconds.
+    DiskStall,
+    /// A sync fails.
+    SyncFailure,
+    /// A disk is full.
+    DiskFull,
+    /// A wall clock is skewed by 30 seconds, an hour or a day, or is corrected.
+    WallClock,
+    /// The provider is unreachable.
+    ProviderUnreachable,
+    /// The provider link has a latency of seconds.
+    ProviderDelay,
+    /// The provider link loses requests and responses.
+    ProviderLoss,
+}
+
+const CLUSTER_FAULTS: [FaultKind; 17] = [
+    FaultKind::Kill,
+    FaultKind::KillBeforeDiskOp,
+    FaultKind::KillBeforeSend,
+    FaultKind::PowerLoss,
+    FaultKind::CrashSeveral,
+    FaultKind::Restart,
+    FaultKind::Pause,
+    FaultKind::Isolate,
+    FaultKind::OneWay,
+    FaultKind::Bridge,
+    FaultKind::Delay,
+    FaultKind::Loss,
+    FaultKind::Reset,
+    FaultKind::DiskStall,
+    FaultKind::SyncFailure,
+    FaultKind::DiskFull,
+    FaultKind::WallClock,
+];
+
+/// A single node has no links. It must also trust its wall clock after a restart, because it has no other.
+const SINGLE_NODE_FAULTS: [FaultKind; 9] = [
+    FaultKind::Kill,
+    FaultKind::KillBeforeDiskOp,
+    FaultKind::KillBeforeSend,
+    FaultKind::PowerLoss,
+    FaultKind::Restart,
+    FaultKind::Pause,
+    FaultKind::DiskStall,
+    FaultKind::SyncFailure,
+    FaultKind::DiskFull,
+];
+
+/// Faults that apply only to runs with a payment provider.
+const PROVIDER_FAULTS: [FaultKind; 3] =
+    [FaultKind::ProviderUnreachable, FaultKind::ProviderDelay, FaultKind::ProviderLoss];
+
+impl FaultKind {
+    /// Returns the name used in the report's counters.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            FaultKind::Kill => "kill",
+            FaultKind::KillBeforeDiskOp => "kill at the disk",
+            FaultKind::KillBeforeSend => "kill at an act",
+            FaultKind::PowerLoss => "power",
+            FaultKind::CrashSeveral => "several at once",
+            FaultKind::Restart => "restart",
+            FaultKind::Pause => "pause",
+            FaultKind::Isolate => "isolate",
+            FaultKind::OneWay => "one way",
+            FaultKind::Bridge => "bridge",
+            FaultKind::Delay => "delay",
+            FaultKind::Loss => "loss",
+            FaultKind::Reset => "reset",
+            FaultKind::DiskStall => "stalled disk",
+            FaultKind::SyncFailure => "sync fails",
+            FaultKind::DiskFull => "disk full",
+            FaultKind::WallClock => "wall clock",
+            FaultKind::ProviderUnreachable => "bank away",
+            FaultKind::ProviderDelay => "bank slow",
+            FaultKind::ProviderLoss => "bank loses",
+        }
+    }
+}
+
+/// The parameters of a run.
+#[derive(Clone, Debug)]
+pub(crate) struct RunPlan {
+    pub(crate) nodes: Vec<u64>,
+    pub(crate) shards: u16,
+    pub(crate) buyers: u64,
+    /// Duration of the fault injection phase.
+    pub(crate) fault_phase_ms: u64,
+    pub(crate) faults: Vec<FaultKind>,
+    /// Minimum and maximum time between faults, in milliseconds.
+    pub(crate) fault_interval: (u64, u64),
+    /// Multiplier for the maximum duration of a fault. In a few runs, faults last tens of seconds.
+    pub(crate) duration_factor: u64,
+    pub(crate) provider: Option<ProviderPlan>,
+    segment_bytes: u32,
+    cache_bytes: usize,
+    snapshot_log_bytes: u64,
+    kept_entries: u64,
+}
+
+/// The payment provider parameters of a run.
+#[derive(Clone, Debug)]
+pub(crate) struct ProviderPlan {
+    /// Faults inside the provider simulator.
+    pub(crate) fault_script: String,
+    /// Whether nodes may time out calls that the provider is still processing.
+    pub(crate) has_short_timeouts: bool,
+}
+
+impl ProviderPlan {
+    fn random(rng: &SimRng) -> ProviderPlan {
+        ProviderPlan { fault_script: fault_script(rng), has_short_timeouts: rng.percent(50) }
+    }
+}
+
+/// Percentage of runs with long faults, and the duration multiplier in those runs.
+const LONG_FAULTS_PERCENT: u64 = 10;
+const LONG_FAULTS_FACTOR: u64 = 8;
+
+impl RunPlan {
+    pub(crate) fn random(rng: &SimRng, nodes: u64) -> RunPlan {
+        let possible: &[FaultKind] = if nodes == 1 { &SINGLE_NODE_FAULTS } else { &CLUSTER_FAULTS };
+        let mut faults: BTreeSet<FaultKind> = BTreeSet::new();
+        let kinds = rng.in_range(2..=7);
+        while (faults.len() as u64) < kinds {
+            faults.insert(*rng.choose(possible));
+        }
+        let provider = rng.percent(50).then(|| ProviderPlan::random(rng));
+        if provider.is_some() {
+            faults.extend(PROVIDER_FAULTS.iter().filter(|_| rng.percent(40)));
+        }
+        let min_interval = *rng.choose(&[150, 400, 1_000]);
+        let duration_factor = if rng.percent(LONG_FAULTS_PERCENT) { LONG_FAULTS_FACTOR } else { 1 };
+        RunPlan {
+            nodes: (1..=nodes).collect(),
+            shards: u16::try_from(rng.in_range(1..=3)).expect("the shard count fits in u16"),
+            buyers: rng.in_range(10..=40),
+            fault_phase_ms: rng.in_range(8_000..=20_000) * duration_factor.min(3),
+            duration_factor,
+            faults: faults.into_iter().collect(),
+            fault_interval: (min_interval, min_interval * 4),
+            provider,
+            segment_bytes: *rng.choose(&[64 << 10, 128 << 10, 1 << 20]),
+            cache_bytes: *rng.choose(&[4 << 10, 64 << 10, 4 << 20]),
+            snapshot_log_bytes: *rng.choose(&[4 << 10, 16 << 10, 64 << 10, 1 << 20]),
+            kept_entries: *rng.choose(&[0, 4, 32, Config::RETAINED_ENTRIES]),
+        }
+    }
+
+    /// Returns the configuration of `node`.
+    pub(crate) fn node_config(&self, node: u64) -> Config {
+        let millis = Duration::from_millis;
+        Config {
+            cluster: "simulated".to_owned(),
+            node,
+            http: String::new(),
+            members: self.nodes.iter().map(|&node| (node, address(node).to_string())).collect(),
+            shards: self.shards,
+            data: "/data".into(),
+            timing: Timing { heartbeat: millis(50), election_min: millis(150), election_max: millis(300) },
+            segment_bytes: self.segment_bytes,
+            cache_bytes: self.cache_bytes,
+            snapshot_log_bytes: self.snapshot_log_bytes,
+            retained_entries: self.kept_entries,
+            rules: engine::RULES,
+        }
+    }
+}
