@@ -106,9 +106,18 @@ impl Item {
             within(seconds?, 1..=limits::HOLD_MAX.0 / 1_000)
         })?;
         let name = record.parse("name", |name| {
-            let separator = if options.is_empty() { "" } else { " - " };
-            checked::<engine::Name>(&text::single_line(&format!("{name}{separator}{}", options.join(" / "))))
+            let variant = options.join(" / ");
+            let name = if variant.is_empty() || variant == name {
+                name.to_owned()
+            } else {
+                format!("{name} - {variant}")
+            };
+            checked::<engine::Name>(&text::single_line(&name))
         })?;
+        if record.text("price").is_some_and(|price| price.starts_with('{')) {
+            let remedy = r#"must be a number, or an object with whole minor units like {"amount": 1999, "currency": "eur"}"#;
+            return Err(("price", remedy.to_owned()));
+        }
         let sku = record.parse("sku", sku)?;
         let mut warnings = Vec::new();
         if record.kind("sku") == Some(Kind::Number) {

@@ -146,6 +146,19 @@ impl<'a> Planner<'a> {
                         ),
                     ))
                 }
+                // The SKU merely looks like this product's id.
+                Some(Product { id, sku: None, name, .. })
+                    if !item.id_is_explicit
+                        && item.sku.is_some()
+                        && item.fields.get("name").is_some_and(|own| own != name) =>
+                {
+                    Err((
+                        "sku",
+                        format!(
+                            "its id {id} belongs to {name:?}; if it is the same product, run `product update {id} --sku` first, otherwise change the SKU or give an id"
+                        ),
+                    ))
+                }
                 // An archived product must not go on sale again under a derived id.
                 None if !item.id_is_explicit => Ok(by_sku.first().copied()),
                 _ => Ok(by_id),
@@ -332,10 +345,15 @@ impl<'a> Planner<'a> {
                 ("on_hand", units + sold, Some(sold))
             }
         };
+        let is_outdated = expected_sold.is_some_and(|sold| sold != stock.sold);
         if total == stock.total {
+            // Not an error, so that an interrupted import can be run again during a sale.
+            if is_outdated {
+                item.warnings.push("expected_sold is outdated, but the stock needs no change");
+            }
             return Ok(None);
         }
-        if expected_sold.is_some_and(|sold| sold != stock.sold) {
+        if is_outdated {
             return Err((
                 "expected_sold",
                 format!("{} units are sold by now; count the stock again", stock.sold),

@@ -67,7 +67,7 @@ fn detect(bytes: &[u8]) -> &'static Encoding {
 }
 
 /// Normalizes to NFC, so that `ö` is the same SKU whether it was saved as one code point or two.
-pub(crate) fn nfc(text: &str) -> Cow<'_, str> {
+pub fn nfc(text: &str) -> Cow<'_, str> {
     icu_normalizer::ComposingNormalizerBorrowed::new_nfc().normalize(text)
 }
 

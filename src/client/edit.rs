@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Map, Value, json};
 
 use super::fields::{self, Fields};
-use super::{Call, Error, Target, path, product};
+use super::{Api, Call, Error, Target, path, product};
 use crate::output;
 
 /// Arguments of `product put`.
@@ -73,6 +73,7 @@ impl Precondition {
 
 pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     let mut body = body(&args.fields, args.file.as_deref())?;
+    let shown = body.clone();
     // Released servers reject the read-only fields that `product show --json` prints.
     if let Some(members) = body.as_object_mut() {
         members.retain(|name, _| !catalog::product::READ_ONLY.contains(&name.as_str()));
@@ -80,11 +81,58 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     if let Some(stock) = args.stock {
         body["stock"] = stock.into();
     }
-    if args.paused {
+    if args.paused || (shown["status"] == "paused" && body.get("paused").is_none()) {
         body["paused"] = true.into();
     }
     let call = Call::put(path::product_path(&args.id, ""), body);
-    write(&args.target, &args.id, args.precondition.apply(call)).await
+    let call = if args.precondition.if_match.is_none() && shown.get("id").is_some() {
+        guard_shown(&args, &shown, call).await?
+    } else {
+        args.precondition.apply(call)
+    };
+    write(&args.target, &args.id, call).await
+}
+
+/// Makes the put of a `product show --json` file conditional, so that it cannot overwrite another product or undo
+/// a later edit.
+async fn guard_shown(args: &PutArgs, shown: &Value, call: Call) -> Result<Call, Error> {
+    let id = &args.id;
+    let Some(current) = find(&args.target.api()?, id).await? else {
+        return Ok(call.header("If-None-Match", "*"));
+    };
+    let refuse = |cause: String| {
+        Error::Usage(format!(
+            "{cause}; edit the output of `flashsale product show {id} --json`, or pass --if-match '*' to overwrite it"
+        ))
+    };
+    if shown["id"] != current["id"] {
+        return Err(refuse(format!(
+            "the file describes the product {}, and {id} already exists",
+            shown["id"]
+        )));
+    }
+    let revision = &current["revision"];
+    if shown.get("revision").is_some_and(|shown| shown != revision) {
+        return Err(refuse(format!(
+            "the file has revision {}, but {id} is at {revision}",
+            shown["revision"]
+        )));
+    }
+    if current["status"] == "paused" && shown["status"] != "paused" && shown["paused"] != false {
+        output::note(format_args!(
+            "warning: {id} stays paused; run `flashsale product resume {id}` to resume it"
+        ));
+    }
+    Ok(call.header("If-Match", format!("\"{revision}\"")))
+}
+
+async fn find(api: &Api, id: &str) -> Result<Option<Value>, Error> {
+    match api.call(Call::get(path::product_path(id, ""))).await {
+        Ok(reply) => Ok(Some(reply.body)),
+        // Either the product is new, or the write fails too and reports the cause.
+        Err(Error::Refused { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 pub(super) async fn update(args: UpdateArgs) -> Result<(), Error> {
@@ -116,12 +164,7 @@ fn body(fields: &Fields, file: Option<&Path>) -> Result<Value, Error> {
 /// API response.
 pub(super) async fn write(target: &Target, id: &str, call: Call) -> Result<(), Error> {
     let api = target.api()?;
-    let old = match api.call(Call::get(path::product_path(id, ""))).await {
-        Ok(reply) => Some(reply.body),
-        // Either the product is new, or the write fails too and reports the cause.
-        Err(Error::Refused { .. }) => None,
-        Err(error) => return Err(error),
-    };
+    let old = find(&api, id).await?;
     let reply = api.call(call).await?;
     let new = &reply.body;
     let summary = match old.as_ref().map(|old| catalog::product::changes(old, new)) {

@@ -155,6 +155,10 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Put(args) => edit::put(args).await,
         Command::Update(args) => edit::update(args).await,
         Command::List { sku, group, limit, after, target } => {
+            let sku = match sku {
+                Some(sku) => Some(stored_sku(&target, sku).await?),
+                None => None,
+            };
             let call = Call::get("/v1/products").query("limit", limit.map(|limit| limit.to_string()));
             target
                 .call_and_print(call.query("after", after).query("sku", sku).query("group", group), list)
@@ -186,6 +190,16 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             target.call_and_print(precondition.apply(Call::post(path(&id, "/archive"), None)), show).await
         }
     }
+}
+
+/// Returns the spelling of `sku` to search for. Imports store Unicode NFC, while the API stores what it is given.
+async fn stored_sku(target: &Target, sku: String) -> Result<String, Error> {
+    let normalized = catalog::text::nfc(&sku).into_owned();
+    if normalized == sku {
+        return Ok(sku);
+    }
+    let exact = target.api()?.call(Call::get("/v1/products").query("sku", Some(sku.clone()))).await?;
+    Ok(if exact.body["data"][0].is_null() { normalized } else { sku })
 }
 
 fn list(products: List<Product>) -> String {

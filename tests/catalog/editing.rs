@@ -41,6 +41,7 @@ async fn input_is_accepted_as_merchants_write_it() {
             cluster::until("only that product is listed", Duration::from_secs(30), is_listed).await;
         }
     }
+    shop.expect("product list --sku Gro\u{308}ße-M", 0, "b1.x");
 }
 
 #[tokio::test]
@@ -69,19 +70,20 @@ async fn update_keeps_other_fields_and_put_reports_what_it_resets() {
 async fn a_shown_product_can_be_edited_and_put() {
     let shop = Shop::start(1).await;
     shop.json(&format!("product put bell {FIELDS} --sku B --paused"));
-    let shown = shop.json("product show bell").to_string();
-    let utf16 = format!("\u{feff}{}", shown.replace("Bell", "Gong"))
-        .encode_utf16()
-        .flat_map(u16::to_le_bytes)
-        .collect();
-    for (name, bytes) in [
-        ("Horn", shown.replace("Bell", "Horn").into_bytes()),
-        ("Bell", format!("\u{feff}{shown}").into_bytes()),
-        ("Gong", utf16),
-    ] {
-        let product = shop.json(&format!("product put bell --file {}", shop.file(bytes)));
-        assert_eq!([&product["name"], &product["sku"], &product["status"]], [name, "B", "paused"]);
+    let show = || shop.json("product show bell").to_string();
+    let encodings: [fn(String) -> Vec<u8>; 3] = [
+        String::into_bytes,
+        |text| format!("\u{feff}{text}").into_bytes(),
+        |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
+    ];
+    for ((old, new), encode) in
+        [("Bell", "Horn"), ("Horn", "Gong"), ("Gong", "Bell")].into_iter().zip(encodings)
+    {
+        let file = shop.file(encode(show().replace(old, new)));
+        let product = shop.json(&format!("product put bell --file {file}"));
+        assert_eq!([&product["name"], &product["sku"], &product["status"]], [new, "B", "paused"]);
     }
+    let shown = show();
     shop.expect(&format!("product put bell --price 1 --file {}", shop.file(shown)), 2, "cannot be used with");
 }
 
@@ -119,4 +121,27 @@ async fn groups_change_together_and_preconditions_are_enforced() {
         shop.expect(&format!("product {command} bells --if-match 99"), 1, "412");
     }
     shop.expect("product pause --group bell --if-match 1", 2, "--if-match");
+}
+
+#[tokio::test]
+async fn a_shown_product_cannot_undo_an_edit_or_overwrite_another_product() {
+    let shop = Shop::start(1).await;
+    let shown = shop.json(&format!("product put bell {FIELDS} --sku B")).to_string();
+    shop.json(&format!("product put horn {FIELDS} --sku H"));
+    let file = shop.file(&shown);
+    shop.expect(&format!("product put horn --file {file}"), 2, "horn already exists");
+    assert_eq!(shop.json("product show horn")["sku"], "H");
+
+    shop.json("product schedule bell --opens-at 2130-01-01T00:00:00Z");
+    shop.expect(&format!("product put bell --file {file}"), 2, "has revision 1, but bell is at 2");
+    assert_eq!(shop.json("product show bell")["status"], "scheduled");
+    assert_eq!(shop.json(&format!("product put bell --if-match * --file {file}"))["status"], "open");
+
+    let open = shop.json("product show bell").to_string();
+    let file = shop.file(open.replace("\"open\"", "\"paused\""));
+    for id in ["bell", "copy"] {
+        assert_eq!(shop.json(&format!("product put {id} --file {file}"))["status"], "paused");
+    }
+    let file = shop.file(shop.json("product show bell").to_string().replace("\"paused\"", "\"open\""));
+    shop.expect(&format!("product put bell --file {file}"), 0, "bell stays paused");
 }

@@ -249,3 +249,25 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_sheet_with_groups_is_plain_despite_a_regular_price() {
+    assert_eq!(column(&plan("sku,name,regular price,stock,group\ns,A,1,1,tee"), "/id"), json!(["tee.s"]));
+}
+
+#[test]
+fn an_option_that_repeats_the_title_is_not_appended() {
+    let file = "Handle,Title,Option1 Value,Variant Price,Variant Inventory Qty\nwrench,Wrench,Wrench,5,1";
+    assert_eq!(column(&plan(file), "/product/name"), json!(["Wrench"]));
+}
+
+#[test]
+fn a_json_price_object_needs_whole_minor_units() {
+    let priced = |amount| {
+        plan(format!(
+            r#"{{"sku": "a", "name": "A", "stock": 1, "price": {{"amount": {amount}, "currency": "eur"}}}}"#
+        ))
+    };
+    assert_eq!(column(&priced("1999.0"), "/product/price/amount"), json!([1999]));
+    assert_invalid(&priced("19.99"), 1, "price", "whole minor units");
+}

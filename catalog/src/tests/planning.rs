@@ -124,6 +124,7 @@ fn stock_is_set_only_within_what_is_uncommitted() {
     assert_invalid(&set("4,", StockIs::Total), 2, "stock", "2 held and 3 sold");
     assert_invalid(&set("1,", StockIs::OnHand), 2, "stock", "2 held and 3 sold");
     assert_invalid(&set("20,1", StockIs::OnHand), 2, "expected_sold", "3 units are sold");
+    assert_warns(&set("10,1", StockIs::Total), "expected_sold is outdated");
 }
 
 #[test]
@@ -137,4 +138,15 @@ fn a_row_cannot_change_the_wrong_product() {
     };
     assert_invalid(&with_second("open"), 2, "sku", "both have this SKU");
     assert_eq!(column(&with_second("archived"), "/id"), json!(["y"]));
+}
+
+#[test]
+fn a_sku_does_not_take_over_a_product_with_that_id() {
+    let import = |file| {
+        let product = Product { sku: None, ..existing("mug", "open") };
+        try_plan(file, Options::default(), &[product]).expect("a plan")
+    };
+    assert_invalid(&import("sku,name\nmug,Other"), 2, "sku", "belongs to");
+    assert_eq!(column(&import("sku,name\nmug,A"), "/patch"), json!([{"sku": "mug"}]));
+    assert_eq!(column(&import("id,sku,name\nmug,mug,Other"), "/patch/name"), json!(["Other"]));
 }

@@ -74,7 +74,7 @@ pub(crate) struct ProductForm {
     paused: Option<bool>,
     // Read-only fields, accepted so that a client can send back a product that it retrieved.
     #[schema(ignore, value_type = Option<String>)]
-    id: Option<IgnoredAny>,
+    id: Option<String>,
     #[schema(ignore, value_type = Option<String>)]
     status: Option<IgnoredAny>,
     #[schema(ignore, value_type = Option<String>)]
@@ -153,6 +153,17 @@ impl Form for ProductForm {
 }
 
 impl ProductForm {
+    /// Refuses the JSON of another product, which would overwrite this one's name, price and SKU.
+    pub(crate) fn check_id(self, id: &str) -> Result<ProductForm, Problem> {
+        if self.id.as_ref().is_some_and(|own| own != id) {
+            return Err(Problem::invalid(
+                "`id` differs from the id in the path; correct the path, or remove the read-only fields to copy \
+                 the product",
+            ));
+        }
+        Ok(self)
+    }
+
     pub(crate) fn validate(self) -> Result<ProductInput, Problem> {
         self.check_read_only()?;
         let image_url = parse_clearable::<ImageUrl>("image_url", &self.image_url)?;

@@ -32,7 +32,7 @@ pub(crate) async fn put<P: Ports>(
 ) -> Result<Response, Problem> {
     let mut call = new_call(&context, request);
     check_addressable(&id)?;
-    let input = call.parse_body::<ProductForm>().await?.validate()?;
+    let input = call.parse_body::<ProductForm>().await?.check_id(&id)?.validate()?;
     let precondition = Precondition::from_headers(&call.headers)?;
     context.identity.authorize_operator(&call.headers, Role::Admin)?;
     price_limits::check(context.ports.payments(), &input.description)?;

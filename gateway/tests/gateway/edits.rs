@@ -71,6 +71,7 @@ async fn put_keeps_omitted_details() {
         shop.put_product("phone", json!({ "sku": null, "metadata": null })).await.assert_status(200);
     assert_eq!(summary(&cleared), json!([null, "Text", {}, "paused", 1]));
     assert_eq!(summary(&shop.put_product("phone", kept.clone()).await.assert_status(200)), summary(&kept));
+    shop.put_product("other", kept).await.assert_detail(400, "invalid_request", &["`id` differs"]);
 }
 
 #[tokio::test]
