@@ -7,7 +7,6 @@ mod fixture;
 mod names;
 mod openapi;
 // Shares this binary and its CLI runner, because each test binary adds link time.
-#[path = "../orders/mod.rs"]
 mod orders;
 mod sale;
 mod upgrade;

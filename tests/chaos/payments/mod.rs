@@ -1,7 +1,7 @@
 //! Payments under node failures: between each provider call and its commit, and at random times combined with
 //! provider faults.
 
-#[path = "../../payments/sale.rs"]
+#[path = "../../e2e/payments/sale.rs"]
 mod sale;
 
 mod buyers;

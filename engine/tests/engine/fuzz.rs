@@ -1,0 +1,216 @@
+//! Checks that the decoders never panic on arbitrary input, and that their memory use is linear in its size.
+//!
+//! Runs the fuzz targets of `engine/fuzz` on mutated samples and random bytes. A failure prints its seed.
+//! `FUZZ_SEED` sets the first seed, and `FUZZ_CASES` the number of cases.
+
+#[path = "../../fuzz/entry.rs"]
+mod entry;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use allocation_counter::measure;
+use engine::command::{
+    ActivateRules, AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, Reserve, SaveProduct,
+    StatusChange, StockChange,
+};
+use engine::{
+    Batch, Command, Details, Extension, LogTime, Metadata, Outcome, ProductId, Proposal, RULES, Shard, codec,
+};
+
+use crate::sample;
+
+/// A decoder's peak memory allowance per input byte. See `codec::decode`.
+const BYTES_PER_INPUT_BYTE: usize = 128;
+/// The fixed allowance for any input.
+const BASE_BYTES: usize = 32 * 1_024;
+/// The loader's extra allowance, for an empty shard's indexes and the first chunks of its arrays.
+const LOADER_BYTES: usize = 512 * 1_024;
+
+#[test]
+fn command_and_batch_decoders_never_panic() {
+    run(&batches(), |bytes| {
+        let (command, batch) = (bounded(bytes, 0, entry::command), bounded(bytes, 0, entry::batch));
+        batch.iter().for_each(entry::apply);
+        command.is_some() || batch.is_some()
+    });
+}
+
+#[test]
+fn snapshot_loader_never_panics() {
+    let samples = [sample::shard(), sample::shard_with_payments(), catalog_shard()]
+        .map(|shard| entry::framed(&sample::chunks(&shard)));
+    run(&samples, |bytes| {
+        let loaded = bounded(bytes, LOADER_BYTES, entry::snapshot);
+        loaded.iter().for_each(entry::check);
+        loaded.is_some()
+    });
+}
+
+/// The decoder's allocation limits must accept valid input even in the worst case: the smallest commands, in
+/// batches just below and above each limit's maximum input length.
+#[test]
+fn smallest_commands_decode_at_any_batch_length() {
+    let smallest = Proposal { not_after: LogTime(0), ..Proposal::new(Command::ResumeProduct(product())) };
+    let batch = |count| Batch { now: LogTime(0), rules: RULES, proposals: vec![smallest.clone(); count] };
+    let command_len = codec::encode(&batch(2)).len() - codec::encode(&batch(1)).len();
+    for longest in [0x400, 0x1000, 0x4000, 0x1_0000] {
+        for count in longest / command_len - 4..=longest / command_len + 1 {
+            let bytes = codec::encode(&batch(count));
+            assert_eq!(codec::decode(&bytes).as_ref(), Ok(&batch(count)), "{} bytes", bytes.len());
+        }
+    }
+}
+
+fn product() -> ProductId {
+    "x".parse().expect("a product")
+}
+
+/// Runs `decodes` on mutated samples. Asserts that it never panics and rejects at least one input.
+fn run(samples: &[Vec<u8>], decodes: impl Fn(&[u8]) -> bool) {
+    samples.iter().for_each(|sample| assert!(decodes(sample), "unmodified samples should decode"));
+    let (first, cases) = (env_number("FUZZ_SEED", 1), env_number("FUZZ_CASES", 30_000));
+    let mut errors = 0;
+    for seed in first..first + cases {
+        let mut random = Random(seed);
+        let bytes = random.input(samples);
+        let value = catch_unwind(AssertUnwindSafe(|| decodes(&bytes)));
+        let Ok(value) = value else {
+            panic!("reproduce with FUZZ_SEED={seed} FUZZ_CASES=1; input: {bytes:02x?}")
+        };
+        errors += u64::from(!value);
+    }
+    assert!(errors > 0, "no input was rejected");
+}
+
+/// Runs `decode` and asserts that its peak memory stays within the common allowance plus `extra`.
+fn bounded<T>(bytes: &[u8], extra: usize, decode: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
+    let mut value = None;
+    let used = measure(|| value = decode(bytes)).bytes_max;
+    let limit = (extra + BASE_BYTES + BYTES_PER_INPUT_BYTE * bytes.len()) as u64;
+    assert!(used <= limit, "decoding {} bytes allocated {used} bytes", bytes.len());
+    value
+}
+
+fn env_number(variable: &str, default: u64) -> u64 {
+    let text = std::env::var_os(variable).and_then(|text| text.into_string().ok());
+    text.map_or(default, |text| text.parse().expect("a number"))
+}
+
+/// Returns encoded samples: each command alone and in its own batch, an empty batch, and a batch of all
+/// commands.
+fn batches() -> Vec<Vec<u8>> {
+    let batch =
+        |proposals| codec::encode(&Batch { now: LogTime(1_795_737_600_000), rules: RULES, proposals });
+    let all = sample::commands()
+        .into_iter()
+        .chain(sample::payments())
+        .chain(catalog())
+        .map(Proposal::new)
+        .collect::<Vec<_>>();
+    let singles =
+        all.iter().flat_map(|proposal| [codec::encode(&proposal.command), batch(vec![proposal.clone()])]);
+    singles.chain([batch(Vec::new()), batch(all.clone())]).collect()
+}
+
+/// Commands that use every field and variant added by rules 2.
+fn catalog() -> Vec<Command> {
+    let metadata = Metadata::new([("city".to_owned(), "Köln".to_owned())].into()).expect("metadata");
+    let (sku, description, image_url) =
+        ("Größe M".parse().ok(), "a\nb".parse().ok(), "https://a/b".parse().ok());
+    let details = Details { sku, description, image_url, metadata: metadata.clone() };
+    let upgrade = |command| match command {
+        Command::PutProduct(put) => {
+            Command::SaveProduct(Box::new(SaveProduct { put: *put, details: details.clone(), paused: None }))
+        }
+        Command::Reserve(reserve) => {
+            Command::Reserve(Reserve { metadata: Extension(metadata.clone()), ..reserve })
+        }
+        Command::PauseProduct(product) => {
+            Command::ChangeStatus(ChangeStatus { product, change: StatusChange::Pause, if_revision: 1 })
+        }
+        Command::AdjustStock(AdjustStock { id, product, reason, .. }) => {
+            let change = StockChange::OnHand(30);
+            Command::ChangeStock(Box::new(ChangeStock {
+                id,
+                product,
+                change,
+                reason,
+                expected_sold: None,
+                if_revision: Some(1),
+            }))
+        }
+        other => other,
+    };
+    let change = GroupChange { paused: Some(true), opens_at: Some(LogTime(1)), closes_at: Some(None) };
+    let group = Command::ChangeGroup(ChangeGroup { group: "shoe".parse().expect("a group"), change });
+    sample::commands().into_iter().map(upgrade).chain([group]).collect()
+}
+
+fn catalog_shard() -> Shard {
+    let mut commands = catalog();
+    commands.insert(1, Command::ActivateRules(ActivateRules { version: RULES }));
+    let (mut shard, mut outcomes) = (Shard::new(sample::SHARD), Vec::new());
+    for command in commands {
+        let batch = Batch {
+            now: LogTime(1_795_737_600_000),
+            rules: shard.rules(),
+            proposals: vec![Proposal::new(command)],
+        };
+        shard.apply_without_events(&batch, &mut outcomes);
+    }
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
+    shard
+}
+
+/// A splitmix64 random number generator.
+struct Random(u64);
+
+impl Random {
+    fn below(&mut self, bound: usize) -> usize {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let a = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let b = (a ^ (a >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        usize::try_from((b ^ (b >> 31)) >> 33).unwrap_or(0) % bound.max(1)
+    }
+
+    fn byte(&mut self) -> u8 {
+        /// Small lengths, varint markers and their boundary values.
+        const INTERESTING: [u8; 10] = [0, 1, 2, 127, 128, 250, 251, 252, 253, 255];
+        if self.below(2) == 0 {
+            INTERESTING[self.below(10)]
+        } else {
+            u8::try_from(self.below(256)).unwrap_or(0)
+        }
+    }
+
+    /// Returns a sample with a few mutations or, one time in eight, random bytes.
+    fn input(&mut self, samples: &[Vec<u8>]) -> Vec<u8> {
+        if self.below(8) == 0 {
+            return (0..self.below(300)).map(|_| self.byte()).collect();
+        }
+        let mut bytes = samples[self.below(samples.len())].clone();
+        (0..=self.below(4)).for_each(|_| self.mutate(&mut bytes, samples));
+        bytes
+    }
+
+    fn mutate(&mut self, bytes: &mut Vec<u8>, samples: &[Vec<u8>]) {
+        let at = self.below(bytes.len());
+        match self.below(6) {
+            _ if bytes.is_empty() => bytes.push(self.byte()),
+            0 => bytes.truncate(at),
+            1 => bytes[at] ^= 1 << self.below(8),
+            2 => bytes[at] = self.byte(),
+            3 => bytes.insert(at, self.byte()),
+            4 => {
+                let to = (at + self.below(16)).min(bytes.len());
+                bytes.drain(at..to);
+            }
+            _ => {
+                let other = &samples[self.below(samples.len())];
+                let from = self.below(other.len());
+                let to = (from + self.below(200)).min(other.len());
+                bytes.splice(at..at, other[from..to].iter().copied());
+            }
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Format compatibility: samples of every released encoding, stored as hex lines, must stay readable.
+//!
+//! Never regenerate a sample. A layout change needs a new format byte in `engine::codec` and a new sample
+//! next to the old ones; `WRITE_SAMPLES=1` writes missing samples. Snapshots include the state hash, so the
+//! samples pin that too.
+
+use std::path::{Path, PathBuf};
+
+use engine::{Batch, INITIAL_RULES, Loader, LogTime, Proposal, Shard, codec};
+
+use crate::sample::{SHARD, chunks, commands, payments, shard, shard_with_payments};
+
+#[test]
+fn reads_format_1_batch() {
+    let proposals = commands().into_iter().map(Proposal::new).collect();
+    let batch = Batch { now: LogTime(1_795_737_600_000), rules: INITIAL_RULES, proposals };
+    let stored = read_sample("batch-1.hex", || vec![codec::encode(&batch)]);
+    assert_eq!(codec::decode(&stored[0]), Ok(batch));
+}
+
+#[test]
+fn reads_format_1_batch_with_payments() {
+    let proposals = payments().into_iter().map(Proposal::new).collect();
+    let batch = Batch { now: LogTime(1_795_737_600_000), rules: INITIAL_RULES, proposals };
+    let stored = read_sample("batch-1-payments.hex", || vec![codec::encode(&batch)]);
+    assert_eq!(codec::decode(&stored[0]), Ok(batch));
+}
+
+#[test]
+fn reads_format_1_snapshot() {
+    let stored = read_sample("snapshot-1.hex", || chunks(&shard()));
+    assert_eq!(load(&stored).hash(), shard().hash());
+    assert_eq!(stored, chunks(&shard()), "the encoding without provider payments must not change");
+}
+
+#[test]
+fn reads_format_1_snapshot_with_payments() {
+    let stored = read_sample("snapshot-1-payments.hex", || chunks(&shard_with_payments()));
+    let (loaded, shard) = (load(&stored), shard_with_payments());
+    assert_eq!(loaded.hash(), shard.hash());
+    assert!(loaded.tasks(None).eq(shard.tasks(None)));
+}
+
+fn load(chunks: &[Vec<u8>]) -> Shard {
+    let mut loader = Loader::new(SHARD);
+    chunks.iter().for_each(|chunk| loader.feed(chunk).expect("the sample should load"));
+    loader.finish().expect("the sample should load")
+}
+
+fn read_sample(name: &str, make: impl FnOnce() -> Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+    let path = path(name);
+    if !path.exists() && std::env::var_os("WRITE_SAMPLES").is_some() {
+        let lines = make().iter().map(|bytes| hex(bytes)).collect::<String>();
+        std::fs::write(&path, lines).expect("failed to write the sample");
+    }
+    let text = std::fs::read_to_string(&path).expect("failed to read the sample");
+    text.lines().map(unhex).collect()
+}
+
+fn path(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples").join(name)
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).chain(["\n".to_owned()]).collect()
+}
+
+fn unhex(line: &str) -> Vec<u8> {
+    let digits = |at: usize| u8::from_str_radix(&line[at..at + 2], 16).expect("hexadecimal digits");
+    (0..line.len()).step_by(2).map(digits).collect()
+}

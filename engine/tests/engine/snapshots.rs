@@ -1,0 +1,201 @@
+//! Loading a corrupt, truncated, reordered or foreign snapshot returns an error or an identical state, and
+//! never panics.
+
+use engine::command::{ActivateRules, InitShard};
+use engine::lists::{self, Filter, ShardLists};
+use engine::snapshot::Error;
+use engine::{
+    Batch, Command, INITIAL_RULES, Loader, LogTime, Proposal, Query, Shard, ShardId, ShardResponse, codec,
+};
+
+use crate::sample::{SHARD, chunks, shard_with_payments as shard};
+
+fn load(chunks: &[Vec<u8>]) -> Result<Shard, Error> {
+    let mut loader = Loader::new(SHARD);
+    for chunk in chunks {
+        loader.feed(chunk)?;
+    }
+    loader.finish()
+}
+
+fn without(chunks: &[Vec<u8>], index: usize) -> Vec<Vec<u8>> {
+    let mut chunks = chunks.to_vec();
+    chunks.remove(index);
+    chunks
+}
+
+#[test]
+fn snapshot_round_trips() {
+    let shard = shard();
+    let loaded = load(&chunks(&shard)).expect("a fresh snapshot should load");
+    assert_eq!(loaded.hash(), shard.hash());
+    assert_eq!(loaded.recomputed_hash(), shard.hash());
+    assert_eq!(loaded.event_sequence(), shard.event_sequence());
+    assert_eq!(loaded.next_deadline(), shard.next_deadline());
+    assert!(loaded.products().eq(shard.products()));
+    assert_eq!(loaded.snapshot().audit(None), shard.snapshot().audit(None));
+    assert_eq!(loaded.snapshot().audit_payments(None), shard.snapshot().audit_payments(None));
+    assert_eq!(loaded.alarms(), shard.alarms());
+    assert!(loaded.tasks(None).eq(shard.tasks(None)));
+    assert!(shard.tasks(None).count() > 4);
+}
+
+#[test]
+fn loaded_shard_reports_open_sagas_once() {
+    let mut loaded = load(&chunks(&shard())).expect("a fresh snapshot should load");
+    let changed = loaded.take_changed_tasks();
+    let open = changed.into_iter().filter(|saga| !saga.tasks.is_empty()).collect::<Vec<_>>();
+    assert_eq!(open, loaded.tasks(None).collect::<Vec<_>>());
+    assert!(loaded.take_changed_tasks().is_empty());
+}
+
+#[test]
+fn listed_views_match_queries() {
+    let shard = shard();
+    let lists = ShardLists::new(shard.snapshot());
+    for view in lists::reservations([&lists], &Filter::default(), None, usize::MAX).items {
+        let response = shard.query(&Query::Reservation(view.id, None));
+        assert_eq!(response, Ok(ShardResponse::Reservation(Box::new(view))));
+    }
+    for view in lists::orders([&lists], &Filter::default(), None, usize::MAX).items {
+        assert_eq!(shard.query(&Query::Order(view.id, None)), Ok(ShardResponse::Order(Box::new(view))));
+    }
+}
+
+#[test]
+fn loaded_shard_reports_products_once() {
+    let mut loaded = load(&chunks(&shard())).expect("a fresh snapshot should load");
+    let all = loaded.products().map(|view| view.id).collect::<Vec<_>>();
+    let mut changed = loaded.take_changed_products().into_iter().map(|view| view.id).collect::<Vec<_>>();
+    changed.sort();
+    assert_eq!(changed, all);
+    assert!(loaded.take_changed_products().is_empty());
+}
+
+#[test]
+fn every_bit_flip_is_detected() {
+    let shard = shard();
+    let chunks = chunks(&shard);
+    let mut undetected = 0;
+    for (index, chunk) in chunks.iter().enumerate() {
+        for at in 0..chunk.len() {
+            for bit in 0..8 {
+                let mut corrupted = chunks.clone();
+                corrupted[index][at] ^= 1 << bit;
+                if let Ok(loaded) = load(&corrupted) {
+                    assert_eq!(loaded.recomputed_hash(), shard.hash(), "chunk {index}, byte {at}, bit {bit}");
+                    undetected += 1;
+                }
+            }
+        }
+    }
+    assert_eq!(undetected, 0, "every bit flip in this sample should be detected");
+}
+
+#[test]
+fn feeding_after_an_error_does_not_panic() {
+    let chunks = chunks(&shard());
+    for index in 0..chunks.len() {
+        for at in 0..chunks[index].len() {
+            let mut loader = Loader::new(SHARD);
+            for (number, chunk) in chunks.iter().enumerate() {
+                let mut chunk = chunk.clone();
+                if number == index {
+                    chunk[at] = chunk[at].wrapping_add(0x5b);
+                }
+                // The loader must not panic even if the caller ignores its errors.
+                let _ = loader.feed(&chunk);
+            }
+            let _ = loader.finish();
+        }
+    }
+}
+
+#[test]
+fn truncated_chunk_is_an_error() {
+    let chunks = chunks(&shard());
+    for (index, chunk) in chunks.iter().enumerate() {
+        for len in 0..chunk.len() {
+            let mut corrupted = chunks.clone();
+            corrupted[index].truncate(len);
+            assert!(load(&corrupted).is_err(), "chunk {index} truncated to {len} bytes");
+        }
+    }
+}
+
+#[test]
+fn missing_repeated_and_swapped_chunks_are_errors() {
+    let chunks = chunks(&shard());
+    for index in 0..chunks.len() {
+        assert!(load(&without(&chunks, index)).is_err(), "without chunk {index}");
+        let mut repeated = chunks.clone();
+        repeated.insert(index, chunks[index].clone());
+        assert!(load(&repeated).is_err(), "chunk {index} twice");
+        for other in index + 1..chunks.len() {
+            let mut swapped = chunks.clone();
+            swapped.swap(index, other);
+            assert!(load(&swapped).is_err(), "chunks {index} and {other} swapped");
+        }
+    }
+    assert!(matches!(load(&[]), Err(Error::OutOfOrder)));
+}
+
+#[test]
+fn wrong_shard_and_unknown_format_have_distinct_errors() {
+    let chunks = chunks(&shard());
+    let mut loader = Loader::new(ShardId(4));
+    assert_eq!(loader.feed(&chunks[0]), Err(Error::WrongShard { found: SHARD, expected: ShardId(4) }));
+    let mut newer = chunks[0].clone();
+    newer[0] = 2;
+    let unknown = Error::Codec(codec::Error::UnknownFormat { found: 2 });
+    assert_eq!(Loader::new(SHARD).feed(&newer), Err(unknown));
+}
+
+#[test]
+fn loader_rejects_unsupported_rules_version() {
+    let mut shard = Shard::new(SHARD).with_max_rules(2);
+    let init = Command::InitShard(InitShard { secret: [7; 16] });
+    let commands = [init, Command::ActivateRules(ActivateRules { version: 2 })];
+    let batch = Batch { now: LogTime(1), rules: 1, proposals: commands.map(Proposal::new).into() };
+    assert_eq!(batch.activated_rules(), Some(2));
+    shard.apply(&batch, &mut Vec::new(), &mut Vec::new());
+    assert_eq!(shard.rules(), 2);
+    let chunks = chunks(&shard);
+    assert_eq!(
+        Loader::new(SHARD).with_max_rules(1).feed(&chunks[0]),
+        Err(Error::UnknownRules { found: 2, known: 1 })
+    );
+    let mut loader = Loader::new(SHARD).with_max_rules(2);
+    chunks.iter().for_each(|chunk| loader.feed(chunk).expect("the loader supports rules version 2"));
+    assert_eq!(loader.finish().expect("a fresh snapshot should load").hash(), shard.hash());
+}
+
+#[test]
+fn snapshot_ignores_later_changes() {
+    let mut shard = shard();
+    let snapshot = shard.snapshot();
+    let (before, sequence) = (shard.hash(), shard.event_sequence());
+    let later =
+        Batch { now: LogTime(shard.now().0 + 10_000_000_000), rules: INITIAL_RULES, proposals: Vec::new() };
+    shard.apply(&later, &mut Vec::new(), &mut Vec::new());
+    assert_ne!(shard.hash(), before);
+    assert_eq!((snapshot.hash(), snapshot.recomputed_hash()), (before, before));
+    let loaded = load(&snapshot.chunks().collect::<Vec<_>>()).expect("a fresh snapshot should load");
+    assert_eq!((loaded.hash(), loaded.event_sequence()), (before, sequence));
+}
+
+#[test]
+fn snapshot_can_be_encoded_on_another_thread() {
+    let shard = shard();
+    let snapshot = shard.snapshot();
+    let encoded = std::thread::scope(|scope| scope.spawn(|| snapshot.chunks().collect::<Vec<_>>()).join());
+    assert_eq!(encoded.expect("the thread does not panic"), chunks(&shard));
+}
+
+#[test]
+fn shard_snapshot_and_loader_are_send() {
+    fn assert_send<T: Send + 'static>() {}
+    assert_send::<Shard>();
+    assert_send::<engine::StateSnapshot>();
+    assert_send::<Loader>();
+}

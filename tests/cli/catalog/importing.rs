@@ -1,0 +1,103 @@
+//! `product import`. The `catalog` crate's own tests cover formats and planning.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use http::StatusCode;
+use http::request::Parts;
+use serde_json::json;
+
+use crate::catalog::{IMPORT, Shop};
+
+#[tokio::test]
+async fn an_import_validates_first_and_can_be_repeated() {
+    let shop = Shop::start(1).await;
+    shop.expect(&format!("{IMPORT} --skip-invalid"), 2, "no payment provider");
+    shop.expect(&IMPORT.replace("EUR", "eru"), 2, "ISO 4217");
+    let import = format!("{IMPORT} --payment external");
+    shop.expect(&import, 2, r#"row 10, column "Variant Inventory Qty": "-3" is negative"#);
+    let import = format!("{import} --skip-invalid");
+    shop.expect(&format!("{import} --dry-run"), 0, r#"create camp-mug: "Camp Mug", 12.00 EUR, stock 50"#);
+    shop.expect(
+        &format!("{import} --opens-at 2130-01-01T00:00Z"),
+        0,
+        "7 created, 0 updated, 0 unchanged, 1 invalid",
+    );
+    assert_eq!(shop.json("product show winter-tent")["status"], "paused");
+    assert_eq!(shop.json(&import)["unchanged"], 7);
+
+    let state = || {
+        let product = shop.json("product show trail-runner.42");
+        json!([product["price"]["amount"], product["current_stock"]["total"], product["status"]])
+    };
+    let sheet = format!("product import {}", shop.file("sku;price;stock\nTrail Runner - 42;99,50;3\n"));
+    shop.expect(&format!("{sheet} --dry-run"), 0, "price: 129.00 EUR -> 99.50 EUR");
+    shop.expect(&sheet, 0, "existing stock is left unchanged");
+    assert_eq!(state(), json!([9950, 20, "scheduled"]));
+    shop.expect(&format!("{sheet} --stock-is on-hand"), 0, "1 updated");
+    assert_eq!(state(), json!([9950, 3, "scheduled"]));
+    shop.expect(&format!("{import} --stock-is total"), 0, "1 updated");
+    assert_eq!(state(), json!([12900, 20, "scheduled"]));
+
+    let shown = shop.file(shop.json("product show trail-runner.42").to_string());
+    shop.expect(&format!("product import {shown}"), 0, "1 unchanged");
+    let longest = shop.file(format!("sku,description\nTENT/2P,{}\n", "語".repeat(20_000)));
+    shop.expect(&format!("product import {longest}"), 0, "1 updated");
+}
+
+/// Starts a proxy for node 1. `fault` maps a write's path and attempt number to a status that replaces the response.
+/// A write that gets 504 is still forwarded.
+async fn proxy(shop: &Shop, fault: fn(&str, u32) -> Option<StatusCode>) -> String {
+    let node = shop.cluster.nodes[0].http;
+    let client = reqwest::Client::builder().no_proxy().build().expect("a client");
+    let attempts = Arc::new(Mutex::new(HashMap::new()));
+    let forward = move |request: Parts, body: Bytes| async move {
+        let key = (request.method.clone(), request.uri.clone());
+        let attempt = *attempts.lock().expect("not poisoned").entry(key).and_modify(|n| *n += 1).or_insert(1);
+        let fault = fault(request.uri.path(), attempt).filter(|_| request.method != "GET");
+        if let Some(status) = fault.filter(|status| *status != StatusCode::GATEWAY_TIMEOUT) {
+            return (status, Bytes::new());
+        }
+        let request =
+            client.request(request.method, format!("http://{node}{}", request.uri)).headers(request.headers);
+        let response = request.body(body).send().await.expect("a response");
+        (fault.unwrap_or(response.status()), response.bytes().await.expect("a body"))
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("an address"));
+    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(forward)).into_future());
+    url
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rate_limits_and_lost_responses_are_retried() {
+    let mut shop = Shop::start(1).await;
+    shop.urls = proxy(&shop, |_, attempt| match attempt {
+        1 => Some(StatusCode::TOO_MANY_REQUESTS),
+        2 => Some(StatusCode::GATEWAY_TIMEOUT),
+        _ => None,
+    })
+    .await;
+    shop.expect(&format!("{IMPORT} --payment none --skip-invalid"), 0, "7 created");
+    shop.expect(
+        &format!("product import {} --stock-is total", shop.file("sku,price,stock\nTENT/2P,999,8\n")),
+        0,
+        "1 updated",
+    );
+    let tent = shop.json("product show winter-tent");
+    assert_eq!([&tent["price"]["amount"], &tent["current_stock"]["total"]], [99_900, 8]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_second_run_finishes_an_interrupted_import() {
+    let mut shop = Shop::start(1).await;
+    shop.urls = proxy(&shop, |path, attempt| {
+        (path.ends_with(".42") && attempt == 1).then_some(StatusCode::INTERNAL_SERVER_ERROR)
+    })
+    .await;
+    let import = format!("{IMPORT} --payment none --skip-invalid --opens-at 2130-01-01T00:00Z");
+    shop.expect(&import, 1, "1 of 7 rows are not confirmed");
+    shop.expect(&import, 0, "1 created, 0 updated, 6 unchanged");
+    assert_eq!(shop.json("product show trail-runner.42")["status"], "scheduled");
+}

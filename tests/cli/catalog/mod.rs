@@ -1,0 +1,61 @@
+//! Importing, editing and selling a catalog through the CLI, against real nodes.
+
+mod editing;
+mod importing;
+mod selling;
+
+use cluster::{ADMIN_TOKEN, Cluster, Settings};
+use serde_json::Value;
+
+use crate::runner::{CliOutput, flashsale};
+
+/// Seven valid products, and negative stock in row 10. Tests run in the package's directory.
+const IMPORT: &str = "product import examples/shopify-products.csv --currency EUR";
+
+/// A cluster without a payment provider, and the CLI pointed at it.
+struct Shop {
+    cluster: Cluster,
+    urls: String,
+}
+
+impl Shop {
+    async fn start(nodes: u64) -> Shop {
+        let cluster = Cluster::start(Settings { nodes, ..Settings::default() }).await;
+        let urls = cluster.nodes.iter().map(|node| format!("http://{} ", node.http)).collect();
+        Shop { cluster, urls }
+    }
+
+    /// Runs a command line. Single quotes group words.
+    fn run(&self, line: &str) -> CliOutput {
+        let parts = line.split('\'').enumerate();
+        let args: Vec<_> = parts
+            .flat_map(|(n, part)| if n % 2 == 1 { vec![part] } else { part.split_whitespace().collect() })
+            .collect();
+        flashsale(&args, &[("FLASHSALE_URL", &self.urls), ("FLASHSALE_TOKEN", ADMIN_TOKEN)])
+    }
+
+    /// Checks a command's exit status, and that stdout or stderr has `words`.
+    #[track_caller]
+    fn expect(&self, line: &str, status: i32, words: &str) -> CliOutput {
+        let run = self.run(line);
+        let output = format!("{}{}", run.stdout, run.stderr);
+        assert!(
+            run.status == status && output.contains(words),
+            "`{line}` exited with {}:\n{output}",
+            run.status
+        );
+        run
+    }
+
+    #[track_caller]
+    fn json(&self, line: &str) -> Value {
+        serde_json::from_str(&self.expect(&format!("{line} --json"), 0, "").stdout).expect("one JSON value")
+    }
+
+    /// Writes a file and returns its quoted path.
+    fn file(&self, content: impl AsRef<[u8]>) -> String {
+        let path = self.cluster.file("input");
+        std::fs::write(&path, content).expect("written");
+        format!("'{}'", path.display())
+    }
+}

@@ -1,0 +1,102 @@
+//! From a Shopify export to the warehouse list.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use cluster::{ADMIN_TOKEN, Api, ApiRequest, ApiResponse};
+use futures_util::{StreamExt, stream};
+use reqwest::Method;
+use serde_json::json;
+
+use crate::catalog::{IMPORT, Shop};
+
+/// The size, stock and price of each variant in the file.
+const VARIANTS: [(u32, usize, u64); 3] = [(41, 10, 12_900), (42, 20, 12_900), (43, 10, 13_450)];
+
+#[tokio::test]
+async fn a_drop_sells_out_on_one_node() {
+    sell_out(1).await;
+}
+
+#[tokio::test]
+async fn a_drop_sells_out_on_three_nodes_while_the_leader_is_killed() {
+    sell_out(3).await;
+}
+
+/// Reserves one unit and confirms its payment. Returns the last response.
+async fn buy(api: &Api, node: u64, buyer: &str, (size, _, price): (u32, usize, u64)) -> ApiResponse {
+    let post = async |path: String, body| {
+        let request =
+            ApiRequest::new(Method::POST, &path).buyer(buyer).key(path).token(ADMIN_TOKEN).body(body);
+        api.send_with_retry(node, &request).await.response.expect("a definite response")
+    };
+    let body =
+        json!({"quantity": 1, "reference": buyer, "metadata": {"email": format!("{buyer}@shop.example")}});
+    let hold = post(format!("/v1/products/trail-runner.{size}/reservations"), body).await;
+    if !hold.is_success() {
+        return hold;
+    }
+    post(
+        format!("/v1/reservations/{}/confirm", hold.text("id")),
+        json!({"payment_reference": buyer, "amount": price, "currency": "EUR"}),
+    )
+    .await
+}
+
+async fn sell_out(nodes: u64) {
+    let mut shop = Shop::start(nodes).await;
+    let api = &shop.cluster.api.clone();
+    let import = format!(
+        "{IMPORT} --payment external --skip-invalid --opens-at '2130-01-01 10:00' --timezone Europe/Berlin"
+    );
+    shop.expect(&import, 0, "7 created");
+    assert_eq!(buy(api, 1, "early", VARIANTS[0]).await.text("code"), "sale_not_started");
+
+    let soon = jiff::Timestamp::now() + Duration::from_secs(1);
+    shop.expect(&format!("product schedule --group trail-runner --opens-at {soon}"), 0, "3 of 3");
+    cluster::until("the sale opens", Duration::from_secs(30), || async {
+        shop.json("product show trail-runner.41")["status"] == "open"
+    })
+    .await;
+
+    let mut purchases = stream::iter((0..90).zip(VARIANTS.into_iter().cycle()))
+        .map(|(n, variant)| async move {
+            let buyer = format!("buyer-{n}");
+            (buy(api, 1 + n / 3 % nodes, &buyer, variant).await, buyer, variant.0)
+        })
+        .buffer_unordered(12);
+    let mut acknowledged = BTreeMap::new();
+    while let Some((response, buyer, size)) = purchases.next().await {
+        if !response.is_success() {
+            assert_eq!(response.text("code"), "sold_out", "{response:?}");
+            continue;
+        }
+        acknowledged.insert(buyer, format!("Trail Runner - {size}"));
+        if nodes > 1 && acknowledged.len() == 10 {
+            let leader = shop.cluster.leader_of("trail-runner.41").await;
+            shop.cluster.kill(&[leader]);
+        }
+    }
+
+    // Importing again must not restock or reschedule the sale.
+    shop.expect(&import, 0, "7 unchanged");
+    let export = shop.expect("order export --group trail-runner", 0, "").stdout;
+    let mut exported = BTreeMap::new();
+    for row in csv::Reader::from_reader(export.as_bytes()).deserialize() {
+        let row: HashMap<String, String> = row.expect("a CSV row");
+        assert_eq!(row["quantity"], "1");
+        assert!(
+            row.values().any(|cell| cell.contains(&format!("{}@shop.example", row["reference"]))),
+            "{row:?}"
+        );
+        assert_eq!(exported.insert(row["reference"].clone(), row["sku"].clone()), None);
+    }
+    assert_eq!(exported, acknowledged);
+    for (size, stock, _) in VARIANTS {
+        let product = shop.json(&format!("product show trail-runner.{size}"));
+        assert_eq!(product["status"], "sold_out");
+        assert_eq!(product["current_stock"]["sold"], stock);
+        assert_eq!(exported.values().filter(|sku| product["sku"] == **sku).count(), stock);
+    }
+    assert_eq!(shop.json("product show camp-mug")["status"], "scheduled");
+}

@@ -1,0 +1,174 @@
+//! Tests `flashsale certs`, and how `config check` reports on the certificates.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
+
+use crate::runner::{CliOutput, assert_usage_error, flashsale, path_str};
+
+/// A cluster with non-loopback addresses whose admin token comes from the environment.
+const CONFIG: &str = r#"[cluster]
+name = "shop"
+[auth.tokens]
+admin = ["env:ADMIN"]
+[storage]
+data = "data"
+[tls]
+directory = "tls"
+[[node]]
+id = 1
+http = { listen = "0.0.0.0:8080", advertise = "node-1.example.net:8080" }
+peer = { listen = "192.0.2.1:9080" }
+[[node]]
+id = 2
+http = { listen = "192.0.2.2:8080" }
+peer = { listen = "192.0.2.2:9080" }
+[[node]]
+id = 3
+http = { listen = "192.0.2.3:8080" }
+peer = { listen = "192.0.2.3:9080" }
+"#;
+const ADMIN: &[(&str, &str)] = &[("ADMIN", "0123456789abcdef")];
+
+struct CertsFixture {
+    dir: TempDir,
+    config: PathBuf,
+}
+
+impl CertsFixture {
+    fn new() -> CertsFixture {
+        let dir = tempfile::tempdir().expect("create temp dir");
+        let config = dir.path().join("cluster.toml");
+        std::fs::write(&config, CONFIG).expect("write file");
+        CertsFixture { dir, config }
+    }
+
+    fn file(&self, name: &str) -> PathBuf {
+        self.dir.path().join("tls").join(name)
+    }
+
+    fn read(&self, name: &str) -> String {
+        std::fs::read_to_string(self.file(name)).expect("read certificate file")
+    }
+
+    fn certs(&self, args: &[&str]) -> CliOutput {
+        flashsale(&[&["certs", "--config", path_str(&self.config)], args].concat(), &[])
+    }
+
+    #[track_caller]
+    fn issue(&self, args: &[&str]) -> String {
+        let run = self.certs(args);
+        assert_eq!((run.status, run.stderr.as_str()), (0, ""));
+        run.stdout
+    }
+
+    fn check(&self, args: &[&str]) -> CliOutput {
+        flashsale(&[&["config", "check", "--config", path_str(&self.config)], args].concat(), ADMIN)
+    }
+}
+
+fn certificate_count(pem: &str) -> usize {
+    pem.matches("BEGIN CERTIFICATE").count()
+}
+
+fn is_private(path: &Path) -> bool {
+    std::fs::metadata(path).expect("file exists").permissions().mode() & 0o077 == 0
+}
+
+#[test]
+fn issues_ca_and_node_certificates() {
+    let fixture = CertsFixture::new();
+    let stdout = fixture.issue(&["--name", "shop.example.net"]);
+    for expected in [
+        "flashsale://shop/node/1, node-1.example.net, 192.0.2.1, shop.example.net, localhost",
+        &format!("copy to node 2: {} ", path_str(&fixture.file("ca.crt"))),
+        "ca.key, keep it safe and do not copy it to any node",
+    ] {
+        assert!(stdout.contains(expected), "`{expected}` is not in: {stdout}");
+    }
+    for key in ["ca.key", "node-1.key", "node-2.key", "node-3.key"] {
+        assert!(is_private(&fixture.file(key)), "{key}");
+    }
+    let run = fixture.check(&["--node", "2"]);
+    assert_eq!(run.status, 0, "{}", run.stderr);
+    assert!(run.stdout.contains("node 2 presents to nodes and clients"), "{}", run.stdout);
+    assert!(!run.stdout.contains("warning"), "{}", run.stdout);
+}
+
+#[test]
+fn existing_files_are_replaced_only_on_request() {
+    let fixture = CertsFixture::new();
+    fixture.issue(&["--node", "1", "--node", "2"]);
+    let (ca, original) = (fixture.read("ca.crt"), fixture.read("node-1.crt"));
+    assert!(!fixture.file("node-3.crt").exists());
+    fixture.issue(&[]);
+    assert_eq!((fixture.read("ca.crt"), fixture.read("node-1.crt")), (ca.clone(), original.clone()));
+    assert!(fixture.file("node-3.crt").exists(), "the missing certificate should be created");
+
+    fixture.issue(&["--renew", "--node", "1"]);
+    let renewed = fixture.read("node-1.crt");
+    assert!(fixture.read("ca.crt") == ca && renewed != original);
+
+    fixture.issue(&["--new-ca"]);
+    let bundle = fixture.read("ca.crt");
+    assert!(certificate_count(&bundle) == 2 && bundle.contains(&ca) && fixture.read("node-1.crt") == renewed);
+    assert_eq!(fixture.check(&["--node", "1"]).status, 0);
+    assert_usage_error(&fixture.certs(&["--drop-old-ca"]), &["node-1.crt", "run --renew first"]);
+    assert_eq!(fixture.read("ca.crt"), bundle);
+    assert_usage_error(
+        &fixture.certs(&["--name", "sale.example"]),
+        &["node-1.crt", "sale.example", "--renew"],
+    );
+    fixture.issue(&["--renew"]);
+    fixture.issue(&["--drop-old-ca"]);
+    let new_ca = fixture.read("ca.crt");
+    assert!(certificate_count(&new_ca) == 1 && !new_ca.contains(&ca));
+    assert!(is_private(&fixture.file("ca.key")));
+    fixture.issue(&["--json"]);
+}
+
+#[test]
+fn renewal_requires_ca_key() {
+    let fixture = CertsFixture::new();
+    fixture.issue(&[]);
+    std::fs::remove_file(fixture.file("ca.key")).expect("remove CA key");
+    assert_usage_error(&fixture.certs(&["--renew"]), &["ca.crt exists", "ca.key does not"]);
+}
+
+#[test]
+fn config_check_reports_certificate_problems() {
+    let fixture = CertsFixture::new();
+    let run = fixture.check(&[]);
+    assert!(run.status == 0 && run.stdout.contains("create them with `flashsale certs`"), "{}", run.stdout);
+    assert_usage_error(&fixture.check(&["--node", "1"]), &["node-1.crt", "create it with `flashsale certs`"]);
+
+    fixture.issue(&["--days", "20"]);
+    let run = fixture.check(&["--node", "1"]);
+    assert!(run.status == 0 && run.stdout.contains("expires in 19 days"), "{}", run.stdout);
+
+    std::fs::copy(fixture.file("node-2.key"), fixture.file("node-1.key")).expect("copy file");
+    assert_usage_error(&fixture.check(&["--node", "1"]), &["node-1.crt", "invalid certificate or key"]);
+    std::fs::copy(fixture.file("node-2.crt"), fixture.file("node-1.crt")).expect("copy file");
+    assert_usage_error(
+        &fixture.check(&["--node", "1"]),
+        &["node-1.crt", "must include flashsale://shop/node/1"],
+    );
+    std::fs::write(fixture.file("ca.crt"), "nothing").expect("write file");
+    assert_usage_error(&fixture.check(&["--node", "2"]), &["ca.crt", "no PEM certificate found"]);
+}
+
+#[test]
+fn kubernetes_config_is_valid() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/kubernetes/cluster.toml");
+    let config = std::fs::read_to_string(path).expect("read config file");
+    let config = config.replace("/etc/flashsale/tokens", path_str(dir.path()));
+    let file = dir.path().join("cluster.toml");
+    std::fs::write(&file, config).expect("write file");
+    for (role, token) in [("admin", "0123456789abcdef"), ("service", "fedcba9876543210")] {
+        std::fs::write(dir.path().join(role), token).expect("write file");
+    }
+    let run = flashsale(&["config", "check", "--config", path_str(&file)], &[]);
+    assert_eq!(run.status, 0, "{}", run.stderr);
+}

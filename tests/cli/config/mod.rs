@@ -1,0 +1,407 @@
+//! Tests configuration parsing, validation errors and warnings.
+
+mod encodings;
+mod environment;
+mod jwt;
+mod single_node;
+mod webhooks;
+
+use std::path::PathBuf;
+
+use tempfile::TempDir;
+
+use crate::runner::{CliOutput, assert_usage_error, flashsale, path_str};
+
+/// A valid configuration. The tests depend on its line numbers.
+const VALID: &str = r#"[cluster]
+name = "test"
+[auth]
+buyers = "open"
+[storage]
+data = "data"
+[[node]]
+id = 1
+http = { listen = "127.0.0.1:8080" }
+peer = { listen = "127.0.0.1:9080" }
+[[node]]
+id = 2
+http = { listen = "127.0.0.1:8081" }
+peer = { listen = "127.0.0.1:9081" }
+[[node]]
+id = 3
+http = { listen = "127.0.0.1:8082" }
+peer = { listen = "127.0.0.1:9082" }
+"#;
+
+struct ConfigFile {
+    _dir: TempDir,
+    path: PathBuf,
+}
+
+fn config_file(content: &str) -> ConfigFile {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let path = dir.path().join("cluster.toml");
+    std::fs::write(&path, content).expect("write file");
+    ConfigFile { _dir: dir, path }
+}
+
+fn check(content: &str, env: &[(&str, &str)]) -> CliOutput {
+    let file = config_file(content);
+    flashsale(&["config", "check", "--config", path_str(&file.path)], env)
+}
+
+/// The settings of a valid payment provider account.
+const VALID_ACCOUNT: &str = "name = \"eu\"
+secret_key = \"sk-secret\"
+publishable_key = \"pk-public\"
+webhook_secrets = [\"whsec-secret\"]
+";
+
+/// Returns `VALID` with a payment provider account.
+fn with_account(settings: &str) -> String {
+    replaced("[auth]", &format!("[[payment.account]]\n{settings}\n[auth]"))
+}
+
+/// Returns `VALID` with the first occurrence of `pattern` replaced by `other`.
+fn replaced(pattern: &str, other: &str) -> String {
+    assert!(VALID.contains(pattern), "{pattern}");
+    VALID.replacen(pattern, other, 1)
+}
+
+/// Returns `VALID` with a `[limits]` section.
+fn with_limits(settings: &str) -> String {
+    replaced("[auth]", &format!("[limits]\n{settings}\n[auth]"))
+}
+
+#[test]
+fn errors_report_line_and_expected_value() {
+    let secret = "sixteen-letters-1";
+    let cases: &[(String, &[&str])] = &[
+        ("[cluster".to_owned(), &["cluster.toml:1", "TOML"]),
+        (replaced("name =", "nmae ="), &["cluster.toml:2", "`cluster.nmae`", "nearest is `cluster.name`"]),
+        (replaced("[storage]", "[storag]"), &["cluster.toml:5", "`storag`", "nearest is `storage`"]),
+        (replaced("[auth]", "[webhok]\n[auth]"), &["cluster.toml:3", "`webhok` is not a setting"]),
+        (
+            replaced("[auth]", "[payment]\nbase_url = 1\n[auth]"),
+            &["cluster.toml:4", "`payment.base_url` cannot be 1"],
+        ),
+        (
+            replaced("[auth]", "[payment]\naccount = 1\n[auth]"),
+            &["cluster.toml:4", "[[payment.account]] sections"],
+        ),
+        (
+            replaced("[auth]", "[payment]\nwebhook_secrets = [\"whsec\"]\n[auth]"),
+            &["no payment account accepts buyers"],
+        ),
+        (with_account("name = \"EU\""), &["`payment.account.name` cannot be \"EU\"", "a-z 0-9 _ -"]),
+        (with_account("name = \"eu\""), &["`payment.account.eu.secret_key` is missing", "env:NAME"]),
+        (with_account("name = \"eu\"\nsecretkey = \"a\""), &["nearest is `payment.account.eu.secret_key`"]),
+        (
+            with_account("name = \"eu\"\nsecret_key = \"env:NO_SUCH_KEY\"\npublishable_key = \"pk\""),
+            &["`payment.account.eu.secret_key`", "NO_SUCH_KEY is not set"],
+        ),
+        (
+            with_account("name = \"eu\"\nsecret_key = \"sk-1\"\npublishable_key = \"pk\""),
+            &["no `webhook_secrets`", "at least one"],
+        ),
+        (
+            with_account(&format!("{VALID_ACCOUNT}[[payment.account]]\n{VALID_ACCOUNT}")),
+            &["payment.account eu is defined twice", "a unique `name`"],
+        ),
+        (
+            with_account(&VALID_ACCOUNT.replace("pk-public", &format!("sk_live_{secret}"))),
+            &["publishable_key of the payment account eu looks like a secret", "begins with pk_"],
+        ),
+        (
+            with_account(&VALID_ACCOUNT.replace("pk-public", &format!("sk_live_{secret} "))),
+            &["`payment.account.eu.publishable_key` cannot be the given value", "visible ASCII"],
+        ),
+        (
+            with_account(&VALID_ACCOUNT.replace("sk-secret", &format!("pk_live_{secret}"))),
+            &["secret_key of the payment account eu begins with pk_", "sk_ or rk_"],
+        ),
+        (
+            with_account(&format!(
+                "{one}[[payment.account]]\n{other}",
+                one = VALID_ACCOUNT.replace("sk-secret", secret),
+                other = VALID_ACCOUNT.replace("sk-secret", secret).replace("\"eu\"", "\"us\"")
+            )),
+            &["payment accounts eu and us have the same secret_key", "leave one of them out"],
+        ),
+        (
+            replaced(
+                "[auth]",
+                &format!(
+                    "[payment]\nbase_url = \"http://pay.example\"\n[[payment.account]]\n{VALID_ACCOUNT}[auth]"
+                ),
+            ),
+            &["cluster.toml:4", "http is for loopback"],
+        ),
+        (
+            replaced(
+                "[auth]",
+                &format!(
+                    "[payment]\nbase_url = \"http://user:{secret}@127.0.0.1\"\n[[payment.account]]\n{VALID_ACCOUNT}[auth]"
+                ),
+            ),
+            &["cluster.toml:4", "a URL with credentials", "https://HOST or https://HOST:PORT"],
+        ),
+        (
+            with_account(&VALID_ACCOUNT.replace("whsec-secret", &format!("pk_live_{secret}"))),
+            &["`payment.account.eu.webhook_secrets` cannot be [(secret)]", "no API keys"],
+        ),
+        (replaced("id = 2", "id = 2\nhtp = 1"), &["cluster.toml:13", "`node.2.htp`", "`node.2.http`"]),
+        (
+            replaced("name = \"test\"", ""),
+            &["cluster.toml", "`cluster.name` is missing", "1 to 64 characters"],
+        ),
+        (replaced("\"test\"", "7"), &["cluster.toml:2", "`cluster.name` cannot be 7"]),
+        (replaced("\"test\"", "\"a b\""), &["cluster.toml:2", "cannot be \"a b\"", "A-Z a-z 0-9 _ . -"]),
+        (
+            replaced("\"test\"", "\"test\"\nshards = 0"),
+            &["cluster.toml:3", "`cluster.shards` cannot be 0", "1 to 4096"],
+        ),
+        (
+            replaced("\"test\"", "\"test\"\nheartbeat = \"soon\""),
+            &["cluster.toml:3", "\"soon\"", "a duration from"],
+        ),
+        (
+            replaced("\"test\"", "\"test\"\nheartbeat = \"200ms\""),
+            &["election_timeout_min", "more than 400ms"],
+        ),
+        (
+            replaced("\"test\"", "\"test\"\nelection_timeout_max = \"200ms\""),
+            &["cluster.toml:3", "more than 300ms"],
+        ),
+        (replaced("id = 2", "id = 1"), &["cluster.toml:11", "node 1 is defined twice"]),
+        (replaced("id = 2", "id = 0"), &["cluster.toml:12", "`node.id` cannot be 0"]),
+        (replaced("id = 2\n", ""), &["cluster.toml:11", "`node.id` is missing"]),
+        (replaced("[[node]]\nid = 3", "#\n[not]"), &["`not` is not a setting"]),
+        (
+            VALID.split("[[node]]\nid = 3").next().unwrap_or_default().to_owned(),
+            &["2 [[node]]", "1, 3, 5 or 7"],
+        ),
+        (
+            replaced("127.0.0.1:9081", "127.0.0.1:8080"),
+            &["`node.2.peer.listen` is 127.0.0.1:8080", "`node.1.http.listen`"],
+        ),
+        (
+            replaced("127.0.0.1:8081", "127.0.0.1:0"),
+            &["cluster.toml:13", "`node.2.http.listen`", "port from 1 to 65535"],
+        ),
+        (replaced("127.0.0.1:8081", "localhost:81"), &["cluster.toml:13", "an IP address and a port"]),
+        (
+            replaced("127.0.0.1:8081", "0.0.0.0:8081"),
+            &["cluster.toml:13", "`node.2.http.advertise` is missing"],
+        ),
+        (
+            replaced("127.0.0.1:8081", "192.0.2.1:8081"),
+            &["cluster.toml:4", "open", "node 2", "insecure = true"],
+        ),
+        (
+            replaced("127.0.0.1:9081", "192.0.2.1:9081"),
+            &["cluster.toml:14", "unencrypted", "insecure = true"],
+        ),
+        (
+            replaced("\"open\"", "\"closed\""),
+            &["cluster.toml:4", "\"closed\"", "\"service\", \"jwt\" or \"open\""],
+        ),
+        (replaced("\"open\"", "\"service\""), &["no client can buy", "at least one service token"]),
+        (
+            replaced("\"open\"", "\"open\"\ntokens.admin = [\"file:none\"]"),
+            &["cluster.toml:5", "/none: No such file"],
+        ),
+        (
+            replaced("\"open\"", "\"open\"\ntokens.admin = [\"env:NONE\"]"),
+            &["cluster.toml:5", "NONE is not set"],
+        ),
+        (replaced("\"open\"", "\"open\"\ntokens.admin = [\"\"]"), &["cluster.toml:5", "the secret is empty"]),
+        (
+            replaced("\"open\"", &format!("\"open\"\ntokens.admin = \"{secret}\"")),
+            &["cluster.toml:5", "`auth.tokens.admin` cannot be the given value", "a list of secrets"],
+        ),
+        (
+            replaced("\"open\"", &format!("\"open\"\ntokens = \"{secret}\"")),
+            &["cluster.toml:5", "`auth.tokens`"],
+        ),
+        (replaced("[auth]", &format!("[payment]\naccount = [\"{secret}\"]\n[auth]")), &["`payment.account`"]),
+        (
+            replaced(
+                "\"open\"",
+                &format!("\"open\"\ntokens.admin = [\"{secret}\"]\ntokens.viewer = [\"{secret}\"]"),
+            ),
+            &["`auth.tokens.admin`", "`auth.tokens.viewer`", "each token may appear only once"],
+        ),
+        (
+            replaced("[auth]", "[traces]\ncollector = \"https://traces.example\"\n[auth]"),
+            &[
+                "cluster.toml:4",
+                "`traces.collector` cannot be \"https://traces.example\"",
+                "http://HOST:PORT",
+            ],
+        ),
+        (
+            replaced("[auth]", &format!("[traces]\ncollector = \"http://me:{secret}@here\"\n[auth]")),
+            &["`traces.collector` cannot be a URL with credentials"],
+        ),
+        (
+            replaced("[auth]", "[cors]\norigins = [\"https://shop.example/cart\"]\n[auth]"),
+            &[
+                "cluster.toml:4",
+                "`cors.origins` cannot contain \"https://shop.example/cart\"",
+                "without a path",
+            ],
+        ),
+        (replaced("[auth]", "[limits]\nbody_bytes = 1\n[auth]"), &["cluster.toml:4", "bytes from 1024 to"]),
+        (
+            replaced("[auth]", "[limits]\ndrain_notice = \"1h\"\n[auth]"),
+            &["cluster.toml:4", "\"0s\" to \"5m\""],
+        ),
+        (
+            with_limits("per_ip = \"10\""),
+            &["cluster.toml:4", "`limits.per_ip` cannot be \"10\"", "\"10/s burst 20\"", "\"off\""],
+        ),
+        (with_limits("per_ip = 10"), &["cluster.toml:4", "`limits.per_ip` cannot be 10"]),
+        (with_limits("trusted_proxies = [\"10.0.0.0/33\"]"), &["`limits.trusted_proxies`", "10.0.0.0/8"]),
+        (with_limits("forwarded_by = \"x-real-ip\""), &["`limits.forwarded_by`", "\"forwarded\""]),
+        (
+            with_limits("challenge_always = [\"a b\"]"),
+            &["`limits.challenge_always`", "a list of product ids"],
+        ),
+        (
+            with_limits("verifier.url = \"https://verify.example\""),
+            &["`limits.verifier.site_key` is missing"],
+        ),
+        (
+            with_limits(&format!(
+                "verifier = {{ url = \"http://verify.example\", site_key = \"k\", secret = \"{secret}\" }}"
+            )),
+            &["`limits.verifier.url`", "https:// URL"],
+        ),
+    ];
+    for (content, expected) in cases {
+        let run = check(content, &[]);
+        assert_usage_error(&run, expected);
+        assert!(!run.stderr.contains(secret), "{}", run.stderr);
+    }
+}
+
+#[test]
+fn non_loopback_listener_requires_long_tokens() {
+    let exposed = replaced("127.0.0.1:8081", "192.0.2.1:8081");
+    let service = |tokens: &str| {
+        exposed.replace("\"open\"", &format!("\"service\"\ntokens.service = [\"aaaa\"]{tokens}"))
+    };
+    assert_usage_error(&check(&service(""), &[]), &["`auth.tokens.admin` is empty", "node 2"]);
+    let run = check(&service("\ntokens.admin = [\"0123456789abcdef\"]"), &[]);
+    assert_usage_error(&run, &["`auth.tokens.service` has a token of 4 characters", "at least 16"]);
+}
+
+#[test]
+fn segment_size_must_be_page_multiple() {
+    let with_segment_bytes =
+        |bytes: u32| check(&replaced("[storage]", &format!("[storage]\nsegment_bytes = {bytes}")), &[]);
+    assert_usage_error(&with_segment_bytes(1_100_001), &["`storage.segment_bytes`", "a multiple of 4096"]);
+    assert_eq!(with_segment_bytes(257 * 4096).status, 0);
+}
+
+#[test]
+fn weak_settings_produce_warnings() {
+    let short = replaced("\"open\"", "\"open\"\ntokens.admin = [\"four\"]");
+    let run = check(&short, &[]);
+    assert_eq!(run.status, 0, "{}", run.stderr);
+    let warnings: Vec<&str> = run.stdout.lines().filter(|line| line.starts_with("warning: ")).collect();
+    assert!(warnings.len() == 1 && warnings[0].contains("`auth.tokens.admin`"), "{}", run.stdout);
+    assert!(warnings[0].contains("4 characters") && !warnings[0].contains("four"), "{}", run.stdout);
+
+    let tokens = "tokens.service = [\"0123456789abcdef\"]\ntokens.admin = [\"fedcba9876543210\"]";
+    let exposed = replaced("127.0.0.1:8081", "192.0.2.1:8081");
+    let exposed = exposed.replace("buyers = \"open\"", &format!("buyers = \"service\"\n{tokens}"));
+    let run = check(&exposed, &[]);
+    assert_eq!(run.status, 0, "{}", run.stderr);
+    let warnings: Vec<&str> = run.stdout.lines().filter(|line| line.starts_with("warning: ")).collect();
+    assert!(warnings.len() == 1 && warnings[0].contains("`node.2.http.listen`"), "{}", run.stdout);
+    assert!(warnings[0].contains("plain HTTP"), "{}", run.stdout);
+}
+
+#[test]
+fn insecure_flag_allows_exposed_listeners() {
+    let content =
+        VALID.replace("127.0.0.1:8081", "192.0.2.1:8081").replace("127.0.0.1:9081", "192.0.2.1:9081");
+    let content = content.replace("[auth]", "[auth]\ntokens.admin = [\"0123456789abcdef\"]");
+    assert_eq!(check(&content, &[]).status, 2);
+    assert_eq!(check(&content, &[("FLASHSALE__CLUSTER__INSECURE", "true")]).status, 0);
+}
+
+#[test]
+fn limits_are_shown_in_config_syntax() {
+    let file = config_file(&with_limits("trusted_proxies = [\"10.0.0.0/8\", \"::1\"]\nper_buyer = \"off\""));
+    let env = [("FLASHSALE__LIMITS__UNLIMITED", "127.0.0.0/8, 192.0.2.7")];
+    let run = flashsale(&["config", "check", "--config", path_str(&file.path), "--json"], &env);
+    assert_eq!(run.status, 0, "{}", run.stderr);
+    let report: serde_json::Value = serde_json::from_str(&run.stdout).expect("valid JSON");
+    let value = |key: &str| {
+        let lines = report["settings"].as_array().expect("JSON array");
+        lines.iter().find(|line| line["key"] == key).unwrap_or_else(|| panic!("{key} is missing"))["value"]
+            .clone()
+    };
+    assert_eq!(value("limits.per_ip"), "10/s burst 20");
+    assert_eq!(value("limits.per_buyer"), "off");
+    assert_eq!(value("limits.trusted_proxies"), serde_json::json!(["10.0.0.0/8", "::1"]));
+    assert_eq!(value("limits.unlimited"), serde_json::json!(["127.0.0.0/8", "192.0.2.7"]));
+}
+
+#[test]
+fn payment_settings_are_shown_without_secrets() {
+    let file = config_file(&with_account(VALID_ACCOUNT));
+    let env = [
+        ("FLASHSALE__PAYMENT__ACCOUNT__EU__REQUESTS_PER_SECOND", "50"),
+        ("FLASHSALE__PAYMENT__ACCOUNT__EU__SECRET_KEY", "env:EU_KEY"),
+        ("EU_KEY", "sk-other"),
+    ];
+    let run = flashsale(&["config", "check", "--config", path_str(&file.path)], &env);
+    assert_eq!(run.status, 0, "{}", run.stderr);
+    let has_setting = |key: &str, value: &str| {
+        run.stdout
+            .lines()
+            .any(|line| line.contains(key) && line.contains(value) && line.starts_with("cluster"))
+    };
+    assert!(has_setting("payment.base_url", "https://api.stripe.com"), "{}", run.stdout);
+    assert!(has_setting("payment.account.eu.publishable_key", "pk-public"), "{}", run.stdout);
+    assert!(has_setting("payment.account.eu.secret_key", "env:EU_KEY"), "{}", run.stdout);
+    assert!(has_setting("payment.account.eu.requests_per_second ", "50"), "{}", run.stdout);
+    assert!(has_setting("payment.account.eu.requests_per_second_per_endpoint", "25"), "{}", run.stdout);
+    for secret in ["sk-secret", "sk-other", "whsec-secret"] {
+        assert!(!run.stdout.contains(secret), "{}", run.stdout);
+    }
+}
+
+#[test]
+fn node_flag_shows_only_that_node() {
+    let file = config_file(VALID);
+    let check = |node| flashsale(&["config", "check", "--config", path_str(&file.path), "--node", node], &[]);
+    let run = check("2");
+    assert_eq!(run.status, 0, "{}", run.stderr);
+    assert!(run.stdout.contains("node.2.http.listen") && !run.stdout.contains("node.1."), "{}", run.stdout);
+    let data = file.path.with_file_name("data").join("node-2");
+    assert!(run.stdout.contains(path_str(&data)), "paths are relative to the config file: {}", run.stdout);
+    assert_usage_error(&check("4"), &["--node 4", "1, 2, 3"]);
+}
+
+#[test]
+fn example_config_is_valid() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/cluster.toml");
+    let env = [("FLASHSALE_ADMIN_TOKEN", "an-admin"), ("FLASHSALE_SERVICE_TOKEN", "a-service")];
+    let run = flashsale(&["config", "check", "--config", path], &env);
+    assert_eq!(run.status, 0, "{}", run.stderr);
+    let run = flashsale(&["config", "check", "--config", path], &[]);
+    assert_usage_error(&run, &["FLASHSALE_SERVICE_TOKEN is not set"]);
+}
+
+#[test]
+fn serve_rejects_invalid_config() {
+    let file = config_file(&replaced("name =", "nmae ="));
+    let run = flashsale(&["serve", "--config", path_str(&file.path), "--node", "1"], &[]);
+    assert_usage_error(&run, &["`cluster.nmae`"]);
+    assert!(!file.path.with_file_name("data").exists());
+}

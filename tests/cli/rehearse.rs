@@ -1,0 +1,200 @@
+//! Tests `flashsale rehearse` against a cluster of real processes.
+
+use std::process::Stdio;
+
+use cluster::{ADMIN_TOKEN, ApiRequest, Cluster, NODES, Product, ProviderSimulator, Settings};
+use reqwest::Method;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, BufReader};
+
+use crate::runner::{CliOutput, assert_usage_error, flashsale};
+
+const STOCK: u64 = 40;
+
+fn urls(cluster: &Cluster) -> String {
+    cluster.nodes.iter().map(|node| format!("http://{}", node.http)).collect::<Vec<_>>().join(",")
+}
+
+/// Runs `flashsale rehearse` against all nodes.
+async fn rehearse(cluster: &Cluster, args: &[&str]) -> CliOutput {
+    let urls = urls(cluster);
+    let args: Vec<String> = ["rehearse"].iter().chain(args).map(|arg| (*arg).to_owned()).collect();
+    let rehearsal = tokio::task::spawn_blocking(move || {
+        let args: Vec<&str> = args.iter().map(String::as_str).collect();
+        flashsale(&args, &[("FLASHSALE_URL", &urls), ("FLASHSALE_TOKEN", ADMIN_TOKEN)])
+    });
+    rehearsal.await.expect("task does not panic")
+}
+
+fn parse_report(run: &CliOutput) -> Value {
+    assert_eq!(run.status, 0, "{}\n{}", run.stdout, run.stderr);
+    serde_json::from_str(&run.stdout).expect("one JSON object")
+}
+
+/// The documented fields of the JSON report.
+const REPORT_FIELDS: [&str; 18] = [
+    "stock",
+    "attempts",
+    "granted",
+    "refused",
+    "unknown",
+    "sold",
+    "oversold",
+    "captured",
+    "refunded",
+    "leader_kills",
+    "grants_before_kill",
+    "grants_after_kill",
+    "failover_ms",
+    "seconds",
+    "attempts_per_second",
+    "latency_ms",
+    "excluded",
+    "audit",
+];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn paid_run_sells_out_and_passes_audit() {
+    let mut cluster = Cluster::prepare(Settings::with_provider());
+    let provider = ProviderSimulator::start(&cluster, "").await;
+    cluster.start_all().await;
+    cluster.api.put_product(&Product::new("shoe", STOCK).with_provider_payment()).await;
+    let run =
+        rehearse(&cluster, &["--product", "shoe", "--rate", "100", "--duration", "2", "--pay", "--json"]);
+    let report = parse_report(&run.await);
+    for field in REPORT_FIELDS {
+        assert!(report.get(field).is_some(), "no {field}: {report}");
+    }
+    let number = |field: &str| report[field].as_u64().unwrap_or_else(|| panic!("{field}: {report}"));
+    assert_eq!((number("attempts"), number("unknown"), number("oversold")), (200, 0, 0));
+    assert_eq!((number("stock"), number("sold"), number("captured")), (STOCK, STOCK, STOCK));
+    let refused: u64 = report["refused"]
+        .as_object()
+        .expect("counts by refusal code")
+        .values()
+        .filter_map(Value::as_u64)
+        .sum();
+    assert_eq!(number("granted") + refused, 200);
+    assert_eq!(report["audit"]["ok"], true);
+    for percentile in ["p50", "p90", "p99", "p999", "max"] {
+        assert!(report["latency_ms"][percentile].as_f64() > Some(0.0), "{percentile}: {report}");
+    }
+    let captured = provider.ledger().iter().filter(|intent| intent.captured > 0).count();
+    assert_eq!(captured as u64, STOCK);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn supports_separate_admin_listener() {
+    let mut cluster = Cluster::prepare(Settings::default());
+    // The harness's usual ports become the admin listeners, and buyers use separate ports.
+    let urls = NODES.map(|node| format!("http://{}", cluster.ports.http(node + 3))).join(" ");
+    for node in NODES {
+        let (admin, http) = (cluster.ports.http(node).to_string(), cluster.ports.http(node + 3).to_string());
+        let listen = |listener: &str| format!("FLASHSALE__NODE__{node}__{listener}__LISTEN");
+        cluster.node(node).add_env(vec![(listen("ADMIN"), admin), (listen("HTTP"), http)]);
+    }
+    cluster.start_all().await;
+    cluster.api.put_product(&Product::new("shoe", STOCK)).await;
+    let run = ["--product", "shoe", "--rate", "100", "--duration", "1", "--buyers-url", &urls];
+    let run = rehearse(&cluster, &run).await;
+    assert_eq!(run.status, 0, "{}\n{}", run.stdout, run.stderr);
+    assert!(run.stdout.contains("granted    40"), "{}", run.stdout);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unpaid_run_cancels_all_holds() {
+    let cluster = Cluster::start(Settings::default()).await;
+    cluster.api.put_product(&Product::new("shoe", STOCK)).await;
+    let run = ["--product", "shoe", "--buyers", "10", "--rate", "100", "--duration", "1"];
+    let run = rehearse(&cluster, &run).await;
+    assert_eq!(run.status, 0, "{}\n{}", run.stdout, run.stderr);
+    // The per-buyer limit is one unit, so each of the ten buyers gets one hold.
+    for line in
+        ["attempts   100 by 10 buyers", "granted    10", "refused    90 limit_reached", "audit      passed"]
+    {
+        assert!(run.stdout.contains(line), "{line}: {}", run.stdout);
+    }
+    let stock = cluster.api.stock(1, "shoe").await.expect("node responds");
+    assert_eq!((&stock["available"], &stock["held"], &stock["sold"]), (&STOCK.into(), &0.into(), &0.into()));
+
+    let with_pay = rehearse(&cluster, &["--product", "shoe", "--pay"]).await;
+    assert_usage_error(&with_pay, &["--pay", "shoe", "external"]);
+    let unknown = rehearse(&cluster, &["--product", "boot"]).await;
+    assert_eq!(unknown.status, 1);
+    assert!(unknown.stderr.contains("boot"), "{}", unknown.stderr);
+}
+
+#[tokio::test]
+async fn terminal_shows_live_progress() {
+    let cluster = Cluster::start(Settings::default()).await;
+    cluster.api.put_product(&Product::new("shoe", STOCK)).await;
+    let flashsale = env!("CARGO_BIN_EXE_flashsale");
+    // `script` provides a pseudo-terminal and captures its output.
+    let rehearsal = format!("stty cols 200; {flashsale} rehearse --product shoe --rate 100 --duration 2");
+    let mut terminal = tokio::process::Command::new("script");
+    terminal.args(["--quiet", "--return", "--command", &rehearsal, "/dev/null"]);
+    terminal.env("FLASHSALE_URL", urls(&cluster)).env("FLASHSALE_TOKEN", ADMIN_TOKEN).env("TERM", "xterm");
+    let output = terminal.output().await.expect("`script` from util-linux is installed");
+    let screen = String::from_utf8(output.stdout).expect("valid UTF-8");
+    assert!(output.status.success(), "{screen}");
+    // Each redraw of the progress line starts with a carriage return.
+    let is_progress_line =
+        |line: &&str| line.contains("/200 buyers") && line.contains("held 40 (paying 0)  sold 0");
+    assert!(screen.split('\r').filter(is_progress_line).count() > 1, "{screen}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copy_of_scheduled_product_is_archived_even_after_ctrl_c() {
+    let cluster = Cluster::start(Settings { nodes: 1, ..Settings::default() }).await;
+    let send = async |request: ApiRequest| {
+        cluster
+            .api
+            .send_with_retry(1, &request.token(ADMIN_TOKEN))
+            .await
+            .response
+            .expect("definite response")
+            .body
+    };
+    let product = json!({
+        "name": "Shoe", "price": {"amount": 900, "currency": "eur"}, "stock": STOCK, "payment": "none",
+        "max_per_buyer": 3, "max_per_buyer_in_group": 2, "opens_at": "2099-01-01T00:00:00Z", "sku": "SHOE-42",
+    });
+    let before = send(ApiRequest::new(Method::PUT, "/v1/products/shoe.42").body(product)).await;
+    let args = ["--product", "shoe.42", "--copy", "--buyers", "10", "--rate", "50", "--json", "--duration"];
+    let report = parse_report(&rehearse(&cluster, &[&args[..], &["1s"]].concat()).await);
+    assert_eq!(report["granted"], 20, "the group limit applies to the copy: {report}");
+    assert_usage_error(&rehearse(&cluster, &[&args[..], &["2h"]].concat()).await, &["1s to 1h"]);
+
+    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_flashsale"));
+    command
+        .arg("rehearse")
+        .args(args)
+        .args(["10m", "--url", &urls(&cluster)])
+        .env("FLASHSALE_TOKEN", ADMIN_TOKEN);
+    let mut child = command
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .expect("run flashsale");
+    let mut lines = BufReader::new(child.stderr.take().expect("stream is piped")).lines();
+    let started = lines.next_line().await.expect("valid UTF-8").expect("start message is printed");
+    assert!(started.contains("for 600 s"), "{started}");
+    let pid = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("valid process id");
+    kill_process(pid, Signal::INT).expect("send SIGINT");
+    child.wait().await.expect("wait for child process");
+
+    let list = send(ApiRequest::new(Method::GET, "/v1/products")).await;
+    let products = list["data"].as_array().expect("JSON array");
+    let (original, copies): (Vec<_>, Vec<_>) =
+        products.iter().partition(|product| product["id"] == "shoe.42");
+    for field in ["status", "revision", "current_stock"] {
+        assert_eq!(original[0][field], before[field]);
+    }
+    assert_eq!(copies.len(), 2, "{list}");
+    for copy in copies {
+        assert!(copy["status"] == "archived" && copy["sku"].is_null(), "{copy}");
+        assert!(copy["id"].as_str().is_some_and(|id| !id.contains('.')), "{copy}");
+    }
+}

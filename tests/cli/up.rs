@@ -1,0 +1,190 @@
+//! Tests the startup and shutdown of the `flashsale up` process.
+
+use std::io::{BufRead, BufReader, Read};
+use std::path::Path;
+use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::runner::{assert_usage_error, flashsale, path_str};
+
+/// Well below the grace period after which `up` kills nodes that have not stopped.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// A running `up` that has printed its `ready` line.
+struct UpProcess {
+    child: Child,
+    output: BufReader<ChildStdout>,
+    nodes: Vec<Pid>,
+    /// The URL of the first node.
+    url: String,
+}
+
+impl UpProcess {
+    fn start(data: &Path, options: &[&str]) -> UpProcess {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
+        command.args(["up", "--http-port", "0", "--data"]).arg(data).args(options);
+        command.env_clear().stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn().expect("run flashsale");
+        let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
+        let mut up = UpProcess { child, output, nodes: Vec::new(), url: String::new() };
+        while !up.read_startup_line() {}
+        up
+    }
+
+    /// Reads one line of stdout and returns whether it is the `ready` line.
+    fn read_startup_line(&mut self) -> bool {
+        let mut line = String::new();
+        assert!(
+            self.output.read_line(&mut line).expect("valid UTF-8") > 0,
+            "`up` exited before it was ready"
+        );
+        self.nodes.extend(parse_pid(&line));
+        if let Some(url) = line.strip_prefix("node 1  ").and_then(|rest| rest.split_whitespace().next()) {
+            url.clone_into(&mut self.url);
+        }
+        line == "ready\n"
+    }
+
+    fn signal(&self, signal: Signal) {
+        kill_process(pid(self.child.id()), signal).expect("send signal");
+    }
+
+    /// Waits until stderr contains `expected`.
+    fn wait_for_stderr(&mut self, expected: &str) {
+        let mut output = String::new();
+        let stderr = self.child.stderr.as_mut().expect("stderr is piped");
+        let mut byte = [0];
+        while !output.contains(expected) {
+            let read = stderr.read(&mut byte).expect("valid UTF-8");
+            assert!(read > 0, "`up` exited without printing `{expected}`: {output}");
+            output.push(char::from(byte[0]));
+        }
+    }
+
+    fn wait_for_exit(&mut self, timeout: Duration) -> Option<ExitStatus> {
+        poll_until(timeout, || self.child.try_wait().expect("wait for child process"))
+    }
+}
+
+impl Drop for UpProcess {
+    fn drop(&mut self) {
+        // The nodes exit when `up` does because their stdin closes, but a suspended node does not notice
+        // that.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        for &node in &self.nodes {
+            let _ = kill_process(node, Signal::KILL);
+        }
+    }
+}
+
+fn poll_until<T>(timeout: Duration, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
+    let start = Instant::now();
+    loop {
+        let found = poll();
+        if found.is_some() || start.elapsed() > timeout {
+            return found;
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+fn pid(id: u32) -> Pid {
+    i32::try_from(id).ok().and_then(Pid::from_raw).expect("valid process id")
+}
+
+/// Parses the process id from a line like `node 1  http://…  pid 7  log …`.
+fn parse_pid(line: &str) -> Option<Pid> {
+    let mut tokens = line.split_whitespace().skip_while(|word| *word != "pid");
+    tokens.nth(1)?.parse().ok().map(pid)
+}
+
+/// Returns whether a process has exited. A zombie counts, because some environments never reap orphans.
+fn has_exited(process: Pid) -> bool {
+    let stat = std::fs::read_to_string(format!("/proc/{}/stat", process.as_raw_nonzero()));
+    stat.map_or(true, |stat| stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('Z')))
+}
+
+/// Returns the scheduling policy of a process's main thread, numbered as in sched(7).
+fn scheduling_policy(process: Pid) -> Option<u32> {
+    let process = procfs::process::Process::new(process.as_raw_nonzero().get()).expect("process exists");
+    process.stat().expect("read process stat").policy
+}
+
+#[test]
+fn nodes_use_batch_scheduling() {
+    const SCHED_BATCH: u32 = 3;
+    let directory = tempfile::tempdir().expect("create temp dir");
+    let up = UpProcess::start(&directory.path().join("data"), &[]);
+    assert_eq!(
+        up.nodes.iter().map(|&node| scheduling_policy(node)).collect::<Vec<_>>(),
+        [Some(SCHED_BATCH); 3]
+    );
+}
+
+#[test]
+fn second_interrupt_kills_hung_node() {
+    let directory = tempfile::tempdir().expect("create temp dir");
+    let mut up = UpProcess::start(&directory.path().join("data"), &[]);
+    assert_eq!(up.nodes.len(), 3);
+    kill_process(up.nodes[0], Signal::STOP).expect("send SIGSTOP");
+    up.signal(Signal::INT);
+    up.wait_for_stderr("stopping");
+    assert!(up.wait_for_exit(Duration::from_millis(300)).is_none(), "`up` should wait for the hung node");
+    up.signal(Signal::INT);
+    let status = up.wait_for_exit(EXIT_TIMEOUT).expect("`up` exits promptly");
+    assert_eq!(status.code(), Some(0));
+    for &node in &up.nodes {
+        assert!(
+            poll_until(EXIT_TIMEOUT, || has_exited(node).then_some(())).is_some(),
+            "a node outlived `up`: {node:?}"
+        );
+    }
+}
+
+#[test]
+fn tls_nodes_are_verified_with_generated_ca() {
+    let directory = tempfile::tempdir().expect("create temp dir");
+    let data = directory.path().join("data");
+    let mut up = UpProcess::start(&data, &["--tls"]);
+    assert!(up.url.starts_with("https://127.0.0.1:"), "{}", up.url);
+    let token = std::fs::read_to_string(data.join("admin.token")).expect("read admin token");
+    let audit = |url: &str, ca: Option<&Path>| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
+        command.args(["audit", "--url", url]).env_clear().env("FLASHSALE_TOKEN", token.trim());
+        let output =
+            command.args(ca.map(|ca| format!("--ca={}", ca.display()))).output().expect("run flashsale");
+        (output.status.code(), String::from_utf8(output.stderr).expect("valid UTF-8"))
+    };
+    let ca = data.join("tls").join("ca.crt");
+    assert_eq!(audit(&up.url, Some(&ca)), (Some(0), String::new()));
+    let (status, stderr) = audit(&up.url, Some(&data.join("tls").join("node-1.crt")));
+    assert!(status == Some(1) && stderr.contains("pass the cluster's CA certificate with --ca"), "{stderr}");
+    let (status, stderr) = audit(&up.url.replace("https", "http"), None);
+    assert!(status == Some(2) && stderr.contains("https://"), "{stderr}");
+    up.signal(Signal::INT);
+    assert!(up.wait_for_exit(2 * EXIT_TIMEOUT).is_some_and(|status| status.success()));
+}
+
+#[test]
+fn cluster_size_changes_only_with_fresh() {
+    let directory = tempfile::tempdir().expect("create temp dir");
+    let data = directory.path().join("data");
+    for (options, size) in [(&["--nodes", "5"][..], 5), (&["--nodes", "1", "--fresh", "--tls"], 1), (&[], 1)]
+    {
+        let mut up = UpProcess::start(&data, options);
+        assert_eq!(up.nodes.len(), size);
+        up.signal(Signal::INT);
+        if size == 1 {
+            up.wait_for_stderr("no failover");
+        }
+        assert!(up.wait_for_exit(2 * EXIT_TIMEOUT).is_some_and(|status| status.success()));
+        let resize =
+            |nodes| flashsale(&["up", "--http-port", "0", "--data", path_str(&data), "--nodes", nodes], &[]);
+        assert_usage_error(&resize("3"), &[&format!("a {size}-node cluster"), "--fresh", "flashsale backup"]);
+        assert_usage_error(&resize("2"), &["1, 3, 5 or 7"]);
+    }
+}

@@ -1,0 +1,159 @@
+//! Tests help output, one-line usage errors and exit statuses.
+
+use std::net::TcpListener;
+
+use crate::runner::{CliOutput, assert_usage_error, flashsale, path_str};
+
+const COMMANDS: &[&[&str]] = &[
+    &[],
+    &["demo"],
+    &["up"],
+    &["serve"],
+    &["config", "check"],
+    &["product", "import"],
+    &["product", "put"],
+    &["product", "update"],
+    &["product", "schedule"],
+    &["product", "list"],
+    &["product", "show"],
+    &["product", "adjust"],
+    &["product", "pause"],
+    &["product", "resume"],
+    &["product", "archive"],
+    &["order", "list"],
+    &["order", "refund"],
+    &["audit"],
+    &["cluster", "status"],
+    &["simulator"],
+];
+
+#[test]
+fn every_command_has_help() {
+    for command in COMMANDS {
+        let run = flashsale(&[*command, &["--help"]].concat(), &[]);
+        assert_eq!((run.status, run.stderr.as_str()), (0, ""), "{command:?}");
+        assert!(run.stdout.contains("Usage: flashsale"), "{}", run.stdout);
+        let option_count = run.stdout.lines().filter(|line| line.trim_start().starts_with("--")).count();
+        assert!(
+            run.stdout.lines().count() > 2 * option_count,
+            "every option needs a description: {}",
+            run.stdout
+        );
+    }
+}
+
+#[test]
+fn simulator_help_documents_virtual_clock() {
+    let run = flashsale(&["simulator", "--help"], &[]);
+    for expected in ["docs/simulator.md", "--virtual-clock[=<TIME>]", "/_simulator/clock/advance"] {
+        assert!(run.stdout.contains(expected), "`{expected}` is not in: {}", run.stdout);
+    }
+}
+
+#[test]
+fn commands_with_output_support_json() {
+    let exempt: &[&[&str]] = &[&[], &["serve"]];
+    for command in COMMANDS.iter().filter(|command| !exempt.contains(command)) {
+        let run = flashsale(&[*command, &["--help"]].concat(), &[]);
+        assert!(run.stdout.contains("--json"), "{command:?}");
+    }
+}
+
+#[test]
+fn usage_error_is_one_line_with_status_2() {
+    let cases: &[(&[&str], &[&str])] = &[
+        (&["dmeo"], &["'dmeo'", "'demo'"]),
+        (&["serve", "--config", "x"], &["--node <ID>"]),
+        (&["serve", "--config", "x", "--node", "one"], &["'one'", "--node"]),
+        (&["serve", "--config", "/nowhere/x", "--node", "1"], &["/nowhere/x", "No such file"]),
+        (&["up", "--nodes", "4"], &["4", "--nodes"]),
+        (&["up", "--http-port", "70000"], &["70000", "0..=63535"]),
+        (&["up", "--http-port", "65000"], &["65000", "0..=63535"]),
+        (&["up", "--http-port", "60000", "--data"], &["--data"]),
+        (&["demo", "--stock", "1"], &["1", "--stock"]),
+        (&["demo", "--stock", "100", "--buyers", "300"], &["--buyers 300", "at least 500"]),
+        (&["product", "put", "x", "--name", "y"], &["--price", "--currency", "--stock"]),
+        (&["product", "put", "x", "--file", "/nowhere.json"], &["/nowhere.json", "JSON object"]),
+        (&["product", "adjust", "x", "--delta", "1"], &["--reason"]),
+        (&["audit", "--url", "nonsense"], &["nonsense", "http://127.0.0.1:8080"]),
+        (
+            &["audit", "--url", "ftp://example.net"],
+            &["ftp://example.net", "scheme must be http:// or https://"],
+        ),
+        (&["audit", "--url", "http://example.net/v1"], &["http://example.net/v1", "after the port"]),
+        (&["audit", "--url", " , "], &["--url", "no URL given"]),
+        (&["product", "put", "x", "--name", "y", "--price", "1.5"], &["'1.5'", "--price", "minor units"]),
+        (&["order", "refund", "x", "--amount", "9.90"], &["'9.90'", "--amount", "minor units"]),
+        (
+            &["order", "list", "--product", "x", "--status", "foo"],
+            &["'foo'", "confirmed, partially_refunded, refunded, cancelled"],
+        ),
+        (&["simulator", "--virtual-clock=soon"], &["'soon'", "--virtual-clock"]),
+        (&["--log-format", "xml", "audit"], &["xml", "text, json"]),
+    ];
+    for (args, expected) in cases {
+        assert_usage_error(&flashsale(args, &[]), expected);
+    }
+}
+
+#[test]
+fn parse_errors_point_to_help() {
+    let cases: &[&[&str]] = &[
+        &["dmeo"],
+        &["serve"],
+        &["up", "--nodes", "4"],
+        &["up", "--nonsense"],
+        &["product"],
+        &["order", "list", "--product", "x", "--status", "foo"],
+    ];
+    for args in cases {
+        let run = flashsale(args, &[]);
+        assert_eq!(run.status, 2, "{args:?}");
+        let shows_help = run.stderr.lines().count() > 1 && run.stderr.contains("Usage:");
+        assert!(shows_help || run.stderr.ends_with("; see --help\n"), "{}", run.stderr);
+    }
+}
+
+#[test]
+fn url_variable_accepts_several_nodes() {
+    let env = [("FLASHSALE_URL", "http://127.0.0.1:9, http://127.0.0.1:7 http://127.0.0.1:11")];
+    let run = flashsale(&["audit"], &env);
+    assert_eq!(run.status, 1, "{}", run.stderr);
+    for port in [9, 7, 11] {
+        assert!(run.stderr.contains(&format!("http://127.0.0.1:{port}: ")), "{}", run.stderr);
+    }
+}
+
+#[test]
+fn malformed_token_is_rejected() {
+    assert_usage_error(&flashsale(&["audit"], &[("FLASHSALE_TOKEN", "two words")]), &["FLASHSALE_TOKEN"]);
+}
+
+#[test]
+fn unreachable_cluster_exits_with_status_1() {
+    let CliOutput { status, stdout, stderr } =
+        flashsale(&["product", "list", "--url", "http://127.0.0.1:9"], &[]);
+    assert_eq!((status, stdout.as_str()), (1, ""), "{stderr}");
+    assert_eq!(stderr.lines().count(), 1, "{stderr}");
+    assert!(stderr.contains("http://127.0.0.1:9") && stderr.contains("refused"), "{stderr}");
+}
+
+#[test]
+fn up_rejects_directory_with_unrelated_files() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    std::fs::write(dir.path().join("thesis.txt"), "years of work").expect("write file");
+    let run = flashsale(&["up", "--fresh", "--data", path_str(dir.path())], &[]);
+    assert_usage_error(&run, &["thesis.txt", "an empty directory"]);
+    assert!(dir.path().join("thesis.txt").exists());
+}
+
+#[test]
+fn up_reports_port_in_use() {
+    let dir = tempfile::tempdir().expect("create temp dir");
+    let listener = TcpListener::bind("127.0.0.1:0").expect("bind a free port");
+    let port = listener.local_addr().expect("local address").port();
+    let run =
+        flashsale(&["up", "--data", path_str(dir.path()), "--http-port", &port.min(64_000).to_string()], &[]);
+    assert_eq!(run.status, 1, "{}", run.stderr);
+    assert!(run.stderr.contains(&format!("port {port}")), "{}", run.stderr);
+}

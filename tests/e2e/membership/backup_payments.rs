@@ -1,0 +1,126 @@
+//! Restores a backup that has payments in flight after all nodes are lost. The new cluster must finish every
+//! payment that it knows about and never charge twice. `flashsale reconcile` must report the payments that it
+//! cannot know about.
+
+use std::future::ready;
+
+use cluster::invariants::{assert_no_violations, charged_once, check_state, order_charges};
+use cluster::{Intent, ProviderApi, until};
+
+use crate::membership::cluster_loss::{
+    COMPLETED, ClusterLoss, IN_FLIGHT, LOST_HELD, LOST_PAID, NEW, PAID_AFTER_BACKUP, PAYMENT_TIMEOUT, pay,
+};
+
+/// Delay before the restore, in milliseconds. It exceeds every hold duration and payment deadline.
+const LATE_RESTORE_MS: i64 = 3 * 3_600_000;
+/// Payments in [`IN_FLIGHT`] that the old cluster completed, but whose intents are not in the backup.
+/// `EXPIRED` lists those that were authorized or captured without the backup recording it, and `ORDERED`
+/// counts those that are already orders in the backup.
+const COMPLETED_UNRECORDED: [u64; 2] = [8, 14];
+const EXPIRED: [u64; 4] = [6, 9, 12, 15];
+const ORDERED: usize = 4;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn immediate_restore_completes_inflight_payments() {
+    let mut scenario = ClusterLoss::run().await;
+    scenario.restore(0).await;
+    let mut records = std::mem::take(&mut scenario.records);
+    let retrying = std::mem::replace(&mut scenario.paying, tokio::spawn(async { Vec::new() }));
+    records.extend(retrying.await.expect("buyer task does not panic"));
+    let unpaid = records
+        .iter()
+        .filter(|record| record.reservation() != Some(&scenario.hold) && record.order().is_none());
+    assert_no_violations(
+        &scenario.provider,
+        unpaid.map(|record| format!("buyer paid but has no order: {record:?}")).collect(),
+    );
+    scenario.wait_until_idle().await;
+    check_charges(
+        &scenario,
+        |intent| intent.number < PAID_AFTER_BACKUP,
+        COMPLETED.count() + IN_FLIGHT.count(),
+    )
+    .await;
+    check_state(&scenario.cluster, &records).await;
+    let unknown: Vec<u64> = (PAID_AFTER_BACKUP..=*LOST_HELD.end()).collect();
+    assert_eq!(scenario.provider.ledger().len() as u64, *LOST_HELD.end(), "one intent per payment");
+    scenario.assert_differences(&unknown).await;
+    resolve_manually(&scenario).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn late_restore_reverses_or_reports_inflight_payments() {
+    let mut scenario = ClusterLoss::run().await;
+    scenario.paying.abort();
+    scenario.restore(LATE_RESTORE_MS).await;
+    scenario.wait_until_idle().await;
+    let ordered =
+        |intent: &Intent| intent.number < PAID_AFTER_BACKUP && !COMPLETED_UNRECORDED.contains(&intent.number);
+    check_charges(&scenario, ordered, COMPLETED.count() + ORDERED).await;
+    until("expired payments are reversed", PAYMENT_TIMEOUT, || {
+        let ledger = scenario.provider.ledger();
+        let is_reversed = |intent: &&Intent| intent.net() == 0 && !intent.is_uncaptured();
+        let expired = ledger.iter().filter(|intent| EXPIRED.contains(&intent.number));
+        ready(expired.filter(is_reversed).count() == EXPIRED.len())
+    })
+    .await;
+    let after_backup = PAID_AFTER_BACKUP..=*LOST_HELD.end();
+    let unknown: Vec<u64> = COMPLETED_UNRECORDED.into_iter().chain(after_backup).collect();
+    scenario.assert_differences(&unknown).await;
+}
+
+/// Checks that no buyer was charged twice, and that each node lists `orders` orders that match the intents
+/// selected by `is_known`.
+async fn check_charges(scenario: &ClusterLoss, is_known: impl Fn(&Intent) -> bool, orders: usize) {
+    let mut listed = Vec::new();
+    for node in NEW {
+        listed.push(scenario.orders(node, orders).await);
+    }
+    // Read the ledger last. Listing waits for captures, and the ledger must be at least as recent as the
+    // lists.
+    let ledger = scenario.provider.ledger();
+    let mut violations = charged_once::violations(&ledger);
+    violations.extend(scenario.provider.violations());
+    let is_compared = |intent: &Intent| is_known(intent) && intent.id != scenario.refunded.payment;
+    let known: Vec<Intent> = ledger.into_iter().filter(is_compared).collect();
+    listed.iter().for_each(|orders| violations.extend(order_charges::violations(&known, orders)));
+    assert_no_violations(&scenario.provider, violations);
+}
+
+/// Follows the procedure in `docs/operations.md`. A hold that still exists is paid again with the same card,
+/// which causes no second charge. Payments without a reservation are cancelled or refunded at the provider,
+/// and existing refunds are left in place.
+async fn resolve_manually(scenario: &ClusterLoss) {
+    let ClusterLoss { cluster, provider, hold, payer, .. } = scenario;
+    let paid = pay(cluster, payer, hold).await;
+    assert_eq!(paid["status"], "paid", "{paid}");
+    let provider_api = ProviderApi::new(cluster);
+    for intent in provider.ledger() {
+        if !LOST_PAID.contains(&intent.number) && !LOST_HELD.contains(&intent.number) {
+            continue;
+        }
+        let number = intent.account.trim_start_matches("acct_1flashsale").parse().expect("valid number");
+        let key = simulator::Account::numbered(number).secret_key;
+        if intent.is_uncaptured() {
+            provider_api
+                .post(&key, &format!("/v1/payment_intents/{}/cancel", intent.id), "")
+                .await
+                .assert_ok();
+        } else {
+            let form = format!("payment_intent={}", intent.id);
+            provider_api.post(&key, "/v1/refunds", &form).await.assert_ok();
+        }
+    }
+    provider.wait_until_settled().await;
+    scenario.wait_until_idle().await;
+    let ledger = provider.ledger();
+    let hold_intents: Vec<&Intent> = ledger.iter().filter(|intent| intent.reservation == *hold).collect();
+    assert!(
+        matches!(hold_intents[..], [intent] if intent.charges == 1 && intent.net() > 0),
+        "expected exactly one charge: {hold_intents:?}"
+    );
+    let mut violations = charged_once::violations(&ledger);
+    violations.extend(provider.violations());
+    assert_no_violations(provider, violations);
+    scenario.assert_differences(&[]).await;
+}

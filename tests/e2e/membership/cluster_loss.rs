@@ -1,0 +1,280 @@
+//! Scenario in which a cluster is lost with payments in flight. A backup is taken during the payments, more
+//! payments follow, and then all nodes are killed. The provider keeps running.
+
+use std::collections::BTreeSet;
+use std::future::ready;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use cluster::{
+    ADMIN_TOKEN, ApiRequest, AttemptRecord, Card, Checkout, Cluster, Customer, HoldState, Intent, Order,
+    Product, ProviderSimulator, Settings, list_orders, until, until_some,
+};
+use reqwest::Method;
+use serde_json::{Value, json};
+use tokio::task::JoinHandle;
+
+use crate::membership::operator::spawn;
+
+const PRODUCT: &str = "shoe";
+const STOCK: u64 = 60;
+const OLD: [u64; 3] = [1, 2, 3];
+pub(crate) const NEW: [u64; 3] = [4, 5, 6];
+
+/// Payments are identified by their sequence numbers at the provider:
+///
+/// - `COMPLETED`: finished before the backup.
+/// - `IN_FLIGHT`: in progress during the backup.
+/// - `PAID_AFTER_BACKUP`: started after the backup, for a hold that is in it.
+/// - `LOST_PAID`: reserved and paid after the backup.
+/// - `LOST_HELD`: authorized after the backup, but the cluster is lost before it gets the response.
+pub(crate) const COMPLETED: RangeInclusive<u64> = 1..=4;
+pub(crate) const IN_FLIGHT: RangeInclusive<u64> = 5..=16;
+pub(crate) const PAID_AFTER_BACKUP: u64 = 17;
+pub(crate) const LOST_PAID: RangeInclusive<u64> = 18..=19;
+pub(crate) const LOST_HELD: RangeInclusive<u64> = 20..=21;
+/// Number of [`IN_FLIGHT`] payments that the old cluster completes after the backup: every second one.
+const COMPLETED_AFTER_BACKUP: usize = 6;
+
+/// Provider call delays. The old cluster outlives a short delay but not a long one, and no cluster waits out
+/// `FOREVER`.
+const SHORT_DELAY: Duration = Duration::from_secs(5);
+const LONG_DELAY: Duration = Duration::from_secs(12);
+const FOREVER: Duration = Duration::from_secs(120);
+
+pub(crate) const PAYMENT_TIMEOUT: Duration = Duration::from_secs(60);
+const REFUND_AMOUNT: i64 = 300;
+
+/// Returns a fault script that stalls the in-flight payments at three steps in turn: intent created but not
+/// recorded, authorized but not recorded, and ordered but not captured.
+fn fault_script() -> String {
+    let steps = [("delay_after", "create"), ("delay_after", "confirm"), ("delay_before", "capture")];
+    let delay_fault = |order: u64, (kind, step): (&str, &str), delay: Duration| {
+        let ms = delay.as_millis();
+        format!(
+            "[[fault]]\nkind = \"{kind}\"\nstep = \"{step}\"\norder = {order}\ntimes = 1\nmilliseconds = {ms}\n"
+        )
+    };
+    let in_flight = IN_FLIGHT.zip(steps.into_iter().cycle());
+    let in_flight = in_flight
+        .map(|(order, step)| delay_fault(order, step, if order % 2 == 0 { SHORT_DELAY } else { LONG_DELAY }));
+    in_flight.chain(LOST_HELD.map(|order| delay_fault(order, steps[1], FOREVER))).collect()
+}
+
+/// The state of the test after all nodes are lost.
+pub(crate) struct ClusterLoss {
+    pub(crate) cluster: Cluster,
+    pub(crate) provider: ProviderSimulator,
+    /// The buyers that paid before the backup, followed by the one that paid its hold after it.
+    pub(crate) records: Vec<AttemptRecord>,
+    /// The buyers whose payments were in flight during the backup. They keep retrying.
+    pub(crate) paying: JoinHandle<Vec<AttemptRecord>>,
+    /// The hold that `payer` paid after the backup.
+    pub(crate) hold: String,
+    pub(crate) payer: Customer,
+    /// An order that was partially refunded after the backup.
+    pub(crate) refunded: Order,
+    backup: String,
+}
+
+impl ClusterLoss {
+    /// Runs the scenario up to the loss of all nodes.
+    pub(crate) async fn run() -> ClusterLoss {
+        let mut cluster = Cluster::prepare(Settings { spares: &NEW, ..Settings::with_provider() });
+        let provider = ProviderSimulator::start(&cluster, &fault_script()).await;
+        cluster.start_all().await;
+        cluster.api.put_product(&Product::new(PRODUCT, STOCK).with_provider_payment()).await;
+        let checkout = Checkout::new(&cluster);
+        let mut records = pay_in_sequence(&checkout, COMPLETED).await;
+        let payer = Customer::new(PRODUCT, 100, &[]);
+        records.push(checkout.run(&payer, 100).await);
+        let hold =
+            records.last().and_then(AttemptRecord::reservation).expect("reservation is granted").to_owned();
+        wait_for_captures(&cluster, &provider, COMPLETED.count()).await;
+        let paying = spawn_payments(&checkout, IN_FLIGHT);
+        let backup = back_up(&cluster, &provider).await;
+        let refunded = pay_more(&cluster, &provider, &checkout, &payer, &hold).await;
+        kill_cluster(&mut cluster, &provider, &checkout).await;
+        ClusterLoss { cluster, provider, records, paying, hold, payer, refunded, backup }
+    }
+
+    /// Restores the backup onto new nodes whose clocks are `ahead_ms` ahead.
+    pub(crate) async fn restore(&mut self, ahead_ms: i64) {
+        let ClusterLoss { cluster, backup, .. } = self;
+        let config = cluster.other_cluster_config("restored", &NEW, true);
+        let path = config.to_str().expect("valid UTF-8");
+        let run = spawn(cluster, &NEW, &["restore", "--from", backup, "--config", path]).wait().await;
+        assert_eq!(run.status, Some(0), "{}", run.stderr);
+        for (old, new) in OLD.into_iter().zip(NEW) {
+            cluster.api.client.replace_member(old, new);
+            cluster.install_clock(new).set(ahead_ms);
+            cluster.start_node_with(new, &config);
+        }
+        cluster.wait_until_ready().await;
+    }
+
+    /// Waits until no payment tasks are pending. A shard that has no leader at that moment reports none, so
+    /// this can return early.
+    pub(crate) async fn wait_until_idle(&self) {
+        until("no payment tasks are pending", PAYMENT_TIMEOUT, || async {
+            self.cluster.api.payment_tasks(&NEW).await == Some(0)
+        })
+        .await;
+    }
+
+    /// Asserts that `flashsale reconcile` reports exactly the payments with these `numbers`, each with the
+    /// right kind, and the refund that is missing from the backup.
+    pub(crate) async fn assert_differences(&self, numbers: &[u64]) {
+        let ledger = self.provider.ledger();
+        let intents = ledger.iter().filter(|intent| numbers.contains(&intent.number));
+        let kind = |intent: &Intent| if intent.is_uncaptured() { "held_charge" } else { "extra_charge" };
+        let expected = intents.map(|intent| (kind(intent).to_owned(), intent.id.clone()));
+        let refund = ("wrong_refund".to_owned(), self.refunded.payment.clone());
+        let expected: BTreeSet<_> = expected.chain([refund]).collect();
+        let config = self.cluster.file("restored.toml");
+        let args = ["reconcile", "--json", "--config", config.to_str().expect("valid UTF-8")];
+        let run = spawn(&self.cluster, &NEW, &args).wait().await;
+        let report: Value =
+            serde_json::from_str(&run.stdout).unwrap_or_else(|_| panic!("invalid JSON: {run:?}"));
+        let listed = report["differences"].as_array().into_iter().flatten();
+        let text =
+            |difference: &Value, field: &str| difference[field].as_str().unwrap_or_default().to_owned();
+        let reported: BTreeSet<_> =
+            listed.map(|difference| (text(difference, "kind"), text(difference, "payment_id"))).collect();
+        assert_eq!(reported, expected, "{run:?}");
+        assert_eq!(run.status, Some(1), "{run:?}");
+    }
+
+    /// Waits until a restored node lists `count` captured orders, and returns all but the refunded one.
+    pub(crate) async fn orders(&self, node: u64, count: usize) -> Vec<Order> {
+        let api = &self.cluster.api;
+        let mut listed =
+            until_some("the node lists all orders as captured", PAYMENT_TIMEOUT, || async move {
+                let orders = list_orders(api, node, PRODUCT).await?;
+                let is_captured = orders.iter().all(|order| order.capture == "captured");
+                (is_captured && orders.len() == count).then_some(orders)
+            })
+            .await;
+        listed.retain(|order| order.id != self.refunded.id);
+        listed
+    }
+}
+
+/// Takes the backup while all [`IN_FLIGHT`] payments are in progress, and returns its directory.
+async fn back_up(cluster: &Cluster, provider: &ProviderSimulator) -> String {
+    let held = |intent: &Intent| intent.is_uncaptured();
+    until("all payments are in flight and 8 are authorized", PAYMENT_TIMEOUT, || {
+        let ledger = provider.ledger();
+        ready(IN_FLIGHT.end() == &(ledger.len() as u64) && ledger.into_iter().filter(held).count() == 8)
+    })
+    .await;
+    let out = cluster.file("backup").to_str().expect("valid UTF-8").to_owned();
+    // Poll, because a node reports no tasks for a shard while it transfers leadership.
+    until("all payment tasks are pending before the backup", PAYMENT_TIMEOUT, || async {
+        cluster.api.payment_tasks(&OLD).await == Some(IN_FLIGHT.count() as u64)
+    })
+    .await;
+    let run = spawn(cluster, &OLD, &["backup", "--out", &out]).wait().await;
+    assert_eq!(run.status, Some(0), "{}", run.stderr);
+    out
+}
+
+/// Completes the payments with these numbers, one at a time.
+async fn pay_in_sequence(checkout: &Checkout, numbers: RangeInclusive<u64>) -> Vec<AttemptRecord> {
+    let mut records = Vec::new();
+    for number in numbers {
+        records.push(checkout.run(&customer(number), number).await);
+    }
+    let unpaid: Vec<&AttemptRecord> =
+        records.iter().filter(|record| !matches!(record.hold_state, HoldState::Paid { .. })).collect();
+    assert!(unpaid.is_empty(), "payments without faults should succeed: {unpaid:?}");
+    records
+}
+
+/// Starts the payments with these numbers concurrently in a background task.
+fn spawn_payments(checkout: &Checkout, numbers: RangeInclusive<u64>) -> JoinHandle<Vec<AttemptRecord>> {
+    let (checkout, count) = (checkout.clone(), numbers.clone().count());
+    tokio::spawn(async move { checkout.run_all(numbers.map(customer).collect(), count).await })
+}
+
+fn customer(number: u64) -> Customer {
+    Customer::new(PRODUCT, usize::try_from(number).expect("number fits in usize"), &[Card::GOOD])
+        .single_request()
+}
+
+/// Waits until `count` payments are captured, according to both the provider and the old cluster.
+async fn wait_for_captures(cluster: &Cluster, provider: &ProviderSimulator, count: usize) {
+    until("the payments are captured", PAYMENT_TIMEOUT, || async {
+        let captured_count = provider.ledger().iter().filter(|intent| intent.net() > 0).count();
+        let listed = list_orders(&cluster.api, OLD[0], PRODUCT).await.unwrap_or_default();
+        captured_count == count && listed.iter().filter(|order| order.capture == "captured").count() == count
+    })
+    .await;
+}
+
+/// Runs the activity after the backup: an existing hold is paid, new buyers pay, half of the in-flight
+/// payments complete, and one order is partially refunded. Returns that order.
+async fn pay_more(
+    cluster: &Cluster,
+    provider: &ProviderSimulator,
+    checkout: &Checkout,
+    payer: &Customer,
+    hold: &str,
+) -> Order {
+    let paid = pay(cluster, payer, hold).await;
+    assert_eq!(paid["status"], "paid", "{paid}");
+    pay_in_sequence(checkout, LOST_PAID).await;
+    wait_for_captures(cluster, provider, COMPLETED.count() + 1 + LOST_PAID.count() + COMPLETED_AFTER_BACKUP)
+        .await;
+    let first = provider
+        .ledger()
+        .into_iter()
+        .find(|intent| intent.number == *COMPLETED.start())
+        .expect("first intent exists");
+    let all = list_orders(&cluster.api, OLD[0], PRODUCT).await.expect("list orders");
+    let order = all.into_iter().find(|order| order.payment == first.id).expect("first payment has an order");
+    let path = format!("/v1/orders/{}/refunds", order.id);
+    let request = ApiRequest::new(Method::POST, path).token(ADMIN_TOKEN).key("back");
+    let result = cluster.api.send_with_retry(1, &request.body(json!({ "amount": REFUND_AMOUNT }))).await;
+    assert_eq!(result.response.as_ref().map(|response| response.status), Some(202), "{result:?}");
+    let is_refunded =
+        || provider.ledger().iter().any(|intent| intent.id == first.id && intent.refunded == REFUND_AMOUNT);
+    until("the refund succeeds", PAYMENT_TIMEOUT, || ready(is_refunded())).await;
+    order
+}
+
+/// Pays a hold and returns the reservation once the payment has finished.
+pub(crate) async fn pay(cluster: &Cluster, payer: &Customer, hold: &str) -> Value {
+    let path = format!("/v1/reservations/{hold}");
+    let body = json!({ "payment_method": Card::GOOD.method });
+    let request =
+        ApiRequest::new(Method::POST, format!("{path}/payment")).buyer(&payer.buyer).key("pays").body(body);
+    let first = cluster.api.client.members()[0];
+    let result = cluster.api.send_with_retry(first, &request).await;
+    assert_eq!(result.response.as_ref().map(|response| response.status), Some(202), "{result:?}");
+    let poll_request = ApiRequest::new(Method::GET, path).buyer(&payer.buyer);
+    until_some("the payment finishes", PAYMENT_TIMEOUT, || async {
+        let reservation = cluster.api.send_with_retry(first, &poll_request).await.response?.body;
+        (reservation["status"] != "paying").then_some(reservation)
+    })
+    .await
+}
+
+/// Kills all nodes just after the provider has authorized the [`LOST_HELD`] payments.
+async fn kill_cluster(cluster: &mut Cluster, provider: &ProviderSimulator, checkout: &Checkout) {
+    let interrupted = spawn_payments(checkout, LOST_HELD);
+    until("the last payments are authorized", PAYMENT_TIMEOUT, || {
+        let held = |intent: &Intent| LOST_HELD.contains(&intent.number) && intent.is_uncaptured();
+        ready(provider.ledger().iter().filter(|intent| held(intent)).count() == LOST_HELD.count())
+    })
+    .await;
+    let pending = (IN_FLIGHT.count() - COMPLETED_AFTER_BACKUP + LOST_HELD.count()) as u64;
+    until("half of the in-flight payments are still pending", PAYMENT_TIMEOUT, || async {
+        cluster.api.payment_tasks(&OLD).await == Some(pending)
+    })
+    .await;
+    cluster.kill(&OLD);
+    interrupted.abort();
+    let interrupted = interrupted.await;
+    assert!(interrupted.is_err_and(|error| error.is_cancelled()), "the last payments must not have finished");
+}

@@ -1,0 +1,110 @@
+//! Interrupts node replacements at different stages and checks that rerunning the same command resumes them.
+
+use std::time::Duration;
+
+use cluster::invariants::check_all;
+use cluster::{BuyerLoad, Cluster, LoadProfile, Product, Settings, StockSampler, until};
+
+use crate::membership::operator::{replace, roles, spawn_replace, wait_until_up};
+
+const STOCK: u64 = 300;
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The node that is killed during the replacement. The CLI process is killed too.
+#[derive(Clone, Copy, Debug)]
+enum Victim {
+    /// The node that serves the command.
+    Coordinator,
+    /// The node being added.
+    NewNode,
+    /// The coordinator and the new node.
+    Both,
+}
+
+/// The stage of the replacement at which the victim is killed.
+#[derive(Clone, Copy, Debug)]
+enum KillStage {
+    /// As soon as the new node is a learner in any shard.
+    Learner,
+    /// As soon as the new node is a voter in any shard.
+    Voter,
+}
+
+#[tokio::test]
+async fn interrupted_replacement_resumes() {
+    let mut cluster = Cluster::start(Settings { spares: &[4, 5, 6], ..Settings::small() }).await;
+    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
+    let sampler = StockSampler::for_load(&cluster, &load);
+    load.wait_for_grants(40).await;
+    let mut configs = vec![(1, cluster.config()), (2, cluster.config()), (3, cluster.config())];
+    let replacements = [
+        (2, 4, Victim::Coordinator, KillStage::Learner),
+        (3, 5, Victim::NewNode, KillStage::Voter),
+        // Replaces the node that was added first.
+        (4, 6, Victim::Both, KillStage::Learner),
+    ];
+    for (old, new, victim, stage) in replacements {
+        let config = cluster.config_replacing(old, new);
+        configs.push((new, config.clone()));
+        cluster.start_node_with(new, &config);
+        wait_until_up(&cluster, new).await;
+        interrupt(&mut cluster, &configs, (old, new), (victim, stage)).await;
+        load.wait_for_grants(20).await;
+        let remaining: Vec<u64> =
+            cluster.api.client.members().into_iter().filter(|&node| node != old).collect();
+        replace(&cluster, &remaining, old, new).await;
+        let status = cluster.node(old).wait_for_exit().await;
+        assert_eq!(status.code(), Some(1), "node {old} should exit after its removal: {status}");
+        load.wait_for_grants(20).await;
+        cluster.wait_until_ready().await;
+    }
+    // Restart all nodes with configurations that still list removed nodes.
+    let members = cluster.api.client.members();
+    assert_eq!(members, [1, 5, 6]);
+    cluster.kill(&members);
+    members.into_iter().for_each(|node| start(&mut cluster, &configs, node));
+    cluster.wait_until_ready().await;
+    load.wait_for_grants(20).await;
+    let (records, samples) = (load.stop().await, sampler.stop().await);
+    check_all(&cluster, &records, &samples, STOCK, &[]).await;
+}
+
+/// Starts replacing `old` with `new`, kills the victim at the given stage and restarts it.
+async fn interrupt(
+    cluster: &mut Cluster,
+    configs: &[(u64, std::path::PathBuf)],
+    (old, new): (u64, u64),
+    (victim, stage): (Victim, KillStage),
+) {
+    let remaining: Vec<u64> = cluster.api.client.members().into_iter().filter(|&node| node != old).collect();
+    let (coordinator, other) = (remaining[0], remaining[1]);
+    let running = spawn_replace(cluster, &[coordinator], old, new);
+    let has_reached_stage = |roles: Vec<Option<String>>| {
+        roles.into_iter().flatten().any(|role| match stage {
+            KillStage::Learner => true,
+            KillStage::Voter => role != "learner",
+        })
+    };
+    until("the new node reaches the stage", TIMEOUT, async || {
+        has_reached_stage(roles(cluster, other, new).await)
+    })
+    .await;
+    cluster.timeline.record(format!("killing {victim:?} at stage {stage:?}"));
+    let victims = match victim {
+        Victim::Coordinator => vec![coordinator],
+        Victim::NewNode => vec![new],
+        Victim::Both => vec![coordinator, new],
+    };
+    cluster.kill(&victims);
+    drop(running);
+    // The old node is still running, so a quorum is available whichever nodes were killed.
+    for victim in victims {
+        start(cluster, configs, victim);
+        wait_until_up(cluster, victim).await;
+    }
+}
+
+fn start(cluster: &mut Cluster, configs: &[(u64, std::path::PathBuf)], node: u64) {
+    let (_, config) = configs.iter().rfind(|(id, _)| *id == node).expect("node has a configuration");
+    cluster.start_node_with(node, config);
+}

@@ -1,0 +1,143 @@
+//! Tests the permanent loss of a new node that has replaced the old node in only some shards. A third node
+//! then replaces both.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use cluster::invariants::check_all;
+use cluster::{
+    ADMIN_TOKEN, ApiRequest, BuyerLoad, Cluster, LoadProfile, Product, Settings, StockSampler, until,
+};
+
+use crate::membership::operator::{roles, try_replace, wait_until_up};
+
+const STOCK: u64 = 300;
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The original node, its replacement that is lost, and the node that replaces both.
+const OLD: u64 = 3;
+const LOST: u64 = 4;
+const NEW: u64 = 5;
+
+/// The state of the old node after its replacement is lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum OldNode {
+    /// The old node keeps running.
+    Running,
+    /// The old node is lost too.
+    Lost,
+}
+
+#[tokio::test]
+async fn lost_new_node_and_running_old_node_are_replaced() {
+    run_scenario(OldNode::Running).await;
+}
+
+#[tokio::test]
+async fn lost_new_node_and_lost_old_node_are_replaced() {
+    run_scenario(OldNode::Lost).await;
+}
+
+async fn run_scenario(old: OldNode) {
+    let mut cluster = Cluster::start(Settings { spares: &[LOST, NEW], ..Settings::small() }).await;
+    let profile = LoadProfile { pause: Duration::from_millis(80), ..LoadProfile::default() };
+    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), profile).await;
+    let sampler = StockSampler::for_load(&cluster, &load);
+    load.wait_for_grants(20).await;
+    let (with_lost, with_new) = (cluster.config_replacing(OLD, LOST), cluster.config_replacing(OLD, NEW));
+    cluster.start_node_with(LOST, &with_lost);
+    wait_until_up(&cluster, LOST).await;
+    replace_partially(&cluster).await;
+    destroy_node(&mut cluster, LOST);
+    if old == OldNode::Lost {
+        destroy_node(&mut cluster, OLD);
+    }
+    load.wait_for_grants(20).await;
+
+    cluster.start_node_with(NEW, &with_new);
+    wait_until_up(&cluster, NEW).await;
+    let premature = try_replace(&cluster, &[1, 2], OLD, NEW).await;
+    assert_eq!((premature.status, premature.stderr.lines().count()), (Some(1), 1), "{premature:?}");
+    assert!(premature.stderr.contains("node 4 is still replacing node 3"), "{premature:?}");
+    assert!(
+        premature.stderr.contains("`--old 4 --new 5`"),
+        "the error should give the remedy: {premature:?}"
+    );
+    // The old node is listed first. If it is running, it rejects the request and the CLI tries the next node.
+    for (removed, new) in [(LOST, NEW), (OLD, NEW)] {
+        let run = try_replace(&cluster, &[OLD, 1, 2], removed, new).await;
+        assert_eq!(run.status, Some(0), "{}", run.stderr);
+    }
+    cluster.api.client.replace_member(OLD, NEW);
+    assert_eq!(roles(&cluster, 1, NEW).await, vec![Some("voter".to_owned()); 3]);
+    for removed in [OLD, LOST] {
+        assert_eq!(roles(&cluster, 1, removed).await, [None, None, None]);
+    }
+    if old == OldNode::Running {
+        let status = cluster.node(OLD).wait_for_exit().await;
+        assert_eq!(status.code(), Some(1), "the old node should exit after its removal: {status}");
+    }
+    let again = try_replace(&cluster, &[1, 2], OLD, LOST).await;
+    assert_eq!(again.status, Some(1), "{again:?}");
+    assert!(again.stderr.contains("node 4 was already replaced, and its id cannot be reused"), "{again:?}");
+
+    // With node 2 down, every quorum needs the new node.
+    load.wait_for_grants(20).await;
+    cluster.kill(&[2]);
+    load.wait_for_grants(20).await;
+    cluster.start_node_with(2, &with_new);
+    cluster.wait_until_ready().await;
+    let (records, samples) = (load.stop().await, sampler.stop().await);
+    check_all(&cluster, &records, &samples, STOCK, &[]).await;
+    if old == OldNode::Lost {
+        let removed = [(OLD, cluster.config()), (LOST, with_lost)];
+        assert_cannot_rejoin(&mut cluster, &removed).await;
+    }
+}
+
+/// Advances the replacement until it is complete in at least one shard.
+///
+/// Usually another shard is still incomplete: the old node must first transfer leadership of one, and one is
+/// under load. If all shards complete together, the test's assertions still hold.
+async fn replace_partially(cluster: &Cluster) {
+    until("every node leads a shard", TIMEOUT, async || {
+        let shards = cluster.api.shards(1).await.unwrap_or_default();
+        shards.iter().map(|shard| shard.leader).eq([Some(1), Some(2), Some(OLD)])
+    })
+    .await;
+    until("the replacement completes in one shard", TIMEOUT, async || {
+        advance_replacement(cluster).await.iter().any(|stage| stage == "done")
+    })
+    .await;
+    let lost_roles = roles(cluster, 1, LOST).await;
+    assert!(lost_roles.contains(&Some("voter".to_owned())), "the new node should be a voter: {lost_roles:?}");
+}
+
+/// Sends one replacement request and returns the stage of each shard.
+async fn advance_replacement(cluster: &Cluster) -> Vec<String> {
+    let peer = cluster.ports.peer(LOST).to_string();
+    let request = ApiRequest::new(reqwest::Method::PUT, format!("/v1/cluster/nodes/{OLD}/replacement"));
+    let request = request.token(ADMIN_TOKEN).body(serde_json::json!({ "new": LOST, "peer": peer }));
+    let Ok(response) = cluster.api.client.send(1, &request).await else { return Vec::new() };
+    cluster
+        .timeline
+        .record(format!("one request to replace node {OLD} with node {LOST} returned {}", response.body));
+    let stages = response.body["shards"].as_array().cloned().unwrap_or_default();
+    stages.iter().filter_map(|shard| Some(shard["stage"].as_str()?.to_owned())).collect()
+}
+
+/// Kills a node and deletes its data directory.
+fn destroy_node(cluster: &mut Cluster, node: u64) {
+    cluster.kill(&[node]);
+    std::fs::remove_dir_all(cluster.data_dir(node)).expect("remove data directory");
+}
+
+/// Asserts that replaced nodes exit when they are started, even with a new data directory.
+async fn assert_cannot_rejoin(cluster: &mut Cluster, removed: &[(u64, PathBuf)]) {
+    removed.iter().for_each(|(node, config)| cluster.start_node_with(*node, config));
+    for (node, _) in removed {
+        let status = cluster.node(*node).wait_for_exit().await;
+        assert_eq!(status.code(), Some(1), "{status}");
+        assert!(cluster.node(*node).log_count(&format!("node {node} was replaced by another node")) > 0);
+    }
+}

@@ -1,0 +1,58 @@
+//! Parser for the tables in `docs/metrics.md`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+const REFERENCE: &str = include_str!("../../../docs/metrics.md");
+const TABLE_HEADER: &str = "| name | type | labels | unit | what it is | what to do with it |";
+
+/// The documentation of one metric.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Row {
+    pub(crate) kind: String,
+    /// The labels, each with its allowed values if the table enumerates them.
+    pub(crate) labels: BTreeMap<String, Option<BTreeSet<String>>>,
+}
+
+/// Returns all rows by metric name.
+pub(crate) fn rows() -> BTreeMap<String, Row> {
+    let mut rows = BTreeMap::new();
+    for table in REFERENCE.split(TABLE_HEADER).skip(1) {
+        for line in table.lines().skip(2).take_while(|line| line.starts_with('|')) {
+            let cells: Vec<&str> = line.trim_matches('|').split(" | ").map(str::trim).collect();
+            let [name, kind, labels, _unit, description, _advice] = cells[..] else {
+                panic!("expected six cells: {line}")
+            };
+            assert!(!description.is_empty(), "{line}");
+            let row = Row { kind: kind.to_owned(), labels: parse_labels(labels) };
+            assert_eq!(
+                rows.insert(code_span(name).expect("metric name is a code span").to_owned(), row),
+                None,
+                "{name} is listed twice"
+            );
+        }
+    }
+    rows
+}
+
+/// Parses a labels cell. Labels are separated by semicolons, or by commas if none has a description. The text
+/// after a colon counts as a list of values only if every item is a code span.
+fn parse_labels(cell: &str) -> BTreeMap<String, Option<BTreeSet<String>>> {
+    if cell == "–" {
+        return BTreeMap::new();
+    }
+    let has_values = cell.contains(':');
+    let labels = cell.split(if has_values { ';' } else { ',' });
+    let label = |text: &str| {
+        let (name, values) = text.split_once(':').unwrap_or((text, ""));
+        let values: Option<BTreeSet<String>> =
+            values.split(',').map(|value| code_span(value).map(str::to_owned)).collect();
+        (code_span(name).unwrap_or_else(|| panic!("{text} has no name")).to_owned(), values)
+    };
+    labels.map(label).collect()
+}
+
+/// Returns the content of `text` if it is exactly one code span.
+fn code_span(text: &str) -> Option<&str> {
+    let inner = text.trim().strip_prefix('`')?.strip_suffix('`')?;
+    (!inner.contains('`')).then_some(inner)
+}

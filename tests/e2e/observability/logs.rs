@@ -1,0 +1,56 @@
+//! Tests that request log lines carry the request id, and that no secret is logged at any level.
+
+use cluster::{ADMIN_TOKEN, Card, Cluster, NODES, Product, ProviderSimulator, Settings};
+use reqwest::Method;
+use simulator::Account;
+
+use crate::observability::buyer::Buyer;
+
+/// The most verbose log filter for every crate that handles a payment.
+const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,node::payments=trace,node=debug,raft=debug,hyper=trace,\
+    hyper_util=trace,hyper_rustls=trace,reqwest=trace,rustls=trace";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn logs_have_request_ids_and_no_secrets() {
+    let mut cluster =
+        Cluster::prepare(Settings { extra_log_filter: Some(LOG_FILTER), ..Settings::with_provider() });
+    let provider = ProviderSimulator::start(&cluster, "").await;
+    cluster.start_all().await;
+    cluster.api.put_product(&Product::new("shoe", 10).with_provider_payment()).await;
+
+    let operator =
+        Buyer::new(&mut cluster, 1, "alice").with_header("Authorization", &format!("Bearer {ADMIN_TOKEN}"));
+    let paid = operator.with_header("X-Request-Id", "cart-77").buy("shoe", Card::GOOD.method).await;
+    let alice = Buyer::new(&mut cluster, 2, "alice");
+    alice.wait_for(&paid, |reservation| reservation["status"] == "paid").await;
+    let bob = Buyer::new(&mut cluster, 3, "bob");
+    let path = bob.buy("shoe", Card::AUTH_ABANDONED.method).await;
+    let challenged =
+        bob.wait_for(&path, |reservation| reservation["payment"]["next_action"].is_object()).await;
+    let (_, request_id) = bob.send(Method::GET, "/v1/payment-config", None).await;
+
+    let logs: Vec<String> =
+        NODES.map(|node| std::fs::read_to_string(&cluster.node(node).log).expect("read log file")).into();
+    let all = logs.concat();
+    assert!(logs[0].lines().any(|line| line.contains("path=\"/v1/products/shoe/reservations\"")
+        && line.contains(&format!("made=\"{paid}\""))
+        && line.ends_with(" request_id=cart-77")));
+    assert!(logs[2].lines().any(
+        |line| line.contains("request answered") && line.ends_with(&format!(" request_id={request_id}"))
+    ));
+
+    let client_secret = &challenged["payment"]["next_action"]["use_stripe_sdk"]["client_secret"];
+    let client_secret =
+        client_secret.as_str().or(challenged["payment"]["next_action"]["client_secret"].as_str());
+    let mut secrets =
+        vec![ADMIN_TOKEN.to_owned(), client_secret.expect("action has a client secret").to_owned()];
+    for number in 1..=4 {
+        let account = Account::numbered(number);
+        secrets.extend([provider.secret(&account.id).to_owned(), account.secret_key]);
+    }
+    secrets.extend([Card::GOOD, Card::AUTH_ABANDONED].map(|card| card.method.to_owned()));
+    for secret in secrets {
+        let line = all.lines().find(|line| line.contains(&secret));
+        assert_eq!(line, None, "{secret} is in a log");
+    }
+}

@@ -1,0 +1,100 @@
+//! Tests declined cards, and 3-D Secure challenges that are approved, declined or abandoned.
+
+use std::future::ready;
+use std::time::Duration;
+
+use cluster::invariants::{Violations, check_payments, conservation};
+use cluster::{ApiRequest, AttemptRecord, Card, Cluster, Customer, HoldState, ProviderSimulator, until};
+use reqwest::Method;
+use serde_json::json;
+use simulator::IntentStatus;
+
+use crate::payments::sale::{PRODUCT, SaleFixture};
+
+const STOCK: u64 = 100;
+/// Buyers per scenario. One reserves and pays in two calls, and the others use one call.
+const BUYERS_PER_SCENARIO: usize = 4;
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The cards that a buyer tries, and the final status of the reservation.
+const SCENARIOS: [(&[Card], &str); 8] = [
+    (&[Card::GOOD], "paid"),
+    (&[Card::INSUFFICIENT_FUNDS, Card::GOOD], "paid"),
+    (&[Card::AUTH_SUCCEEDS], "paid"),
+    (&[Card::AUTH_FAILS, Card::AUTH_SUCCEEDS], "paid"),
+    (&[Card::DECLINED_AFTER_AUTH, Card::INSUFFICIENT_FUNDS, Card::GOOD], "paid"),
+    (&[Card::INSUFFICIENT_FUNDS, Card::INSUFFICIENT_FUNDS, Card::INSUFFICIENT_FUNDS], "held"),
+    (&[Card::AUTH_FAILS], "held"),
+    (&[Card::AUTH_ABANDONED], "paying"),
+];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn card_outcome_determines_reservation_status() {
+    let SaleFixture { cluster, provider, checkout, sampler } = SaleFixture::start(STOCK, "").await;
+    let customers = (0..BUYERS_PER_SCENARIO * SCENARIOS.len()).map(customer).collect();
+    let records = checkout.run_all(customers, 16).await;
+    let mismatches =
+        records.iter().filter(|record| record.expected_status() != Some(expected_status(record)));
+    let mismatches = mismatches.map(|record| format!("expected {}: {record:?}", expected_status(record)));
+    Violations::default().add(mismatches.collect()).assert_none();
+    Violations::default().add(conservation::violations(&sampler.stop().await, STOCK)).assert_none();
+    check_payments(&cluster, &provider, PRODUCT, &records).await;
+    check_intents(&provider, &records).await;
+    check_no_fourth_card(&cluster, &records).await;
+}
+
+fn customer(number: usize) -> Customer {
+    let customer = Customer::new(PRODUCT, number, SCENARIOS[number % SCENARIOS.len()].0);
+    if number < SCENARIOS.len() { customer } else { customer.single_request() }
+}
+
+fn scenario_of(record: &AttemptRecord) -> &'static (&'static [Card], &'static str) {
+    let number = record.buyer.rsplit('-').next().and_then(|number| number.parse::<usize>().ok());
+    &SCENARIOS[number.expect("buyer id ends with a number") % SCENARIOS.len()]
+}
+
+fn expected_status(record: &AttemptRecord) -> &'static str {
+    scenario_of(record).1
+}
+
+/// Checks that each card has its own intent, and that failed intents are cancelled so that they cannot be
+/// charged later.
+async fn check_intents(provider: &ProviderSimulator, records: &[AttemptRecord]) {
+    for record in records {
+        let (cards, final_status) = scenario_of(record);
+        let last = match *final_status {
+            "paid" => IntentStatus::Succeeded,
+            "paying" => IntentStatus::RequiresAction,
+            _ => IntentStatus::Canceled,
+        };
+        let mut expected = vec![IntentStatus::Canceled; cards.len() - 1];
+        expected.push(last);
+        let reservation = record.reservation().expect("reservation is granted");
+        let description = format!("the intents of {reservation} are {expected:?}");
+        until(&description, CANCEL_TIMEOUT, || {
+            let intents = provider.ledger().into_iter().filter(|intent| intent.reservation == reservation);
+            ready(intents.map(|intent| intent.status).collect::<Vec<_>>() == expected)
+        })
+        .await;
+    }
+}
+
+/// Checks that another card is refused after three attempts, and on a reservation that is paying or paid.
+async fn check_no_fourth_card(cluster: &Cluster, records: &[AttemptRecord]) {
+    let mut refused = 0;
+    for record in records {
+        let (cards, final_status) = scenario_of(record);
+        if cards.len() < 3 && *final_status == "held" {
+            continue;
+        }
+        let reservation = record.reservation().expect("reservation is granted");
+        let path = format!("/v1/reservations/{reservation}/payment");
+        let request = ApiRequest::new(Method::POST, path).buyer(&record.buyer).key("one-more");
+        let request = request.body(json!({ "payment_method": Card::GOOD.method }));
+        let response = cluster.api.send_with_retry(1, &request).await.response.expect("definite response");
+        assert_eq!((response.status, response.text("code")), (409, "conflict"), "{record:?}: {response:?}");
+        refused += 1;
+    }
+    let still_held = records.iter().filter(|record| record.hold_state == HoldState::Held).count();
+    assert_eq!(refused, BUYERS_PER_SCENARIO * 7, "{still_held} buyers still have a hold");
+}

@@ -1,0 +1,68 @@
+//! Tests authorizations that expire before capture. The order is cancelled, its unit is restocked, and the
+//! buyer is not charged.
+
+use std::time::Duration;
+
+use cluster::invariants::{Violations, charged_once, clean_audit, conservation, order_charges};
+use cluster::{Card, Cluster, Customer, HoldState, Intent, NODES, list_orders, until};
+use serde_json::json;
+
+use crate::payments::sale::{PRODUCT, SaleFixture};
+
+const STOCK: u64 = 20;
+const BUYERS: usize = 12;
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Every second authorization expires after one second, and its capture is delayed by three.
+const FAULT_SCRIPT: &str = r#"
+    [[fault]]
+    kind = "hold_ends"
+    every_order = 2
+    seconds = 1
+
+    [[fault]]
+    kind = "delay_before"
+    step = "capture"
+    every_order = 2
+    milliseconds = 3000
+    times_per_order = 1
+"#;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn expired_authorization_cancels_order() {
+    let SaleFixture { cluster, provider, checkout, sampler } = SaleFixture::start(STOCK, FAULT_SCRIPT).await;
+    let customer = |number| Customer::new(PRODUCT, number, &[Card::GOOD]).single_request();
+    let records = checkout.run_all((0..BUYERS).map(customer).collect(), BUYERS).await;
+    let unpaid = records.iter().filter(|record| !matches!(record.hold_state, HoldState::Paid { .. }));
+    let unpaid = unpaid.map(|record| format!("an authorized payment should count as paid: {record:?}"));
+    Violations::default().add(unpaid.collect()).assert_none();
+    provider.wait_until_settled().await;
+    let ledger = provider.ledger();
+    let captured = ledger.iter().filter(|intent| intent.net() > 0).count();
+    assert_eq!(
+        (ledger.len(), captured),
+        (BUYERS, BUYERS / 2),
+        "half of the authorizations should expire: {ledger:#?}"
+    );
+    let mut violations = Violations::default();
+    violations.add(charged_once::violations(&ledger)).add(provider.violations());
+    for node in NODES {
+        wait_for_orders(&cluster, node, &ledger, captured).await;
+        let audit = cluster.api.audit(node).await.expect("node responds");
+        violations.add(clean_audit::violations(node, &audit));
+    }
+    violations.add(conservation::violations(&sampler.stop().await, STOCK)).assert_none();
+}
+
+/// Waits until a node has `captured` confirmed orders, and has cancelled and restocked the rest.
+async fn wait_for_orders(cluster: &Cluster, node: u64, ledger: &[Intent], captured: usize) {
+    until("the node's orders and stock match the ledger", TIMEOUT, || async move {
+        let orders = list_orders(&cluster.api, node, PRODUCT).await.unwrap_or_default();
+        let stock = cluster.api.stock(node, PRODUCT).await.unwrap_or_default();
+        let count = |status: &str| orders.iter().filter(|order| order.status == status).count();
+        (count("confirmed"), count("cancelled")) == (captured, BUYERS - captured)
+            && order_charges::violations(ledger, &orders).is_empty()
+            && (&stock["held"], &stock["sold"]) == (&json!(0), &json!(captured))
+    })
+    .await;
+}

@@ -1,0 +1,242 @@
+//! Tests `flashsale reconcile`, which must report only changes made at the provider without the cluster.
+
+use std::time::{Duration, SystemTime};
+
+use cluster::{
+    ADMIN_TOKEN, ApiRequest, Card, Cluster, Customer, Intent, NODES, Order, ProviderApi, list_orders, until,
+    until_some,
+};
+use reqwest::Method;
+use serde_json::{Value, json};
+use tokio::process::Command;
+
+use crate::payments::client::{ShopClient, TIMEOUT};
+use crate::payments::sale::{PRODUCT, SaleFixture};
+
+const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The exit status and output of the command.
+#[derive(Debug)]
+struct ReconcileOutput {
+    status: Option<i32>,
+    stdout: String,
+    stderr: String,
+}
+
+impl ReconcileOutput {
+    fn json(&self) -> Value {
+        serde_json::from_str(&self.stdout).unwrap_or_else(|_| panic!("invalid JSON: {self:?}"))
+    }
+}
+
+async fn reconcile(cluster: &Cluster, config: &str, extra_args: &[&str]) -> ReconcileOutput {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
+    command.arg("reconcile").arg("--config").arg(cluster.file(config)).args(extra_args);
+    let urls = NODES.map(|node| format!("http://{}", cluster.ports.http(node))).join(",");
+    command.env_clear().env("FLASHSALE_URL", urls).env("FLASHSALE_TOKEN", ADMIN_TOKEN);
+    let output = command.kill_on_drop(true).output().await.expect("run flashsale");
+    let text = |bytes| String::from_utf8(bytes).expect("valid UTF-8");
+    ReconcileOutput { status: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn reports_changes_made_directly_at_provider() {
+    let SaleFixture { cluster, provider, checkout, .. } = SaleFixture::start(20, "").await;
+    let client = ShopClient { cluster: &cluster };
+    let cards = [
+        Card::GOOD,
+        Card::GOOD,
+        Card::GOOD,
+        Card::INSUFFICIENT_FUNDS,
+        Card::AUTH_FAILS,
+        Card::AUTH_ABANDONED,
+        Card::AUTH_SUCCEEDS,
+    ];
+    let customer = |(number, card)| Customer::new(PRODUCT, number, &[card]).single_request();
+    checkout.run_all(cards.into_iter().enumerate().map(customer).collect(), 4).await;
+    let cancelled = client.reserve("who-leaves", PRODUCT).await;
+    let cancel = ApiRequest::new(Method::DELETE, format!("/v1/reservations/{cancelled}")).buyer("who-leaves");
+    assert_eq!(client.send(&cancel).await.text("status"), "cancelled");
+    provider.wait_until_settled().await;
+    let [fully_refunded, partly_refunded, ..] = &wait_for_captures(&cluster, 4).await[..] else {
+        panic!("expected four orders")
+    };
+    refund(&client, fully_refunded, json!({ "restock": true })).await;
+    refund(&client, partly_refunded, json!({ "amount": 300 })).await;
+    provider.wait_until_settled().await;
+    wait_for_refunds(&cluster, [(&fully_refunded.id, 1_000), (&partly_refunded.id, 300)]).await;
+
+    let clean = reconcile(&cluster, "cluster.toml", &[]).await;
+    assert_eq!((clean.status, clean.stderr.as_str()), (Some(0), ""), "{clean:?}");
+    assert_eq!(clean.stdout, "no differences: 4 orders, 7 payments, 0 unrelated payments\n");
+    let later = humantime::format_rfc3339(SystemTime::now() + Duration::from_secs(3_600)).to_string();
+    let since_later = reconcile(&cluster, "cluster.toml", &["--since", &later, "--json"]).await;
+    assert_eq!((since_later.status, &since_later.json()["ok"]), (Some(0), &json!(true)), "{since_later:?}");
+    assert_eq!(
+        since_later.json()["orders"],
+        4,
+        "orders are still compared with payments made before --since"
+    );
+
+    let expected = tamper_at_provider(&cluster, partly_refunded, &cancelled, &provider.ledger()).await;
+    let tampered = reconcile(&cluster, "cluster.toml", &["--json"]).await;
+    assert_eq!(tampered.status, Some(1), "{tampered:?}");
+    assert!(tampered.stderr.contains("reconciliation found 3 differences"), "{tampered:?}");
+    let mut report = tampered.json();
+    assert_eq!((&report["ok"], &report["unlisted"]), (&json!(false), &json!(0)));
+    assert_eq!(
+        (&report["orders"], &report["payments"], &report["payments_of_others"]),
+        (&json!(4), &json!(9), &json!(1))
+    );
+    let listed = report["differences"].as_array_mut().expect("JSON array");
+    listed.sort_by_key(|difference| difference["kind"].to_string());
+    assert_eq!(*listed, expected);
+    let text_output = reconcile(&cluster, "cluster.toml", &[]).await;
+    assert!(
+        text_output.stdout.lines().count() == 4
+            && text_output.stdout.contains("holds 7.00 USD on a card for no order"),
+        "{text_output:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn inflight_payment_is_not_a_difference() {
+    // The payment is authorized, but the response is delayed and the webhook events are dropped.
+    let faults = r#"
+        [[fault]]
+        kind = "delay_after"
+        step = "confirm"
+        milliseconds = 8000
+
+        [[fault]]
+        kind = "webhook_drop"
+        event = "*"
+    "#;
+    let SaleFixture { cluster, provider, .. } = SaleFixture::start(2, faults).await;
+    let client = ShopClient { cluster: &cluster };
+    let held = client.reserve("alice", PRODUCT).await;
+    assert_eq!(client.pay("alice", &held, "card", Card::GOOD.method).await.status, 202);
+    until("the payment is authorized", TIMEOUT, || {
+        std::future::ready(provider.ledger().iter().any(Intent::is_uncaptured))
+    })
+    .await;
+    let in_flight = reconcile(&cluster, "cluster.toml", &[]).await;
+    assert_eq!(
+        client.get_reservation("alice", &held).await["status"],
+        "paying",
+        "the payment should still be in flight: {in_flight:?}"
+    );
+    assert_eq!(
+        in_flight.stdout, "no differences: 0 orders, 1 payments, 0 unrelated payments\n",
+        "{in_flight:?}"
+    );
+    assert_eq!(in_flight.status, Some(0));
+    client.wait_for("alice", &held, |reservation| reservation["status"] == "paid").await;
+    provider.wait_until_settled().await;
+    wait_for_captures(&cluster, 1).await;
+    assert_eq!(reconcile(&cluster, "cluster.toml", &[]).await.status, Some(0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pending_refund_is_not_a_difference() {
+    let faults = "[[fault]]\nkind = \"refund_pends\"\nseconds = 86400\n";
+    let SaleFixture { cluster, provider, checkout, .. } = SaleFixture::start(2, faults).await;
+    let client = ShopClient { cluster: &cluster };
+    checkout.run_all(vec![Customer::new(PRODUCT, 0, &[Card::GOOD]).single_request()], 1).await;
+    provider.wait_until_settled().await;
+    let [order] = &wait_for_captures(&cluster, 1).await[..] else { panic!("expected one order") };
+    refund(&client, order, json!({ "amount": 300 })).await;
+    until("the refund is pending", TIMEOUT, || {
+        std::future::ready(provider.ledger().iter().any(|intent| intent.refunding == 300))
+    })
+    .await;
+    let in_flight = reconcile(&cluster, "cluster.toml", &[]).await;
+    assert_eq!(in_flight.status, Some(0), "{in_flight:?}");
+    assert_eq!(in_flight.stdout, "no differences: 1 orders, 1 payments, 0 unrelated payments\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn setup_errors_have_distinct_exit_statuses() {
+    let SaleFixture { cluster, provider: _provider, .. } = SaleFixture::start(1, "").await;
+    let text = std::fs::read_to_string(cluster.config()).expect("read config file");
+    let other_key = text.replace("sk_test_flashsale_0002", "sk_test_of_another_shop");
+    std::fs::write(cluster.file("other-key.toml"), other_key).expect("write file");
+    let refused = reconcile(&cluster, "other-key.toml", &["--json"]).await;
+    assert_eq!((refused.status, refused.stdout.as_str()), (Some(1), ""), "{refused:?}");
+    assert!(refused.stderr.contains("account-2 cannot be read") && !refused.stderr.contains("another_shop"));
+    let (before, _) = text.split_once("[payment]").expect("config has a payment section");
+    let (_, nodes) = text.split_once("\n[[node]]").expect("config has a node section");
+    std::fs::write(cluster.file("no-provider.toml"), format!("{before}[[node]]{nodes}")).expect("write file");
+    let no_provider = reconcile(&cluster, "no-provider.toml", &[]).await;
+    assert_eq!(no_provider.status, Some(2), "{no_provider:?}");
+    assert!(no_provider.stderr.contains("has no [payment] section"), "{no_provider:?}");
+}
+
+/// Makes a refund, an authorization and a charge for a cancelled reservation, and an unrelated charge, all
+/// directly at the provider. Returns the expected differences, sorted by kind.
+async fn tamper_at_provider(
+    cluster: &Cluster,
+    order: &Order,
+    cancelled: &str,
+    ledger: &[Intent],
+) -> [Value; 3] {
+    let provider_api = ProviderApi::new(cluster);
+    let account =
+        &ledger.iter().find(|intent| intent.id == order.payment).expect("order has an intent").account;
+    let number: u16 = account.trim_start_matches("acct_1flashsale").parse().expect("valid number");
+    let key = simulator::Account::numbered(number).secret_key;
+    let refund = format!("payment_intent={}&amount=200", order.payment);
+    provider_api.post(&key, "/v1/refunds", &refund).await.assert_ok();
+    let card = "currency=usd&confirm=true&payment_method=pm_card_visa&payment_method_types[0]=card";
+    let ours = format!("{card}&metadata[reservation]={cancelled}");
+    let held = format!("{ours}&amount=700&capture_method=manual");
+    let held = provider_api.post(&key, "/v1/payment_intents", &held).await.assert_ok();
+    let charged =
+        provider_api.post(&key, "/v1/payment_intents", &format!("{ours}&amount=800")).await.assert_ok();
+    provider_api.post(&key, "/v1/payment_intents", &format!("{card}&amount=900")).await.assert_ok();
+    let account = format!("account-{number}");
+    [
+        json!({
+            "kind": "extra_charge", "account": account, "payment_id": charged.str_at("/id"),
+            "reservation_id": cancelled, "amount": 800,
+        }),
+        json!({
+            "kind": "held_charge", "account": account, "payment_id": held.str_at("/id"),
+            "reservation_id": cancelled, "order_id": null, "amount": 700,
+        }),
+        json!({
+            "kind": "wrong_refund", "order_id": order.id, "payment_id": order.payment,
+            "expected": 300, "refunded": 500,
+        }),
+    ]
+}
+
+/// Waits until node 1 lists `count` orders, all captured, and returns them.
+async fn wait_for_captures(cluster: &Cluster, count: usize) -> Vec<Order> {
+    until_some("all orders are captured", SYNC_TIMEOUT, || async {
+        let orders = list_orders(&cluster.api, 1, PRODUCT).await?;
+        let is_done = orders.len() == count && orders.iter().all(|order| order.capture == "captured");
+        is_done.then_some(orders)
+    })
+    .await
+}
+
+async fn refund(client: &ShopClient<'_>, order: &Order, body: Value) {
+    let path = format!("/v1/orders/{}/refunds", order.id);
+    let request = ApiRequest::new(Method::POST, path).token(ADMIN_TOKEN).key(&order.id).body(body);
+    let response = client.send(&request).await;
+    assert_eq!(response.status, 202, "{response:?}");
+}
+
+/// Waits until every node lists these orders with the given refunded amounts.
+async fn wait_for_refunds(cluster: &Cluster, refunded: [(&String, i64); 2]) {
+    for node in NODES {
+        until("the node lists the refunds", SYNC_TIMEOUT, || async {
+            let orders = list_orders(&cluster.api, node, PRODUCT).await.unwrap_or_default();
+            refunded
+                .iter()
+                .all(|(id, amount)| orders.iter().any(|order| order.id == **id && order.refunded == *amount))
+        })
+        .await;
+    }
+}

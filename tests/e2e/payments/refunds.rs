@@ -1,0 +1,185 @@
+//! Tests full refunds with restocking, and partial, pending and failed refunds.
+
+use std::time::Duration;
+
+use cluster::invariants::{Violations, charged_once, clean_audit, conservation, order_charges};
+use cluster::{
+    ADMIN_TOKEN, ApiRequest, ApiResponse, AttemptRecord, Card, Cluster, Customer, HoldState, NODES, PRICE,
+    Settings, list_orders, until,
+};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::payments::sale::{PRODUCT, SaleFixture};
+
+const STOCK: u64 = 10;
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refund_status_follows_provider() {
+    let SaleFixture { cluster, provider, checkout, sampler } = SaleFixture::start(STOCK, "").await;
+    let cards = [Card::GOOD, Card::GOOD, Card::REFUND_FAILS, Card::REFUND_PENDS, Card::GOOD];
+    let customer = |(number, card)| Customer::new(PRODUCT, number, &[card]).single_request();
+    let customers = cards.into_iter().enumerate().map(customer).collect();
+    let mut records = checkout.run_all(customers, 1).await;
+    records.sort_by(|a, b| a.buyer.cmp(&b.buyer));
+    let [full, parts, fails, slow, kept] = [0, 1, 2, 3, 4].map(|number| order_of(&records[number]));
+    provider.wait_until_settled().await;
+
+    let refunds = RefundClient { cluster: &cluster };
+    let (full_refund, failing, pending) = tokio::join!(
+        refunds.create("full", &full, json!({ "restock": true })),
+        refunds.create("fails", &fails, json!({ "restock": true })),
+        refunds.create("pends", &slow, json!({ "restock": true })),
+    );
+    refunds.refund_in_parts(&parts).await;
+    refunds.wait_for_refund(&full_refund, "succeeded").await;
+    refunds.wait_for_refund(&pending, "succeeded").await;
+    refunds.wait_for_refund(&failing, "failed").await;
+
+    provider.wait_until_settled().await;
+    let expected = [
+        (&full, "refunded", PRICE),
+        (&parts, "refunded", PRICE),
+        (&fails, "confirmed", 0),
+        (&slow, "refunded", PRICE),
+        (&kept, "confirmed", 0),
+    ];
+    for (order, status, refunded) in expected {
+        refunds.wait_for_order(order, status, refunded).await;
+    }
+    check_consistency(&cluster, &provider.ledger(), &fails).await;
+    Violations::default()
+        .add(conservation::violations(&sampler.stop().await, STOCK))
+        .add(provider.violations())
+        .assert_none();
+}
+
+/// All webhook events about the refund are dropped, so only polling can detect the failure.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn returned_refund_is_detected_without_webhook() {
+    let events = ["refund.*", "charge.*"];
+    let faults =
+        events.map(|event| format!("[[fault]]\nkind = \"webhook_drop\"\nevent = \"{event}\"\n")).concat();
+    let settings = Settings { refund_recheck: Some("1s"), ..Settings::with_provider() };
+    let SaleFixture { cluster, provider, checkout, sampler } =
+        SaleFixture::start_with(settings, STOCK, |_| faults).await;
+    let customer = Customer::new(PRODUCT, 0, &[Card::REFUND_FAILS]).single_request();
+    let order = order_of(&checkout.run_all(vec![customer], 1).await[0]);
+    provider.wait_until_settled().await;
+    let refunds = RefundClient { cluster: &cluster };
+    let refund = refunds.create("silent", &order, json!({})).await;
+    refunds.wait_for_refund(&refund, "failed").await;
+    refunds.wait_for_order(&order, "confirmed", 0).await;
+    assert!(provider.fault_counts().iter().any(|count| *count > 0), "no webhook event was dropped");
+    Violations::default()
+        .add(conservation::violations(&sampler.stop().await, STOCK))
+        .add(provider.violations())
+        .assert_none();
+}
+
+fn order_of(record: &AttemptRecord) -> String {
+    match &record.hold_state {
+        HoldState::Paid { order } => order.clone(),
+        _ => panic!("a valid card should be charged: {record:?}"),
+    }
+}
+
+/// Checks that the ledger, orders and stock agree on every node. Three units were restocked, and two of them
+/// refunded. The bank returned the third refund, which must be an open alarm.
+async fn check_consistency(cluster: &Cluster, ledger: &[cluster::Intent], returned: &str) {
+    let mut violations = Violations::default();
+    violations.add(charged_once::violations(ledger));
+    for node in NODES {
+        until("a node's lists and stock are up to date", TIMEOUT, || async move {
+            let orders = list_orders(&cluster.api, node, PRODUCT).await.unwrap_or_default();
+            let stock = cluster.api.stock(node, PRODUCT).await.unwrap_or_default();
+            orders.len() == 5
+                && order_charges::violations(ledger, &orders).is_empty()
+                && (&stock["available"], &stock["held"], &stock["sold"])
+                    == (&json!(STOCK - 2), &json!(0), &json!(2))
+        })
+        .await;
+        let audit = cluster.api.audit(node).await.expect("node responds");
+        let open = audit["payments"]["open_alarms"].as_array().expect("JSON array");
+        let listed = list_orders(&cluster.api, node, PRODUCT).await.expect("list orders");
+        let returned_order = listed.iter().find(|order| order.id == returned).expect("order is listed");
+        let [alarm] = &open[..] else { panic!("expected one open alarm on node {node}: {open:?}") };
+        assert_eq!(
+            (&alarm["alarm"], &alarm["payment_id"]),
+            (&json!("refund_returned"), &json!(returned_order.payment))
+        );
+        violations.add(clean_audit::violations(node, &audit));
+    }
+    violations.assert_none();
+}
+
+/// A client that issues refunds with the admin token.
+struct RefundClient<'c> {
+    cluster: &'c Cluster,
+}
+
+impl RefundClient<'_> {
+    async fn post(&self, key: &str, order: &str, body: Value) -> ApiResponse {
+        let path = format!("/v1/orders/{order}/refunds");
+        let request = ApiRequest::new(Method::POST, path).token(ADMIN_TOKEN).key(key).body(body);
+        self.cluster.api.send_with_retry(1, &request).await.response.expect("definite response")
+    }
+
+    /// Creates a refund, checks that the same idempotency key replays it, and returns its id.
+    async fn create(&self, key: &str, order: &str, body: Value) -> String {
+        let first = self.post(key, order, body.clone()).await;
+        assert_eq!((first.status, first.text("status")), (202, "pending"), "{first:?}");
+        let replay = self.post(key, order, body).await;
+        assert_eq!(
+            (replay.text("id"), replay.replayed),
+            (first.text("id"), true),
+            "the same key should replay the refund: {replay:?}"
+        );
+        first.text("id").to_owned()
+    }
+
+    /// Refunds an order in two parts and checks that it cannot be over-refunded.
+    async fn refund_in_parts(&self, order: &str) {
+        let part = self.create("part", order, json!({ "amount": 300 })).await;
+        self.wait_for_refund(&part, "succeeded").await;
+        self.wait_for_order(order, "partially_refunded", 300).await;
+        let too_much = self.post("too-much", order, json!({ "amount": PRICE })).await;
+        assert!(
+            (400..500).contains(&too_much.status),
+            "a refund above the remaining amount should be refused: {too_much:?}"
+        );
+        let rest = self.create("rest", order, json!({ "amount": null })).await;
+        self.wait_for_refund(&rest, "succeeded").await;
+        let none_left = self.post("none-left", order, json!({})).await;
+        assert!(
+            (400..500).contains(&none_left.status),
+            "a fully refunded order should refuse another refund: {none_left:?}"
+        );
+    }
+
+    async fn wait_for_refund(&self, refund: &str, status: &str) {
+        self.wait_for(&format!("/v1/refunds/{refund}"), |response| response.text("status") == status, status)
+            .await;
+    }
+
+    async fn wait_for_order(&self, order: &str, status: &str, refunded: u64) {
+        let condition = |response: &ApiResponse| {
+            response.text("status") == status && response.body["refunded_amount"] == json!(refunded)
+        };
+        self.wait_for(&format!("/v1/orders/{order}"), condition, status).await;
+    }
+
+    async fn wait_for(&self, path: &str, condition: impl Fn(&ApiResponse) -> bool, description: &str) {
+        let request = ApiRequest::new(Method::GET, path).token(ADMIN_TOKEN);
+        until(&format!("{path} is {description}"), TIMEOUT, || async {
+            self.cluster
+                .api
+                .send_with_retry(1, &request)
+                .await
+                .response
+                .is_some_and(|response| condition(&response))
+        })
+        .await;
+    }
+}

@@ -1,0 +1,82 @@
+//! Tests provider events that are forged, oversized or about unknown payments. Each gets the right status and
+//! changes nothing.
+
+use std::time::Duration;
+
+use cluster::{
+    ADMIN_TOKEN, ApiRequest, Card, Cluster, PROVIDER_WEBHOOK_PATH, ProviderSimulator, event, signature,
+};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::payments::client::ShopClient;
+use crate::payments::sale::{PRODUCT, SaleFixture};
+
+/// A well-formed id of a reservation that does not exist.
+const UNKNOWN_RESERVATION: &str = "0193a0c0-7000-7a3b-8000-3f0c5a1d2e4f";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unknown_and_invalid_events_change_nothing() {
+    let SaleFixture { cluster, provider, .. } = SaleFixture::start(2, "").await;
+    let client = ShopClient { cluster: &cluster };
+    let held = client.reserve("alice", PRODUCT).await;
+    let before = client.state("alice", &held).await;
+    let intent =
+        |metadata: Value| json!({ "object": "payment_intent", "id": "pi_unknown", "metadata": metadata });
+    for (number, object) in [
+        intent(json!({})),
+        intent(json!({ "reservation": "of another shop" })),
+        intent(json!({ "reservation": UNKNOWN_RESERVATION })),
+        // This reservation exists, but has no payment.
+        intent(json!({ "reservation": held })),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let event = event(&format!("evt_{number}"), "payment_intent.succeeded", &object);
+        let response =
+            send(&cluster, &signature(secret(&provider), &event, Duration::ZERO), event.clone()).await;
+        assert_eq!(response, (200, String::new()), "{event}");
+        assert_eq!(event_count(&cluster, "unknown").await, number as u64 + 1, "{event}");
+    }
+    let forged = event("evt_forged", "payment_intent.succeeded", &intent(json!({ "reservation": held })));
+    let (status, problem) =
+        send(&cluster, &signature("whsec_guessed", &forged, Duration::ZERO), forged).await;
+    assert!(status == 400 && problem.contains("\"invalid_request\""), "{status} {problem}");
+    let oversized = " ".repeat(300_000);
+    let (status, problem) =
+        send(&cluster, &signature(secret(&provider), &oversized, Duration::ZERO), oversized).await;
+    assert!(status == 413 && problem.contains("\"invalid_request\""), "{status} {problem}");
+    assert_eq!((event_count(&cluster, "refused").await, event_count(&cluster, "taken").await), (2, 0));
+
+    assert_eq!(client.state("alice", &held).await, before);
+    assert_eq!(
+        client.send(&ApiRequest::new(Method::GET, "/v1/orders").token(ADMIN_TOKEN)).await.body["data"],
+        json!([])
+    );
+    assert_eq!(
+        client.pay("alice", &held, "card", Card::GOOD.method).await.status,
+        202,
+        "the hold should still be payable"
+    );
+    client.wait_for("alice", &held, |reservation| reservation["status"] == "paid").await;
+    provider.wait_until_settled().await;
+}
+
+/// Returns the webhook signing secret of the first account, whose events go to node 1.
+fn secret(provider: &ProviderSimulator) -> &str {
+    provider.secret(&simulator::Account::numbered(1).id)
+}
+
+async fn send(cluster: &Cluster, signature: &str, event: String) -> (u16, String) {
+    let http = reqwest::Client::builder().no_proxy().build().expect("build HTTP client");
+    let request = http.post(format!("http://{}{PROVIDER_WEBHOOK_PATH}", cluster.ports.http(1)));
+    let response =
+        request.header("Stripe-Signature", signature).body(event).send().await.expect("request succeeds");
+    (response.status().as_u16(), response.text().await.expect("read response body"))
+}
+
+async fn event_count(cluster: &Cluster, outcome: &str) -> u64 {
+    let label = format!("outcome=\"{outcome}\"");
+    cluster.api.metric(1, "flashsale_webhooks_total", &label).await.expect("node responds")
+}

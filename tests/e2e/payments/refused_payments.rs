@@ -1,0 +1,130 @@
+//! Tests payments that the cluster or the provider refuses. Each returns its error code and has no other
+//! effect.
+
+use cluster::{ApiRequest, Card, NODES, Product, ProviderSimulator, until};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::payments::client::{ShopClient, TIMEOUT, assert_refused, payment_request};
+use crate::payments::sale::{PRODUCT, SaleFixture};
+
+/// The provider refuses the first payment as too small after currency conversion, and the second for an
+/// unsupported currency.
+const REFUSALS: &str = r#"
+    [[fault]]
+    kind = "refuse"
+    step = "create"
+    code = "amount_too_small"
+    nth = 1
+
+    [[fault]]
+    kind = "refuse"
+    step = "create"
+    nth = 1
+"#;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn provider_refusal_declines_payment_and_keeps_hold() {
+    let SaleFixture { cluster, provider, .. } = SaleFixture::start(2, REFUSALS).await;
+    let client = ShopClient { cluster: &cluster };
+    let held = client.reserve("alice", PRODUCT).await;
+    for (number, card, decline_code) in [
+        (1, Card::GOOD.method, "amount_too_small"),
+        (2, Card::GOOD.method, "invalid_request_error"),
+        (3, "pm_of_nobody", "resource_missing"),
+    ] {
+        let started = client.pay("alice", &held, &format!("card-{number}"), card).await;
+        assert_eq!((started.status, started.text("status")), (202, "paying"), "{started:?}");
+        let view = client.wait_for("alice", &held, |view| view["status"] != "paying").await;
+        let payment = &view["payment"];
+        assert_eq!(
+            (&view["status"], &payment["status"], &payment["try"]),
+            (&json!("held"), &json!("declined"), &json!(number)),
+            "{view}"
+        );
+        assert_eq!(payment["error"], json!({ "code": "payment_declined", "decline_code": decline_code }));
+    }
+    assert_refused(&client.pay("alice", &held, "card-4", Card::GOOD.method).await, 409, "conflict");
+    assert_eq!(provider.fault_counts(), [1, 1]);
+    assert_eq!(provider.ledger(), [], "no intent should exist");
+    let stock = client.send(&ApiRequest::new(Method::GET, format!("/v1/products/{PRODUCT}"))).await.body;
+    assert_eq!((&stock["current_stock"]["held"], &stock["current_stock"]["sold"]), (&json!(1), &json!(0)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn finished_or_other_buyers_reservation_cannot_be_paid() {
+    let SaleFixture { cluster, provider, .. } = SaleFixture::start(4, "").await;
+    let client = ShopClient { cluster: &cluster };
+    cluster.api.put_product(&Product::new("brief", 1).with_provider_payment().with_hold_seconds(1)).await;
+    let brief = client.reserve("bob", "brief").await;
+    let [held, paid, cancelled] = [
+        client.reserve("alice", PRODUCT).await,
+        client.reserve("bob", PRODUCT).await,
+        client.reserve("carol", PRODUCT).await,
+    ];
+    assert_eq!(client.pay("bob", &paid, "card", Card::GOOD.method).await.status, 202);
+    client.wait_for("bob", &paid, |view| view["status"] == "paid").await;
+    let cancel = ApiRequest::new(Method::DELETE, format!("/v1/reservations/{cancelled}")).buyer("carol");
+    assert_eq!(client.send(&cancel).await.text("status"), "cancelled");
+    client.wait_for("bob", &brief, |view| view["status"] == "expired").await;
+    provider.wait_until_settled().await;
+    wait_for_capture(&client, "bob", &paid).await;
+
+    for (holder, reservation, payer, status, code, current_status) in [
+        ("alice", &held, "bob", 404, "not_found", Value::Null),
+        ("bob", &paid, "bob", 409, "conflict", json!("paid")),
+        ("bob", &paid, "alice", 404, "not_found", Value::Null),
+        ("carol", &cancelled, "carol", 409, "conflict", json!("cancelled")),
+        ("bob", &brief, "bob", 410, "reservation_expired", Value::Null),
+    ] {
+        let before = client.state(holder, reservation).await;
+        for node in NODES {
+            let request = payment_request(payer, reservation, &format!("late-{node}"), Card::GOOD.method);
+            let response =
+                cluster.api.send_with_retry(node, &request).await.response.expect("definite response");
+            assert_refused(&response, status, code);
+            assert_eq!(response.body["current_status"], current_status, "{response:?}");
+        }
+        assert_eq!(client.state(holder, reservation).await, before, "{payer} pays {reservation} of {holder}");
+    }
+    assert_eq!(charges(&provider), [1], "expected one intent with one charge");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_one_of_two_concurrent_payments_starts() {
+    let faults = "[[fault]]\nkind = \"delay_before\"\nstep = \"confirm\"\nmilliseconds = 1000\n";
+    let SaleFixture { cluster, provider, .. } = SaleFixture::start(2, faults).await;
+    let client = ShopClient { cluster: &cluster };
+    let held = client.reserve("alice", PRODUCT).await;
+    let [first, second] =
+        ["left", "right"].map(|key| payment_request("alice", &held, key, Card::GOOD.method));
+    let (first, second) =
+        tokio::join!(cluster.api.send_with_retry(1, &first), cluster.api.send_with_retry(2, &second));
+    let mut responses = [first, second].map(|result| result.response.expect("definite response"));
+    responses.sort_by_key(|response| response.status);
+    assert_eq!((responses[0].status, responses[0].text("status")), (202, "paying"), "{responses:?}");
+    assert_refused(&responses[1], 409, "conflict");
+    assert_eq!(responses[1].text("current_status"), "paying");
+    let paid = client.wait_for("alice", &held, |view| view["status"] == "paid").await;
+    assert_eq!(paid["payment"]["try"], 1);
+    provider.wait_until_settled().await;
+    assert_eq!(charges(&provider), [1]);
+}
+
+/// Waits until a reservation's order is captured. Until then, its state still changes in the background.
+async fn wait_for_capture(client: &ShopClient<'_>, buyer: &str, reservation: &str) {
+    let order = client.get_reservation(buyer, reservation).await["order_id"]
+        .as_str()
+        .expect("reservation has an order")
+        .to_owned();
+    let request = ApiRequest::new(Method::GET, format!("/v1/orders/{order}")).buyer(buyer);
+    until("the order is captured", TIMEOUT, || async {
+        client.send(&request).await.text("capture") == "captured"
+    })
+    .await;
+}
+
+/// Returns the number of charge attempts for each intent.
+fn charges(provider: &ProviderSimulator) -> Vec<usize> {
+    provider.ledger().iter().map(|intent| intent.charges).collect()
+}

@@ -1,0 +1,74 @@
+//! Tests that a product is refused if its price is outside the range that the provider can charge.
+
+use cluster::{ADMIN_TOKEN, ApiRequest, ApiResponse, Card, Cluster, ProviderApi};
+use payment::AmountLimits;
+use reqwest::Method;
+use serde_json::json;
+
+use crate::payments::client::{ShopClient, assert_refused};
+use crate::payments::sale::SaleFixture;
+
+/// Currencies that cover each kind of amount rule: with and without a minimum, in multiples of 10 or 100, and
+/// with a twelve-digit maximum.
+const CURRENCIES: [&str; 10] = ["usd", "gbp", "huf", "thb", "czk", "jpy", "krw", "kwd", "isk", "idr"];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn price_limits_match_provider() {
+    let SaleFixture { cluster, provider, .. } = SaleFixture::start(1, "").await;
+    let client = ShopClient { cluster: &cluster };
+    let provider_api = ProviderApi::new(&cluster);
+    for (number, currency) in CURRENCIES.into_iter().enumerate() {
+        let AmountLimits { min, max, step } =
+            AmountLimits::for_currency(currency.parse().expect("valid currency code"))
+                .expect("currency is supported");
+        let highest = (max / step * step).min(engine::limits::AMOUNT_MAX);
+        // Rotate through the accounts to stay below their rate limits.
+        let key =
+            simulator::Account::numbered(u16::try_from(number % 4 + 1).expect("account number fits in u16"))
+                .secret_key;
+        for amount in [min - step, min, highest, max + 1] {
+            let form = format!("amount={amount}&currency={currency}");
+            let charged = provider_api.post(&key, "/v1/payment_intents", &form).await;
+            let is_valid = (min..=max).contains(&amount);
+            assert_eq!(charged.status == 200, is_valid, "{amount} {currency}: {charged:?}");
+            if amount <= engine::limits::AMOUNT_MAX {
+                let put = put(&client, currency, amount, currency).await;
+                assert_eq!(put.is_success(), is_valid, "{amount} {currency}: {put:?}");
+            }
+        }
+    }
+    let unknown = put(&client, "unknown", 5_000, "xxx").await;
+    assert_refused(&unknown, 400, "invalid_request");
+    assert!(unknown.text("detail").contains("`price.currency`"), "{unknown:?}");
+    let free = put(&client, "free", 0, "usd").await;
+    assert_refused(&free, 400, "invalid_request");
+    assert!(free.text("detail").contains("`price.amount` must be an integer from 50"), "{free:?}");
+    for product in ["unknown", "free"] {
+        let request = ApiRequest::new(Method::GET, format!("/v1/products/{product}"));
+        assert_refused(&client.send(&request).await, 404, "not_found");
+    }
+    check_minimum_price(&cluster, &client).await;
+    provider.wait_until_settled().await;
+    assert!(
+        provider.ledger().iter().any(|intent| intent.captured == 50),
+        "the minimum price should be captured"
+    );
+}
+
+/// Checks that a product at the minimum price can be paid.
+async fn check_minimum_price(cluster: &Cluster, client: &ShopClient<'_>) {
+    let product = put(client, "cheapest", 50, "usd").await;
+    assert_eq!(product.status, 201, "{product:?}");
+    let held = client.reserve("alice", "cheapest").await;
+    assert_eq!(client.pay("alice", &held, "card", Card::GOOD.method).await.status, 202);
+    client.wait_for("alice", &held, |reservation| reservation["status"] == "paid").await;
+    assert!(cluster.api.audit(1).await.expect("node responds")["ok"].as_bool().unwrap_or(false));
+}
+
+async fn put(client: &ShopClient<'_>, product: &str, amount: u64, currency: &str) -> ApiResponse {
+    let price = json!({ "amount": amount, "currency": currency });
+    let body = json!({ "name": product, "price": price, "stock": 1, "payment": "provider" });
+    let request =
+        ApiRequest::new(Method::PUT, format!("/v1/products/{product}")).token(ADMIN_TOKEN).body(body);
+    client.send(&request).await
+}

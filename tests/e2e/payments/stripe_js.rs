@@ -1,0 +1,87 @@
+//! Tests 3-D Secure without a `return_url`. Stripe.js runs the challenge inside the shop's page, using the
+//! reservation's client secret and the publishable key.
+
+use std::time::Duration;
+
+use cluster::{ADMIN_TOKEN, ApiRequest, ApiResponse, Cluster, NODES, ProviderApi, Settings, until_some};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::payments::sale::{PRODUCT, SaleFixture};
+
+const BUYER: &str = "alice";
+const CARD: &str = "pm_card_authenticationRequired";
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// The most verbose log filter for flashsale's own crates.
+const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,engine=trace,node=debug,raft=debug";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stripe_js_completes_authentication_in_page() {
+    let settings = Settings { extra_log_filter: Some(LOG_FILTER), ..Settings::with_provider() };
+    let SaleFixture { cluster, provider, .. } = SaleFixture::start_with(settings, 2, |_| String::new()).await;
+    let browser = ProviderApi::new(&cluster);
+    let body = json!({ "quantity": 1, "payment_method": CARD, "return_url": null });
+    let bought = send(&cluster, Method::POST, &format!("/v1/products/{PRODUCT}/purchases"), Some(body)).await;
+    assert_eq!(bought.status, 202, "{bought:?}");
+    let path = format!("/v1/reservations/{}", bought.text("id"));
+    let waiting =
+        wait_for(&cluster, &path, |reservation| reservation["payment"]["status"] == "requires_action").await;
+    let action = &waiting["payment"]["next_action"];
+    assert_eq!(action["type"], "use_stripe_sdk", "{waiting}");
+    let secret = action["client_secret"].as_str().expect("action has a client secret").to_owned();
+    check_secret_hidden(&cluster, &path, &secret).await;
+
+    handle_next_action(&cluster, &browser, &secret).await;
+    let paid = wait_for(&cluster, &path, |reservation| reservation["status"] == "paid").await;
+    assert_eq!((&paid["payment"]["try"], &paid["payment"]["next_action"]), (&json!(1), &Value::Null));
+    provider.wait_until_settled().await;
+    assert_eq!(provider.ledger().iter().map(|intent| intent.captured).collect::<Vec<_>>(), [1_000]);
+    assert!(cluster.nodes.iter().all(|node| node.log_count(&secret) == 0), "a node logged the client secret");
+    assert!(
+        cluster.nodes.iter().any(|node| node.log_count("payment") > 0),
+        "payment logging should be enabled"
+    );
+}
+
+/// Imitates `stripe.handleNextAction({ clientSecret })`, using only data available to the shop's page.
+async fn handle_next_action(cluster: &Cluster, browser: &ProviderApi, secret: &str) {
+    let config = send(cluster, Method::GET, "/v1/payment-config", None).await;
+    let key = config.text("publishable_key");
+    let (intent, _) = secret.split_once("_secret_").expect("client secret starts with the intent id");
+    let path = format!("/v1/payment_intents/{intent}?client_secret={secret}");
+    let found = browser.get(key, &path).await.assert_ok();
+    assert_eq!(found.str_at("/status"), "requires_action");
+    browser
+        .post(key, found.str_at("/next_action/use_stripe_sdk/stripe_js"), "outcome=succeed")
+        .await
+        .assert_ok();
+}
+
+/// Checks that admins see the action's type on every node, but not the data needed to complete it.
+async fn check_secret_hidden(cluster: &Cluster, path: &str, secret: &str) {
+    for node in NODES {
+        for path in [path, "/v1/reservations", &format!("/v1/products/{PRODUCT}/reservations")] {
+            let request = ApiRequest::new(Method::GET, path).token(ADMIN_TOKEN);
+            let description = format!("node {node} shows the pending action at {path}");
+            let text = until_some(&description, TIMEOUT, || async {
+                let text = cluster.api.client.send_for_text(node, &request).await?;
+                text.contains("use_stripe_sdk").then_some(text)
+            })
+            .await;
+            assert!(!text.contains(secret) && !text.contains("stripe_js"), "node {node} {path}: {text}");
+        }
+    }
+}
+
+async fn send(cluster: &Cluster, method: Method, path: &str, body: Option<Value>) -> ApiResponse {
+    let request = ApiRequest { body, ..ApiRequest::new(method, path).buyer(BUYER).key("only-one") };
+    cluster.api.send_with_retry(1, &request).await.response.expect("definite response")
+}
+
+async fn wait_for(cluster: &Cluster, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
+    until_some(path, TIMEOUT, || async {
+        let reservation = send(cluster, Method::GET, path, None).await.body;
+        condition(&reservation).then_some(reservation)
+    })
+    .await
+}
