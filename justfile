@@ -1,12 +1,12 @@
-# `just` lists what there is.
+# Lists the recipes.
 default:
     @just --list
 
-# All tests.
+# Runs all tests.
 test *args:
     cargo test --workspace {{args}}
 
-# Formatting and lints, as .ci/run has them.
+# Checks formatting and lints, as .ci/run does.
 lint:
     cargo fmt --all --check
     cargo clippy --workspace --all-targets -- -D warnings
@@ -15,7 +15,7 @@ lint:
 fmt:
     cargo fmt --all
 
-# The pages of all crates, private items too.
+# Builds the API docs of all crates, including private items.
 doc:
     cargo doc --workspace --no-deps --document-private-items
 
@@ -23,22 +23,22 @@ doc:
 deny:
     cargo deny check
 
-# The main job in one command: a sale on three nodes whose leader is killed.
+# Runs a sale on three nodes and kills the leader.
 demo *args:
     cargo run --release -- demo {{args}}
 
-# A local cluster that keeps running.
+# Starts a local cluster.
 up *args:
     cargo run --release -- up {{args}}
 
-# Many simulated clusters with everything going wrong, each from a seed: `just simulate --seeds 1000`.
+# Runs seeded fault simulations: `just simulate --seeds 1000`.
 simulate *args:
     cargo run --release -p simulation -- run {{args}}
 
-# What lists cost, and a page of them.
+# Benchmarks list indexes and pages.
 bench-lists *args:
     cargo bench -p engine --bench lists -- {{args}}
 
-# Everything that must pass.
+# Runs all CI checks.
 ci:
     .ci/run

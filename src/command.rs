@@ -19,7 +19,7 @@ use crate::{backup, certs, client, demo, file_size_limit, logging, output, rehea
 pub(crate) struct CommandLine {
     #[command(subcommand)]
     command: Command,
-    /// Log format. Logs go to stderr and are filtered by RUST_LOG, such as `info` or `raft=debug`.
+    /// Log format. Logs go to stderr and are filtered by RUST_LOG, such as `info` or `node=debug`.
     #[arg(long, global = true, value_enum, default_value_t, value_name = "FORMAT", help_heading = "Logs")]
     log_format: logging::Format,
 }

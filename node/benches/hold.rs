@@ -2,7 +2,7 @@
 //!
 //! Holds arrive in chunks of 1,000, each with a new buyer and an idempotency key, as if forwarded by another
 //! node. The same run also times the engine alone applying the same batches, as a baseline for comparing
-//! machines. Run with `cargo bench -p raft --bench hold`.
+//! machines. Run with `cargo bench -p node --bench hold`.
 
 #![allow(clippy::print_stdout, missing_docs)]
 

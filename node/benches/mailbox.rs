@@ -1,7 +1,7 @@
 //! Measures the overhead of actix around a shard's core.
 //!
 //! Compares one actor message per request with a shared inbox and coalesced wakeups, which the shard actor
-//! uses. Run with `cargo bench -p raft --bench mailbox`.
+//! uses. Run with `cargo bench -p node --bench mailbox`.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

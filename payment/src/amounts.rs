@@ -108,7 +108,7 @@ mod tests {
             assert!(limits(code).is_some(), "{code}");
         }
         assert!(
-            CURRENCIES.split_whitespace().is_sorted(),
+            CURRENCIES.split_whitespace().is_sorted_by(|a, b| a < b),
             "the currency list must be sorted so that duplicates are visible"
         );
     }

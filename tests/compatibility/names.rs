@@ -201,7 +201,7 @@ impl Names {
         }
     }
 
-    /// One run produces only some label values, so they come from the reference, which `tests/metrics` checks.
+    /// One run produces only some label values, so they come from the reference, which `tests/e2e/metrics` checks.
     fn label_values(&mut self, reference: &str) {
         for row in reference.lines().filter_map(|line| line.strip_prefix("| `")) {
             let [metric, _, labels, ..] = row.split(" | ").collect::<Vec<_>>()[..] else { continue };

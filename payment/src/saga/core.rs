@@ -322,7 +322,7 @@ impl SagaCore {
         self.wait(now, job, entry, wait.max(min_delay));
     }
 
-    /// Schedules the next poll, which fetches the object afresh. Polls immediately if a new webhook event has
+    /// Schedules the next poll, which fetches the object again. Polls immediately if a new webhook event has
     /// arrived.
     fn poll_later(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry) {
         if entry.has_new_event() {

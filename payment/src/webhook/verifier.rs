@@ -8,7 +8,7 @@ use crate::config::WebhookSecret;
 /// Maximum size of an event body, in bytes. The HTTP layer should stop reading at this limit.
 pub const BODY_MAX: usize = 256 << 10;
 /// Maximum difference between an event's timestamp and the local clock. The provider signs each redelivery
-/// anew.
+/// again.
 const TOLERANCE_SECS: u64 = 300;
 
 /// Reason that an event was rejected.

@@ -1,4 +1,4 @@
-//! Sampled distributed tracing. A separate crate, so that `gateway`, `raft` and `payment` can add to one
+//! Sampled distributed tracing. Lets `gateway`, `node` and `payment` add to one
 //! trace without depending on each other or on an exporter.
 //!
 //! Tracing is off until [`set_sample_interval`] is called. While it is off, requesting a span costs one

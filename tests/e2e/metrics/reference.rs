@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 const REFERENCE: &str = include_str!("../../../docs/metrics.md");
-const TABLE_HEADER: &str = "| name | type | labels | unit | what it is | what to do with it |";
+const TABLE_HEADER: &str = "| Name | Type | Labels | Unit | Description | Use |";
 
 /// The documentation of one metric.
 #[derive(Clone, Debug, PartialEq)]
