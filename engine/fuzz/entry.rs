@@ -1,4 +1,4 @@
-//! Entry points shared by the fuzz targets and `tests/fuzz.rs`. No input may cause a panic.
+//! Entry points shared by the fuzz targets and `tests/engine/fuzz.rs`. No input may cause a panic.
 
 #![allow(dead_code, reason = "each target uses only some entry points")]
 

@@ -10,7 +10,7 @@ use proptest::test_runner::FileFailurePersistence;
 use crate::property::{ListOracle, Replica, ResponseOracle, Shop, StockOracle, TestBatch, actions, batches};
 
 fn config() -> ProptestConfig {
-    let file = FileFailurePersistence::Direct("tests/property/regressions.txt");
+    let file = FileFailurePersistence::Direct("tests/engine/property/regressions.txt");
     ProptestConfig {
         cases: ProptestConfig::default().cases.max(400),
         max_shrink_iters: 4_000,
