@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
+use super::Error;
 use super::hold::{HoldOutcome, HoldRecord};
 use super::stats::ClientStats;
 use super::workload::Workload;
-use super::{Error, orders};
-use crate::client::{self, Api, AuditReport, Call, Order, Stock};
+use crate::client::{self, Api, AuditReport, Call, List, Order, Stock};
 
 /// How long a restarted node may take to catch up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -86,7 +86,7 @@ pub(crate) async fn verify(
     result.violations.extend(check_holds(&reachable, holds).await?);
     for VerifiedNode { name, api } in &reachable {
         let violations = retry_check(CATCH_UP_TIMEOUT, async || {
-            let mut orders = orders::list_all(api, &workload.product).await?;
+            let mut orders = list_all(api, &workload.product).await?;
             orders.retain(|order| workload.has_buyer(&order.buyer_id));
             result.orders = result.orders.max(orders.len() as u64);
             Ok(check_orders(workload, &orders, holds, sold_out))
@@ -194,4 +194,19 @@ fn check_orders(workload: &Workload, orders: &[Order], holds: &[HoldRecord], sol
     let missing = acknowledged.filter(|order| !listed.contains(order));
     violations.extend(missing.map(|order| format!("acknowledged order {order} is missing from the list")));
     violations
+}
+
+/// Fetches every page of a product's orders.
+pub(crate) async fn list_all(api: &Api, product: &str) -> Result<Vec<Order>, Error> {
+    let mut orders = Vec::new();
+    let mut after = None;
+    loop {
+        let call = Call::get(format!("/v1/products/{product}/orders")).query("limit", Some("100"));
+        let page: List<Order> = api.call(call.query("after", after)).await?.json()?;
+        orders.extend(page.data);
+        match page.next_cursor.filter(|_| page.has_more) {
+            Some(cursor) => after = Some(cursor),
+            None => return Ok(orders),
+        }
+    }
 }

@@ -3,14 +3,16 @@
 use std::sync::Arc;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use engine::ProductId;
+use serde::{Serialize, Serializer};
+use serde_json::json;
 use tokio::sync::OnceCell;
 
-use super::client_challenge::ClientChallenge;
 use super::proof_of_work::ProofOfWork;
 use super::scope::ChallengeScope;
-use super::settings::ChallengeConfig;
 use super::verified_tokens::VerifiedTokens;
 use crate::header::single;
+use crate::limits::Rate;
 use crate::metrics::Metrics;
 use crate::port::{CaptchaVerifier, Sale, SubmitError};
 use crate::problem::{Code, Problem, ProblemExtension};
@@ -123,5 +125,43 @@ impl Challenger {
     fn challenge_required(&self, detail: String, challenge: ClientChallenge) -> Problem {
         self.metrics.challenge("given");
         Problem::new(Code::ChallengeRequired, detail).with_extension(ProblemExtension::Challenge(challenge))
+    }
+}
+
+/// Challenge that the client must complete before retrying.
+#[derive(Clone, Debug)]
+pub(crate) enum ClientChallenge {
+    /// An ALTCHA challenge to solve.
+    ProofOfWork(Box<altcha::Challenge>),
+    /// A token to obtain from the external CAPTCHA service.
+    Captcha(Arc<dyn CaptchaVerifier>),
+}
+
+impl Serialize for ClientChallenge {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            ClientChallenge::ProofOfWork(challenge) => challenge.serialize(serializer),
+            ClientChallenge::Captcha(verifier) => {
+                json!({ "site_key": verifier.site_key() }).serialize(serializer)
+            }
+        }
+    }
+}
+
+/// Rules for which attempts require a solved challenge.
+#[derive(Clone, Debug, Default)]
+pub struct ChallengeConfig {
+    /// Attempt rate above which a buyer or client address is challenged.
+    pub suspicious: Option<Rate>,
+    /// Products that always require a challenge. A group name matches all products of the group.
+    pub always: Vec<String>,
+    /// External CAPTCHA service to use instead of the proof of work.
+    pub verifier: Option<Arc<dyn CaptchaVerifier>>,
+}
+
+impl ChallengeConfig {
+    /// Returns whether every attempt at `product` requires a challenge.
+    pub(crate) fn is_always_required(&self, product: &ProductId) -> bool {
+        self.always.iter().any(|name| **name == **product || name == product.group())
     }
 }

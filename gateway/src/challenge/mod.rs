@@ -8,13 +8,10 @@
 //! An external CAPTCHA service ([`crate::port::Verifier`]) can replace the proof of work.
 
 mod challenger;
-mod client_challenge;
 mod proof_of_work;
 mod scope;
-mod settings;
 mod verified_tokens;
 
-pub(crate) use challenger::Challenger;
-pub(crate) use client_challenge::ClientChallenge;
+pub use challenger::ChallengeConfig;
+pub(crate) use challenger::{Challenger, ClientChallenge};
 pub(crate) use scope::ChallengeScope;
-pub use settings::ChallengeConfig;

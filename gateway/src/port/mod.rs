@@ -2,7 +2,6 @@
 //! implementations.
 
 mod audit;
-mod changes;
 mod events;
 mod lists;
 mod operations;
@@ -14,7 +13,6 @@ mod snapshot;
 mod verifier;
 
 pub use audit::{AuditReport, ProductAudit, ReplicaHash, ShardAudit};
-pub use changes::StateChanges;
 pub use engine::{CommandResult, SubmitError};
 pub use events::{EventPage, EventPosition, ReadEventsError};
 pub use lists::{Filter, Lists, ListsUnavailable, Page};
@@ -28,6 +26,6 @@ pub use payments::{
     PaymentAccount, Payments, ProviderAmountLimits, ProviderWebhookError, ProviderWebhookOutcome,
 };
 pub use replacement::{Replacement, ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus};
-pub use sale::{Sale, Submission};
+pub use sale::{Sale, StateChanges, Submission};
 pub use snapshot::{ShardSnapshot, SnapshotExportError};
 pub use verifier::{CaptchaVerifier, VerifyFuture};

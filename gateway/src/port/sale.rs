@@ -6,11 +6,10 @@ use std::time::{Duration, Instant};
 
 use engine::view::ProductView;
 use engine::{
-    Command, CommandResult, IdempotencyScope, ProductFilter, ProductId, Query, Refusal, ShardId,
-    ShardResponse, SubmitError,
+    Command, CommandResult, IdempotencyScope, ProductFilter, ProductId, Query, Refusal, ReservationId,
+    ShardId, ShardResponse, SubmitError,
 };
 
-use super::changes::StateChanges;
 use super::events::{EventPage, EventPosition, ReadEventsError};
 
 /// A command addressed to a shard.
@@ -91,4 +90,18 @@ pub trait Sale: Send + Sync + 'static {
     /// Returns the key that signs a shard's stream tickets. It is the same on every node and never changes.
     /// Returns `None` if this node does not know it yet.
     fn ticket_key(&self, shard: ShardId) -> impl Future<Output = Option<[u8; 32]>> + Send;
+}
+
+/// The objects that changed on this node since the previous notification.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StateChanges {
+    /// The changes were not tracked, so anything may have changed.
+    Unknown,
+    /// Only these objects changed.
+    Known {
+        /// Whether any product changed.
+        products: bool,
+        /// The changed reservations, possibly with duplicates.
+        reservations: Vec<ReservationId>,
+    },
 }

@@ -5,7 +5,6 @@ mod explanation;
 pub(crate) mod page;
 mod refusal;
 mod response;
-mod unavailable;
 
 pub use code::{Code, UnknownCode};
 pub use explanation::Explanation;

@@ -2,12 +2,13 @@
 
 use std::convert::Infallible;
 use std::error::Error;
-use std::future::pending;
+use std::future::{pending, poll_fn};
 use std::io;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 
 use axum::http::HeaderValue;
@@ -26,7 +27,6 @@ use tokio::sync::Notify;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
-use super::cancellation::wait_cancelled;
 use super::disconnect::{DisconnectDetector, StreamingFlag};
 use super::http2::{self, RequestExecutor};
 use super::split_body::SplitBody;
@@ -267,4 +267,20 @@ impl Drop for OpenConnectionGuard {
     fn drop(&mut self) {
         self.0.dec();
     }
+}
+
+/// Waits until `stop` is cancelled. Unlike `stop.cancelled()`, a repeated poll with the same waker only
+/// checks the flag and does not touch the token's waiter list.
+pub(super) async fn wait_cancelled(stop: &CancellationToken) {
+    let mut cancelled = pin!(stop.cancelled());
+    let mut registered_waker = None;
+    poll_fn(|context| {
+        let is_registered = registered_waker.as_ref().is_some_and(|waker| context.waker().will_wake(waker));
+        if is_registered && !stop.is_cancelled() {
+            return Poll::Pending;
+        }
+        registered_waker = Some(context.waker().clone());
+        cancelled.as_mut().poll(context)
+    })
+    .await;
 }

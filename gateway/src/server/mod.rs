@@ -1,7 +1,6 @@
 //! HTTP server: accepts, serves and drains connections.
 
 mod accept;
-mod cancellation;
 mod connection;
 mod disconnect;
 mod head;

@@ -3,7 +3,6 @@
 
 mod adjustment;
 mod api_enum;
-mod audience;
 mod event;
 mod order;
 mod payment;
@@ -16,7 +15,6 @@ use std::fmt;
 
 pub(crate) use adjustment::AdjustmentJson;
 pub(crate) use api_enum::ApiEnum;
-pub(crate) use audience::Audience;
 use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
@@ -26,7 +24,7 @@ pub(crate) use event::EventJson;
 pub(crate) use order::OrderJson;
 pub(crate) use product::{GroupJson, ProductJson, StockJson};
 pub(crate) use refund::RefundJson;
-pub(crate) use reservation::ReservationJson;
+pub(crate) use reservation::{Audience, ReservationJson};
 use serde::ser::{Serialize, Serializer};
 
 /// Serializes a value as a string, using its `Display` implementation.

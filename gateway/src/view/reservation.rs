@@ -1,12 +1,12 @@
 //! A reservation in JSON.
 
 use engine::view::{ReservationStatus, ReservationView};
-use engine::{Currency, OrderId, ReservationId};
+use engine::{BuyerId, Currency, OrderId, ReservationId};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::payment::PaymentJson;
-use super::{ApiEnum, AsString, Audience, MetadataJson, Timestamp};
+use super::{ApiEnum, AsString, MetadataJson, Timestamp};
 use crate::openapi::schemas;
 use crate::streams::UrlSigner;
 
@@ -64,5 +64,21 @@ impl<'a> ReservationJson<'a> {
             payment: PaymentJson::from_reservation(reservation, audience),
             metadata: MetadataJson(&reservation.metadata),
         }
+    }
+}
+
+/// The recipient of a rendered reservation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Audience {
+    /// The buyer, or a shop acting for the buyer.
+    Buyer,
+    /// An operator or service that is not acting for the buyer.
+    Observer,
+}
+
+impl Audience {
+    /// Returns the audience of a caller that acts for `buyer`, if any.
+    pub(crate) fn for_buyer(buyer: Option<&BuyerId>) -> Audience {
+        if buyer.is_some() { Audience::Buyer } else { Audience::Observer }
     }
 }

@@ -1,8 +1,6 @@
 //! Connects a node to the payment saga: passes tasks to the saga, writes its reports to the shard logs and
 //! admits payments according to provider capacity.
 
-mod admission;
-mod journal;
 mod provider_handle;
 mod tasks;
 mod worker;

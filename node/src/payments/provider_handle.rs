@@ -1,15 +1,18 @@
 //! Handle to the payment provider, created before the node starts.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use engine::{AccountName, LogDuration};
 use payment::Provider;
 use payment::client::{ClientBuildError, Transport};
 use payment::config::Config;
+use payment::rate_limit::Admission;
 use payment::saga::RetryPolicy;
 use payment::webhook::WebhookVerifier;
+use tokio::time::Instant;
 
-use super::admission::ProviderAdmission;
-use crate::shard::payment_admission::SharedPaymentAdmission;
+use crate::shard::payment_admission::{PaymentAdmission, SharedPaymentAdmission};
 
 /// The provider client with its webhook verifier and retry policy. Clones share the client.
 #[derive(Clone)]
@@ -55,5 +58,19 @@ impl ProviderHandle {
     /// Returns the verifier for the provider's webhook signatures.
     pub fn verifier(&self) -> &WebhookVerifier {
         &self.verifier
+    }
+}
+
+/// Admits a payment if its provider account can serve it in time.
+pub(super) struct ProviderAdmission(pub(super) Admission);
+
+impl PaymentAdmission for ProviderAdmission {
+    fn try_admit(&self, account: &AccountName, timeout: LogDuration) -> bool {
+        let deadline = Instant::now() + Duration::from_millis(timeout.0);
+        self.0.try_admit(account, deadline).is_ok()
+    }
+
+    fn release(&self, account: &AccountName) {
+        self.0.release(account);
     }
 }

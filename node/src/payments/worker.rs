@@ -1,19 +1,21 @@
 //! Worker that feeds a node's payment tasks to the saga.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
-use engine::LogTime;
-use engine::saga::SagaTasks;
-use payment::saga::SagaExecutor;
+use engine::saga::{SagaTasks, TaskReport};
+use engine::{Command, CommandResult, LogTime, ShardId, SubmitError};
+use payment::saga::{Journal, ReportError, ReportStatus, SagaExecutor};
 use raft::process;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::journal::NodeJournal;
 use super::provider_handle::ProviderHandle;
 use crate::Node;
 use crate::payments::{PaymentTaskQueue, TaskUpdates};
+use crate::shard::request::ShardOp;
 
 /// Runs the payment saga for one node. Its background tasks stop on [`PaymentWorker::shutdown`].
 pub struct PaymentWorker {
@@ -90,6 +92,25 @@ async fn dispatch_tasks(queue: Arc<PaymentTaskQueue>, saga: Arc<SagaExecutor>, s
                     saga.update_tasks(shard, sagas.into_iter().map(to_saga_tasks).collect());
                 }
             }
+        }
+    }
+}
+
+/// Timeout for committing a report. After it, the saga retries if the task is still pending.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Journal that submits reports through this node, as long as the node exists.
+pub(super) struct NodeJournal(pub(super) Weak<Node>);
+
+impl Journal for NodeJournal {
+    async fn report(&self, shard: ShardId, report: TaskReport) -> Result<ReportStatus, ReportError> {
+        let node = self.0.upgrade().ok_or(ReportError::NotProposed)?;
+        let deadline = Instant::now() + REPORT_TIMEOUT;
+        match node.request(shard, ShardOp::Command(Command::Report(report), None), deadline).await {
+            Ok(CommandResult::Done { .. }) => Ok(ReportStatus::Accepted),
+            Ok(CommandResult::Refused(_)) => Ok(ReportStatus::Stale),
+            Err(SubmitError::Overloaded | SubmitError::Unavailable) => Err(ReportError::NotProposed),
+            Err(SubmitError::OutcomeUnknown) => Err(ReportError::Unknown),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Connection pool for the provider, with TLS if the base URL uses HTTPS.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,6 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use rustls::{ClientConfig, RootCertStore};
 
-use super::error::ClientBuildError;
 use crate::config::BaseUrl;
 
 /// Limits on idle connections. Stripe closes an idle connection after about a minute.
@@ -49,4 +49,12 @@ fn tls_config(base: &BaseUrl) -> Result<ClientConfig, ClientBuildError> {
         config.with_root_certificates(RootCertStore::empty())
     };
     Ok(config.with_no_client_auth())
+}
+
+/// The provider client could not be built.
+#[derive(Debug, thiserror::Error)]
+pub enum ClientBuildError {
+    /// The system has no root certificates to verify the provider with.
+    #[error("cannot load the system root certificates: {0}; install the ca-certificates package")]
+    RootCertificates(io::Error),
 }

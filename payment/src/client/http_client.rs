@@ -8,7 +8,7 @@ use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, USER_AGENT}
 use tokio::time::timeout;
 
 use super::call::Call;
-use super::error::ClientBuildError;
+use super::connect::ClientBuildError;
 use super::outcome::{CallOutcome, RetryReason};
 use super::transport::Transport;
 use super::{connect, response};

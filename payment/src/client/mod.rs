@@ -7,8 +7,6 @@
 mod call;
 mod connect;
 mod endpoint;
-mod error;
-mod error_body;
 mod form;
 mod http_client;
 mod object;
@@ -18,8 +16,8 @@ mod response;
 mod transport;
 
 pub use call::{BODY_VERSION, Call, PAGE_SIZE_MAX};
+pub use connect::ClientBuildError;
 pub use endpoint::Endpoint;
-pub use error::ClientBuildError;
 pub use http_client::{API_VERSION, Client};
 pub use object::{Charge, Intent, IntentStatus, Object, Page, Refund, RefundState};
 pub use outcome::{CallOutcome, Decline, ErrorCode, RateLimitScope, RefusedRequest, Retry, RetryReason};

@@ -5,7 +5,7 @@ use engine::types::text::AccountName;
 
 use super::difference::Difference;
 use super::money::{RefundTotals, held, kept, received};
-use super::sale::{CaptureState, SaleRecord};
+use super::order_source::{CaptureState, SaleRecord};
 use crate::client::{Intent, IntentStatus};
 
 /// Returns the differences between an order and its intent.

@@ -7,7 +7,7 @@ use engine::types::text::AccountName;
 use super::check;
 use super::difference::{Difference, Reconciliation};
 use super::money::{RefundTotals, held, kept};
-use super::sale::{CaptureState, SaleRecord};
+use super::order_source::{CaptureState, SaleRecord};
 use super::suspected::{OrphanIntent, SuspectedDifference};
 use crate::client::Intent;
 

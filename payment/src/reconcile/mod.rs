@@ -7,12 +7,10 @@ mod ledger;
 mod money;
 mod order_source;
 mod run;
-mod sale;
 mod suspected;
 mod verify;
 
 pub use difference::{Difference, Reconciliation};
 pub use ledger::{LedgerReadError, Period, ReconcileError};
-pub use order_source::{OrderSource, ReservationProgress};
+pub use order_source::{CaptureState, OrderSource, ReservationProgress, SaleRecord};
 pub use run::reconcile;
-pub use sale::{CaptureState, SaleRecord};

@@ -3,8 +3,7 @@
 use super::compare::Comparison;
 use super::difference::Reconciliation;
 use super::ledger::{Ledger, Period, ReconcileError};
-use super::order_source::OrderSource;
-use super::sale::SaleRecord;
+use super::order_source::{OrderSource, SaleRecord};
 use super::verify::DifferenceVerifier;
 use crate::provider::Provider;
 

@@ -2,8 +2,7 @@
 
 use engine::OrderId;
 
-use super::order_source::ReservationProgress;
-use super::sale::{CaptureState, SaleRecord};
+use super::order_source::{CaptureState, ReservationProgress, SaleRecord};
 use crate::client::Intent;
 
 /// An apparent difference that must be verified against current state.

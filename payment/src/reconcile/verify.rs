@@ -7,8 +7,7 @@ use super::check;
 use super::difference::Difference;
 use super::ledger::{Ledger, ReconcileError};
 use super::money::{self, RefundTotals};
-use super::order_source::OrderSource;
-use super::sale::{CaptureState, SaleRecord};
+use super::order_source::{CaptureState, OrderSource, SaleRecord};
 use super::suspected::{OrphanIntent, SuspectedDifference};
 use crate::client::{Intent, IntentStatus};
 

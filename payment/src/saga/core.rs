@@ -9,11 +9,10 @@ use engine::{LogDuration, LogTime, ReservationId, ShardId};
 
 use super::alarm::Alarm;
 use super::backoff::Jitter;
-use super::decision::Decision;
 use super::entry::{TaskEntry, TaskState};
 use super::job::JobId;
 use super::journal::{ReportError, ReportStatus};
-use super::outcome_handler::OutcomeHandler;
+use super::outcome_handler::{Decision, OutcomeHandler};
 use super::phase::PaymentPhase;
 use super::plan::{self, NextStep};
 use super::retry_policy::RetryPolicy;

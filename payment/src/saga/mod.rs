@@ -7,7 +7,6 @@ mod actor;
 mod alarm;
 mod backoff;
 mod core;
-mod decision;
 mod entry;
 mod inbox;
 mod inflight;

@@ -1,10 +1,11 @@
 //! Maps a call outcome to the task's next action.
 
+use std::time::Duration;
+
 use engine::LogTime;
-use engine::types::saga::{Task, TaskStep};
+use engine::types::saga::{ProviderResult, Task, TaskStep};
 
 use super::alarm::AlarmCause;
-use super::decision::Decision;
 use super::progress::{FetchState, StepRefusal, TaskProgress};
 use super::{intent, refund, sanitize};
 use crate::client::{CallOutcome, Endpoint, Object, Retry};
@@ -125,4 +126,17 @@ impl OutcomeHandler<'_> {
 
 fn is_fetch(endpoint: Endpoint) -> bool {
     matches!(endpoint, Endpoint::GetIntent | Endpoint::GetRefund | Endpoint::ListRefunds)
+}
+
+/// A task's next action after a call.
+#[derive(Debug, PartialEq)]
+pub(super) enum Decision {
+    /// Report these definite results, in order.
+    Report(Vec<ProviderResult>),
+    /// Run the next planned step immediately: a fetch, the next page, or the write.
+    Continue,
+    /// Retry with backoff, waiting at least this long.
+    Retry(Option<Duration>),
+    /// Poll later, because the object has not reached a final status.
+    PollLater,
 }

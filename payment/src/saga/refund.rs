@@ -5,8 +5,7 @@ use engine::types::saga::{ProviderResult, TaskStep};
 use engine::types::text::ProviderRefundId;
 
 use super::alarm::AlarmCause;
-use super::decision::Decision;
-use super::outcome_handler::OutcomeHandler;
+use super::outcome_handler::{Decision, OutcomeHandler};
 use super::progress::FetchState;
 use super::sanitize;
 use crate::client::{Intent, IntentStatus, Page, Refund, RefundState};

@@ -3,7 +3,6 @@
 //! An event is only a hint: it may be duplicated, reordered or days late. The saga responds by fetching the
 //! object, which is the source of truth.
 
-mod hex;
 mod parse;
 mod signature;
 mod verified_event;

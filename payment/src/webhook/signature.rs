@@ -4,7 +4,6 @@
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
-use super::hex;
 use crate::config::Secret;
 
 /// Limits on the header length and the number of signatures. Each signature costs one comparison per secret.
@@ -34,7 +33,7 @@ impl Signature {
                     timestamp = Some((value.parse().ok()?, value.to_owned()));
                 }
                 ("t", _) => return None,
-                ("v1", value) if signatures.len() < SIGNATURES_MAX => signatures.extend(hex::decode(value)),
+                ("v1", value) if signatures.len() < SIGNATURES_MAX => signatures.extend(decode(value)),
                 _ => {}
             }
         }
@@ -50,6 +49,29 @@ impl Signature {
         let mac = mac.chain_update(b".").chain_update(body);
         let is_match = |signature: &[u8; 32]| mac.clone().verify_slice(signature).is_ok();
         self.signatures.iter().any(is_match)
+    }
+}
+
+/// Decodes `text`. Returns `None` unless it is valid hex for exactly `N` bytes.
+pub(super) fn decode<const N: usize>(text: &str) -> Option<[u8; N]> {
+    let digits = text.as_bytes();
+    if digits.len() != 2 * N {
+        return None;
+    }
+    let mut bytes = [0; N];
+    for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
+        let [high, low] = pair else { return None };
+        *byte = nibble(*high)? << 4 | nibble(*low)?;
+    }
+    Some(bytes)
+}
+
+fn nibble(digit: u8) -> Option<u8> {
+    match digit {
+        b'0'..=b'9' => Some(digit - b'0'),
+        b'a'..=b'f' => Some(digit - b'a' + 10),
+        b'A'..=b'F' => Some(digit - b'A' + 10),
+        _ => None,
     }
 }
 
@@ -80,5 +102,13 @@ mod tests {
             assert_eq!(parse(&wrong), None, "{wrong}");
         }
         assert_eq!(parse(&format!("t=1{}", format!(",v1={hex}").repeat(20))), Some(SIGNATURES_MAX));
+    }
+
+    #[test]
+    fn decodes_either_case() {
+        assert_eq!(decode("00fFa5"), Some([0, 0xff, 0xa5]));
+        for wrong in ["", "00ff", "00ffa5a5", "00fg00", "00ff0", "ääa"] {
+            assert_eq!(decode::<3>(wrong), None, "{wrong}");
+        }
     }
 }

@@ -6,9 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 
 use super::error::Error;
-use super::lock::lock;
 use super::options::WriteMode;
-use super::shared::Shared;
+use super::shared::{Shared, lock};
 use super::writer::Writer;
 
 /// Passes queued records to the writer. Shared by a log and its shards.

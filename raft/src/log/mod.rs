@@ -22,7 +22,6 @@ mod extent;
 mod frame;
 mod frame_builder;
 mod high_water_mark;
-mod lock;
 #[expect(clippy::module_inception, reason = "the module defines the `Log` type")]
 mod log;
 mod options;

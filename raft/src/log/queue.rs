@@ -7,9 +7,9 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use openraft::storage::IOFlushed;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::lock::lock;
 use super::record::Record;
 use super::shard::Shard;
+use super::shared::lock;
 use crate::types::Types;
 
 /// A record to write. The last record of each call carries the caller's waiter.

@@ -7,9 +7,9 @@ use openraft::EntryPayload;
 use primitives::ShardId;
 
 use super::extent::Extent;
-use super::lock::lock;
 use super::record;
 use super::segment::Segment;
+use super::shared::lock;
 use crate::types::{Entry, LogId, Vote};
 
 /// Size of an entry's record without its payload.

@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use primitives::ShardId;
 use tokio::sync::watch;
 
 use super::error::Error;
-use super::lock::lock;
 use super::options::Options;
 use super::queue::Queue;
 use super::record::Record;
@@ -126,4 +125,10 @@ impl Shared {
     pub(super) fn stats(&self) -> Stats {
         self.counters.stats(self.cached_bytes.load(Relaxed), self.queue.bytes())
     }
+}
+
+/// Locks `mutex` even if it is poisoned. The panic itself fails the log, and callers must get responses until
+/// then.
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

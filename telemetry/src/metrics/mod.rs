@@ -3,8 +3,6 @@
 
 mod histogram;
 mod scale;
-mod snapshot;
 
-pub use histogram::Histogram;
+pub use histogram::{Histogram, HistogramSnapshot};
 pub use scale::Scale;
-pub use snapshot::HistogramSnapshot;

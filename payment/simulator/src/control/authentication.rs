@@ -5,8 +5,8 @@ use std::sync::Arc;
 use http::Method;
 use subtle::ConstantTimeEq;
 
-use super::page;
 use crate::api::complete_authentication;
+use crate::currency::format_amount;
 use crate::form::{Fields, Form};
 use crate::object::error::ApiError;
 use crate::object::intent::{Intent, IntentStatus};
@@ -62,7 +62,7 @@ fn respond(provider: &Provider, request: &IncomingRequest, rest: &str) -> Result
             .ok_or_else(not_found_error)?;
         let return_url = intent.action.as_ref().and_then(|action| action.return_url.clone());
         Ok(match outcome {
-            None => ApiResponse::text(200, "text/html; charset=utf-8", page::challenge(&intent)),
+            None => ApiResponse::text(200, "text/html; charset=utf-8", challenge(&intent)),
             Some(succeeded) => {
                 completion_response(&complete_authentication(txn, intent, succeeded), return_url)
             }
@@ -79,7 +79,7 @@ fn awaits_authentication(intent: &Intent, token: &str) -> bool {
 /// Redirects to the return URL or, without one, renders a completion page.
 fn completion_response(intent: &Intent, return_url: Option<String>) -> ApiResponse {
     let Some(url) = return_url else {
-        return ApiResponse::text(200, "text/html; charset=utf-8", page::done(intent));
+        return ApiResponse::text(200, "text/html; charset=utf-8", done(intent));
     };
     let query = form_urlencoded::Serializer::new(String::new())
         .append_pair("payment_intent", &intent.id)
@@ -95,4 +95,30 @@ fn not_found_error() -> ApiError {
         status: 404,
         ..ApiError::invalid("This authentication has already completed or does not exist.")
     }
+}
+
+/// Renders the page on which the cardholder completes or fails authentication.
+pub(super) fn challenge(intent: &Intent) -> String {
+    // No escaping is needed: the simulator generates both the amount text and the id.
+    let amount = format_amount(intent.amount, &intent.currency);
+    let id = &intent.id;
+    html(&format!(
+        "<h1>3D Secure test page</h1><p>Authenticate the payment of {amount} for <code>{id}</code>?</p>\
+         <form method=\"post\"><button name=\"outcome\" value=\"succeed\">Complete authentication</button> \
+         <button name=\"outcome\" value=\"fail\">Fail authentication</button></form>"
+    ))
+}
+
+/// Renders the page shown after authentication.
+pub(super) fn done(intent: &Intent) -> String {
+    html(&format!(
+        "<h1>Done</h1><p>The payment status is <code>{}</code>. You can close this window.</p>",
+        intent.status.as_str()
+    ))
+}
+
+fn html(body: &str) -> String {
+    format!(
+        "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>3D Secure</title><body>{body}</body></html>\n"
+    )
 }

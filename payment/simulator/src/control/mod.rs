@@ -4,7 +4,6 @@
 mod admin;
 mod audit;
 mod authentication;
-mod page;
 
 use std::sync::Arc;
 

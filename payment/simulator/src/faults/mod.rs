@@ -3,13 +3,10 @@
 //! A [`FaultScript`] is parsed from TOML, and [`FaultInjector`] holds its rules and their counters. The same
 //! seed and the same sequence of requests produce the same faults.
 
-mod error;
 mod fault;
-mod random;
 mod rule;
 mod script;
 
-pub use error::ScriptError;
 pub(crate) use fault::{OutcomeOverride, RequestFault, WebhookFault};
 pub(crate) use rule::{ApiStep, FaultInjector, RequestInfo};
-pub use script::FaultScript;
+pub use script::{FaultScript, ScriptError};

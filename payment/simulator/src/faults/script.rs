@@ -1,11 +1,11 @@
 //! Parses fault scripts: TOML files of `[[fault]]` tables.
 
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::error::ScriptError;
 use super::fault::{OutcomeOverride, RequestFault, WebhookFault};
 use super::rule::{ApiStep, Conditions, Effect, FaultRule};
 use crate::card;
@@ -286,4 +286,36 @@ fn parse_step(step_name: &str, fault: &RequestFault) -> Result<ApiStep, String> 
         }
         _ => Ok(found),
     }
+}
+
+/// An error in loading a fault script.
+#[derive(Debug, thiserror::Error)]
+pub enum ScriptError {
+    /// The file could not be read.
+    #[error("cannot read the fault script {path}: {source}", path = .path.display())]
+    Read {
+        /// The file.
+        path: PathBuf,
+        /// The underlying error.
+        source: io::Error,
+    },
+    /// The script is not valid TOML, or has an unknown or missing key.
+    #[error("cannot parse the fault script: {0}")]
+    Syntax(String),
+    /// A rule is invalid.
+    #[error("fault script rule {number}: {reason}")]
+    Rule {
+        /// Position of the `[[fault]]` table, starting at 1.
+        number: usize,
+        /// The problem and the accepted values.
+        reason: String,
+    },
+    /// The script has too many rules.
+    #[error("the fault script has {count} rules; the maximum is {max}")]
+    TooManyRules {
+        /// Number of rules in the script.
+        count: usize,
+        /// Maximum number of rules.
+        max: usize,
+    },
 }

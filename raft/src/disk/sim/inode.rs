@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::rng::SplitMix64;
+use super::crash::SplitMix64;
 
 /// Sector size. Devices promise atomic sector writes, but some simulated crashes break that promise.
 const SECTOR_BYTES: usize = 512;

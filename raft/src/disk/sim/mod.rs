@@ -4,7 +4,6 @@
 mod crash;
 mod faults;
 mod inode;
-mod rng;
 mod state;
 
 use std::io;

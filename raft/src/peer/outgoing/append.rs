@@ -5,7 +5,7 @@ use std::sync::Arc;
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
 
 use super::match_index::MatchIndex;
-use super::response::decode_response;
+use super::network::decode_response;
 use crate::members::SharedMembership;
 use crate::peer::stream::body_bytes_max;
 use crate::peer::{Error, Options, wire};

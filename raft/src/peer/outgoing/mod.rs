@@ -12,7 +12,6 @@ mod peer;
 mod peers;
 mod pending;
 mod refused_dials;
-mod response;
 mod send_snapshot;
 
 pub use match_index::MatchIndex;

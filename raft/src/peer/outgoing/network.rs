@@ -8,7 +8,7 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use futures_util::Stream;
 use openraft::base::{BoxFuture, BoxStream};
-use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
@@ -20,7 +20,6 @@ use tokio::time::Instant;
 use super::append::{Follower, SentAppend};
 use super::append_stream;
 use super::link::Request;
-use super::response::{decode_response, rpc_error};
 use super::send_snapshot::{Snapshot, send_snapshot};
 use crate::members::SharedMembership;
 use crate::peer::stream::Body;
@@ -214,5 +213,20 @@ impl<S: SnapshotSource> RaftNetworkV2<Types> for Network<S> {
         let longest = self.peers.options().backoff_max;
         let first = Duration::from_millis(10).min(longest);
         Some(Backoff::new(std::iter::successors(Some(first), move |wait| Some((*wait * 2).min(longest)))))
+    }
+}
+
+pub(super) fn decode_response<A: Decode<()>>(node: NodeId, body: &[u8]) -> Result<A, Error> {
+    wire::decode(body).map_err(|error| Error::InvalidResponse { node, reason: error.to_string().into() })
+}
+
+/// Converts a transport error. openraft backs off after `Unreachable` and otherwise retries immediately.
+pub(super) fn rpc_error(node: NodeId, target: NodeId, action: RPCTypes, error: &Error) -> RPCError<Types> {
+    match error {
+        Error::Timeout { after, .. } => {
+            RPCError::Timeout(Timeout { action, id: node, target, timeout: *after })
+        }
+        Error::ConnectionLost { .. } => RPCError::Network(NetworkError::new(error)),
+        _ => RPCError::Unreachable(Unreachable::new(error)),
     }
 }

@@ -10,7 +10,7 @@ use openraft::{ErrorSubject, ErrorVerb, RPCTypes, StorageError};
 use tokio::time::Instant;
 
 use super::link::{Link, Request};
-use super::response::{decode_response, rpc_error};
+use super::network::{decode_response, rpc_error};
 use crate::peer::stream::Body;
 use crate::peer::{Error, FrameKind, Peers, SnapshotSource, wire};
 use crate::types::{NodeId, Types, Vote};
