@@ -17,7 +17,7 @@ async fn document(shop: &Fixture) -> Value {
 
 /// Returns every operation with its route, formatted as `METHOD path`.
 fn operations(document: &Value) -> Vec<(String, &Value)> {
-    let paths = document["`paths` is an object"].as_object().expect("`paths` is an object").iter();
+    let paths = document["paths"].as_object().expect("`paths` is an object").iter();
     let operations = paths.flat_map(|(path, item)| {
         let item = item.as_object().expect("path item is an object").iter();
         item.map(move |(method, operation)| (format!("{} {path}", method.to_uppercase()), operation))
@@ -82,8 +82,7 @@ async fn references_and_links_resolve() {
 
 /// Returns the error codes that `operation` documents.
 fn error_codes(document: &Value, operation: &Value) -> BTreeSet<String> {
-    let responses =
-        operation["`responses` is an object"].as_object().expect("`responses` is an object").values();
+    let responses = operation["responses"].as_object().expect("`responses` is an object").values();
     let problems = responses.filter_map(|response| {
         let shared = document.pointer(response["$ref"].as_str()?.strip_prefix('#')?)?;
         shared.pointer("/content/application~1problem+json/schema/allOf/1/properties/code/enum")?.as_array()
