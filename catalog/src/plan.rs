@@ -222,6 +222,9 @@ impl<'a> Planner<'a> {
                 .push("stays paused although the file marks it as published; use `product resume`"),
             _ => {}
         }
+        if product.sku.is_none() && item.sku.is_some() && !item.id_is_explicit {
+            item.warnings.push("matched by its derived id to an existing product, which gets this SKU");
+        }
         self.warn_about_unused_options(item, &body, product);
         let mut changes = product::changes(&old, &body);
         let patch = (!changes.is_empty()).then(|| {

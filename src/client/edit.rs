@@ -85,7 +85,8 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
         body["paused"] = true.into();
     }
     let call = Call::put(path::product_path(&args.id, ""), body);
-    let call = if args.precondition.if_match.is_none() && shown.get("id").is_some() {
+    let is_shown = shown.get("id").or(shown.get("revision")).is_some();
+    let call = if is_shown && args.precondition.if_match.as_deref() != Some("*") {
         guard_shown(&args, &shown, call).await?
     } else {
         args.precondition.apply(call)
@@ -97,19 +98,23 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
 /// a later edit.
 async fn guard_shown(args: &PutArgs, shown: &Value, call: Call) -> Result<Call, Error> {
     let id = &args.id;
+    let has_flag = args.precondition.if_match.is_some();
     let Some(current) = find(&args.target.api()?, id).await? else {
-        return Ok(call.header("If-None-Match", "*"));
+        return Ok(if has_flag { args.precondition.apply(call) } else { call.header("If-None-Match", "*") });
     };
     let refuse = |cause: String| {
         Error::Usage(format!(
             "{cause}; edit the output of `flashsale product show {id} --json`, or pass --if-match '*' to overwrite it"
         ))
     };
-    if shown["id"] != current["id"] {
+    if shown.get("id").is_some_and(|shown| *shown != current["id"]) {
         return Err(refuse(format!(
             "the file describes the product {}, and {id} already exists",
             shown["id"]
         )));
+    }
+    if has_flag {
+        return Ok(args.precondition.apply(call));
     }
     let revision = &current["revision"];
     if shown.get("revision").is_some_and(|shown| shown != revision) {

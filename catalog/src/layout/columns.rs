@@ -87,7 +87,8 @@ pub(crate) fn detect(row: &Row) -> Option<Layout> {
     let has = |any: &[&str]| any.iter().any(|name| names.contains(*name));
     if has(&["handle", "urlhandle"]) && has(&["title", "variantsku", "variantprice", "option1value"]) {
         Some(Layout::Shopify)
-    } else if has(&["regularprice"]) && has(&["sku", "id"]) && !has(&["group"]) {
+    } else if has(&["regularprice"]) && has(&["sku", "id"]) && (has(&["type", "parent"]) || !has(&["group"]))
+    {
         Some(Layout::WooCommerce)
     } else if has(&["optionvalues"]) && has(&["sku"]) {
         Some(Layout::Vendure)

@@ -253,6 +253,10 @@ proptest! {
 #[test]
 fn a_sheet_with_groups_is_plain_despite_a_regular_price() {
     assert_eq!(column(&plan("sku,name,regular price,stock,group\ns,A,1,1,tee"), "/id"), json!(["tee.s"]));
+    assert_eq!(
+        column(&plan("ID,Type,SKU,Name,Regular price,Stock,Group\n7,simple,s,A,1,1,tee"), "/id"),
+        json!(["s"])
+    );
 }
 
 #[test]

@@ -147,6 +147,7 @@ fn a_sku_does_not_take_over_a_product_with_that_id() {
         try_plan(file, Options::default(), &[product]).expect("a plan")
     };
     assert_invalid(&import("sku,name\nmug,Other"), 2, "sku", "belongs to");
+    assert_warns(&import("sku,price\nmug,600"), "gets this SKU");
     assert_eq!(column(&import("sku,name\nmug,A"), "/patch"), json!([{"sku": "mug"}]));
     assert_eq!(column(&import("id,sku,name\nmug,mug,Other"), "/patch/name"), json!(["Other"]));
 }

@@ -82,7 +82,7 @@ pub(crate) struct ProductForm {
     #[schema(ignore, value_type = Option<String>)]
     stream_url: Option<IgnoredAny>,
     #[schema(ignore, value_type = Option<String>)]
-    revision: Option<IgnoredAny>,
+    pub(crate) revision: Option<u64>,
     #[schema(ignore, value_type = Option<String>)]
     created_at: Option<IgnoredAny>,
 }
@@ -185,7 +185,7 @@ impl ProductForm {
             ("status", self.status),
             ("current_stock", self.current_stock),
             ("stream_url", self.stream_url),
-            ("revision", self.revision),
+            ("revision", self.revision.map(|_| IgnoredAny)),
             ("created_at", self.created_at),
         ];
         let written = fields.into_iter().find(|(_, value)| value.is_some() && self.id.is_none());

@@ -32,8 +32,14 @@ pub(crate) async fn put<P: Ports>(
 ) -> Result<Response, Problem> {
     let mut call = new_call(&context, request);
     check_addressable(&id)?;
-    let input = call.parse_body::<ProductForm>().await?.check_id(&id)?.validate()?;
-    let precondition = Precondition::from_headers(&call.headers)?;
+    let form = call.parse_body::<ProductForm>().await?.check_id(&id)?;
+    let revision = form.revision;
+    let input = form.validate()?;
+    let precondition = match (Precondition::from_headers(&call.headers)?, revision) {
+        // A product that is sent back must not undo the edits made since it was retrieved.
+        (Precondition::None, Some(revision)) => Precondition::OneOf(vec![revision]),
+        (precondition, _) => precondition,
+    };
     context.identity.authorize_operator(&call.headers, Role::Admin)?;
     price_limits::check(context.ports.payments(), &input.description)?;
     let result = if input.has_only_terms() || precondition == Precondition::Absent {

@@ -70,7 +70,10 @@ async fn put_keeps_omitted_details() {
     let cleared =
         shop.put_product("phone", json!({ "sku": null, "metadata": null })).await.assert_status(200);
     assert_eq!(summary(&cleared), json!([null, "Text", {}, "paused", 1]));
+    let mut kept = kept;
+    kept["revision"] = cleared["revision"].clone();
     assert_eq!(summary(&shop.put_product("phone", kept.clone()).await.assert_status(200)), summary(&kept));
+    shop.put_product("phone", kept.clone()).await.assert_problem(412, "precondition_failed");
     shop.put_product("other", kept).await.assert_detail(400, "invalid_request", &["`id` differs"]);
 }
 

@@ -130,6 +130,7 @@ async fn a_shown_product_cannot_undo_an_edit_or_overwrite_another_product() {
     shop.json(&format!("product put horn {FIELDS} --sku H"));
     let file = shop.file(&shown);
     shop.expect(&format!("product put horn --file {file}"), 2, "horn already exists");
+    shop.expect(&format!("product put horn --if-match 1 --file {file}"), 2, "horn already exists");
     assert_eq!(shop.json("product show horn")["sku"], "H");
 
     shop.json("product schedule bell --opens-at 2130-01-01T00:00:00Z");
