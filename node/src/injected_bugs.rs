@@ -2,7 +2,7 @@
 
 use engine::injected_bugs::{self, Bug};
 
-const ENV_VAR: &str = "FLASHSALE_PLANTED";
+const ENV_VAR: &str = "FLASHSALE_INJECTED_BUG";
 
 /// Enables the bug named by the environment variable, if it is set.
 pub(crate) fn inject_from_env() {

@@ -15,7 +15,7 @@ pub(crate) use issue::{IssueMode, IssueRequest, issue};
 use crate::config::Topology;
 use crate::output;
 
-/// Create a CA and a certificate for each node in a configuration.
+/// Creates a CA and a certificate for each node in a configuration.
 ///
 /// Existing files are kept, so running it again creates only what is missing, such as the certificate of a
 /// new node. Files are written to `tls.directory`, with private keys readable only by their owner. The output

@@ -1,4 +1,4 @@
-//! Maps the configuration file to the Raft node's settings.
+//! Maps the configuration file to the node's settings.
 
 use node::{Config as NodeConfig, Timing};
 

@@ -1,4 +1,4 @@
-//! Maps node replacement between the gateway's types and the Raft node's.
+//! Maps node replacement between the gateway's types and the node's.
 
 use gateway::port::{Replacement, ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus};
 use node::{Node, ReplaceError, ReplaceStage, Replacement as NodeReplacement};

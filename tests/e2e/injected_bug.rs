@@ -13,7 +13,7 @@ use futures_util::FutureExt;
 async fn double_release_of_units_is_detected() {
     let mut cluster = Cluster::prepare(Settings::default());
     for node in NODES {
-        cluster.node(node).add_env(vec![("FLASHSALE_PLANTED".to_owned(), "units-twice".to_owned())]);
+        cluster.node(node).add_env(vec![("FLASHSALE_INJECTED_BUG".to_owned(), "units-twice".to_owned())]);
     }
     cluster.start_all().await;
     let payload = AssertUnwindSafe(sell(&cluster))

@@ -22,8 +22,8 @@ pub struct ShardLists {
 }
 
 impl ShardLists {
-    /// Indexes a snapshot. Cost: up to a microsecond and 50 to 100 bytes per reservation or order. Until the
-    /// lists are updated or dropped, the shard also copies each page once when it first changes it.
+    /// Indexes a snapshot. Cost: up to a microsecond and 50 to 100 bytes per reservation or order. The lists
+    /// keep the snapshot alive, so the shard copies each of its pages on the next write to it.
     pub fn new(state: StateSnapshot) -> ShardLists {
         let state = state.for_lists();
         let reservations = Index::new::<Reservation>(&state);
@@ -56,7 +56,7 @@ impl ShardLists {
     }
 }
 
-/// Updates an id-to-slot map. An id that left its slot is removed unless it already maps to another.
+/// Updates an id-to-slot map. Removes the ids of deleted records, but keeps those that moved to another slot.
 fn update_slots<K: Ord + Clone, T>(
     slots: &mut BTreeMap<K, Slot>,
     old: &PagesSnapshot<T>,

@@ -9,7 +9,7 @@ use utoipa::openapi::{
     PathsBuilder,
 };
 
-use super::caller::TOKEN_SCHEME;
+use super::access::TOKEN_SCHEME;
 use super::operations::{TagGroup, tag_groups};
 use super::responses;
 use crate::config::BuyerAuth;

@@ -3,7 +3,7 @@
 //! Routes are described in [`operations`], schemas are derived from the request and response types, and error
 //! codes come from [`Code`](crate::Code). A test checks the document against the router.
 
-mod caller;
+mod access;
 mod document;
 mod links;
 mod operation;

@@ -9,7 +9,7 @@ use utoipa::openapi::schema::Schema;
 use utoipa::openapi::security::SecurityRequirement;
 use utoipa::openapi::{Content, HttpMethod, Object, Ref, RefOr, Required, Response, ResponseBuilder, Type};
 
-use super::caller::Access;
+use super::access::Access;
 use super::links::ResponseObject;
 use super::{parameters, responses, schemas};
 use crate::body::Form;

@@ -27,10 +27,10 @@ pub(super) fn held(intent: &Intent) -> u64 {
     if intent.status == IntentStatus::RequiresCapture { intent.amount.unwrap_or(0) } else { 0 }
 }
 
-/// Refund totals of an intent according to the provider.
+/// Refund totals of an intent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct RefundTotals {
-    /// Sum of succeeded refunds.
+    /// Sum of refunds that succeeded at the provider.
     pub(super) succeeded: u64,
     /// Sum of refunds that are pending at the provider or in the local records.
     pub(super) pending: u64,

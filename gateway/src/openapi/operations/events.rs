@@ -1,7 +1,7 @@
 //! The event feed.
 
 use crate::identity::Role;
-use crate::openapi::caller::Access;
+use crate::openapi::access::Access;
 use crate::openapi::operation::{Operation, get};
 use crate::openapi::schemas;
 use crate::problem::Code;

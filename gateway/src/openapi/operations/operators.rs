@@ -2,7 +2,7 @@
 
 use crate::body::ReplacementForm;
 use crate::identity::Role;
-use crate::openapi::caller::Access;
+use crate::openapi::access::Access;
 use crate::openapi::operation::{Operation, get, put};
 use crate::openapi::parameters::query;
 use crate::openapi::schemas;

@@ -4,7 +4,7 @@ use engine::view::OrderStatus;
 
 use crate::body::RefundForm;
 use crate::identity::Role;
-use crate::openapi::caller::Access;
+use crate::openapi::access::Access;
 use crate::openapi::operation::{Operation, get, post};
 use crate::openapi::parameters::{consistent, group, query, reference};
 use crate::openapi::schemas;

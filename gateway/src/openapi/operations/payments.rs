@@ -2,7 +2,7 @@
 
 use crate::body::{CardForm, ConfirmationForm};
 use crate::identity::Role;
-use crate::openapi::caller::Access;
+use crate::openapi::access::Access;
 use crate::openapi::operation::{Operation, get, post};
 use crate::openapi::parameters::{buyer_id, required_header};
 use crate::openapi::schemas;

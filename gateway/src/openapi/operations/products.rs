@@ -4,7 +4,7 @@ use engine::view::{OrderStatus, ReservationStatus};
 
 use crate::body::{AdjustmentForm, ProductForm, ProductPatch, ScheduleForm};
 use crate::identity::Role;
-use crate::openapi::caller::Access;
+use crate::openapi::access::Access;
 use crate::openapi::operation::{EVENT_STREAM, Operation, get, patch, post, put};
 use crate::openapi::parameters::{consistent, group, header, query, reference};
 use crate::openapi::schemas;

@@ -4,7 +4,7 @@ use engine::view::ReservationStatus;
 use utoipa::openapi::Response;
 
 use crate::body::{PurchaseForm, ReservationForm};
-use crate::openapi::caller::Access;
+use crate::openapi::access::Access;
 use crate::openapi::operation::{EVENT_STREAM, Operation, delete, get, post};
 use crate::openapi::parameters::{consistent, group, header, query, reference};
 use crate::openapi::schemas;

@@ -1,5 +1,5 @@
-//! Checks I7 for "not executed" errors: the request must have had no effect, so that the buyer can safely buy
-//! elsewhere.
+//! Checks that a request which got a "not executed" error had no effect, so that the buyer can safely buy
+//! elsewhere. Violations are reported as invariant I7 of `docs/reliability.md`.
 
 use std::collections::BTreeMap;
 
