@@ -65,7 +65,13 @@ fn parse_match(value: &HeaderValue) -> Result<Precondition, Problem> {
         return Ok(Precondition::Present);
     }
     let mut revisions = Vec::new();
-    for tag in text.split(',') {
+    // An ETag may contain a comma (RFC 9110, section 8.8.3).
+    let mut is_quoted = false;
+    let is_separator = |c: char| {
+        is_quoted ^= c == '"';
+        c == ',' && !is_quoted
+    };
+    for tag in text.split(is_separator) {
         revisions.extend(parse_etag(tag.trim()).ok_or_else(malformed)?);
     }
     Ok(if revisions.is_empty() { Precondition::Impossible } else { Precondition::OneOf(revisions) })
@@ -98,6 +104,7 @@ mod tests {
         assert_eq!(parse("if-match", "*"), Some(Precondition::Present));
         assert_eq!(parse("if-match", "\"3\""), Some(Precondition::OneOf(vec![3])));
         assert_eq!(parse("if-match", "\"3\", \"4\""), Some(Precondition::OneOf(vec![3, 4])));
+        assert_eq!(parse("if-match", "\"a,b\", \"4\""), Some(Precondition::OneOf(vec![4])));
         for unmatchable in ["\"x\"", "W/\"3\"", "\"0\""] {
             assert_eq!(parse("if-match", unmatchable), Some(Precondition::Impossible), "{unmatchable}");
         }

@@ -15,6 +15,11 @@ pub(super) type MetadataForm = BTreeMap<String, Option<String>>;
 
 pub(super) fn validate(form: Option<MetadataForm>) -> Result<Metadata, Problem> {
     let Some(form) = form else { return Ok(Metadata::default()) };
-    let entries = form.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
-    Metadata::new(entries).map_err(|error| Problem::invalid(format!("`metadata`: {error}")))
+    let new =
+        |entries| Metadata::new(entries).map_err(|error| Problem::invalid(format!("`metadata`: {error}")));
+    // An omitted key must still be a valid key.
+    for (key, _) in form.iter().filter(|(_, value)| value.is_none()) {
+        new(BTreeMap::from([(key.clone(), String::new())]))?;
+    }
+    new(form.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
 }

@@ -108,6 +108,7 @@ pub(crate) fn metadata_input() -> Object {
     let value = clearable(r"^[^\x00]*$", limits::METADATA_VALUE_CHARS_MAX);
     ObjectBuilder::new()
         .schema_type(SchemaType::from_iter([Type::Object, Type::Null]))
+        .property_names(Some(bounded(NO_CONTROL_CHARACTERS, limits::METADATA_KEY_CHARS_MAX).build()))
         .additional_properties(Some(ObjectBuilder::from(value)))
         .build()
 }

@@ -82,6 +82,7 @@ async fn details_are_accepted_up_to_their_limits() {
         ("image_url", json!("javascript:alert(1)")),
         ("metadata", json!({ "zip": 50667 })),
         ("metadata", json!({ "note": "x".repeat(501) })),
+        ("metadata", json!({ "a\nb": null })),
         ("status", json!("paused")),
         ("revision", json!(7)),
     ] {
