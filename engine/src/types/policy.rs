@@ -1,4 +1,4 @@
-//! Everything that depends on the kind of a command before it is applied.
+//! Per-command policy: the required rules version, admission, retries and idempotency fingerprints.
 //!
 //! The matches are exhaustive, so the compiler lists each decision that a new command needs.
 #![deny(clippy::wildcard_enum_match_arm)]
