@@ -39,7 +39,7 @@ impl Simulator {
         let listen_error = |source| Error::Listen { address: options.listen, source };
         let listener = TcpListener::bind(options.listen).await.map_err(listen_error)?;
         let address = listener.local_addr().map_err(listen_error)?;
-        let client = webhooks::new_client(options.ca.as_deref())?;
+        let client = webhooks::new_client(options.ca.as_deref(), options.webhooks.timeout)?;
         let provider = Arc::new(Provider::new(options, format!("http://{address}"), initial));
         let tasks = vec![
             tokio::spawn(server::serve(listener, Arc::clone(&provider))),

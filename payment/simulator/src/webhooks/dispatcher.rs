@@ -1,12 +1,12 @@
 //! The background task that fires timers and sends pending webhook deliveries.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use super::backoff;
-use super::client::WebhookClient;
 use super::send::WebhookRequest;
+use crate::options::WebhookOptions;
 use crate::provider::{Provider, ProviderState};
 use crate::store::{Change, PendingDelivery};
 
@@ -14,7 +14,7 @@ use crate::store::{Change, PendingDelivery};
 const IN_FLIGHT_MAX: usize = 16;
 
 /// Runs until the provider stops. Deliveries in flight at that point are sent again after a restart.
-pub(crate) async fn run(provider: Arc<Provider>, client: WebhookClient) {
+pub(crate) async fn run(provider: Arc<Provider>, client: reqwest::Client) {
     let mut in_flight = JoinSet::new();
     loop {
         let (requests, wake_at) = collect_due(&provider, IN_FLIGHT_MAX - in_flight.len());
@@ -24,7 +24,8 @@ pub(crate) async fn run(provider: Arc<Provider>, client: WebhookClient) {
                 return;
             }
             for request in requests {
-                in_flight.spawn(request.send(client.clone(), provider.webhooks.timeout));
+                let client = client.clone();
+                in_flight.spawn(async move { (request.send(&client).await, request) });
             }
         }
         tokio::select! {
@@ -32,9 +33,7 @@ pub(crate) async fn run(provider: Arc<Provider>, client: WebhookClient) {
             () = provider.wakeup.notified() => {}
             () = provider.clock.sleep_until(wake_at) => {}
             Some(done) = in_flight.join_next() => match done {
-                Ok((account, delivery, acknowledged)) => {
-                    record_attempt(&provider, account, delivery, acknowledged);
-                }
+                Ok((acknowledged, request)) => record_attempt(&provider, request, acknowledged),
                 Err(error) => tracing::error!(%error, "webhook delivery task failed"),
             },
         }
@@ -82,12 +81,13 @@ fn next_due_time(state: &ProviderState) -> Option<i64> {
     timers.chain(deliveries).min()
 }
 
-fn record_attempt(provider: &Provider, account: usize, mut delivery: PendingDelivery, acknowledged: bool) {
+fn record_attempt(provider: &Provider, request: WebhookRequest, acknowledged: bool) {
+    let WebhookRequest { account, mut delivery, .. } = request;
     let now = provider.clock.now_ms();
     let mut state = provider.lock();
     delivery.failures += 1;
-    let retry_at = backoff::next_attempt(&provider.webhooks, delivery.since, delivery.failures, now)
-        .filter(|_| !acknowledged);
+    let retry_at =
+        next_attempt(&provider.webhooks, delivery.since, delivery.failures, now).filter(|_| !acknowledged);
     match retry_at {
         Some(at) => {
             delivery.due = at;
@@ -101,4 +101,32 @@ fn record_attempt(provider: &Provider, account: usize, mut delivery: PendingDeli
 fn remove_delivery(provider: &Provider, state: &mut ProviderState, account: usize, serial: u64, now: i64) {
     let context = provider.internal_context(now);
     provider.transact(state, account, &context, |txn| txn.put(Change::Delivered(serial)));
+}
+
+/// Returns the time of the next attempt in milliseconds, or `None` to give up. The delay doubles after each
+/// failure.
+fn next_attempt(options: &WebhookOptions, first_attempt_at: i64, failures: u32, now: i64) -> Option<i64> {
+    let delay = options.first_retry.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
+    let at = now.saturating_add(millis(delay));
+    (at - first_attempt_at <= millis(options.give_up_after)).then_some(at)
+}
+
+fn millis(duration: Duration) -> i64 {
+    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX / 4).min(i64::MAX / 4)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn delay_doubles_for_up_to_three_days() {
+        let (mut now, mut failures) = (0, 1);
+        while let Some(at) = next_attempt(&WebhookOptions::default(), 0, failures, now) {
+            assert_eq!(at - now, 10_000 << (failures - 1));
+            (now, failures) = (at, failures + 1);
+        }
+        let hours = now / 3_600_000;
+        assert!((36..=72).contains(&hours) && failures > 10, "{hours} h, {failures}");
+    }
 }

@@ -1,16 +1,53 @@
-//! Sends one webhook delivery.
+//! Signs and sends one webhook delivery, over HTTP or HTTPS.
 
+use std::fmt::Write;
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
-use http::{Request, StatusCode};
-use http_body_util::{BodyExt, Full};
-use tokio::time::timeout;
+use hmac::{Hmac, Mac};
+use reqwest::{Client, StatusCode};
+use rustls::crypto::ring;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, RootCertStore};
+use sha2::Sha256;
 
-use super::client::WebhookClient;
-use super::sign::signature_header;
 use crate::clock::system_time_ms;
+use crate::error::Error;
+use crate::object::endpoint::SigningSecret;
 use crate::render::Renderer;
 use crate::store::{AccountStore, PendingDelivery};
+
+/// Creates a client that trusts the system root certificates, if any, and those in the file `ca`. It does not
+/// follow redirects, so a 3xx counts as a failed delivery. Retries are left to the dispatcher.
+pub(crate) fn new_client(ca: Option<&Path>, timeout: Duration) -> Result<Client, Error> {
+    let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .expect("ring supports the default protocol versions")
+        .with_root_certificates(root_certificates(ca)?)
+        .with_no_client_auth();
+    Ok(Client::builder()
+        .tls_backend_preconfigured(tls)
+        .redirect(reqwest::redirect::Policy::none())
+        .retry(reqwest::retry::never())
+        .no_proxy()
+        .timeout(timeout)
+        .build()
+        .expect("reqwest accepts the rustls configuration"))
+}
+
+fn root_certificates(ca: Option<&Path>) -> Result<RootCertStore, Error> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    let Some(path) = ca else { return Ok(roots) };
+    let ca_error = |reason: String| Error::Ca { path: path.to_owned(), reason };
+    for certificate in CertificateDer::pem_file_iter(path).map_err(|error| ca_error(error.to_string()))? {
+        let certificate = certificate.map_err(|error| ca_error(error.to_string()))?;
+        roots.add(certificate).map_err(|error| ca_error(error.to_string()))?;
+    }
+    Ok(roots)
+}
 
 /// A rendered and signed delivery.
 #[derive(Debug)]
@@ -51,42 +88,61 @@ impl WebhookRequest {
         })
     }
 
-    /// Sends the request. Returns the account, the delivery and whether the endpoint responded with a 2xx
-    /// within `time_limit`.
-    pub(super) async fn send(
-        self,
-        client: WebhookClient,
-        time_limit: Duration,
-    ) -> (usize, PendingDelivery, bool) {
-        let WebhookRequest { account, delivery, url, body, signature } = self;
-        let why = match timeout(time_limit, post(&client, &url, body, &signature)).await {
-            Ok(Ok(status)) => return (account, delivery, status.is_success()),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no response within {time_limit:?}"),
-        };
-        tracing::debug!(event = %delivery.event, why, "webhook delivery failed");
-        (account, delivery, false)
+    /// Sends the request. Returns whether the endpoint responded with a 2xx within the client's timeout.
+    pub(super) async fn send(&self, client: &Client) -> bool {
+        match self.post(client).await {
+            Ok(status) => status.is_success(),
+            Err(error) => {
+                // The URL may contain credentials.
+                tracing::debug!(event = %self.delivery.event, error = ?error.without_url(), "webhook delivery failed");
+                false
+            }
+        }
+    }
+
+    /// Posts the event and drains the response body so that the connection can be reused.
+    async fn post(&self, client: &Client) -> reqwest::Result<StatusCode> {
+        let mut response = client
+            .post(&self.url)
+            .header("content-type", "application/json; charset=utf-8")
+            .header("user-agent", "Stripe/1.0 (+https://stripe.com/docs/webhooks)")
+            .header("accept", "*/*; q=0.5, application/xml")
+            .header("stripe-signature", &self.signature)
+            .body(self.body.clone())
+            .send()
+            .await?;
+        while response.chunk().await?.is_some() {}
+        Ok(response.status())
     }
 }
 
-/// Posts an event and drains the response body so that the connection can be reused.
-async fn post(
-    client: &WebhookClient,
-    url: &str,
-    body: String,
-    signature: &str,
-) -> Result<StatusCode, Box<dyn std::error::Error + Send + Sync>> {
-    let request = Request::post(url)
-        .header("content-type", "application/json; charset=utf-8")
-        .header("user-agent", "Stripe/1.0 (+https://stripe.com/docs/webhooks)")
-        .header("accept", "*/*; q=0.5, application/xml")
-        .header("stripe-signature", signature)
-        .body(Full::from(body))?;
-    let response = client.request(request).await?;
-    let status = response.status();
-    let mut body = response.into_body();
-    while let Some(frame) = body.frame().await {
-        frame?;
+/// Returns the `Stripe-Signature` header for `body`, sent at Unix time `seconds`: one HMAC-SHA256 of the
+/// timestamp and body per secret.
+fn signature_header(secrets: &[&SigningSecret], seconds: i64, body: &str) -> String {
+    let mut header = format!("t={seconds}");
+    for secret in secrets {
+        let mut mac =
+            Hmac::<Sha256>::new_from_slice(secret.0.as_bytes()).expect("HMAC accepts keys of any length");
+        mac.update(format!("{seconds}.").as_bytes());
+        mac.update(body.as_bytes());
+        header.push_str(",v1=");
+        for byte in mac.finalize().into_bytes() {
+            write!(header, "{byte:02x}").expect("writing to a String cannot fail");
+        }
     }
-    Ok(status)
+    header
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The expected value was computed with Python's `hmac` module.
+    #[test]
+    fn signature_matches_official_clients() {
+        let secret = SigningSecret("whsec_test".into());
+        let header = signature_header(&[&secret, &secret], 1_700_000_000, "{\"id\":\"evt_1\"}");
+        let signature = "v1=c89214b5b5da833daed6f0b8c5bb6bd58cea9022bd80ccc78230f3942d632925";
+        assert_eq!(header, format!("t=1700000000,{signature},{signature}"));
+    }
 }

@@ -55,15 +55,13 @@ pub(crate) struct TestClient {
 
 impl TestClient {
     pub(crate) fn new(url: &str, key: &str) -> TestClient {
-        let http = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).no_proxy();
-        let http = http.pool_max_idle_per_host(0).build().expect("build HTTP client");
+        let http = http_builder().pool_max_idle_per_host(0).build().expect("build HTTP client");
         TestClient { http, url: url.to_owned(), key: key.to_owned(), extra_headers: Vec::new() }
     }
 
     /// Returns a copy that reuses connections.
     pub(crate) fn with_keep_alive(&self) -> TestClient {
-        let http = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).no_proxy();
-        TestClient { http: http.build().expect("build HTTP client"), ..self.clone() }
+        TestClient { http: http_builder().build().expect("build HTTP client"), ..self.clone() }
     }
 
     /// Returns a copy that sends an additional header.
@@ -126,4 +124,18 @@ impl TestClient {
         let body = serde_json::from_str(&text).unwrap_or_default();
         Ok(TestResponse { status, body, text, headers })
     }
+}
+
+/// Returns a builder for a plain HTTP client. reqwest is built without a default crypto provider, so it needs
+/// a TLS configuration anyway.
+fn http_builder() -> reqwest::ClientBuilder {
+    let tls = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+        .with_safe_default_protocol_versions()
+        .expect("ring supports the default protocol versions")
+        .with_root_certificates(rustls::RootCertStore::empty())
+        .with_no_client_auth();
+    reqwest::Client::builder()
+        .tls_backend_preconfigured(tls)
+        .redirect(reqwest::redirect::Policy::none())
+        .no_proxy()
 }

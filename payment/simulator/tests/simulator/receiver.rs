@@ -117,5 +117,7 @@ async fn handle(
     let event = serde_json::from_str(&body).expect("JSON body");
     let status = statuses.lock().expect("lock is not poisoned").pop_front().unwrap_or(200);
     let _ = sender.send(ReceivedWebhook { body, signature, event });
-    Ok(Response::builder().status(status).body(Full::default()).expect("build response"))
+    // A client that follows a 3xx comes back here.
+    let response = Response::builder().status(status).header("location", "/hook");
+    Ok(response.body(Full::default()).expect("build response"))
 }

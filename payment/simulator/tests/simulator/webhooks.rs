@@ -100,6 +100,19 @@ async fn failed_delivery_is_retried_until_acknowledged() {
     assert!(receiver.is_empty(), "acknowledged delivery should not be retried");
 }
 
+#[tokio::test]
+async fn redirect_is_not_followed() {
+    let fixture = Fixture::new().await;
+    let client = fixture.client();
+    let mut receiver = WebhookReceiver::new().await;
+    receiver.respond_with(&[307]);
+    subscribe(&client, &receiver.url, "payment_intent.created").await;
+    client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(200);
+    let first = receiver.next().await;
+    assert!(receiver.try_next().await.is_none(), "no retry is due until the clock advances");
+    assert_eq!(advance_until_delivery(&fixture, &mut receiver).await.id(), first.id());
+}
+
 /// Advances the clock until a delivery arrives. One advance may not be enough, because the simulator records
 /// the previous failure asynchronously.
 async fn advance_until_delivery(fixture: &Fixture, receiver: &mut WebhookReceiver) -> ReceivedWebhook {
