@@ -27,11 +27,11 @@ pub struct Period {
 
 /// The ledger could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the ledger of the payment account {account} cannot be read: {reason}; try again later")]
+#[error("the ledger of the payment account {account} cannot be read: {reason}")]
 pub struct LedgerReadError {
     /// Account whose ledger was requested.
     pub account: AccountName,
-    /// Description of the last failure.
+    /// Description of the last failure, and the remedy if one is known.
     pub reason: String,
 }
 
@@ -98,20 +98,27 @@ impl Ledger<'_> {
     }
 
     async fn call_with_retry(self, call: &Call) -> Result<Object, LedgerReadError> {
-        let (never_cancelled, mut backoff) = (CancellationToken::new(), INITIAL_BACKOFF);
-        let mut last_error = String::new();
-        for _ in 0..ATTEMPTS_MAX {
-            match self.provider.call(call, None, &never_cancelled).await {
+        let (mut attempts, mut backoff) = (0, INITIAL_BACKOFF);
+        let reason = loop {
+            attempts += 1;
+            match self.provider.call(call, None, &CancellationToken::new()).await {
                 CallOutcome::Success(object) => return Ok(object),
-                CallOutcome::Retry(retry) if !retry.reason.needs_operator() => {
-                    last_error = retry.reason.name().to_owned();
-                    sleep(retry.after.unwrap_or(backoff)).await;
-                    backoff *= 2;
+                CallOutcome::Retry(retry) if retry.reason.needs_operator() => {
+                    break format!("{}; check the account's key and the base URL", retry.reason.name());
                 }
-                other => return Err(self.error(format!("{other:?}"))),
+                CallOutcome::Retry(retry) if attempts == ATTEMPTS_MAX => {
+                    break format!("{}; try again later", retry.reason.name());
+                }
+                CallOutcome::Retry(retry) => sleep(retry.after.unwrap_or(backoff)).await,
+                // A 5xx that the provider says not to retry now.
+                CallOutcome::KeyExhausted { status } if status >= 500 => {
+                    break format!("status {status}; try again later");
+                }
+                other => break format!("{other:?}"),
             }
-        }
-        Err(self.error(last_error))
+            backoff *= 2;
+        };
+        Err(self.error(reason))
     }
 
     fn error(self, reason: String) -> LedgerReadError {

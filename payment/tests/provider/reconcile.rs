@@ -1,10 +1,13 @@
 //! Reconciliation tests: pagination, retries and orphan intents.
 
+use std::time::Duration;
+
 use engine::{OrderId, ReservationId};
 use payment::Provider;
 use payment::reconcile::{
     CaptureState, Difference, OrderSource, Period, ReconcileError, ReservationProgress, SaleRecord, reconcile,
 };
+use tokio::time::timeout;
 
 use crate::fixtures::{self, SHARD};
 use crate::server::{MockResponse, MockServer};
@@ -84,13 +87,25 @@ async fn reads_all_pages_and_retries_failed_page() {
 }
 
 #[tokio::test]
-async fn unreadable_ledger_is_an_error() {
-    let server = MockServer::start(vec![MockResponse::error(401, "invalid_request_error", "")]).await;
-    let provider = Provider::new(&fixtures::config(&server)).expect("a provider");
-    let orders = FixedProgress(Ok(ReservationProgress::Closed));
-    let error = reconcile(&provider, [sale(1)], &orders, PERIOD).await.expect_err("the ledger is unreadable");
-    assert!(matches!(error, ReconcileError::Ledger(source) if source.account == fixtures::eu()));
-    provider.shutdown().await;
+async fn unreadable_ledger_fails_promptly_and_names_the_remedy() {
+    let unavailable = |seconds| MockResponse::Http(503, vec![("retry-after", seconds)], String::new());
+    // The eighth attempt is the last, so there is no reason to wait for its `Retry-After`.
+    let outage = [vec![unavailable("0"); 7], vec![unavailable("60")]].concat();
+    let wrong_key = vec![MockResponse::error(401, "invalid_request_error", "")];
+    for (responses, ending) in [
+        (outage, "cannot be read: server; try again later"),
+        (wrong_key, "cannot be read: unauthorized; check the account's key and the base URL"),
+    ] {
+        let attempts = responses.len();
+        let server = MockServer::start(responses).await;
+        let provider = Provider::new(&fixtures::config(&server)).expect("a provider");
+        let orders = FixedProgress(Ok(ReservationProgress::Closed));
+        let result = timeout(Duration::from_secs(30), reconcile(&provider, [sale(1)], &orders, PERIOD)).await;
+        let Ok(Err(ReconcileError::Ledger(error))) = &result else { panic!("{result:?}") };
+        assert_eq!((&error.account, server.requests().len()), (&fixtures::eu(), attempts));
+        assert!(error.to_string().ends_with(ending), "{error}");
+        provider.shutdown().await;
+    }
 }
 
 #[tokio::test]

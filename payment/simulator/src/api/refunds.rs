@@ -7,7 +7,7 @@ use super::page::PageParams;
 use crate::card::{CardBehavior, TestCard};
 use crate::currency::format_amount;
 use crate::faults::OutcomeOverride;
-use crate::form::{Fields, merge_metadata};
+use crate::form::{Fields, MetadataUpdate};
 use crate::object::charge::Charge;
 use crate::object::error::ApiError;
 use crate::object::event::EventObject;
@@ -24,7 +24,7 @@ struct Create {
     charge: Option<String>,
     amount: Option<i64>,
     reason: Option<String>,
-    metadata: Metadata,
+    metadata: MetadataUpdate,
     expand: Expand,
 }
 
@@ -34,7 +34,7 @@ pub(super) fn create(_: &str, mut fields: Fields) -> Result<Box<dyn Operation>, 
         charge: fields.text("charge")?,
         amount: fields.integer_min("amount", 1)?,
         reason: fields.one_of("reason", &["duplicate", "fraudulent", "requested_by_customer"])?,
-        metadata: fields.metadata()?.unwrap_or_default(),
+        metadata: fields.metadata()?,
         expand: Expand::read(&mut fields, ObjectKind::Refund)?,
     };
     fields.finish()?;
@@ -107,8 +107,7 @@ impl Operation for Create {
         let amount = self.amount(&charge)?;
         let (status, transition) = refund_outcome(txn, &charge);
         let (id, serial) = txn.next_id("re");
-        let mut metadata = Metadata::new();
-        merge_metadata(&mut metadata, self.metadata)?;
+        let metadata = self.metadata.applied_to(&Metadata::new())?;
         let refund = Refund {
             id: id.clone(),
             serial,
@@ -188,14 +187,14 @@ impl Operation for Retrieve {
 
 struct Update {
     id: String,
-    metadata: Metadata,
+    metadata: MetadataUpdate,
     expand: Expand,
 }
 
 pub(super) fn update(id: &str, mut fields: Fields) -> Result<Box<dyn Operation>, ApiError> {
     let update = Update {
         id: id.to_owned(),
-        metadata: fields.metadata()?.unwrap_or_default(),
+        metadata: fields.metadata()?,
         expand: Expand::read(&mut fields, ObjectKind::Refund)?,
     };
     fields.finish()?;
@@ -207,7 +206,7 @@ impl Operation for Update {
         let refund = txn.store.refunds.get(&self.id).cloned();
         let mut refund =
             refund.ok_or_else(|| ApiError::resource_missing(404, "refund", &self.id, "refund"))?;
-        merge_metadata(&mut refund.metadata, self.metadata)?;
+        refund.metadata = self.metadata.applied_to(&refund.metadata)?;
         txn.put_refund(refund.clone());
         txn.emit("refund.updated", EventObject::Refund(Box::new(refund.clone())));
         Ok(txn.renderer().refund(&refund, &self.expand))

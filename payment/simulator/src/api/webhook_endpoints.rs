@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::operation::Operation;
 use super::page::PageParams;
-use crate::form::{Fields, merge_metadata};
+use crate::form::{Fields, MetadataUpdate};
 use crate::object::endpoint::{SigningSecret, WebhookEndpoint};
 use crate::object::error::ApiError;
 use crate::object::event::EVENT_TYPES;
@@ -23,7 +23,7 @@ struct EndpointParams {
     url: Option<String>,
     enabled_events: Option<Vec<String>>,
     description: Option<String>,
-    metadata: Metadata,
+    metadata: MetadataUpdate,
     disabled: Option<bool>,
     api_version: Option<String>,
 }
@@ -48,7 +48,7 @@ impl EndpointParams {
             url,
             enabled_events,
             description: fields.text_or_unset("description")?,
-            metadata: fields.metadata()?.unwrap_or_default(),
+            metadata: fields.metadata()?,
             disabled: None,
             api_version: None,
         })
@@ -125,8 +125,7 @@ impl Operation for Create {
                 "You have reached the maximum of {ENDPOINTS_MAX} test webhook endpoints."
             )));
         }
-        let mut metadata = Metadata::new();
-        merge_metadata(&mut metadata, self.0.metadata)?;
+        let metadata = self.0.metadata.applied_to(&Metadata::new())?;
         let (url, events) = (self.0.url.unwrap_or_default(), self.0.enabled_events.unwrap_or_default());
         let endpoint = WebhookEndpoint {
             api_version: self.0.api_version,
@@ -156,7 +155,7 @@ impl Operation for Update {
     fn execute(self: Box<Self>, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
         let mut endpoint = find_endpoint(txn, &self.id)?;
         let params = self.params;
-        merge_metadata(&mut endpoint.metadata, params.metadata)?;
+        endpoint.metadata = params.metadata.applied_to(&endpoint.metadata)?;
         endpoint.url = params.url.unwrap_or(endpoint.url);
         endpoint.enabled_events = params.enabled_events.unwrap_or(endpoint.enabled_events);
         endpoint.disabled = params.disabled.unwrap_or(endpoint.disabled);

@@ -164,13 +164,13 @@ impl Fields {
         Ok(Some(items.into_iter().map(|(_, text)| text).collect()))
     }
 
-    /// Reads a metadata update for [`merge_metadata`]. Returns `None` if `metadata` is absent or empty.
-    pub(crate) fn metadata(&mut self) -> Result<Option<Metadata>, ApiError> {
+    /// Reads `metadata`. If it is absent, the update changes nothing.
+    pub(crate) fn metadata(&mut self) -> Result<MetadataUpdate, ApiError> {
         if matches!(self.unread.get("metadata"), Some(FormValue::Text(text)) if text.is_empty()) {
             self.unread.remove("metadata");
-            return Ok(None);
+            return Ok(MetadataUpdate::Clear);
         }
-        let Some(object) = self.object("metadata")? else { return Ok(None) };
+        let Some(object) = self.object("metadata")? else { return Ok(MetadataUpdate::default()) };
         let mut metadata = Metadata::new();
         for (key, entry) in &object.unread {
             let FormValue::Text(value) = entry else {
@@ -193,11 +193,8 @@ impl Fields {
             }
             metadata.insert(key.clone(), value.clone());
         }
-        if metadata.len() > METADATA_KEYS_MAX {
-            return Err(ApiError::invalid(format!("You can have up to {METADATA_KEYS_MAX} metadata keys."))
-                .param("metadata"));
-        }
-        Ok(Some(metadata))
+        check_key_count(&metadata)?;
+        Ok(MetadataUpdate::Merge(metadata))
     }
 
     /// Rejects any field that has not been read.
@@ -239,15 +236,34 @@ impl Fields {
     }
 }
 
-/// Merges metadata as Stripe does: an empty value removes its key.
-pub(crate) fn merge_metadata(metadata: &mut Metadata, update: Metadata) -> Result<(), ApiError> {
-    for (key, value) in update {
-        if value.is_empty() {
-            metadata.remove(&key);
-        } else {
-            metadata.insert(key, value);
-        }
+/// A change to an object's metadata.
+#[derive(Debug)]
+pub(crate) enum MetadataUpdate {
+    /// Sets these keys. An empty value unsets its key.
+    Merge(Metadata),
+    /// Unsets all keys, as `metadata=""` does at Stripe.
+    Clear,
+}
+
+impl Default for MetadataUpdate {
+    fn default() -> MetadataUpdate {
+        MetadataUpdate::Merge(Metadata::new())
     }
+}
+
+impl MetadataUpdate {
+    /// Returns `metadata` with this update applied.
+    pub(crate) fn applied_to(self, metadata: &Metadata) -> Result<Metadata, ApiError> {
+        let MetadataUpdate::Merge(changes) = self else { return Ok(Metadata::new()) };
+        let mut merged = metadata.clone();
+        merged.extend(changes);
+        merged.retain(|_, value| !value.is_empty());
+        check_key_count(&merged)?;
+        Ok(merged)
+    }
+}
+
+fn check_key_count(metadata: &Metadata) -> Result<(), ApiError> {
     if metadata.len() > METADATA_KEYS_MAX {
         return Err(ApiError::invalid(format!("You can have up to {METADATA_KEYS_MAX} metadata keys."))
             .param("metadata"));

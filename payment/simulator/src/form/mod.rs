@@ -6,4 +6,4 @@ mod decode;
 mod fields;
 
 pub(crate) use decode::Form;
-pub(crate) use fields::{Fields, merge_metadata};
+pub(crate) use fields::{Fields, MetadataUpdate};

@@ -1,6 +1,9 @@
 //! Parameter validation. The error names the offending parameter and is not stored under the idempotency key.
 
-use crate::fixture::{Fixture, INTENT_PARAMS};
+use serde_json::json;
+
+use crate::fixture::{Fixture, INTENT_PARAMS, authorize_and_capture};
+use crate::receiver::WebhookReceiver;
 
 #[tokio::test]
 async fn errors_name_the_invalid_parameter() {
@@ -82,4 +85,26 @@ async fn rejects_non_form_and_oversized_bodies() {
     let refused =
         client.post("/v1/payment_intents", &[INTENT_PARAMS, &many].concat()).await.assert_status(400);
     assert_eq!(refused.str_at("/error/param"), "metadata");
+}
+
+#[tokio::test]
+async fn empty_metadata_unsets_all_keys() {
+    let fixture = Fixture::new().await;
+    let client = fixture.client();
+    let intent = authorize_and_capture(&client, "pm_card_visa").await;
+    let refund = client.post("/v1/refunds", &[("payment_intent", &intent)]).await.assert_status(200);
+    let receiver = WebhookReceiver::new().await;
+    let endpoint = [("url", receiver.url.as_str()), ("enabled_events[]", "charge.expired")];
+    let endpoint = client.post("/v1/webhook_endpoints", &endpoint).await.assert_status(200);
+    for path in [
+        format!("/v1/payment_intents/{intent}"),
+        format!("/v1/refunds/{}", refund.str_at("/id")),
+        format!("/v1/webhook_endpoints/{}", endpoint.str_at("/id")),
+    ] {
+        client.post(&path, &[("metadata[a]", "1"), ("metadata[b]", "2")]).await.assert_status(200);
+        let kept = client.post(&path, &[]).await.assert_status(200);
+        assert_eq!(kept.body["metadata"], json!({ "a": "1", "b": "2" }), "{path}");
+        client.post(&path, &[("metadata", "")]).await.assert_status(200);
+        assert_eq!(client.get(&path).await.assert_status(200).body["metadata"], json!({}), "{path}");
+    }
 }

@@ -2,9 +2,9 @@
 
 use crate::card::TestCard;
 use crate::currency;
-use crate::form::{Fields, merge_metadata};
+use crate::form::{Fields, MetadataUpdate};
 use crate::object::error::ApiError;
-use crate::object::intent::{CaptureMethod, Intent, Metadata};
+use crate::object::intent::{CaptureMethod, Intent};
 use crate::store::Transaction;
 
 const DESCRIPTION_MAX: usize = 1_000;
@@ -19,7 +19,7 @@ pub(super) struct IntentDetails {
     statement_descriptor: Option<String>,
     statement_descriptor_suffix: Option<String>,
     transfer_group: Option<String>,
-    metadata: Option<Metadata>,
+    metadata: MetadataUpdate,
 }
 
 impl IntentDetails {
@@ -58,9 +58,7 @@ impl IntentDetails {
 
     /// Applies the fields to an intent. An empty string unsets a field.
     pub(super) fn apply(self, intent: &mut Intent) -> Result<(), ApiError> {
-        if let Some(metadata) = self.metadata {
-            merge_metadata(&mut intent.metadata, metadata)?;
-        }
+        intent.metadata = self.metadata.applied_to(&intent.metadata)?;
         for (slot, given) in [
             (&mut intent.description, self.description),
             (&mut intent.receipt_email, self.receipt_email),
